@@ -3,3 +3,4 @@
 
 pub mod agent;
 pub mod compose;
+pub mod tree_copy;

@@ -134,3 +134,15 @@ async fn template_creates_its_folder_between_the_nodes_of_its_domain() {
     assert!(done.contains("every write is on two nodes") && stage.sizes() == [1024, 1024], "{done}");
     assert!(stage.conf("node3").contains("/dev/drbd/by-res/shop/0"), "{}", stage.conf("node3"));
 }
+
+#[tokio::test]
+async fn data_that_loses_its_service_is_named_before_and_listed_afterwards() {
+    let mut stage = cluster().await;
+    let mut script = Script::new(&stage.luci, Role::Administrator).await;
+    let new = json!({"name": "shop", "directory": "/srv/shop", "address": "10.0.0.80", "size": "1G", "nodes": "node1,node2", "accept": true});
+    stage.run(&mut script, "/applications", new).await;
+    let question = stage.browser.get(&format!("{SHOP}/delete")).await.text();
+    assert!(question.contains("The files of shop stay in the folder shop"), "{question}");
+    stage.fake.change(|world| world.applications.is_unused = true);
+    stage.browser.wait_for("/clusters/alpha/storage", "No service uses the files in the folder shop on node1").await;
+}

@@ -9,7 +9,7 @@ use management::setup::applications::project::Project;
 use management::setup::applications::{
     ApplicationDone, ApplicationStep, ContainerStatus, Found, HostFacts, ProjectFacts, ProjectQuery,
 };
-use management::setup::folders::{Backing, FolderFacts, FolderStep};
+use management::setup::folders::{Backing, Contents, DataState, FolderData, FolderFacts, FolderStep};
 use management::setup::storage::{NodeStorage, drbd};
 use management::wire::api::{StepDone, path};
 use serde_json::json;
@@ -26,6 +26,8 @@ pub struct Applications {
     pub is_offered: bool,
     /// What node2 reports about its copy, if that is not up to date.
     pub standby: Option<&'static str>,
+    /// The nodes report that no service has their folder.
+    pub is_unused: bool,
     /// The name and the size of the folder on each node.
     pub folders: BTreeMap<String, (String, u64)>,
 }
@@ -33,6 +35,10 @@ pub struct Applications {
 pub(super) fn routes() -> Router<Server> {
     Router::new()
         .route(path::FOLDER_INSPECTION, post(inspect_folder))
+        .route(
+            path::FOLDER_DATA,
+            post(async || Json(FolderData { contents: Contents::of(DataState::Blank), ..FolderData::default() })),
+        )
         .route(path::FOLDER_STEP, post(folder_step))
         .route(path::PROJECT, post(project))
         .route(
@@ -47,6 +53,8 @@ pub(super) fn add_storage(world: &World, node: &str, found: &mut NodeStorage) {
     if world.applications.is_offered {
         (found.hostname, found.addresses) = (node.to_owned(), vec![node.replace("node", "10.0.0.")]);
     }
+    let unused = world.applications.folders.get(node).filter(|_| world.applications.is_unused);
+    found.unused_folders.extend(unused.map(|(name, _)| (name.clone(), format!("/srv/{name}"))));
     found.drbd.extend(world.applications.folders.get(node).map(|(name, _)| drbd::Resource {
         name: name.clone(),
         minors: vec![1],

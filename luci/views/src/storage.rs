@@ -28,6 +28,8 @@ pub struct NodeLine {
     /// Why its storage is unknown.
     pub problem: Option<String>,
     pub drbd_problem: Option<String>,
+    /// Each folder without a service, and what can be done with it.
+    pub unused_folders: Vec<Text>,
 }
 
 /// A disk that all nodes can reach.
@@ -165,11 +167,17 @@ pub fn refused(findings: Vec<Finding>) -> Vec<(Text, Text)> {
 fn node_lines(nodes: &[NodeFacts]) -> Vec<NodeLine> {
     let line = |node: &NodeFacts| {
         let storage = node.storage.as_ref().ok();
+        let unused = |(name, mountpoint): (&String, &String)| {
+            let text =
+                shared::sentence!("No service uses the files in the folder {name} on {node}", name, node = node.name);
+            Text::sentences([text.into(), management::setup::folders::words::attach_or_remove(name, mountpoint).into()])
+        };
         NodeLine {
             name: node.name.to_string(),
             initiator: storage.and_then(|it| it.initiator.clone()).unwrap_or_default(),
             targets: storage.map(|it| it.sessions.iter().map(|one| one.target.clone()).collect()).unwrap_or_default(),
             drbd_problem: storage.and_then(|it| it.drbd_problem.clone()),
+            unused_folders: storage.into_iter().flat_map(|it| &it.unused_folders).map(unused).collect(),
             problem: node.storage.as_ref().err().cloned(),
         }
     };

@@ -17,7 +17,7 @@ pub struct FileError {
 }
 
 impl FileError {
-    fn at(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+    pub(crate) fn at(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self { doing, path, source }
     }
@@ -98,6 +98,32 @@ impl FileIdentity {
         let changed = (about.ctime(), about.ctime_nsec());
         Some(Self { device: about.dev(), inode: about.ino(), size: about.size(), changed })
     }
+}
+
+/// Visits everything below a directory, with its relative path. Follows no link, enters no other file system, and
+/// skips what is deleted meanwhile.
+pub fn walk(root: &Path, visit: &mut dyn FnMut(&Path, &fs::Metadata) -> io::Result<()>) -> Result<(), FileError> {
+    fn if_present<T>(result: io::Result<T>, path: &Path) -> Result<Option<T>, FileError> {
+        match result {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+            result => result.map(Some).map_err(FileError::at("read", path)),
+        }
+    }
+    let device = std::os::unix::fs::MetadataExt::dev;
+    let (own, mut open) = (device(&fs::metadata(root).map_err(FileError::at("read", root))?), vec![PathBuf::new()]);
+    while let Some(inside) = open.pop() {
+        let directory = root.join(&inside);
+        for entry in if_present(fs::read_dir(&directory), &directory)?.into_iter().flatten() {
+            let Some(entry) = if_present(entry, &directory)? else { break };
+            let (whole, path) = (entry.path(), inside.join(entry.file_name()));
+            let Some(about) = if_present(entry.metadata(), &whole)? else { continue };
+            visit(&path, &about).map_err(FileError::at("process", &whole))?;
+            if about.is_dir() && device(&about) == own {
+                open.push(path);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Runs blocking file work away from the event loop.

@@ -26,7 +26,7 @@ use super::file_system_check;
 use super::leftover;
 use super::links;
 use super::masking::{mask, mask_log};
-use super::{ports, systemd, vacancy};
+use super::{mounts, ports, systemd, vacancy};
 use node::guests::choose_definition;
 use node::process::{self, Finished, How, Program};
 use node::secrets::{SecretError, Secrets};
@@ -349,7 +349,8 @@ impl Inner {
             Err(refused) => return refused.finished(&spec),
         };
         let earlier = self.living(&spec);
-        let ended = process::run(program, abort.clone()).await;
+        let agent = Box::pin(process::run(program, abort.clone()));
+        let ended = Box::pin(mounts::around(&spec, self.cgroups.as_ref(), agent)).await;
         if spec.operation == Operation::Stop {
             address::end_announcements(&spec).await;
         }

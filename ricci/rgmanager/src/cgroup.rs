@@ -71,6 +71,13 @@ impl Cgroups {
         named.collect()
     }
 
+    /// Whether an agent of this service has started the process.
+    pub fn has_process(&self, service: &ServiceName, pid: u32) -> bool {
+        let own = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+        let path = own.lines().find_map(|line| line.strip_prefix("0::/"));
+        path.is_some_and(|path| self.mount.join(path).starts_with(self.of_service(service)))
+    }
+
     /// Where systemd keeps the processes of a unit, if it runs: below system.slice, for an instance of a template in a
     /// slice of the template, or wherever `Slice=` puts it.
     pub fn of_unit(&self, unit: &str) -> PathBuf {

@@ -43,6 +43,7 @@ mod links;
 pub mod log;
 mod masking;
 mod migration;
+mod mounts;
 mod netlink;
 pub mod notice;
 mod options;

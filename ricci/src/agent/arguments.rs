@@ -59,6 +59,9 @@ pub enum Command {
         /// The action of the agent.
         action: String,
     },
+    /// Mirror a directory (used by `serve`).
+    #[command(hide = true)]
+    CopyFiles(crate::tree_copy::pass::CopyFiles),
     /// Run the package update that a manager has requested (used by `serve`).
     #[command(hide = true)]
     UpdatePackages,

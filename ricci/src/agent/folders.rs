@@ -1,15 +1,20 @@
 //! The routes of replicated folders: what is at the mount point, and the files on their way into a folder and out of
-//! it. `storage::folder_space` has the disks.
+//! it. `storage::folder_space` has the disks, and `storage::folder_data` guards the data.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::{Extension, State};
-use management::setup::folders::{self, FolderFacts, FolderQuery, FolderStep, secret_name};
-use management::setup::storage::drbd;
+use management::setup::folders::{
+    self, DataState, FolderData, FolderFacts, FolderQuery, FolderStep, secret_name, words,
+};
+use management::setup::storage::{drbd, size_text};
 use management::wire::api::StepDone;
 use node::files::{self, off_loop};
+use node::mount_points;
 use shared::sentence;
 use shared::sentence::Sentence;
 
@@ -19,12 +24,34 @@ use super::request_body::JsonBody;
 use super::routes::Manager;
 use super::servers::disk::{self, WORK};
 use super::servers::system::{self, run};
+use super::storage::folder_data::{self, Filling};
 use super::storage::{self, folder_space};
+use crate::tree_copy::{self, Pass};
+
+/// For the other node to enlarge its copy, and for an aborted step to unmount.
+const WAIT: Duration = Duration::from_secs(300);
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+async fn read_data(name: &str) -> Result<FolderData, ApiError> {
+    let contents = folder_data::contents(name).await?;
+    let (copied_to, progress) = (folder_data::copied_to(name, &contents), tree_copy::progress(name));
+    Ok(FolderData { contents, copied_to, has_newer_files: false, progress })
+}
+
+pub(super) async fn data(JsonBody(query): JsonBody<FolderQuery>) -> Result<Json<FolderData>, ApiError> {
+    let mut data = read_data(&query.name).await?;
+    if let Some(directory) = query.mountpoint.as_deref().map(Path::new) {
+        data.has_newer_files =
+            mount_points::has_changed(directory).await == Some(true) && mount_points::has_files(directory);
+    }
+    Ok(Json(data))
+}
 
 pub(super) async fn inspect(JsonBody(query): JsonBody<FolderQuery>) -> Result<Json<FolderFacts>, ApiError> {
     let backing = folder_space::backing(&query.name).await?;
     let mountpoint = query.mountpoint.or_else(|| Some(backing.as_ref()?.mountpoint.clone()));
     let mut facts = FolderFacts { file_room_bytes: folder_space::file_room_bytes(), backing, ..FolderFacts::default() };
+    facts.data = Some(read_data(&query.name).await?);
     let Some(mountpoint) = mountpoint else { return Ok(Json(facts)) };
     let path = Path::new(&mountpoint);
     let real = path.ancestors().find_map(|above| Some(above.canonicalize().ok()?.join(path.strip_prefix(above).ok()?)));
@@ -32,7 +59,7 @@ pub(super) async fn inspect(JsonBody(query): JsonBody<FolderQuery>) -> Result<Js
     facts.free_bytes = system::free_bytes(path.parent().unwrap_or(path));
     let mounts = system::output("findmnt", &["--noheadings", "--list", "--output", "TARGET"]).await?;
     facts.mounts = mounts.lines().filter(|target| Path::new(target).starts_with(path)).map(str::to_owned).collect();
-    if !disk::is_unused(path) {
+    if mount_points::has_files(path) {
         facts.bytes = system::used_bytes(&mountpoint).await.max(1);
     }
     Ok(Json(facts))
@@ -47,10 +74,28 @@ pub(super) async fn step(
     tracing::info!(who = %manager, ?step, "folder step");
     // A lost connection must not end the step while the folder is mounted.
     let work = tokio::spawn(async move {
-        let _one_at_a_time = app.storage.lock().await;
+        let _one_at_a_time = match &step {
+            // A retry replaces the copy of an attempt whose caller is gone.
+            FolderStep::Abort { name } | FolderStep::PrepareFill { name } | FolderStep::PrepareUnpack { name } => {
+                end_copy(&app, name).await?
+            }
+            _ => app.storage.lock().await,
+        };
         Box::pin(perform(&app, step)).await
     });
     Ok(Json(StepDone { text: work.await.map_err(|error| ApiError::internal(&error))??.into() }))
+}
+
+/// The step that holds the lock may not have begun its copy yet.
+async fn end_copy<'a>(app: &'a App, name: &str) -> Result<tokio::sync::MutexGuard<'a, ()>, ApiError> {
+    let began = Instant::now();
+    while began.elapsed() < WAIT {
+        tree_copy::abort(name);
+        if let Ok(held) = tokio::time::timeout(LOOK_EVERY, app.storage.lock()).await {
+            return Ok(held);
+        }
+    }
+    Err(ApiError::refused(sentence!("another step still changes the storage of this node; try again later")))
 }
 
 async fn perform(app: &App, step: FolderStep) -> Result<Sentence, ApiError> {
@@ -63,29 +108,53 @@ async fn perform(app: &App, step: FolderStep) -> Result<Sentence, ApiError> {
             disk::create_directory(Path::new(&mountpoint)).await?;
             folder_space::create(&definition, &text, &space, size_mb).await
         }
-        FolderStep::Fill { name } => Box::pin(fill(app, &name)).await,
+        FolderStep::PrepareFill { name } => Box::pin(fill(app, &name, Pass::First)).await,
+        FolderStep::Fill { name } => Box::pin(fill(app, &name, Pass::Last)).await,
         FolderStep::Enlarge { name, size_mb } => folder_space::enlarge(&name, size_mb).await,
         FolderStep::Resize { name } => Box::pin(resize(&name)).await,
+        FolderStep::PrepareUnpack { name } => Box::pin(prepare_unpack(&name)).await,
         FolderStep::Unpack { name, in_place } => Box::pin(unpack(&name, in_place)).await,
-        FolderStep::Destroy { name } => {
-            storage::require_unused(app, &name).await?;
-            let done = folder_space::destroy(&name).await?;
+        FolderStep::Abort { name } => {
+            if let Some(mountpoint) = node::folders::mountpoint(&name) {
+                remove_incomplete(&mountpoint).await?;
+            }
+            Ok(sentence!("aborted"))
+        }
+        FolderStep::Destroy { name, given_up } => {
+            Box::pin(folder_data::free(app, &name, given_up.as_ref())).await?;
             app.secrets.remove(&secret_name(&name))?;
-            Ok(done)
+            Ok(sentence!("space freed"))
         }
     }
 }
 
-async fn fill(app: &App, name: &str) -> Result<Sentence, ApiError> {
+async fn copy(name: &str, source: &str, target: &str, pass: Pass) -> Result<(), ApiError> {
+    tree_copy::copy(name, Path::new(source), Path::new(target), pass).await.map_err(|error| {
+        ApiError::refused(sentence!(
+            "cannot copy the files of the folder {name}: {why}",
+            name,
+            why = format!("{error:#}")
+        ))
+    })
+}
+
+async fn fill(app: &App, name: &str, pass: Pass) -> Result<Sentence, ApiError> {
     let (mountpoint, device) = (folder_space::find(name).await?.mountpoint, drbd::device(name));
-    require_at_rest(&mountpoint).await?;
-    let copy = Box::pin(disk::fill(&device, Path::new(&mountpoint), true));
-    storage::while_new_primary(app, name, copy).await?;
-    require_at_rest(&mountpoint).await?;
+    let work = async {
+        if pass == Pass::First {
+            return copy(name, &mountpoint, WORK, pass).await;
+        }
+        require_at_rest(&mountpoint).await?;
+        mount_points::record_copy(Path::new(&mountpoint)).await?;
+        copy(name, &mountpoint, WORK, pass).await?;
+        require_at_rest(&mountpoint).await
+    };
+    let filling = if pass == Pass::First { Filling::FirstPass } else { Filling::LastPass };
+    folder_data::while_unserved(app, name, filling, Box::pin(disk::while_at_work(&device, Box::pin(work)))).await?;
     Ok(sentence!("{directory} copied to {device}", directory = mountpoint, device))
 }
 
-/// A program outside of the service would keep writing to the originals, below the mount.
+/// A program outside of the service would keep writing to the originals.
 async fn require_at_rest(directory: &str) -> Result<(), ApiError> {
     let root = directory.to_owned();
     let writers = off_loop(move || storage::writers(&|file| file.starts_with(&root))).await.join(", ");
@@ -101,67 +170,145 @@ async fn require_at_rest(directory: &str) -> Result<(), ApiError> {
 
 async fn resize(name: &str) -> Result<Sentence, ApiError> {
     let (mountpoint, device) = (folder_space::find(name).await?.mountpoint, drbd::device(name));
+    let space_bytes = folder_space::backing(name).await?.map_or(0, |backing| backing.size_bytes);
+    // DRBD keeps one bit for each 4 KB. LVM may have rounded the space up on only one node.
+    let wanted = space_bytes.saturating_sub(space_bytes / 32_768 + (5 << 20));
     let grow = async {
         // No file system has used the new part, so it need not be copied.
         run("drbdadm", &["--", "--assume-clean", "resize", name]).await?;
-        run("resize2fs", &[&device]).await
+        // The device grows only when the other node has answered.
+        let began = Instant::now();
+        while device_bytes(&device).await? < wanted && began.elapsed() < WAIT {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        run("resize2fs", &[&device]).await?;
+        file_system_bytes(&device).await
     };
-    if system::output("drbdadm", &["role", name]).await?.starts_with("Primary") {
-        grow.await?;
+    let bytes = if system::output("drbdadm", &["role", name]).await?.starts_with("Primary") {
+        grow.await?
     } else {
-        disk::create_directory(Path::new(WORK)).await?;
-        storage::while_primary(name, disk::while_mounted(&device, Path::new(WORK), Box::pin(grow))).await?;
+        storage::while_primary(name, Box::pin(disk::while_at_work(&device, Box::pin(grow)))).await?
+    };
+    // ext4 leaves out a last block group that is too small.
+    if bytes + (wanted / 50).min(128 << 20) < wanted {
+        return Err(ApiError::refused(sentence!(
+            "{mountpoint} has only {size}; check on both nodes: drbdadm status {name}",
+            mountpoint,
+            size = size_text(bytes),
+            name
+        )));
     }
     Ok(sentence!("{mountpoint} has grown", mountpoint))
 }
 
-/// The first free name that begins with `stem`.
-fn free_name(stem: &str) -> String {
-    let mut names = (1..).map(|number| if number == 1 { stem.to_owned() } else { format!("{stem}-{number}") });
-    names.find(|name| std::fs::symlink_metadata(name).is_err()).unwrap_or_default()
+async fn device_bytes(device: &str) -> Result<u64, ApiError> {
+    let file = Path::new(device).canonicalize().map_err(|error| ApiError::internal(&error))?;
+    let size = Path::new("/sys/block").join(file.file_name().unwrap_or_default()).join("size");
+    let sectors = tokio::fs::read_to_string(size).await.map_err(|error| ApiError::internal(&error))?;
+    Ok(sectors.trim().parse::<u64>().unwrap_or(0).saturating_mul(512))
+}
+
+async fn file_system_bytes(device: &str) -> Result<u64, ApiError> {
+    let header = system::feed("dumpe2fs", &["-h", device], "", "").await?.stdout;
+    let number = |name: &str| header.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
+    Ok(number("Block count:").unwrap_or(0).saturating_mul(number("Block size:").unwrap_or(0)))
+}
+
+/// Only root can enter it, and the copy leaves it when it is verified.
+fn incomplete(mountpoint: &str) -> String {
+    format!("{mountpoint}.incomplete-copy")
+}
+
+async fn remove_incomplete(mountpoint: &str) -> Result<(), ApiError> {
+    run("rm", &["-rf", "--one-file-system", &incomplete(mountpoint)]).await
+}
+
+/// Returns the directory with the copy. A failed one is deleted, because it may have filled the system disk.
+async fn copy_out(name: &str, source: &str, mountpoint: &str, pass: Pass) -> Result<String, ApiError> {
+    let parent = incomplete(mountpoint);
+    // Release 0.4.0 copied directly into it.
+    if !std::fs::symlink_metadata(&parent)
+        .is_ok_and(|about| about.is_dir() && about.uid() == 0 && about.mode() & 0o077 == 0)
+    {
+        remove_incomplete(mountpoint).await?;
+    }
+    files::create_folder(Path::new(&parent), 0o700)?;
+    let target = format!("{parent}/files");
+    let copied = copy(name, source, &target, pass).await;
+    if copied.is_err() {
+        // The failure of the copy is the one to report.
+        let _ = remove_incomplete(mountpoint).await;
+    }
+    copied.map(|()| target)
+}
+
+async fn prepare_unpack(name: &str) -> Result<Sentence, ApiError> {
+    let mountpoint = folder_space::find(name).await?.mountpoint;
+    let (place, device) = (std::fs::metadata(&mountpoint).ok(), std::fs::metadata(drbd::device(name)).ok());
+    if place.zip(device).is_some_and(|(place, device)| place.dev() == device.rdev()) {
+        copy_out(name, &mountpoint, &mountpoint, Pass::First).await?;
+    }
+    Ok(sentence!("the data is ready"))
 }
 
 async fn unpack(name: &str, in_place: bool) -> Result<Sentence, ApiError> {
     let (mountpoint, device) = (folder_space::find(name).await?.mountpoint, drbd::device(name));
-    let incomplete = format!("{mountpoint}.incomplete-copy");
-    // A creation that was canceled has left no data, and maybe no disk.
-    if !in_place && !has_data(name).await? {
-        return Ok(sentence!("the folder has no files"));
-    }
-    let copy = async {
-        if storage::is_empty(&device).await? {
-            return Ok(false);
+    let data = read_data(name).await?;
+    match (data.contents.state, data.copied_to) {
+        (DataState::Unreadable, _) => {
+            let remedy = words::repair(name);
+            return Err(ApiError::refused(sentence!(
+                "cannot read the file system of the folder {name}. {remedy}",
+                name,
+                remedy
+            )));
         }
-        disk::create_directory(Path::new(WORK)).await?;
-        files::remove_all(Path::new(&incomplete))?;
-        disk::while_mounted(&device, Path::new(WORK), Box::pin(run("cp", &["-axT", WORK, &incomplete])))
-            .await
-            .map(|()| true)
-    };
-    if !storage::while_primary(name, Box::pin(copy)).await? {
-        return Ok(sentence!("the folder has no files"));
+        (state, _) if !in_place && !state.has_files() => return Ok(sentence!("the folder has no files")),
+        (_, Some(target)) if !in_place || target == mountpoint => {
+            return Ok(sentence!("the files are in {target}", target));
+        }
+        _ => {}
     }
-    let target = if in_place { mountpoint.clone() } else { free_name(&format!("{mountpoint}.replicated")) };
-    let originals =
-        (in_place && !disk::is_unused(Path::new(&target))).then(|| free_name(&format!("{target}.original")));
-    run("sync", &["--file-system", &incomplete]).await?;
+    let work = async {
+        let copy = async {
+            let contents = node::folders::contents_of(&device).await;
+            Ok((contents, copy_out(name, WORK, &mountpoint, Pass::Last).await?))
+        };
+        let (contents, copy) = disk::while_at_work(&device, Box::pin(copy)).await?;
+        // The kernel does not count a second mount beside ours.
+        let users = storage::users(&[device.clone().into()]).await.join(", ");
+        if !users.is_empty() {
+            return Err(ApiError::refused(sentence!("the disk {id} is in use: {users}", id = device, users)));
+        }
+        let (target, done) = put_in_place(&copy, &mountpoint, in_place).await?;
+        folder_data::record_copy(name, contents, &target).await.map(|()| done)
+    };
+    storage::while_primary(name, Box::pin(work)).await
+}
+
+/// Returns the final place of the copy.
+async fn put_in_place(copy: &str, mountpoint: &str, in_place: bool) -> Result<(String, Sentence), ApiError> {
+    let directory = Path::new(mountpoint);
+    let target = if in_place { mountpoint.to_owned() } else { mount_points::beside(directory, "replicated") };
+    let is_taken = std::fs::read_dir(&target).is_ok_and(|mut entries| entries.next().is_some());
+    let originals = is_taken.then(|| mount_points::beside(directory, "original"));
     if let Some(originals) = &originals {
         run("mv", &["-T", &target, originals]).await?;
     }
-    run("mv", &["-T", &incomplete, &target]).await?;
+    if in_place {
+        mount_points::forget(directory)?;
+    }
+    run("mv", &["-T", copy, &target]).await?;
+    remove_incomplete(mountpoint).await?;
     run("sync", &["--file-system", &target]).await?;
-    Ok(match originals {
+    if in_place {
+        mount_points::record_copy(directory).await?;
+    }
+    let done = match originals {
         Some(originals) => {
             sentence!("the files are in {target}, and those from before the folder in {originals}", target, originals)
         }
         None => sentence!("the files are in {target}", target),
-    })
-}
-
-/// DRBD gives a resource its first generation when it gets data. Without one, its number is 0 or 4.
-async fn has_data(name: &str) -> Result<bool, ApiError> {
-    let has_space = folder_space::backing(name).await?.is_some_and(|backing| backing.size_bytes > 0);
-    let generations = system::query("drbdadm", &["get-gi", name]).await?;
-    let current = generations.stdout.split(':').next().and_then(|it| u64::from_str_radix(it.trim(), 16).ok());
-    Ok(has_space && current.map_or(!generations.stderr.contains("No valid meta data"), |current| current > 5))
+    };
+    Ok((target, done))
 }

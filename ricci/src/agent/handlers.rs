@@ -457,8 +457,8 @@ pub(super) async fn test_fence(
     fence_test::run(&app, &manager.to_string(), &test).await.map(Json)
 }
 
-pub(super) async fn storage() -> Answered<NodeStorage> {
-    storage::read().await.map(Json)
+pub(super) async fn storage(State(app): State<Arc<App>>) -> Answered<NodeStorage> {
+    storage::read(&app).await.map(Json)
 }
 
 pub(super) async fn heartbeat_files(Extension(manager): Extension<Manager>) -> Answered<HeartbeatFiles> {

@@ -162,6 +162,7 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::INSPECT_SERVER, "How a server is installed and configured.", servers::inspect),
         route(calls::SERVER_STEP, "Prepare a server for the cluster.", servers::step),
         route(calls::INSPECT_FOLDER, "The place and the space of a replicated folder.", folders::inspect),
+        route(calls::FOLDER_DATA, "Which data a replicated folder has, and the progress of its copy.", folders::data),
         route(calls::FOLDER_STEP, "Create, fill, enlarge or remove a replicated folder.", folders::step),
         route(calls::READ_PROJECT, "The project of Docker Compose in a directory.", applications::project),
         route(calls::INSPECT_APPLICATION, "Whether this node can run a project.", applications::inspect).up_to(CONF),

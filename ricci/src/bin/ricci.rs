@@ -53,6 +53,7 @@ fn run(Arguments { options, command }: Arguments) -> anyhow::Result<ExitCode> {
             start_logging(OwnLines::default());
             runtime(1)?.block_on(balancer::serve_page(&config, &text))
         }
+        Command::CopyFiles(copy) => copy.run(),
         Command::FenceDlm => commands::fence_dlm::run(&options.socket),
         Command::FenceDrbd { peer, minors, states } => {
             commands::fence_drbd::run(&options.socket, &peer, &states, &minors)

@@ -256,6 +256,7 @@ async fn the_openapi_document_has_every_path() {
         path::FENCE_HARDWARE,
         path::WATCHDOG_TEST,
         path::FOLDER_INSPECTION,
+        path::FOLDER_DATA,
         path::FOLDER_STEP,
         path::PROJECT,
         path::APPLICATION_INSPECTION,

@@ -13,7 +13,7 @@ use management::setup::applications::{
 use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer};
 use management::setup::databases::backups::{RepositoryFacts, RepositoryQuery, Work, WorkState};
 use management::setup::databases::{CopyFacts, CopyQuery};
-use management::setup::folders::{FolderFacts, FolderQuery, FolderStep};
+use management::setup::folders::{FolderData, FolderFacts, FolderQuery, FolderStep};
 use management::setup::storage::{Inspect, Inspection, NodeStorage, StepRequest};
 use management::setup::witness::{ProbeWitness, WitnessCertificate, WitnessProbe, WitnessVote};
 use management::wire::api::{self, StepDone, path};
@@ -61,6 +61,8 @@ pub const SERVER_STEP: Call<ServerStep, StepDone> =
     Call::new(Post, path::SERVER_STEP).within(3600).patient().to("check or prepare servers");
 pub const INSPECT_FOLDER: Call<FolderQuery, FolderFacts> =
     Call::new(Post, path::FOLDER_INSPECTION).within(280).patient().to("replicate folders");
+pub const FOLDER_DATA: Call<FolderQuery, FolderData> =
+    Call::new(Post, path::FOLDER_DATA).within(120).patient().to("replicate folders");
 pub const FOLDER_STEP: Call<FolderStep, StepDone> =
     Call::new(Post, path::FOLDER_STEP).within(COPY_S).patient().to("replicate folders");
 pub const READ_PROJECT: Call<ProjectQuery, ProjectFacts> =

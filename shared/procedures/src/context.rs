@@ -28,6 +28,8 @@ pub struct Context<'a> {
     pub(crate) step: &'a StepRecord,
     /// The task was interrupted or retried, so its user may no longer be watching.
     pub(crate) is_resumed: bool,
+    /// This run began with the review. In any other, the administrator may have done anything since.
+    pub(crate) is_reviewed: bool,
 }
 
 impl Context<'_> {

@@ -70,16 +70,15 @@ impl AddCopy {
         Ok(edits::add_copy(&Document::parse(text).0, &conf, &self.service, &self.node)?)
     }
 
-    async fn set_aside(&self, ctx: &Context<'_>) -> Result<Text> {
-        // A task can be retried long after its review. The data may then be the new copy.
+    /// Otherwise the data of the node is the new copy.
+    async fn require_no_copy(&self, ctx: &Context<'_>) -> Result<()> {
         let text = ctx.cluster.conf().await?;
         let edits = self.edits(&text)?;
         if edits.is_empty() {
             let (node, name) = (&self.node, self.service.bare());
             return Err(Failure::refused(sentence!("{node} already has a copy of {name}", node, name)));
         }
-        check_edits(&text, &edits)?;
-        Ok(ctx.call(calls::SET_COPY_ASIDE, &self.query).await?.text)
+        check_edits(&text, &edits).map(drop)
     }
 }
 
@@ -107,6 +106,10 @@ impl Procedure for AddCopy {
         require_same(&Self::plan(cluster, &self.service, self.node.as_str(), replace).await?.0, &self.accepted)
     }
 
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if step == Step::SetAside { self.require_no_copy(ctx).await } else { Ok(()) }
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         match step {
             Step::Passwords => {
@@ -115,7 +118,7 @@ impl Procedure for AddCopy {
                 let names: Vec<&str> = database.attributes.values().filter_map(|it| sealed::referred(it)).collect();
                 copy_secrets(ctx, &names).await.map(|()| Text::default())
             }
-            Step::SetAside => self.set_aside(ctx).await,
+            Step::SetAside => Ok(ctx.call(calls::SET_COPY_ASIDE, &self.query).await?.text),
             Step::Save => {
                 let message = sentence!("copy of {name} added on {node}", name = self.service.bare(), node = self.node);
                 ctx.change_conf(message, &|text| self.edits(text)).await.map(saved)

@@ -140,15 +140,19 @@ impl Procedure for AddDatabase {
         require_same(&Self::plan(cluster, entries).await?.0, accepted)
     }
 
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if step == Step::SetAside {
+            // Another database may have taken the node.
+            check_edits(&ctx.cluster.conf().await?, &self.creation.edits)?;
+        }
+        Ok(())
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         let Creation { service, edits, nodes, query, secrets, .. } = &self.creation;
         match step {
             Step::Passwords => generate_secrets(ctx, secrets, nodes).await,
-            Step::SetAside => {
-                // A task can be retried long after its review, when another database has taken the node.
-                check_edits(&ctx.cluster.conf().await?, edits)?;
-                Ok(ctx.call(calls::SET_COPY_ASIDE, query).await?.text)
-            }
+            Step::SetAside => Ok(ctx.call(calls::SET_COPY_ASIDE, query).await?.text),
             Step::Save => {
                 let missing = |text: &str| Ok(if is_saved(text, service) { Vec::new() } else { edits.clone() });
                 ctx.change_conf(sentence!("{subject} added", subject = service.name), &missing).await.map(saved)

@@ -13,6 +13,7 @@ mod cluster;
 mod context;
 pub mod entries;
 mod failure;
+mod guard;
 mod managers;
 mod procedure;
 mod runner;

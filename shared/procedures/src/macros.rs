@@ -61,6 +61,9 @@ macro_rules! plans {
         }
 
         impl Plan {
+            /// The name of every procedure, for the test that none lacks its fault test.
+            pub const NAMES: &[&str] = &[$(stringify!($variant)),+];
+
             pub fn procedure(&self) -> &dyn AnyProcedure {
                 match self {
                     $(Self::$variant(procedure) => &**procedure,)+

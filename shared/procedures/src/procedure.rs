@@ -42,6 +42,12 @@ pub(crate) trait Procedure: Sync {
         async { Ok(()) }
     }
 
+    /// Fails unless the premise of a step that deletes, overwrites or switches data holds now. It runs before every
+    /// attempt, because a task can be retried long after its review. Changes nothing; `guard` has the usual premises.
+    fn guard(&self, _step: Self::Step, _ctx: &Context<'_>) -> impl Future<Output = Result<()>> + Send {
+        async { Ok(()) }
+    }
+
     /// Runs a step, which may have run before in part or whole. Returns a sentence about its result.
     fn perform(&self, step: Self::Step, ctx: &Context<'_>) -> impl Future<Output = Result<Text>> + Send;
 
@@ -187,10 +193,11 @@ impl<P: Procedure> AnyProcedure for P {
     }
 
     fn perform<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<Text>> {
-        match parse(ctx.step) {
-            Ok(step) => Box::pin(Procedure::perform(self, step, ctx)),
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-        }
+        Box::pin(async move {
+            let step = parse(ctx.step)?;
+            Box::pin(self.guard(step, ctx)).await?;
+            Box::pin(Procedure::perform(self, step, ctx)).await
+        })
     }
 
     fn undo<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<()>> {

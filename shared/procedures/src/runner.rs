@@ -71,7 +71,8 @@ pub async fn admit(procedure: &dyn AnyProcedure, steps: &[StepRecord], cluster: 
 pub async fn run(procedure: &dyn AnyProcedure, cluster: &dyn Cluster, task: &dyn Task) -> Result<End> {
     let was_interrupted = task.steps().await?.iter().any(|step| step.state == StepState::Running);
     let is_resumed = cluster.now().since_ms(task.started()) > AT_ONCE_MS;
-    let mut run = Run { procedure, cluster, task, is_resumed, holder: Holder::new(cluster, was_interrupted) };
+    let mut run =
+        Run { procedure, cluster, task, is_resumed, is_reviewed: false, holder: Holder::new(cluster, was_interrupted) };
     let end = loop {
         if let Some(end) = Box::pin(run.next_stage()).await? {
             break end;
@@ -85,7 +86,7 @@ pub async fn run(procedure: &dyn AnyProcedure, cluster: &dyn Cluster, task: &dyn
 pub async fn cancel(procedure: &dyn AnyProcedure, cluster: &dyn Cluster, task: &dyn Task) -> Result<()> {
     let steps = task.steps().await?;
     let Some(step) = open_steps(&steps).next() else { return Ok(()) };
-    let undone = procedure.undo(&Context { cluster, task, step, is_resumed: false }).await;
+    let undone = procedure.undo(&Context { cluster, task, step, is_resumed: false, is_reviewed: false }).await;
     if step.state != StepState::Failed && procedure.terms(step)?.claim != Claim::Nothing {
         ask(cluster, LeaseAction::End, &Lease { holder: task.id().to_owned(), ..lease(Claim::Nothing, &[]) }).await?;
     }
@@ -97,6 +98,7 @@ struct Run<'a> {
     cluster: &'a dyn Cluster,
     task: &'a dyn Task,
     is_resumed: bool,
+    is_reviewed: bool,
     holder: Holder<'a>,
 }
 
@@ -105,7 +107,13 @@ impl<'a> Run<'a> {
     where
         'a: 's,
     {
-        Context { cluster: self.cluster, task: self.task, step, is_resumed: self.is_resumed }
+        Context {
+            cluster: self.cluster,
+            task: self.task,
+            step,
+            is_resumed: self.is_resumed,
+            is_reviewed: self.is_reviewed,
+        }
     }
 
     /// Returns `None` if there is more to do.
@@ -156,6 +164,7 @@ impl<'a> Run<'a> {
                     .await?;
             }
             self.holder.during(procedure.review(cluster)).await?;
+            self.is_reviewed = true;
         }
         // Hours can pass in line.
         wished_end(task, may_stop).await

@@ -81,11 +81,16 @@ impl Storage {
         Ok((findings, steps))
     }
 
-    async fn prepare(&self, ctx: &Context<'_>) -> Result<Text> {
+    fn step_of(&self, ctx: &Context<'_>) -> Result<storage::Step> {
         let node = ctx.node()?;
         let stage = usize::try_from(ctx.step.stage - 1).ok().and_then(|place| self.stages.get(place));
         let step = stage.into_iter().flatten().find(|(own, _)| own == node).map(|(_, step)| step.clone());
-        let step = step.ok_or_else(|| Failure::refused("this task has no such step"))?;
+        step.ok_or_else(|| Failure::refused("this task has no such step"))
+    }
+
+    async fn prepare(&self, ctx: &Context<'_>) -> Result<Text> {
+        // In a retry, a disk may have other data than the administrator has given up.
+        let step = if ctx.is_reviewed { self.step_of(ctx)? } else { self.step_of(ctx)?.without_erasing() };
         let password = ctx.task.secret(ctx.step);
         if password.is_none() && matches!(step, storage::Step::LogIn { user: Some(_), .. }) {
             return Err(Failure::refused(
@@ -132,6 +137,13 @@ impl Procedure for Storage {
         let (findings, now) = Self::plan(cluster, &self.plan).await?;
         refuse_errors(&findings)?;
         if now.as_ref() == Some(self) { Ok(()) } else { Err(outdated()) }
+    }
+
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if step == Step::Prepare && matches!(self.step_of(ctx)?, storage::Step::ConnectDrbd { discard: true, .. }) {
+            crate::guard::require_consent(ctx)?;
+        }
+        Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

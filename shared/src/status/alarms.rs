@@ -36,6 +36,8 @@ pub enum AlarmKind {
     DuplicateUnit,
     /// The node had containers of a service that runs on another node.
     DuplicateContainer,
+    /// A replicated folder is full or has no service, or files were written to its mount point instead.
+    Folder,
     /// corosync cannot save its state, and will exit at the next change of the membership.
     CorosyncStateUnwritable,
     /// The node cannot save configurations, or which services are disabled.

@@ -17,6 +17,13 @@ pub(crate) fn samples() -> Vec<String> {
 
 pub(crate) fn check(text: &str) {
     management::setup::balancer::read_table(text);
+    // The text as the superblock of a folder, with the magic number of ext4.
+    let mut superblock: Vec<u8> = text.bytes().chain([0]).cycle().take(1024).collect();
+    superblock[0x38..0x3A].copy_from_slice(&[0x53, 0xEF]);
+    for bytes in [text.as_bytes(), &superblock] {
+        let is_marked = ["ricci", "tmp-", "out-"].iter().any(|mark| text.contains(mark));
+        assert!(is_marked || !management::setup::folders::Contents::read(bytes).may_free(None));
+    }
     let disk = management::setup::storage::sbd::SbdDisk::read(text, text);
     assert!(disk.is_none_or(|disk| text.contains("(msgwait)") && disk.slots.len() <= text.lines().count()));
     assert!(management::setup::storage::sbd::watched(text).is_none_or(|(path, _)| text.contains(path)));

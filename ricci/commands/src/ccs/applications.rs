@@ -57,15 +57,23 @@ pub(super) fn add_folder(options: &Options, host: Remote, words: &[String]) -> R
 }
 
 pub(super) fn grow_folder(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
-    let [name, size] = words else { return Err(options.misused()) };
+    let (name, size) = match words {
+        [name, size] => (name, size.clone()),
+        [name, number, unit] if unit.starts_with(char::is_alphabetic) => (name, format!("{number} {unit}")),
+        _ => return Err(options.misused()),
+    };
     let nodes = nodes(options, host)?;
-    carry_out(options, &nodes, block_on(GrowFolder::plan(&nodes, name, size.strip_prefix("size=").unwrap_or(size)))?)
+    carry_out(options, &nodes, block_on(GrowFolder::plan(&nodes, name, size.strip_prefix("size=").unwrap_or(&size)))?)
 }
 
 pub(super) fn remove_folder(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
-    let [name] = words else { return Err(options.misused()) };
-    let nodes = nodes(options, host)?;
-    carry_out(options, &nodes, block_on(RemoveFolder::plan(&nodes, name))?)
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let ([discard], nodes) = (take("rmfolder", rest, ["discard"])?, nodes(options, host)?);
+    let removal = match discard {
+        Some(typed) => block_on(RemoveFolder::discard(&nodes, name, &typed))?,
+        None => block_on(RemoveFolder::plan(&nodes, name))?,
+    };
+    carry_out(options, &nodes, removal)
 }
 
 pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {

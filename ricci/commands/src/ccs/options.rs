@@ -152,7 +152,7 @@ Backups of PostgreSQL (all but --rmbackup require -h):
 Replicated folders and Compose applications (require -h; all have --dry-run):
   --addfolder NAME mountpoint=DIR size=SIZE [service=SERVICE] [source=NODE]
               [nodes=NODE,NODE] [space=NODE/GROUP|DISK|file,...] [erase=DISK]
-  --growfolder NAME SIZE  --rmfolder NAME (one node keeps the files)
+  --growfolder NAME SIZE  --rmfolder NAME [discard=NAME]
   --addapp NAME directory=DIR address=ADDRESS size=SIZE|data=shared [OPTIONS]
   --updateapp NAME [images=pull|local|former|same]
 Shared storage (requires -h):
@@ -310,7 +310,8 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("testrestore", "SERVICE", SERVICE, "restore a database into a scratch folder").then("[OPTIONS]"),
     long_value("addfolder", "NAME", NOTHING, "replicate a folder of a service between two nodes").then("OPTIONS"),
     long_value("growfolder", "NAME", NOTHING, "enlarge a replicated folder").then("SIZE"),
-    long_value("rmfolder", "NAME", NOTHING, "end the replication of a folder; one node keeps the files"),
+    long_value("rmfolder", "NAME", NOTHING, "end the replication of a folder; one node keeps the files")
+        .then("[OPTIONS]"),
     long_value("addapp", "NAME", NOTHING, "make a project of Docker Compose a service").then("OPTIONS"),
     long_value("updateapp", "SERVICE", SERVICE, "give an application new images on all nodes").then("[OPTIONS]"),
     long("lsstorage", "list disks, volumes and iSCSI sessions of all nodes"),

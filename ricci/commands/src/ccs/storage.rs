@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use management::setup::folders::words::attach_or_remove;
 use management::setup::storage::{NodeFacts, NodeStorage, check_sbd, size_text};
 use procedures::storage::{Storage, facts};
 use shared::conf::load_view;
@@ -94,6 +95,9 @@ fn render_states(text: &mut String, storage: &NodeStorage) {
     for resource in &storage.drbd {
         let role = if resource.primary { "primary" } else { "secondary" };
         let _ = writeln!(text, "  drbd: {}, {role}. {}", resource.name, resource.describe());
+    }
+    for (name, mountpoint) in &storage.unused_folders {
+        let _ = writeln!(text, "  unused folder: {name}. {}", attach_or_remove(name, mountpoint));
     }
     for disk in storage.sbd.iter().flat_map(|sbd| &sbd.disks) {
         let path = disk.paths.first().map_or("", String::as_str);

@@ -40,6 +40,7 @@ pub(super) enum Source {
     Containers,
     Disks,
     Duplicates,
+    Folders,
     Links,
     Watchdog,
 }

@@ -3,6 +3,7 @@
 //! services that run elsewhere.
 
 mod containers;
+mod folder_alarms;
 mod folders;
 
 use std::sync::Arc;
@@ -42,7 +43,11 @@ fn local(status: &ClusterStatus) -> Option<&NodeStatus> {
 impl Observer {
     /// Runs until the driver ends. A hanging Docker does not delay the state of DRBD.
     pub(crate) async fn run(self) {
-        tokio::join!(self.clone().observe_folders(), self.observe_containers());
+        tokio::join!(
+            self.clone().observe_folders(),
+            Box::pin(folder_alarms::watch(self.clone())),
+            self.observe_containers()
+        );
     }
 
     async fn observe_folders(mut self) -> Option<()> {

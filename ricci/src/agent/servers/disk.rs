@@ -5,8 +5,10 @@ use std::fs;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Component, Path, PathBuf};
 
+use management::setup::folders::contents;
 use management::setup::storage::FileSystem;
 use management::wire::servers::{Data, SharedDisk};
+pub(in crate::agent) use node::mount_points::is_mounted;
 use shared::sentence;
 use shared::sentence::Sentence;
 
@@ -16,7 +18,9 @@ use crate::agent::problem::ApiError;
 use crate::agent::storage;
 
 /// Where the disk is mounted during the copy.
-pub(in crate::agent) const WORK: &str = "/run/cluster/new-disk";
+pub(in crate::agent) const WORK: &str = "/run/cluster/new-disk/files";
+/// A killed copy closes its files when its last write has ended.
+const UNMOUNT_TRIES: usize = 60;
 /// The copy is made in one directory and renamed to the other, so that an interrupted copy never passes as data.
 const INCOMPLETE: &str = ".ricci-incomplete-copy";
 const COMPLETE: &str = ".ricci-complete-copy";
@@ -38,11 +42,6 @@ pub(super) async fn data(directory: &Path, mountpoint: &Path, user_id: Option<u3
     };
     let is_shared = is_on_shared_file_system(&directory).await;
     Data { directory, mountpoint, bytes, user_id, is_shared }
-}
-
-pub(in crate::agent) fn is_mounted(directory: &Path) -> bool {
-    let device = |path: &Path| fs::metadata(path).ok().map(|about| about.dev());
-    device(directory).is_some_and(|own| Some(own) != device(&directory.join("..")))
 }
 
 async fn find(device: &str) -> Result<Option<PathBuf>, ApiError> {
@@ -114,10 +113,23 @@ pub(in crate::agent) async fn fill(
         return Err(ApiError::refused(sentence!("the disk {id} is in use: {users}", id = device, users)));
     }
     if may_format && storage::is_empty(&device).await? {
+        if storage::has_damaged_ext4(&device).await {
+            return Err(ApiError::refused(sentence!(
+                "{device} has a damaged file system; repair it with e2fsck, or replace it with mkfs.ext4",
+                device
+            )));
+        }
         storage::make_local_file_system(&device, FileSystem::Ext4).await?;
     }
-    create_directory(work).await?;
-    let done = if while_mounted(&device, work, Box::pin(copy(directory, work))).await? {
+    let copy = async {
+        if !work.join(COMPLETE).exists()
+            && entries(work).iter().all(|it| it.ends_with(INCOMPLETE) || it.ends_with("lost+found"))
+        {
+            node::mount_points::record_copy(directory).await?;
+        }
+        copy(directory, work).await
+    };
+    let done = if while_at_work(&device, Box::pin(copy)).await? {
         sentence!("{directory} copied to {device}", directory = text(directory), device)
     } else {
         sentence!("{device} already contains files, which the service will use", device)
@@ -133,8 +145,26 @@ pub(in crate::agent) async fn while_mounted<T>(
     let directory = text(directory);
     run("mount", &[device, &directory]).await?;
     let result = work.await;
-    run("umount", &[&directory]).await?;
-    result
+    for _ in 0..UNMOUNT_TRIES {
+        if run("umount", &[&directory]).await.is_ok() {
+            return result;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+    }
+    run("umount", &[&directory]).await.and(result)
+}
+
+/// Mounts the device at `WORK`, where the owners of its files cannot reach them.
+pub(in crate::agent) async fn while_at_work<T>(
+    device: &str,
+    work: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    // Left by a ricci that was killed.
+    for place in [WORK, contents::WORK].into_iter().filter(|place| is_mounted(Path::new(place))) {
+        run("umount", &[place]).await?;
+    }
+    run("install", &["-d", "-m", "700", contents::WORK, WORK]).await?;
+    while_mounted(device, Path::new(WORK), work).await
 }
 
 /// Returns whether the target has the files of the source now.

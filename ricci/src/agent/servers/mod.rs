@@ -31,7 +31,7 @@ use super::app::App;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::Manager;
-use super::storage;
+use super::storage::folder_data::{Filling, while_unserved};
 
 pub(super) use backups::{follow_backup_work, inspect_repository};
 pub use config::read_server_config;
@@ -148,7 +148,7 @@ pub(super) async fn step(
             Step::Data => {
                 let prepare = Box::pin(prepare_data(setup, credentials.as_ref()));
                 match setup.device.as_deref().filter(|_| setup.format).and_then(drbd::resource_of) {
-                    Some(folder) => Box::pin(storage::while_new_primary(&app, folder, prepare)).await,
+                    Some(folder) => Box::pin(while_unserved(&app, folder, Filling::Whole, prepare)).await,
                     None => prepare.await,
                 }
             }

@@ -30,7 +30,12 @@ pub(in crate::agent) async fn output(program: &str, arguments: &[&str]) -> Resul
 }
 
 /// Runs a program with this input, and accepts any exit code. `password` is masked in its errors.
-pub(super) async fn feed(program: &str, arguments: &[&str], input: &str, password: &str) -> Result<Ended, ApiError> {
+pub(in crate::agent) async fn feed(
+    program: &str,
+    arguments: &[&str],
+    input: &str,
+    password: &str,
+) -> Result<Ended, ApiError> {
     let wait = if ["cp", "sync", "rm"].contains(&program) { COPY_WAIT } else { STEP_WAIT };
     let run = Run { program: Path::new(program), arguments, environment: &[], stdin: input.as_bytes(), wait };
     let ended = run.end().await?;

@@ -1,8 +1,9 @@
 //! Erases disks and creates file systems, with the checks that protect existing data.
 
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 
+use management::setup::folders::Contents;
 use management::setup::storage::{FileSystem, sbd};
 use management::wire::api::ProblemCode;
 use rustix::fs::OFlags;
@@ -114,6 +115,24 @@ pub(in crate::agent) async fn is_empty(device: &str) -> Result<bool, ApiError> {
     }
 }
 
+/// Whether a device without a signature has a spare superblock of ext4, from which e2fsck can repair it. wipefs leaves
+/// the UUID in the first superblock, so a disk that was wiped on purpose does not count.
+pub(in crate::agent) async fn has_damaged_ext4(device: &str) -> bool {
+    const UUID: std::ops::Range<usize> = 0x68..0x78;
+    let device = device.to_owned();
+    off_loop(move || {
+        let read = |at: u64| {
+            let mut block = [0; 1024];
+            std::fs::File::open(&device).and_then(|file| file.read_exact_at(&mut block, at)).ok().map(|()| block)
+        };
+        // With blocks of 1, 2 and 4 KB.
+        let spares = [8193 << 10, 16384 << 11, 32768 << 12].into_iter().filter_map(read);
+        let spares = Vec::from_iter(spares.filter(|spare| !Contents::read(spare).id.is_empty()));
+        !spares.is_empty() && read(1024).is_none_or(|first| spares.iter().all(|spare| spare[UUID] != first[UUID]))
+    })
+    .await
+}
+
 pub(super) async fn begins_with_zeros(device: &str) -> Result<bool, ApiError> {
     Ok(read_start(device).await?.iter().all(|byte| *byte == 0))
 }
@@ -131,9 +150,20 @@ pub(super) fn unreadable(device: &str, error: &std::io::Error) -> ApiError {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::FileExt as _;
-
     use super::*;
+
+    #[tokio::test]
+    async fn damaged_file_system_is_told_from_a_blank_and_a_wiped_disk() {
+        let volume = tempfile::NamedTempFile::new().expect("file");
+        volume.as_file().set_len(600 << 20).expect("size");
+        let path = volume.path().to_str().expect("path");
+        assert!(!has_damaged_ext4(path).await);
+        run("mkfs.ext4", &["-q", path]).await.expect("file system");
+        run("wipefs", &["--all", path]).await.expect("wiped");
+        assert!(!has_damaged_ext4(path).await);
+        volume.as_file().write_all_at(&[0; 1024], 1024).expect("written");
+        assert!(is_empty(path).await.expect("readable") && has_damaged_ext4(path).await);
+    }
 
     #[tokio::test]
     async fn only_a_readable_volume_without_file_system_is_empty() {

@@ -13,7 +13,7 @@ use crate::agent::app::App;
 use crate::agent::problem::ApiError;
 use node::files;
 
-pub(super) const FOLDER: &str = "/etc/drbd.d";
+pub(super) const FOLDER: &str = node::folders::DEFINITIONS;
 /// DRBD tries to connect every 10 s.
 const CONNECT_WAIT_S: u32 = 45;
 
@@ -24,8 +24,8 @@ pub(super) async fn read() -> Result<Vec<Resource>, String> {
     }
     let dump = end_of("drbdadm", &["dump-xml"]).await.map_err(|_| "drbdadm does not respond".to_owned())?;
     let states = tokio::fs::read_to_string("/proc/drbd").await.unwrap_or_default();
-    if !states.is_empty() && !states.starts_with("version: 8.") {
-        return Err("only DRBD 8.4 is supported".to_owned());
+    if let Some(version) = node::folders::unsupported_drbd().await {
+        return Err(format!("only DRBD 8.4 is supported, but the node has {version}"));
     }
     match dump.code {
         _ if dump.stderr.contains("no resources defined") => Ok(Vec::new()),
@@ -81,7 +81,7 @@ pub(super) async fn format(name: &str, kind: FileSystem) -> Result<Sentence, Api
 }
 
 /// If neither disk has data, the initial synchronization is unnecessary.
-async fn skip_first_copy(name: &str) -> Result<(), ApiError> {
+pub(super) async fn skip_first_copy(name: &str) -> Result<(), ApiError> {
     wait_connected(&find(name).await?).await?;
     if run("drbdadm", &["dstate", name]).await?.stdout.trim() == "Inconsistent/Inconsistent" {
         run("drbdadm", &["new-current-uuid", "--clear-bitmap", &format!("{name}/0")]).await?;
@@ -111,26 +111,6 @@ pub(in crate::agent) async fn require_unused(app: &App, name: &str) -> Result<()
         }
         None => Ok(()),
     }
-}
-
-/// Like `while_primary`, for a replicated folder that no service has used yet. What an earlier attempt has copied may
-/// be outdated, so the device is blank.
-pub(in crate::agent) async fn while_new_primary<T>(
-    app: &App,
-    name: &str,
-    work: impl Future<Output = Result<T, ApiError>>,
-) -> Result<T, ApiError> {
-    super::folder_space::find(name).await?;
-    require_unused(app, name).await?;
-    skip_first_copy(name).await?;
-    let blank = async {
-        let device = drbd::device(name);
-        // Left by a ricci that was killed.
-        let _ = end_of("umount", &["--all-targets", &device]).await;
-        run("wipefs", &["--all", &device]).await?;
-        work.await
-    };
-    while_primary(name, blank).await
 }
 
 async fn format_if_empty(device: &str, kind: FileSystem) -> Result<(), ApiError> {

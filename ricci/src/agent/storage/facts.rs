@@ -93,6 +93,7 @@ pub(super) async fn read() -> Result<NodeStorage, ApiError> {
         platform: node::distribution::platform(),
         multipath_running: Some(multipath::is_running().await),
         unlisted_groups: groups.unlisted,
+        unused_folders: BTreeMap::new(),
         lacks_copies: false,
     })
 }

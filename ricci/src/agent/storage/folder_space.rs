@@ -1,12 +1,15 @@
 //! Takes, enlarges and frees the space of a replicated folder, and runs DRBD on it. The file in /etc/drbd.d is the only
 //! record of a folder; `packaging/drbd/folder_space` reads it at boot.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use management::setup::folders::contents::{BLANK, SUPERBLOCK};
 use management::setup::folders::{self, Backing, FILES, Space};
 use management::setup::storage::drbd::{self, Definition};
 use management::setup::storage::size_text;
-use node::files;
+use node::files::{self, FileError};
 use shared::sentence;
 use shared::sentence::Sentence;
 
@@ -89,7 +92,14 @@ pub(in crate::agent) async fn create(
     }
     let present = files::read(&path)?;
     let taken = if *space == Space::File { Space::file(name) } else { device };
-    if present.as_ref().map_or_else(|| Path::new(&taken).exists(), |present| present != text.as_bytes()) {
+    // A task of release 0.4.0 can be retried.
+    let differs =
+        |present: &Vec<u8>| present != text.as_bytes() && present != text.replace("c-max-rate 2G; ", "").as_bytes();
+    let has_volume = match space.volume(name).filter(|_| present.is_none()) {
+        Some((group, volume)) => end_of("lvm", &["lvs", &format!("{group}/{volume}")]).await?.code == Some(0),
+        None => false,
+    };
+    if present.as_ref().map_or_else(|| has_volume || Path::new(&taken).exists(), differs) {
         let path = if present.is_some() { path.display().to_string() } else { taken };
         return Err(refused(&sentence!("the file {path} already exists; choose another name", path)));
     }
@@ -102,13 +112,34 @@ pub(in crate::agent) async fn create(
         return Err(error);
     }
     if end_of("drbdsetup", &["status", name]).await?.code != Some(0) {
+        // New metadata would make DRBD overwrite what an earlier attempt has left, and a service may have used.
+        let is_new = present.is_none() || !super::folder_data::contents(name).await?.state.has_files();
         take(name, space, size_mb).await?;
         helper("attach", name).await?;
         run("udevadm", &["settle"]).await?;
-        run("drbdadm", &["create-md", "--force", name]).await?;
+        if is_new {
+            mark_blank(space.device(name)).await?;
+            run("drbdadm", &["create-md", "--force", name]).await?;
+        }
     }
     run("systemctl", &["enable", "--now", &format!("drbd@{name}.target")]).await?;
     Ok(sentence!("DRBD resource {name} started", name))
+}
+
+/// Tells a folder that never had a file system from one whose superblock is damaged.
+async fn mark_blank(device: String) -> Result<(), ApiError> {
+    let (path, mut block) = (PathBuf::from(device), BLANK.to_vec());
+    block.resize(SUPERBLOCK.len(), 0);
+    let written = files::off_loop(move || {
+        let write = |file: File| file.write_all_at(&block, SUPERBLOCK.start as u64).and_then(|()| file.sync_all());
+        File::options().write(true).open(&path).and_then(write).map_err(|source| FileError {
+            doing: "write",
+            path,
+            source,
+        })
+    });
+    written.await?;
+    run("udevadm", &["settle"]).await.map(drop)
 }
 
 async fn take(name: &str, space: &Space, size_mb: u64) -> Result<(), ApiError> {
@@ -146,8 +177,8 @@ pub(in crate::agent) async fn enlarge(name: &str, size_mb: u64) -> Result<Senten
 }
 
 /// Also removes what an interrupted `create` has left.
-pub(in crate::agent) async fn destroy(name: &str) -> Result<Sentence, ApiError> {
-    let Some(Folder { space, .. }) = read(name).await? else { return Ok(sentence!("space freed")) };
+pub(super) async fn destroy(name: &str) -> Result<(), ApiError> {
+    let Some(Folder { space, .. }) = read(name).await? else { return Ok(()) };
     // Fails while the device is in use.
     run("drbdsetup", &["down", name]).await?;
     run("systemctl", &["disable", "--now", &format!("drbd@{name}.target")]).await?;
@@ -168,7 +199,7 @@ pub(in crate::agent) async fn destroy(name: &str) -> Result<Sentence, ApiError> 
         }
     }
     files::remove(&definition_file(name)?)?;
-    Ok(sentence!("space freed"))
+    Ok(())
 }
 
 async fn release_disks(group: &str) -> Result<(), ApiError> {

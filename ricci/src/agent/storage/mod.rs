@@ -7,6 +7,7 @@ mod devices_file;
 mod disk;
 mod drbd;
 mod facts;
+pub(super) mod folder_data;
 pub(super) mod folder_space;
 mod inspection;
 mod iscsi;
@@ -31,8 +32,8 @@ use super::problem::ApiError;
 use node::process::{Ended, Run};
 
 pub(super) use claims::{users, writers};
-pub(super) use disk::{is_empty, make_local_file_system};
-pub(super) use drbd::{require_unused, while_new_primary, while_primary};
+pub(super) use disk::{has_damaged_ext4, is_empty, make_local_file_system};
+pub(super) use drbd::{require_unused, while_primary};
 pub(super) use inspection::inspect;
 pub(super) use iscsi::targets;
 pub(super) use sbd::remove as remove_sbd;
@@ -43,8 +44,10 @@ const SYSTEM_FOLDERS: [&str; 2] = ["/usr/sbin", "/usr/bin"];
 /// Making a file system on a large disk takes the longest.
 const WAIT: Duration = Duration::from_secs(100);
 
-pub(super) async fn read() -> Result<NodeStorage, ApiError> {
-    facts::read().await
+pub(super) async fn read(app: &App) -> Result<NodeStorage, ApiError> {
+    let conf = super::conf::read(app).await.ok().flatten().and_then(|(_, text)| shared::conf::load_view(&text));
+    let unused_folders = conf.as_ref().map_or_else(node::folders::all, node::folders::unused);
+    Ok(NodeStorage { unused_folders, ..facts::read().await? })
 }
 
 /// Runs a step. Only one runs at a time.
@@ -77,7 +80,10 @@ pub(super) async fn perform(app: &App, who: &str, request: StepRequest) -> Resul
         Step::AddJournals { group, volume, journals } => locks::add_journals(&group, &volume, journals).await?,
         Step::ConvertGroup { group, shared } => lvm::convert(&group, shared).await?,
         Step::CreateDrbd { definition, disk, erase } => drbd::create(&definition, &disk, erase).await?,
-        Step::FormatDrbd { resource, file_system } => drbd::format(&resource, file_system).await?,
+        Step::FormatDrbd { resource, file_system } => {
+            require_unused(app, &resource).await?;
+            drbd::format(&resource, file_system).await?
+        }
         Step::ConnectDrbd { resource, discard } => drbd::connect(&resource, discard).await?,
         Step::PrepareSbd { new_disks } => sbd::prepare(&new_disks).await?,
         Step::FormatSbd { disks, timeout_s, erase } => sbd::format(&disks, timeout_s, &erase).await?,

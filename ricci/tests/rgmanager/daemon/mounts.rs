@@ -57,10 +57,25 @@ fn inside() {
         service(now).is_some_and(|web| web.restarts > restarts && web.state == ServiceState::Started) && whole(now)
     });
 
-    let busy = [sits_in("/mnt/again"), sits_in("/mnt/data")];
+    // Like an interactive shell, it ignores SIGTERM.
+    let mut shell = Command::new("sh");
+    let mut shell = shell
+        .args(["-c", "trap '' TERM; echo; exec sleep 100000"])
+        .current_dir("/mnt/data")
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    std::io::Read::read_exact(shell.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+    let (named, mut bystander) =
+        (format!("({}) keeps /mnt/data busy; killing it", shell.id()), sits_in("/run/story/source"));
+    let busy = [sits_in("/mnt/again"), sits_in("/mnt/data"), shell];
     let outcome = request("stop", Verb::Stop { service: ServiceName::parse("web") });
     assert_eq!(outcome.code, ResultCode::Success, "{outcome:?}\n{}", log_text());
     assert!(!mounted("/mnt/again") && !mounted("/mnt/data"), "{}", log_text());
+    assert!(log_text().contains(&named), "{}", log_text());
+    assert!(bystander.try_wait().unwrap().is_none(), "the source of a bind mount is no part of it");
+    bystander.kill().unwrap();
+    bystander.wait().unwrap();
     for mut child in busy {
         let signal = child.wait().unwrap().signal();
         assert!([Signal::TERM, Signal::KILL].map(|known| Some(known.as_raw())).contains(&signal), "{signal:?}");

@@ -50,6 +50,8 @@ pub mod path {
     pub const SERVER_STEP: &str = "/v1/servers/step";
     /// POST `FolderQuery` → `FolderFacts`: the place and the space of a replicated folder on this node.
     pub const FOLDER_INSPECTION: &str = "/v1/folders/inspection";
+    /// POST `FolderQuery` → `FolderData`: which data a replicated folder has, and the progress of its copy.
+    pub const FOLDER_DATA: &str = "/v1/folders/data";
     /// POST `FolderStep` → `StorageStepDone`: creates, fills, enlarges or removes a replicated folder.
     pub const FOLDER_STEP: &str = "/v1/folders/step";
     /// POST `ProjectQuery` → `ProjectFacts`: the project of Docker Compose in a directory.

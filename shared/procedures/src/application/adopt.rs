@@ -74,13 +74,7 @@ fn changes(wanted: &Wanted, (node, found): (&NodeName, &Found)) -> Vec<Sentence>
         Some(sentence!("Stop and remove the containers on {node}: {names}", node, names)),
         (!volumes.is_empty())
             .then(|| sentence!("Move these volumes into {directory}/.cluster: {volumes}", directory, volumes)),
-        (wanted.data != Data::Shared).then(|| {
-            sentence!(
-                "Copy {directory} from {node} into the folder. The originals stay below the mount",
-                directory,
-                node
-            )
-        }),
+        (wanted.data != Data::Shared).then(|| folders::words::copy_in(directory, node)),
         Some(sentence!("Start the project as the service {name} at {address}", name, address)),
     ];
     all.into_iter().flatten().collect()
@@ -145,6 +139,10 @@ impl AddApplication {
         }
         // A task can be retried long after its review, when another service has taken the address.
         check_edits(&text, &self.edits(&text))?;
+        if let Some(layout) = &self.layout {
+            crate::guard::require_unserved(ctx, layout.name()).await?;
+            folder::fill_first(ctx, layout.name()).await?;
+        }
         let copy = async {
             let stopped = run(ctx, ApplicationStep::Stop { application: application() }).await?;
             let Some(layout) = &self.layout else { return Ok(stopped) };

@@ -1,10 +1,11 @@
-//! Adds a replicated folder to a service, with the files that one node has at its mount point.
+//! Adds a replicated folder to a service, with the files that one node has at its mount point. A folder that has lost
+//! its service is attached with the files that it has.
 
 use calls::claims::Claim;
 use management::setup::databases::Review;
-use management::setup::folders::{self, FolderQuery, FolderStep, Layout, NewFolder, edits};
+use management::setup::folders::{self, Existing, FolderQuery, Layout, NewFolder, edits, words};
 use serde::{Deserialize, Serialize};
-use shared::conf::Document;
+use shared::conf::{Document, Edit};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -12,23 +13,40 @@ use shared::sentence::{Sentence, Text};
 use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, saved};
 use crate::database::{digest, require_in_service, require_same};
-use crate::failure::{Failure, Result};
+use crate::failure::{Failure, Result, outdated};
+use crate::guard;
 use crate::procedure::{Procedure, Stage, Terms, called};
 
 steps! {
     Key = "service-passwords": "Store the passwords",
     Create = "folder-create": "Create the copy",
-    /// Stops the service, copies, and saves. A repetition copies again, because the service may have run meanwhile.
+    /// Copies, stops the service, copies the rest, and saves. A repetition does all that again.
     Move = "folder-move": "Move the files",
     Start = "service-start": "Start and test the service",
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Folder {
+    New(Box<Layout>),
+    Existing(Existing),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddFolder {
     pub service: ServiceName,
-    pub layout: Layout,
+    layout: Folder,
+    /// Where the service last ran before the review.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_node: Option<NodeName>,
     /// The entries, and the `digest` of their review.
     accepted: (NewFolder, String),
+}
+
+async fn last_node(cluster: &dyn Cluster, service: &ServiceName) -> Option<NodeName> {
+    let view = cluster.view().await;
+    let own = view.live()?.service(service)?;
+    own.owner.clone().or_else(|| own.last_owner.clone())
 }
 
 impl AddFolder {
@@ -51,39 +69,88 @@ impl AddFolder {
         require_in_service(cluster, &wanted.nodes).await?;
         let query = FolderQuery { name: wanted.name.clone(), mountpoint: Some(wanted.mountpoint.clone()) };
         let survey = super::survey(cluster, &wanted.nodes, &query).await?;
-        let owner = cluster.view().await.live().and_then(|status| status.service(service)?.owner.clone());
-        let (mut review, layout) = folders::review_folder(&wanted, &conf, &survey, owner.as_ref(), 0);
-        let Some(layout) = layout else { return Ok((review, None)) };
-        check_edits(&text, &edits::add(&Document::parse(&text).0, service, &layout)?)?;
-        let nodes = layout.spaces.keys().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
-        let (directory, node) = (&layout.mountpoint, &layout.source);
-        let changes = [
-            sentence!("Stop {service} during the copy", service = name),
-            sentence!(
-                "Copy {directory} from {node} into the folder. The originals stay below the mount",
-                directory,
-                node
-            ),
-            sentence!("Let {service} run only on {node}", service = name, node = nodes),
-        ];
-        review.changes.extend(changes.map(Text::from));
-        let accepted = (entries.clone(), digest(&review));
-        Ok((review, Some(Self { service: service.clone(), layout, accepted })))
+        let last_node = last_node(cluster, service).await;
+        let (mut review, layout) = match folders::review_existing(&wanted, &conf, &survey, last_node.as_ref()) {
+            Some((review, existing)) => (review, Some(Folder::Existing(existing))),
+            None => {
+                let (review, layout) = folders::review_folder(&wanted, &conf, &survey, last_node.as_ref(), 0);
+                (review, layout.map(Box::new).map(Folder::New))
+            }
+        };
+        let Some(layout) = layout.filter(|_| !review.has_errors()) else { return Ok((review, None)) };
+        let mut plan = Self { service: service.clone(), layout, last_node, accepted: (entries.clone(), String::new()) };
+        check_edits(&text, &plan.edits(&text)?)?;
+        let Existing { mountpoint, mut nodes, kept, .. } = plan.folder();
+        let changes = match nodes.first().filter(|_| kept.is_none()) {
+            Some(source) => vec![
+                words::copy_in(&mountpoint, source),
+                sentence!("Stop {service} for the last changes of the copy", service = name),
+            ],
+            None => vec![sentence!("Restart {service} on the folder", service = name)],
+        };
+        nodes.sort();
+        let nodes = nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
+        let confined = sentence!("Let {service} run only on {node}", service = name, node = nodes);
+        review.changes.extend(changes.into_iter().chain([confined]).map(Text::from));
+        plan.accepted.1 = digest(&review);
+        Ok((review, Some(plan)))
+    }
+
+    fn folder(&self) -> Existing {
+        match &self.layout {
+            Folder::New(layout) => Existing::after(layout),
+            Folder::Existing(existing) => existing.clone(),
+        }
+    }
+
+    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        Ok(edits::attach(&Document::parse(text).0, &self.service, &self.folder())?)
+    }
+
+    fn is_saved(&self, text: &str) -> Result<bool> {
+        match folders::find(&model(text)?, &self.folder().name) {
+            Some((user, _)) if user.name != self.service => Err(outdated()),
+            user => Ok(user.is_some()),
+        }
+    }
+
+    /// Without a folder, a service writes to whichever node it runs on.
+    async fn require_no_newer_files(&self, ctx: &Context<'_>) -> Result<()> {
+        let (Existing { name, mountpoint, kept, .. }, last) =
+            (self.folder(), last_node(ctx.cluster, &self.service).await);
+        let is_expected = kept.is_none() && (last == ctx.step.node || last == self.last_node);
+        let Some(node) = last.filter(|_| !is_expected) else { return Ok(()) };
+        let query = FolderQuery { name, mountpoint: Some(mountpoint.clone()) };
+        if ctx.cluster.call(&node, calls::INSPECT_FOLDER, &query).await?.bytes == 0 {
+            return Ok(());
+        }
+        Err(Failure::refused(sentence!(
+            "{name} may have written to {mountpoint} on {node} since the review; cancel this task, and start it again",
+            name = self.service.bare(),
+            mountpoint,
+            node
+        )))
     }
 
     async fn move_files(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (service, name) = (&self.service, self.layout.name());
-        if folders::find(&model(&ctx.cluster.conf().await?)?, name).is_some() {
+        let (service, Existing { name, kept, .. }) = (&self.service, &self.folder());
+        if self.is_saved(&ctx.cluster.conf().await?)? {
             return Ok(saved(None));
         }
-        super::pause(ctx, service).await?;
-        let copied = super::run(ctx, FolderStep::Fill { name: name.to_owned() }).await;
-        let copied = super::resume_after(ctx, service, copied).await?;
-        let add = |text: &str| Ok(edits::add(&Document::parse(text).0, service, &self.layout)?);
-        let version = ctx
-            .change_conf(sentence!("folder {name} added to {service}", name, service = service.bare()), &add)
-            .await?;
-        Ok(Text::clauses([copied, saved(version)]))
+        if kept.is_none() {
+            super::fill_first(ctx, name).await?;
+            // That can take hours.
+            self.require_no_newer_files(ctx).await?;
+        }
+        let last_pass = async {
+            let copied =
+                if kept.is_none() { super::fill_last(ctx, name).await? } else { sentence!("the data is ready").into() };
+            self.require_no_newer_files(ctx).await.map(|()| copied)
+        };
+        let copied = super::while_paused(ctx, name, service, Box::pin(last_pass)).await?;
+        let message = sentence!("folder {name} added to {service}", name, service = service.bare());
+        let version = ctx.change_conf(message, &|text| self.edits(text)).await;
+        Ok(Text::clauses([copied, saved(version.map_err(|error| super::left_disabled(error, service))?)]))
     }
 }
 
@@ -91,13 +158,14 @@ impl Procedure for AddFolder {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Creating the folder {name} in {cluster}", name = self.layout.name(), cluster = called(cluster))
+        sentence!("Creating the folder {name} in {cluster}", name = self.folder().name, cluster = called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {
-        let source = &self.layout.source;
-        let create = Stage::on(Step::Create, &self.layout.nodes());
-        vec![Stage::once(Step::Key), create, Stage::at(Step::Move, source), Stage::at(Step::Start, source)]
+        let nodes = self.folder().nodes;
+        let create = [Stage::once(Step::Key), Stage::on(Step::Create, &nodes)];
+        let on_first = [Step::Move, Step::Start].map(|step| Stage::on(step, nodes.get(..1).unwrap_or_default()));
+        create.into_iter().filter(|_| matches!(self.layout, Folder::New(_))).chain(on_first).collect()
     }
 
     fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
@@ -108,12 +176,44 @@ impl Procedure for AddFolder {
         require_same(&Self::plan(cluster, &self.accepted.0).await?.0, &self.accepted.1)
     }
 
-    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
-        match step {
-            Step::Key => super::store_key(ctx, &self.layout).await,
-            Step::Create => super::create(ctx, &self.layout).await,
-            Step::Move => self.move_files(ctx).await,
-            Step::Start => super::resume(ctx, &self.service).await,
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        let (text, folder) = (ctx.cluster.conf().await?, self.folder());
+        match (step, self.is_saved(&text)?) {
+            (Step::Move, false) => {
+                check_edits(&text, &self.edits(&text)?)?;
+                self.require_no_newer_files(ctx).await?;
+                match &folder.kept {
+                    Some(id) => guard::require_identity(ctx, &folder.name, id).await,
+                    None => guard::require_unserved(ctx, &folder.name).await,
+                }
+            }
+            (Step::Start, false) => Err(outdated()),
+            _ => Ok(()),
         }
+    }
+
+    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        match (step, &self.layout) {
+            (Step::Key, Folder::New(layout)) => super::store_key(ctx, layout).await,
+            (Step::Create, Folder::New(layout)) => super::create(ctx, layout).await,
+            (Step::Key | Step::Create, Folder::Existing(_)) => Err(Failure::refused("this task has no such step")),
+            (Step::Move, _) => self.move_files(ctx).await,
+            (Step::Start, _) => super::resume(ctx, &self.service).await,
+        }
+    }
+
+    async fn undo(&self, ctx: &Context<'_>) -> Result<()> {
+        if ![Step::Move.name(), Step::Start.name()].contains(&ctx.step.name.as_str()) {
+            return Ok(());
+        }
+        let folder = self.folder();
+        // The service may have used the folder, and have been deleted and added again without it.
+        if folder.kept.is_none() && !self.is_saved(&ctx.cluster.conf().await?)? {
+            let data = guard::folder_data(ctx, ctx.node()?, &folder.name).await.ok().flatten();
+            if data.is_some_and(|data| data.contents.state == folders::DataState::Served) {
+                return Err(Failure::refused(words::has_served(&folder.name)));
+            }
+        }
+        super::roll_back(ctx, &folder.name, &self.service).await
     }
 }

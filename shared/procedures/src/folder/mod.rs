@@ -2,25 +2,28 @@
 //! with the functions of this file. `management::setup::folders` has the checks.
 
 pub mod add;
+mod files;
 pub mod grow;
 pub mod remove;
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::setup::folders::{FolderQuery, FolderStep, Layout, Survey, secret_name, words};
+use management::setup::folders::{FolderQuery, FolderStep, Layout, Space, Survey, secret_name, words};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{Command, FolderProtection, ServiceStatus};
 use shared::text::ServiceState;
 
-use crate::cluster::Cluster;
-use crate::context::Context;
+use crate::cluster::{Cluster, is_changing, model};
+use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
 use crate::service::{Start, generate_secrets};
 use crate::storage;
 use crate::task::Note;
+
+pub(crate) use files::*;
 
 /// A database can be slow to stop.
 const STOP_WAIT: Duration = Duration::from_secs(900);
@@ -40,8 +43,12 @@ pub(crate) async fn store_key(ctx: &Context<'_>, layout: &Layout) -> Result<Text
 
 /// On the node of the step.
 pub(crate) async fn create(ctx: &Context<'_>, layout: &Layout) -> Result<Text> {
-    let space =
+    let mut space =
         layout.spaces.get(ctx.node()?).cloned().ok_or_else(|| Failure::refused("this task has no such step"))?;
+    if let Space::Disk { erase, .. } = &mut space {
+        // In a retry, the disk may have other data than the administrator has given up.
+        *erase &= ctx.is_reviewed;
+    }
     let (definition, mountpoint) = (Box::new(layout.definition.clone()), layout.mountpoint.clone());
     run(ctx, FolderStep::Create { definition, mountpoint, space, size_mb: layout.size_mb }).await
 }
@@ -59,13 +66,13 @@ pub(crate) async fn with_protection(start: &Start<'_>, answer: Text) -> Result<T
     Ok(Text::clauses([answer].into_iter().chain(folders.iter().map(|folder| words::protection(folder).into()))))
 }
 
-/// Whether the service ran before the task stopped it. It starts on the node that moves the files.
+/// Whether the task has stopped the service, and owes it a start. It starts on the node that moves the files.
 fn was_enabled<'a>(ctx: &'a Context<'_>) -> Note<'a> {
     Note::OfStep("folder-move", ctx.step.node.as_ref())
 }
 
 /// Disables a service, so that its files are at rest.
-async fn pause(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
+pub(crate) async fn pause(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
     let (start, name) = (Start { ctx, service }, service.bare());
     let own = start.until(REPORT_WAIT, &|_| true).await?;
     let own =
@@ -73,7 +80,7 @@ async fn pause(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
     if own.frozen {
         return Err(Failure::refused(sentence!("unfreeze the service first (clusvcadm -U)")));
     }
-    if ctx.recall::<bool>(was_enabled(ctx)).await?.is_none() {
+    if own.state != ServiceState::Disabled || ctx.recall::<bool>(was_enabled(ctx)).await?.is_none() {
         ctx.keep(was_enabled(ctx), &(own.state != ServiceState::Disabled)).await?;
     }
     ctx.request(Command::Disable { service: service.clone() }).await?;
@@ -86,7 +93,10 @@ async fn pause(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
 
 /// Undoes `pause`, on the node of the step. Ends with a client's answer.
 async fn resume(ctx: &Context<'_>, service: &ServiceName) -> Result<Text> {
-    if ctx.recall(was_enabled(ctx)).await? == Some(false) {
+    if model(&ctx.cluster.conf().await?)?.service(service).is_none() {
+        return Ok(sentence!("{name} deleted", name = service.bare()).into());
+    }
+    if ctx.recall(was_enabled(ctx)).await? == Some(false) && is_disabled(ctx, service).await {
         return Ok(sentence!("{name} stays disabled", name = service.bare()).into());
     }
     let start = Start { ctx, service };
@@ -94,10 +104,77 @@ async fn resume(ctx: &Context<'_>, service: &ServiceName) -> Result<Text> {
     with_protection(&start, answer).await
 }
 
-/// After a failed copy, the service runs again as before. The failure of the copy is the one to report.
-async fn resume_after(ctx: &Context<'_>, service: &ServiceName, copied: Result<Text>) -> Result<Text> {
-    if matches!(&copied, Err(error) if error.code().is_some()) {
-        drop(resume(ctx, service).await);
+async fn is_disabled(ctx: &Context<'_>, service: &ServiceName) -> bool {
+    let view = ctx.cluster.view().await;
+    view.live().and_then(|status| status.service(service)).is_none_or(|own| own.state == ServiceState::Disabled)
+}
+
+/// Between the last pass and the switch. Nothing keeps an operator from enabling the service.
+async fn require_paused(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
+    let text = sentence!("{name} was enabled during the copy, and keeps its present files", name = service.bare());
+    if is_disabled(ctx, service).await { Ok(()) } else { Err(Failure::refused(text)) }
+}
+
+/// Adds to a failure that the task has left the service stopped.
+fn left_disabled(error: Failure, service: &ServiceName) -> Failure {
+    if matches!(error, Failure::Store(_) | Failure::Canceled) {
+        return error;
     }
-    copied
+    let advice =
+        sentence!("{name} may still be disabled. To start it, run: clusvcadm -e {name}", name = service.bare());
+    Failure::refused(Text::sentences([error.text(), advice.into()]))
+}
+
+/// Ends the copy on the node of the step, and starts the service if the task has stopped it. Whether or not the switch
+/// was saved, cluster.conf names the place of the newest files.
+async fn roll_back(ctx: &Context<'_>, name: &str, service: &ServiceName) -> Result<()> {
+    let aborted = abort(ctx, ctx.node()?, name).await;
+    if ctx.recall(was_enabled(ctx)).await? != Some(true) {
+        return Ok(());
+    }
+    aborted.map_err(|error| left_disabled(error, service))?;
+    enable_again(ctx, service).await.map_err(|error| left_disabled(error, service))
+}
+
+/// Waits for a stop that is in progress, also in a canceled task.
+async fn enable_again(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
+    if ctx.recall(was_enabled(ctx)).await? != Some(true) {
+        return Ok(());
+    }
+    let enable = Command::Enable { service: service.clone(), on: ctx.step.node.clone(), by_domain: false };
+    let deadline = ctx.cluster.deadline(STOP_WAIT);
+    loop {
+        let view = ctx.cluster.view().await;
+        match view.live().map(|status| status.service(service)) {
+            Some(Some(own)) if is_changing(own) && !deadline.has_passed(ctx.cluster) => {
+                ctx.cluster.wait(LOOK_EVERY, Some(view.revision)).await;
+            }
+            Some(own) if own.is_none_or(|own| own.state == ServiceState::Started) => break,
+            _ => break ctx.request(enable).await?,
+        }
+    }
+    ctx.keep(was_enabled(ctx), &false).await
+}
+
+/// Stops the service for the last pass. If that fails, the service runs again as before.
+async fn while_paused(
+    ctx: &Context<'_>,
+    name: &str,
+    service: &ServiceName,
+    last_pass: impl Future<Output = Result<Text>>,
+) -> Result<Text> {
+    let work = async {
+        pause(ctx, service).await?;
+        let copied = last_pass.await?;
+        require_paused(ctx, service).await.map(|()| copied)
+    };
+    match Box::pin(work).await {
+        Err(error) if !matches!(error, Failure::Store(_) | Failure::Canceled) => {
+            // A ricci that has responded copies no longer.
+            let is_over = error.code().is_some() || matches!(error, Failure::Refused(_));
+            let undone = if is_over { enable_again(ctx, service).await } else { roll_back(ctx, name, service).await };
+            Err(if undone.is_ok() { error } else { left_disabled(error, service) })
+        }
+        result => result,
+    }
 }

@@ -13,10 +13,11 @@ use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, saved};
 use crate::database::{digest, require_same};
 use crate::failure::{Failure, Result, outdated};
+use crate::guard;
 use crate::procedure::{Procedure, Stage, Terms, called};
 
 steps! {
-    /// Stops the service, copies, and saves.
+    /// Copies, stops the service, copies the rest, and saves.
     Move = "folder-move": "Move the files",
     Start = "service-start": "Start and test the service",
     Destroy = "folder-destroy": "Free the space",
@@ -29,6 +30,12 @@ pub struct RemoveFolder {
     pub service: Option<ServiceName>,
     /// The first one keeps the files.
     nodes: Vec<NodeName>,
+    /// The ID of the data. Release 0.4.0 did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    id: Option<String>,
+    /// The files are not copied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    discards: bool,
     /// The `digest` of the review.
     accepted: String,
 }
@@ -36,10 +43,22 @@ pub struct RemoveFolder {
 impl RemoveFolder {
     /// There are no steps if the review has errors.
     pub async fn plan(cluster: &dyn Cluster, name: &str) -> Result<(Review, Option<Self>)> {
+        Self::check(cluster, name, false).await
+    }
+
+    /// Like `plan`, without a copy. `typed`: the name of the folder again.
+    pub async fn discard(cluster: &dyn Cluster, name: &str, typed: &str) -> Result<(Review, Option<Self>)> {
+        if folders::resource_name(typed) != folders::resource_name(name) {
+            return Err(Failure::field("discard", sentence!("type the name {name} to confirm", name)));
+        }
+        Self::check(cluster, name, true).await
+    }
+
+    async fn check(cluster: &dyn Cluster, name: &str, discards: bool) -> Result<(Review, Option<Self>)> {
         let (name, text) = (folders::resource_name(name), cluster.conf().await?);
         let (conf, query) = (model(&text)?, FolderQuery { name: name.clone(), mountpoint: None });
         let survey = super::survey(cluster, &cluster.nodes().await?, &query).await?;
-        let (review, nodes) = folders::review_removal(&name, &conf, &survey);
+        let (review, nodes) = folders::review_removal(&name, &conf, &survey, discards);
         let Some(keeper) = nodes.first().filter(|_| !review.has_errors()) else { return Ok((review, None)) };
         let service = folders::find(&conf, &name).map(|(service, _)| service.name.clone());
         if let Some(service) = &service {
@@ -50,25 +69,31 @@ impl RemoveFolder {
                 return Err(Failure::refused(text));
             }
         }
-        let accepted = digest(&review);
-        Ok((review, Some(Self { name, service, nodes, accepted })))
+        let (id, accepted) = (survey.data(keeper).map(|data| data.contents.id.clone()), digest(&review));
+        Ok((review, Some(Self { name, service, nodes, id, discards, accepted })))
+    }
+
+    fn keeper(&self) -> Result<&NodeName> {
+        self.nodes.first().ok_or_else(outdated)
+    }
+
+    /// The service that has the folder now.
+    async fn user(&self, ctx: &Context<'_>) -> Result<Option<ServiceName>> {
+        Ok(folders::find(&model(&ctx.cluster.conf().await?)?, &self.name).map(|(service, _)| service.name.clone()))
     }
 
     async fn move_files(&self, ctx: &Context<'_>) -> Result<Text> {
         let (name, keeper) = (&self.name, ctx.node()?);
-        let unpack = FolderStep::Unpack { name: name.clone(), in_place: self.service.is_some() };
-        let user = folders::find(&model(&ctx.cluster.conf().await?)?, name).map(|(service, _)| service.name.clone());
-        let service = match (&self.service, &user) {
-            (None, None) => return super::run(ctx, unpack).await,
-            (Some(_), None) => return Ok(saved(None)),
-            (Some(service), Some(user)) if service == user => service,
-            _ => return Err(outdated()),
-        };
-        super::pause(ctx, service).await?;
-        let copied = super::resume_after(ctx, service, super::run(ctx, unpack).await).await?;
+        let Some(service) = &self.service else { return super::unpack_last(ctx, name, false).await };
+        if self.user(ctx).await?.is_none() {
+            return Ok(saved(None));
+        }
+        super::unpack_first(ctx, name).await?;
+        let copied = super::while_paused(ctx, name, service, Box::pin(super::unpack_last(ctx, name, true))).await?;
         let remove = |text: &str| Ok(edits::remove(&Document::parse(text).0, service, name, keeper)?);
         let message = sentence!("folder {name} removed from {service}", name, service = service.bare());
-        Ok(Text::clauses([copied, saved(ctx.change_conf(message, &remove).await?)]))
+        let version = ctx.change_conf(message, &remove).await.map_err(|error| super::left_disabled(error, service))?;
+        Ok(Text::clauses([copied, saved(version)]))
     }
 }
 
@@ -81,11 +106,11 @@ impl Procedure for RemoveFolder {
 
     fn stages(&self) -> Vec<Stage<Step>> {
         let keeper = self.nodes.get(..1).unwrap_or_default();
+        let copy = (!self.discards).then(|| Stage::on(Step::Move, keeper));
         let start = self.service.as_ref().map(|_| Stage::on(Step::Start, keeper));
-        [Stage::on(Step::Move, keeper)]
-            .into_iter()
+        copy.into_iter()
             .chain(start)
-            .chain([Stage::on(Step::Destroy, &self.nodes)])
+            .chain(self.nodes.iter().rev().map(|node| Stage::at(Step::Destroy, node)))
             .collect()
     }
 
@@ -94,7 +119,22 @@ impl Procedure for RemoveFolder {
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
-        require_same(&Self::plan(cluster, &self.name).await?.0, &self.accepted)
+        let (review, now) = Self::check(cluster, &self.name, self.discards).await?;
+        require_same(&review, &self.accepted)?;
+        if self.id.is_none() || now.is_some_and(|now| now.id == self.id) { Ok(()) } else { Err(outdated()) }
+    }
+
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        let user = self.user(ctx).await?;
+        let will_copy = step == Step::Move && user == self.service;
+        match &self.id {
+            Some(id) if will_copy => guard::require_identity(ctx, &self.name, id).await,
+            None if will_copy => Ok(()),
+            _ if user.is_some() => Err(outdated()),
+            _ if self.discards => guard::require_consent(ctx),
+            // That cluster.conf lacks the folder does not prove that it was copied.
+            _ => guard::require_copied(ctx, &self.name, self.keeper()?).await,
+        }
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
@@ -102,7 +142,22 @@ impl Procedure for RemoveFolder {
             (Step::Move, _) => self.move_files(ctx).await,
             (Step::Start, Some(service)) => super::resume(ctx, service).await,
             (Step::Start, None) => Err(Failure::refused("this task has no such step")),
-            (Step::Destroy, _) => super::run(ctx, FolderStep::Destroy { name: self.name.clone() }).await,
+            (Step::Destroy, _) if self.discards => {
+                let given_up = guard::folder_data(ctx, ctx.node()?, &self.name).await?.map(|data| data.contents);
+                super::run(ctx, FolderStep::Destroy { name: self.name.clone(), given_up }).await
+            }
+            (Step::Destroy, _) => super::destroy(ctx, &self.name, self.keeper()?).await,
         }
+    }
+
+    async fn undo(&self, ctx: &Context<'_>) -> Result<()> {
+        if ctx.step.name == Step::Destroy.name() {
+            return Ok(());
+        }
+        let Some(service) = &self.service else { return super::abort(ctx, self.keeper()?, &self.name).await };
+        if self.user(ctx).await?.is_none() {
+            guard::require_copied(ctx, &self.name, self.keeper()?).await?;
+        }
+        super::roll_back(ctx, &self.name, service).await
     }
 }

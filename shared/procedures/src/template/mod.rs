@@ -10,7 +10,7 @@ mod wanted;
 use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::judgement::checks::Severity;
-use management::setup::folders::{self, Layout};
+use management::setup::folders::{self, FolderQuery, Layout};
 use management::wire::servers::{self, InspectServer, Server, ServerStep};
 use shared::conf::edit::{Edit, ResourceSpec, ServiceSpec};
 use shared::conf::model::Conf;
@@ -24,9 +24,9 @@ use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, saved};
 use crate::entries::{FieldError, Sketch, nodes_of};
 use crate::failure::{Failure, Result, outdated};
-use crate::folder;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::{Start, generate_secrets, is_saved};
+use crate::{folder, guard};
 
 pub use cloud::Cloud;
 pub use findings::Finding;
@@ -150,14 +150,45 @@ impl Creation {
     }
 
     async fn prepare(&self, ctx: &Context<'_>, step: servers::Step) -> Result<Text> {
-        self.refuse_conflicts(&ctx.cluster.conf().await?)?;
-        if let (servers::Step::Data, Some(device)) = (step, self.shared_device()) {
-            let mut reports = inspect(ctx.cluster, &self.disk(), &[]).await?;
-            // The node checks itself, after it has removed what an interrupted step has left.
-            reports.retain(|report| Some(&report.node) != ctx.step.node.as_ref());
-            refuse(findings::disk_in_use(device, &reports))?;
-        }
         Ok(ctx.call(calls::SERVER_STEP, &ServerStep { step, setup: self.setup.clone() }).await?.text)
+    }
+
+    /// Nothing else uses the disk or the folder that gets the data.
+    async fn require_free_target(&self, ctx: &Context<'_>) -> Result<()> {
+        if let Some(layout) = &self.folder {
+            return guard::require_unserved(ctx, layout.name()).await;
+        }
+        let Some(device) = self.shared_device() else { return Ok(()) };
+        let mut reports = inspect(ctx.cluster, &self.disk(), &[]).await?;
+        // The node checks itself, after it has removed what an interrupted step has left.
+        reports.retain(|report| Some(&report.node) != ctx.step.node.as_ref());
+        refuse(findings::disk_in_use(device, &reports))
+    }
+
+    /// Copies the data again if its server has run since the copy.
+    async fn refresh_copy(&self, ctx: &Context<'_>) -> Result<()> {
+        let (Some(device), Some(directory)) = (&self.setup.device, &self.setup.directory) else { return Ok(()) };
+        let steps = ctx.task.steps().await?;
+        let Some(step) = steps.iter().find(|step| step.name == Step::Data.name()) else { return Ok(()) };
+        let (ctx, query) =
+            (&Context { step, ..*ctx }, FolderQuery { name: String::new(), mountpoint: Some(directory.clone()) });
+        let node = ctx.node()?;
+        match guard::inspect(ctx, node, &query).await? {
+            None => return guard::require_review(ctx, node),
+            Some(data) if !data.has_newer_files => return Ok(()),
+            Some(_) => {}
+        }
+        self.require_free_target(ctx).await?;
+        self.prepare(ctx, servers::Step::Data).await?;
+        if guard::inspect(ctx, node, &query).await?.is_some_and(|data| !data.has_newer_files) {
+            return Ok(());
+        }
+        Err(Failure::refused(sentence!(
+            "{directory} on {node} has changed since it was copied to {device}. Empty the disk to copy it again, or rename the directory to use the disk as it is",
+            directory,
+            node,
+            device
+        )))
     }
 
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
@@ -167,6 +198,7 @@ impl Creation {
             return Ok(saved(None));
         }
         let conf = self.refuse_conflicts(&text)?;
+        Box::pin(self.refresh_copy(ctx)).await?;
         // Blank disks cannot be told apart, so they are compared when one has its file system.
         if let Some(device) = self.shared_device().filter(|_| self.setup.format) {
             let hosts = nodes_of(&conf, std::slice::from_ref(&service.name));
@@ -201,6 +233,13 @@ impl Procedure for Creation {
         let now = review(cluster, wanted, &cluster.conf().await?).await?;
         refuse(now.findings)?;
         if now.corrections == *corrections { Ok(()) } else { Err(outdated()) }
+    }
+
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if matches!(step, Step::Stop | Step::Data | Step::Configure) {
+            self.refuse_conflicts(&ctx.cluster.conf().await?)?;
+        }
+        if step == Step::Data { self.require_free_target(ctx).await } else { Ok(()) }
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

@@ -2,7 +2,7 @@
 //! Asks no node.
 
 use management::judgement::checks::Severity;
-use management::setup::folders::Layout;
+use management::setup::folders::{Layout, words};
 use management::wire::servers::{Account, Login, Settings, Setup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -143,11 +143,7 @@ fn corrections(wanted: &Wanted, setup: &Setup, hosts: &[Known<'_>], source: Opti
     let enabled = those(hosts, |facts| facts.program.as_ref().is_some_and(|it| it.starts_at_boot));
     all.extend(enabled.map(|nodes| sentence!("Disable {unit} at boot on {nodes}", unit, nodes)));
     if let (Some(_), Some(directory), Some(node)) = (&wanted.size, &setup.directory, source) {
-        all.push(sentence!(
-            "Copy {directory} from {node} into the folder. The originals stay below the mount",
-            directory,
-            node
-        ));
+        all.push(words::copy_in(directory, node));
     } else if let (Some(device), Some(directory), Some(node)) = (&setup.device, &setup.directory, source) {
         if setup.format {
             all.push(sentence!("Create an ext4 file system on the blank disk {device}", device));

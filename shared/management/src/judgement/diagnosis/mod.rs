@@ -75,6 +75,7 @@ impl Cause {
             AlarmKind::DuplicateUnit => "duplicate-unit",
             AlarmKind::DuplicateContainer => "duplicate-container",
             AlarmKind::CorosyncStateUnwritable | AlarmKind::FilesUnwritable => "disk-unwritable",
+            AlarmKind::Folder => "folder",
             AlarmKind::ReleaseTooOld => "release-differs",
             AlarmKind::FenceMethod => "fence-method-doubted",
             AlarmKind::OutsideDomain => "outside-domain",

@@ -194,7 +194,9 @@ fn weighted_checks(node: &NodeStatus) -> Option<Problem> {
 }
 
 fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
-    let problem = Problem::new(Kind::Alarm, &format!("{node}/{}", alarm.cause), alarm.cause.clone());
+    // The node itself is healthy, so a maintenance need not wait.
+    let kind = if alarm.kind == AlarmKind::Folder { Kind::Replication } else { Kind::Alarm };
+    let problem = Problem::new(kind, &format!("{node}/{}", alarm.cause), alarm.cause.clone());
     let problem =
         problem.remedies((alarm.kind == AlarmKind::FenceMethod).then(|| Remedy::TestFencing { node: node.clone() }));
     let (nodes, services) = (vec![node.clone()], alarm.service.iter().cloned().collect());

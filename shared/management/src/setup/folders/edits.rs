@@ -1,10 +1,11 @@
 //! What a replicated folder changes in cluster.conf.
 
+use shared::conf::check::data::GENERATION;
 use shared::conf::edit::{AttributeChanges, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
 use shared::conf::{Document, EditError};
 use shared::ids::{DomainName, NodeName, ServiceName};
 
-use super::Layout;
+use super::{Existing, Layout};
 use crate::setup::storage::{FileSystem, drbd, in_start_order, inside_drbd, mount_of_drbd};
 
 /// A restricted failover domain of these nodes, and the edit that adds it. The present one of the service is kept if it
@@ -43,9 +44,13 @@ pub fn domain(document: &Document, service: &ServiceSpec, nodes: &[NodeName]) ->
 
 /// The resources on the folder, which is mounted before them. They may have its file system already.
 pub fn on_folder(layout: &Layout, resources: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
-    let (name, mut resources) = (layout.name(), in_start_order(resources));
+    mounted_first(layout.name(), &layout.mountpoint, resources)
+}
+
+fn mounted_first(name: &str, mountpoint: &str, resources: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
+    let mut resources = in_start_order(resources);
     if !resources.iter().any(|it| it.attributes.get("device") == Some(&drbd::device(name))) {
-        resources.insert(0, mount_of_drbd(name, &layout.mountpoint, FileSystem::Ext4));
+        resources.insert(0, mount_of_drbd(name, mountpoint, FileSystem::Ext4));
     }
     inside_drbd(name, resources)
 }
@@ -62,9 +67,14 @@ fn read(document: &Document, service: &ServiceName) -> Result<ServiceSpec, EditE
         .ok_or_else(|| EditError::NotFound { what: "service", name: service.to_string() })
 }
 
+/// Also raises the generation, so that no earlier version brings the former place of the files back.
 fn confine(document: &Document, service: ServiceSpec, nodes: &[NodeName]) -> Vec<Edit> {
     let (name, add) = domain(document, &service, nodes);
-    let attributes = AttributeChanges::from([("domain".into(), Some(name.to_string()))]);
+    let generation: u64 = service.attributes.get(GENERATION).and_then(|text| text.trim().parse().ok()).unwrap_or(0);
+    let attributes = AttributeChanges::from([
+        ("domain".into(), Some(name.to_string())),
+        (GENERATION.into(), Some(generation.saturating_add(1).to_string())),
+    ]);
     add.into_iter()
         .chain([Edit::SetService { name: service.name, attributes, resources: Some(service.resources) }])
         .collect()
@@ -72,9 +82,14 @@ fn confine(document: &Document, service: ServiceSpec, nodes: &[NodeName]) -> Vec
 
 /// Adds the folder to a service.
 pub fn add(document: &Document, service: &ServiceName, layout: &Layout) -> Result<Vec<Edit>, EditError> {
+    attach(document, service, &Existing::after(layout))
+}
+
+/// Like `add`, for a folder that the nodes have already.
+pub fn attach(document: &Document, service: &ServiceName, folder: &Existing) -> Result<Vec<Edit>, EditError> {
     let service = read(document, service)?;
-    let resources = on_folder(layout, service.resources.clone());
-    Ok(confine(document, ServiceSpec { resources, ..service }, &layout.nodes()))
+    let resources = mounted_first(&folder.name, &folder.mountpoint, service.resources.clone());
+    Ok(confine(document, ServiceSpec { resources, ..service }, &folder.nodes))
 }
 
 /// The resources without the folder and its file system. What was inside them takes their place.

@@ -1,8 +1,10 @@
 //! Replicated folders: a file system on DRBD between two nodes, in whatever space they have.
 //!
 //! Pure. `wanted` reads the entries, `review` checks the nodes and chooses the `space`, `edits` changes cluster.conf,
-//! and `words` describes the state. ricci runs the steps of `wire`, in the order that `procedures::folder` gives them.
+//! `contents` identifies the data, and `words` describes the state. ricci runs the steps of `wire`, in the order that
+//! `procedures::folder` gives them.
 
+pub mod contents;
 pub mod edits;
 mod review;
 mod space;
@@ -10,12 +12,15 @@ mod wanted;
 mod wire;
 pub mod words;
 
+pub use contents::{Contents, DataState};
 pub(super) use review::sorted;
-pub use review::{Nodes, Survey, review_folder, review_growth, review_removal};
+pub use review::{Existing, Nodes, Survey, review_existing, review_folder, review_growth, review_removal};
 pub use space::{FILES, Space};
 pub use wanted::{NewFolder, Wanted, find, parse_size, resource_name};
 pub(super) use wanted::{check_mountpoint, clean_path};
-pub use wire::{Backing, FolderFacts, FolderQuery, FolderStep, Layout, mountpoint_of, render, secret_name};
+pub use wire::{
+    Backing, CopyProgress, FolderData, FolderFacts, FolderQuery, FolderStep, Layout, mountpoint_of, render, secret_name,
+};
 
 #[cfg(test)]
 mod tests;

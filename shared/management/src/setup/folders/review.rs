@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
 use super::space::{Chooser, RESERVE_BYTES};
-use super::{Backing, FolderFacts, Layout, Space, Wanted};
+use super::{Backing, DataState, FolderData, FolderFacts, Layout, Space, Wanted, words};
 use crate::setup::databases::Review;
 use crate::setup::databases::findings::{error, warning};
 use crate::setup::storage::drbd::{Condition, Definition};
@@ -29,7 +30,50 @@ pub struct Survey {
 /// The nodes of an existing folder. The first one has current data, and is its primary if there is one.
 pub type Nodes = Vec<NodeName>;
 
+/// A folder that its nodes have, on its way into a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Existing {
+    pub name: String,
+    pub mountpoint: String,
+    /// The service starts on the first one.
+    pub nodes: Vec<NodeName>,
+    /// The ID of the data that the service gets. `None`: the folder gets the files of the first node.
+    pub kept: Option<String>,
+}
+
+impl Existing {
+    /// Once the copies are created.
+    pub fn after(layout: &Layout) -> Self {
+        Self {
+            name: layout.name().to_owned(),
+            mountpoint: layout.mountpoint.clone(),
+            nodes: layout.nodes(),
+            kept: None,
+        }
+    }
+}
+
 impl Survey {
+    /// `None` also from an older ricci.
+    pub fn data(&self, node: &NodeName) -> Option<&FolderData> {
+        self.folders.get(node)?.as_ref().ok()?.data.as_ref()
+    }
+
+    fn state(&self, node: &NodeName) -> Option<DataState> {
+        self.data(node).map(|data| data.contents.state)
+    }
+
+    fn bytes(&self, node: &NodeName) -> u64 {
+        self.of(node).map_or(0, |(_, facts)| facts.bytes)
+    }
+
+    /// The node whose files are copied.
+    fn source<'a>(&self, wanted: &'a Wanted, owner: Option<&'a NodeName>) -> &'a NodeName {
+        let [first, second] = &wanted.nodes;
+        let largest = if self.bytes(second) > self.bytes(first) { second } else { first };
+        wanted.source.as_ref().or(owner.filter(|it| wanted.nodes.contains(it) && self.bytes(it) > 0)).unwrap_or(largest)
+    }
+
     fn of(&self, node: &NodeName) -> Result<(&NodeStorage, &FolderFacts), Box<Finding>> {
         let unknown = |why: Text| {
             let remedy = sentence!("Start or update ricci on {node}, then try again.", node);
@@ -77,13 +121,14 @@ pub fn review_folder(
     let Wanted { name, mountpoint, size_mb, .. } = wanted;
     let known: Vec<_> = survey.storage.iter().filter_map(NodeFacts::known).collect();
     let mut findings = [check_hostnames(&known), check_mount_point(conf, mountpoint, &wanted.service)].concat();
-    let bytes = |node: &NodeName| survey.of(node).map_or(0, |(_, facts)| facts.bytes);
-    let largest = if bytes(&wanted.nodes[1]) > bytes(&wanted.nodes[0]) { &wanted.nodes[1] } else { &wanted.nodes[0] };
-    let source =
-        wanted.source.as_ref().or(owner.filter(|it| wanted.nodes.contains(it) && bytes(it) > 0)).unwrap_or(largest);
+    let source = survey.source(wanted, owner);
     let (mut spaces, mut changes) = (BTreeMap::new(), Vec::new());
     for node in &wanted.nodes {
         let chosen = survey.of(node).and_then(|(storage, facts)| {
+            if let Some(backing) = &facts.backing {
+                let text = sentence!("{node} already has a DRBD resource named {name}", node, name);
+                return Err(Box::new(error(text, words::attach_or_remove(name, &backing.mountpoint))));
+            }
             findings.extend(check_drbd_node((node, storage), name, mountpoint, FileSystem::Ext4));
             findings.extend(of_place(mountpoint, (node, facts), source));
             Chooser { wanted, conf, known: &known, node, storage, facts }.choose()
@@ -97,7 +142,7 @@ pub fn review_folder(
             Err(finding) => findings.push(*finding),
         }
     }
-    let files = bytes(source).saturating_add(more_bytes);
+    let files = survey.bytes(source).saturating_add(more_bytes);
     let needed = (files / 9).saturating_mul(10).saturating_add(OVERHEAD_BYTES);
     if needed > size_mb << 20 {
         let text =
@@ -119,6 +164,51 @@ pub fn review_folder(
     };
     let layout = definition.filter(|_| !review.has_errors()).map(layout);
     (review, layout)
+}
+
+/// Like `review_folder`, if both nodes have the folder already: it has lost its service, or was never completed.
+pub fn review_existing(
+    wanted: &Wanted,
+    conf: &Conf,
+    survey: &Survey,
+    owner: Option<&NodeName>,
+) -> Option<(Review, Existing)> {
+    let (Wanted { name, mountpoint, .. }, copies) = (wanted, survey.copies(&wanted.name));
+    let [(best, backing, condition), _] = copies[..] else { return None };
+    let contents = &survey.data(best).filter(|_| backing.mountpoint == *mountpoint)?.contents;
+    let is_only_copy = contents.state.has_files() && wanted.nodes.iter().all(|node| survey.bytes(node) == 0);
+    let fills = !is_only_copy && wanted.nodes.iter().all(|node| survey.state(node).is_some_and(DataState::may_fill));
+    let first = if fills { survey.source(wanted, owner) } else { best };
+    let mut findings = check_mount_point(conf, mountpoint, &wanted.service);
+    for node in &wanted.nodes {
+        let (_, facts) = survey.of(node).ok()?;
+        findings.extend(of_place(mountpoint, (node, facts), if fills { first } else { node }));
+        if !fills && facts.bytes > 0 {
+            findings.push(error(
+                sentence!("Both the folder {name} and {mountpoint} on {node} have files", name, mountpoint, node),
+                sentence!("To use those of the folder, rename {mountpoint}. To compare them, copy them out with: ccs --rmfolder {name}", mountpoint, name),
+            ));
+        }
+    }
+    findings.extend(unusable(name, best, condition, survey).filter(|_| !fills));
+    let size = size_text(backing.size_bytes);
+    let change = match fills {
+        true => sentence!("Complete the unfinished folder {name} of {size}", name, size),
+        false => sentence!("Use the existing folder {name} of {size} with its files", name, size),
+    };
+    let nodes = [first].into_iter().chain(wanted.nodes.iter().filter(|node| *node != first)).cloned().collect();
+    let kept = (!fills).then(|| contents.id.clone());
+    Some((sorted(findings, vec![change]), Existing { name: name.clone(), mountpoint: mountpoint.clone(), nodes, kept }))
+}
+
+/// Why the best copy cannot be mounted.
+fn unusable(name: &str, node: &NodeName, condition: Option<Condition>, survey: &Survey) -> Option<Finding> {
+    if !is_current(condition) {
+        let text = sentence!("No available node has an up-to-date copy of the folder {name}", name);
+        return Some(error(text, sentence!("Check on both nodes: drbdadm status {name}", name)));
+    }
+    let text = sentence!("The file system of the folder {name} on {node} is damaged", name, node);
+    (survey.state(node) == Some(DataState::Unreadable)).then(|| error(text, words::repair(name)))
 }
 
 fn on_file(node: &NodeName) -> Finding {
@@ -144,7 +234,7 @@ fn of_place(mountpoint: &str, (node, facts): (&NodeName, &FolderFacts), source: 
     }));
     if node != source && facts.bytes > 0 {
         findings.push(warning(
-            sentence!("{mountpoint} on {node} has files of its own, which the folder will hide", mountpoint, node),
+            sentence!("{mountpoint} on {node} has files of its own, which will be set aside", mountpoint, node),
             sentence!(
                 "They are not deleted. To use them instead of those on {source}, choose {node} as the source.",
                 source,
@@ -187,18 +277,38 @@ pub fn review_growth(name: &str, size_mb: u64, survey: &Survey) -> (Review, Node
     (sorted(findings, vec![change]), copies.into_iter().map(|(node, ..)| node.clone()).collect())
 }
 
-pub fn review_removal(name: &str, conf: &Conf, survey: &Survey) -> (Review, Nodes) {
-    let copies = survey.copies(name);
+/// `discards`: the administrator has typed the name of the folder, to delete it without a copy.
+pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) -> (Review, Nodes) {
+    let (user, mut copies) = (super::find(conf, name), survey.copies(name));
+    let has_files = |node| survey.state(node).is_none_or(DataState::has_files);
+    let copied_to = |node| survey.data(node).and_then(|data| data.copied_to.as_ref());
+    copies.sort_by_key(|(node, _, condition)| (!has_files(node), !is_current(*condition), copied_to(node).is_none()));
     let Some(&(node, Backing { mountpoint, size_bytes, .. }, condition)) = copies.first() else {
         return (not_a_folder(name), Vec::new());
     };
-    let (service, mut findings, mut changes) =
-        (super::find(conf, name).map(|(it, _)| it.name.bare()), Vec::new(), Vec::new());
-    if !is_current(condition) && service.is_some() {
-        let text = sentence!("No available node has an up-to-date copy of the folder {name}", name);
-        findings.push(error(text, sentence!("Solve the problem of that node; see: clustat --problems")));
+    let (service, mut findings, mut changes) = (user.map(|(it, _)| it.name.bare()), Vec::new(), Vec::new());
+    let needs_copy = service.is_some() || (!discards && has_files(node) && copied_to(node).is_none());
+    if let Some(mut finding) = unusable(name, node, condition, survey).filter(|_| needs_copy) {
+        let discard = sentence!("To delete it without a copy, use: ccs --rmfolder {name} discard={name}", name);
+        finding.remedy = Text::sentences([finding.remedy].into_iter().chain(service.is_none().then(|| discard.into())));
+        findings.push(finding);
     }
-    if let Ok((_, facts)) = survey.of(node) {
+    if let Some(used_by) = service.filter(|_| discards) {
+        let text = sentence!("{what} is already used by {used_by}", what = name, used_by);
+        findings.push(error(text, sentence!("Only a folder without a service can be deleted without a copy.")));
+    }
+    if let Some(path) = user.and_then(|(_, path)| path).filter(|path| super::clean_path(path) != *mountpoint) {
+        findings.push(error(
+            sentence!(
+                "The folder {name} was created for {mountpoint}, but is mounted at {path}",
+                name,
+                mountpoint,
+                path
+            ),
+            sentence!("Correct the first line of /etc/drbd.d/{name}.res on both nodes.", name),
+        ));
+    }
+    if let Some((_, facts)) = survey.of(node).ok().filter(|_| needs_copy) {
         // The files of a folder that is not mounted cannot be measured.
         let needed = if facts.mounts.is_empty() { *size_bytes } else { facts.bytes };
         if facts.free_bytes < needed {
@@ -217,13 +327,15 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey) -> (Review, Node
     }
     match service {
         Some(service) => changes.extend([
-            sentence!("Stop {service} during the copy", service),
+            sentence!("Stop {service} for the last changes of the copy", service),
             sentence!("Copy the files to the plain folder {mountpoint} on {node}", mountpoint, node),
             sentence!("Let {service} run only on {node}", service, node),
         ]),
-        None => {
-            changes.push(sentence!("Copy any files to a new folder beside {mountpoint} on {node}", mountpoint, node))
-        }
+        None if discards => changes.push(sentence!("Delete the files of the folder {name} without a copy", name)),
+        None => changes.push(match copied_to(node) {
+            Some(path) => sentence!("Keep the copy in {path} on {node}", path, node),
+            None => sentence!("Copy any files to a new folder beside {mountpoint} on {node}", mountpoint, node),
+        }),
     }
     changes.extend(copies.iter().map(|(node, it, _)| sentence!("Delete {path} on {node}", path = it.path, node)));
     (sorted(findings, changes), copies.into_iter().map(|(node, ..)| node.clone()).collect())

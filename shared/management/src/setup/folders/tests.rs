@@ -107,7 +107,7 @@ fn refusals_name_the_cause() {
 #[test]
 fn service_runs_on_both_copies_and_after_the_removal_only_where_the_files_are() {
     let (said, layout) = review(&[], |node, _, it| it.bytes = if node == "n2" { 9000 } else { 4000 });
-    assert!(said.contains("/srv/shop on n1 has files of its own, which the folder will hide"), "{said}");
+    assert!(said.contains("/srv/shop on n1 has files of its own, which will be set aside"), "{said}");
     let (service, layout) = (shared::ids::ServiceName::parse("shop"), layout.unwrap());
     let nodes = |text: &str| {
         let conf = load_view(text).unwrap();

@@ -97,6 +97,15 @@ pub fn find<'a>(conf: &'a Conf, name: &str) -> Option<(&'a Service, Option<&'a s
 
 /// Why a path cannot be the mount point of a folder.
 pub(crate) fn check_mountpoint(text: &str) -> Option<Sentence> {
+    check_path(text).or_else(|| shared::conf::check::hides_system_folder(text).then(|| belongs_to_node(text)))
+}
+
+fn belongs_to_node(path: &str) -> Sentence {
+    sentence!("{path} belongs to the node itself; choose a folder such as /srv/data", path)
+}
+
+/// The rules that existing folders also meet.
+pub(super) fn check_path(text: &str) -> Option<Sentence> {
     let path = Path::new(text);
     let is_plain = text.len() <= 200 && text.chars().all(|it| it.is_ascii_alphanumeric() || "/_-.+@".contains(it));
     let is_tree = |tree: &&str| path.starts_with(tree) || Path::new(tree).starts_with(path);
@@ -105,7 +114,7 @@ pub(crate) fn check_mountpoint(text: &str) -> Option<Sentence> {
     } else if !is_plain {
         Some(sentence!("rename the folder: its path may contain only letters, digits and / _ - . + @"))
     } else if SYSTEM_TREES.iter().any(is_tree) || SYSTEM_FOLDERS.iter().any(|folder| path == Path::new(folder)) {
-        Some(sentence!("{path} belongs to the node itself; choose a folder such as /srv/data", path = text))
+        Some(belongs_to_node(text))
     } else {
         None
     }
@@ -117,8 +126,13 @@ pub(crate) fn clean_path(text: &str) -> String {
 }
 
 pub fn parse_size(text: &str) -> Result<u64, Invalid> {
-    let size_mb = parse_size_mb(bare(text)).filter(|mb| (SIZE_MB_MIN..=SIZE_MB_MAX).contains(mb));
-    size_mb.ok_or_else(|| invalid("size", sentence!("enter a size of at least 32M, for example 500M or 20G")))
+    let why = match parse_size_mb(bare(text)) {
+        Some(size_mb @ SIZE_MB_MIN..=SIZE_MB_MAX) => return Ok(size_mb),
+        Some(..SIZE_MB_MIN) => sentence!("enter a size of at least 32M, for example 500M or 20G"),
+        Some(_) => sentence!("a folder can have at most 1024T"),
+        None => sentence!("enter a number above 0 with the unit M, G or T, for example 500M, 20 GiB or 1.5T"),
+    };
+    Err(invalid("size", why))
 }
 
 impl NewFolder {

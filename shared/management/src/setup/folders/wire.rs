@@ -6,14 +6,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 
-use super::Space;
+use super::{Contents, Space};
 use crate::setup::storage::drbd::Definition;
 
 /// The first line of the file. Only a resource with this line is grown or removed.
 const HEADING: &str = "# Replicated folder of the cluster: ";
 
-/// A node that returns catches up at a useful speed while clients write.
-const DISK: &str = "on-io-error detach; c-min-rate 10M; c-fill-target 1M; ";
+/// A node that returns catches up at a useful speed while clients write. By default, DRBD stops at 100 MB/s.
+const DISK: &str = "on-io-error detach; c-min-rate 10M; c-max-rate 2G; c-fill-target 1M; ";
 /// With the default of 0.5 s, a node that only pauses would be fenced.
 const NET: &str = "ping-int 3; ping-timeout 30; connect-int 5; cram-hmac-alg sha256; ";
 
@@ -64,6 +64,28 @@ pub struct FolderFacts {
     pub file_room_bytes: Option<u64>,
     /// `None`: the node has no such folder.
     pub backing: Option<Backing>,
+    /// `None` from a ricci of release 0.4.0.
+    pub data: Option<FolderData>,
+}
+
+/// The data of a folder on one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FolderData {
+    pub contents: Contents,
+    /// The directory of this node that got the files in the folder's last mount, if it still exists.
+    pub copied_to: Option<String>,
+    /// The files at the mount point of the query have changed since ricci copied them to a folder or a disk.
+    pub has_newer_files: bool,
+    /// Of a copy that is running.
+    pub progress: Option<CopyProgress>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct CopyProgress {
+    pub done_bytes: u64,
+    pub total_bytes: u64,
 }
 
 /// The space of an existing folder.
@@ -84,16 +106,26 @@ pub struct Backing {
 pub enum FolderStep {
     /// Takes the space, and starts DRBD now and at boot. The node must have the folder's secret.
     Create { definition: Box<Definition>, mountpoint: String, space: Space, size_mb: u64 },
-    /// Makes a new file system with the files at the mount point. Refused once cluster.conf uses the folder.
+    /// Copies the files at the mount point while they are in use, so that `Fill` has little left to do.
+    PrepareFill { name: String },
+    /// Gives the folder the files at the mount point. Refused once a service has used the folder.
     Fill { name: String },
     /// Enlarges the space of this node.
     Enlarge { name: String, size_mb: u64 },
     /// Lets DRBD and the file system use the enlarged space.
     Resize { name: String },
+    /// Copies the files of a mounted folder while they are in use, so that `Unpack` has little left to do.
+    PrepareUnpack { name: String },
     /// Copies the files out of the folder: to the mount point, whose files are renamed, or else beside it.
     Unpack { name: String, in_place: bool },
-    /// Stops DRBD, and frees the space. Refused while cluster.conf uses the folder.
-    Destroy { name: String },
+    /// Ends a running copy, and returns when its step has ended.
+    Abort { name: String },
+    /// Stops DRBD, and frees the space. Refused while cluster.conf uses the folder, and unless `Contents::may_free`.
+    Destroy {
+        name: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        given_up: Option<Contents>,
+    },
 }
 
 /// The secret with which the two nodes authenticate each other.
@@ -111,5 +143,5 @@ pub fn render(definition: &Definition, mountpoint: &str, secret: &str) -> Option
 
 /// The mount point in a file that `render` has made.
 pub fn mountpoint_of(file: &str) -> Option<&str> {
-    file.lines().next()?.strip_prefix(HEADING).filter(|path| super::wanted::check_mountpoint(path).is_none())
+    file.lines().next()?.strip_prefix(HEADING).filter(|path| super::wanted::check_path(path).is_none())
 }

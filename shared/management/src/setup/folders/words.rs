@@ -1,5 +1,6 @@
 //! The state of a folder and of its copies in the words of databases, for `clustat`, the console and notifications.
 
+use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::{FolderCopy, FolderProtection, FolderReport, FolderState, FolderStatus};
@@ -56,4 +57,46 @@ pub fn role(copy: &FolderCopy) -> Sentence {
 /// The label with the detail: `copying, 12 GB of 20 GB`.
 pub fn state(copy: &FolderCopy) -> Text {
     Text::list([role(copy).into()].into_iter().chain(detail(&copy.report)))
+}
+
+/// For the review of a new folder.
+pub fn copy_in(directory: &str, node: &NodeName) -> Sentence {
+    sentence!(
+        "Copy {directory} from {node} into the folder, and keep the originals in {directory}.original",
+        directory,
+        node
+    )
+}
+
+/// What can be done with a folder that no service uses.
+pub fn attach_or_remove(name: &str, mountpoint: &str) -> Sentence {
+    sentence!(
+        "To use its files again, add a folder {name} at {mountpoint} to a service (ccs --addfolder). To copy them out and free the space, use: ccs --rmfolder {name}",
+        name,
+        mountpoint
+    )
+}
+
+/// Why a folder is not filled again.
+pub fn has_served(name: &str) -> Sentence {
+    sentence!(
+        "the folder {name} may have newer files than its mount point, so it is not overwritten; add it to a service, or remove it",
+        name
+    )
+}
+
+/// Why a folder is not freed.
+pub fn not_copied(name: &str) -> Sentence {
+    sentence!(
+        "the folder {name} has no verified copy of its present files, so it is not deleted; start its removal again",
+        name
+    )
+}
+
+/// What to do about a folder that cannot be read.
+pub fn repair(name: &str) -> Sentence {
+    sentence!(
+        "Disable its service, then run on that node: drbdadm primary {name}; e2fsck -f /dev/drbd/by-res/{name}/0; drbdadm secondary {name}",
+        name
+    )
 }

@@ -41,6 +41,9 @@ pub struct NodeStorage {
     pub locks: LockManagers,
     #[serde(default)]
     pub drbd: Vec<drbd::Resource>,
+    /// Replicated folders that no service uses, with their mount points.
+    #[serde(default)]
+    pub unused_folders: std::collections::BTreeMap<String, String>,
     /// Why the DRBD resources are unknown.
     #[serde(default)]
     pub drbd_problem: Option<String>,

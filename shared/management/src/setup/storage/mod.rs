@@ -135,14 +135,21 @@ pub struct NewDrbd {
 
 /// `500M`, `2G`, `1T`; a number alone means GB.
 pub fn parse_size_mb(text: &str) -> Option<u64> {
-    let text = text.trim().trim_end_matches(['B', 'b']).trim_end();
-    let (number, shift) = match text.char_indices().last()? {
-        (end, 'M' | 'm') => (&text[..end], 0),
-        (end, 'G' | 'g') => (&text[..end], 10),
-        (end, 'T' | 't') => (&text[..end], 20),
-        _ => (text, 10),
+    let text = text.trim().to_ascii_lowercase();
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let unit_mb: u64 = match unit {
+        "m" | "mb" | "mi" | "mib" => 1,
+        "" | "g" | "gb" | "gi" | "gib" => 1 << 10,
+        "t" | "tb" | "ti" | "tib" => 1 << 20,
+        _ => return None,
     };
-    number.trim_end().parse::<u64>().ok()?.checked_mul(1 << shift).filter(|mb| *mb > 0)
+    let (whole, fraction) = number.trim_end().split_once(['.', ',']).unwrap_or((number.trim_end(), "0"));
+    // With three digits, the mark may separate thousands.
+    if !(1..=2).contains(&fraction.len()) || !fraction.bytes().all(|digit| digit.is_ascii_digit()) {
+        return None;
+    }
+    let part_mb = (format!("{fraction:0<2}").parse::<u64>().ok()? * unit_mb).div_ceil(100);
+    whole.parse::<u64>().ok()?.checked_mul(unit_mb)?.checked_add(part_mb).filter(|mb| *mb > 0)
 }
 
 /// A size as administrators read it.

@@ -92,6 +92,18 @@ pub enum Step {
     },
 }
 
+impl Step {
+    /// The same step without the permission to erase a disk.
+    pub fn without_erasing(mut self) -> Self {
+        match &mut self {
+            Self::CreateVolume { erase, .. } | Self::CreateDrbd { erase, .. } => *erase = false,
+            Self::FormatSbd { erase, .. } => erase.clear(),
+            _ => {}
+        }
+        self
+    }
+}
+
 /// The body that hands a step to ricci.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "StorageStep")]

@@ -1,0 +1,113 @@
+//! The alarms of replicated folders: one that is full or has no service, files that went to its mount point instead,
+//! and a DRBD that cannot run it. Also empties the mount point on the standby.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use management::setup::folders::{DataState, find, words};
+use node::files::off_loop;
+use node::folders;
+use node::mount_points::{self, Record};
+use shared::conf::model::Conf;
+use shared::conf::prerequisite::Prerequisite;
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::Sentence;
+use shared::status::{Alarm, AlarmKind, ClusterStatus};
+use shared::text::ServiceState;
+
+use super::{Observer, local};
+use crate::alarms::{Report, Source};
+
+const EVERY: Duration = Duration::from_secs(5);
+const MODULE_EVERY: Duration = Duration::from_secs(60);
+/// A folder is almost full when less than one part in this many is free.
+const FREE_PARTS: u64 = 20;
+
+/// The cause, the remedy and the service.
+type Fault = (Sentence, Sentence, Option<ServiceName>);
+
+/// Runs until the driver ends.
+pub(super) async fn watch(mut observer: Observer) -> Option<()> {
+    let (mut sent, mut module, mut module_due) = (Vec::<Alarm>::new(), None, Instant::now());
+    loop {
+        let (conf, status) = (observer.conf.borrow_and_update().clone(), observer.feed.status());
+        if let Some((conf, own)) = conf.zip(local(&status)) {
+            let mut needed = conf.services.iter().flat_map(|service| &service.prerequisites);
+            if !needed.any(|need| matches!(need, Prerequisite::Folder { .. })) {
+                module = None;
+            } else if module_due <= Instant::now() {
+                (module, module_due) = (of_module(&own.name).await, Instant::now() + MODULE_EVERY);
+            }
+            let alarm = |(cause, remedy, service): Fault| {
+                let since =
+                    sent.iter().find(|known| known.cause == cause).map_or(observer.clock.now(), |known| known.since);
+                Alarm { service, ..Alarm::new(AlarmKind::Folder, cause, remedy, since) }
+            };
+            let alarms: Vec<_> =
+                of_folders(&conf, &status, &own.name).await.into_iter().chain(module.clone()).map(alarm).collect();
+            if alarms != sent {
+                sent.clone_from(&alarms);
+                observer.alarms.send(Report::Found(Source::Folders, alarms)).await.ok()?;
+            }
+        }
+        tokio::time::timeout(EVERY, observer.conf.changed()).await.unwrap_or(Ok(())).ok()?;
+    }
+}
+
+async fn of_module(node: &NodeName) -> Option<Fault> {
+    let version = folders::unsupported_drbd().await?;
+    let cause = sentence!("{node} has DRBD {version}, with which no replicated folder starts", node, version);
+    Some((cause, sentence!("Remove that module, and use DRBD 8.4 of the Linux kernel."), None))
+}
+
+async fn of_folders(conf: &Conf, status: &ClusterStatus, node: &NodeName) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for (name, created_for) in folders::all() {
+        match find(conf, &name) {
+            Some((service, Some(mountpoint))) => {
+                let own = status.service(&service.name).filter(|own| own.state == ServiceState::Started);
+                let runs_elsewhere = own.and_then(|own| own.owner.as_ref()).is_some_and(|owner| owner != node);
+                if runs_elsewhere && mount_points::record(Path::new(mountpoint)) != Some(Record::Emptied) {
+                    crate::mounts::empty(Path::new(mountpoint)).await;
+                }
+                let (directory, node) = (Path::new(mountpoint).to_owned(), node.clone());
+                let found =
+                    off_loop(move || [of_room(&name, &directory, &node), of_strays(&name, &directory, &node)]).await;
+                faults.extend(
+                    found.into_iter().flatten().map(|(cause, remedy)| (cause, remedy, Some(service.name.clone()))),
+                );
+            }
+            None if folders::contents(&name).await.state == DataState::Served => {
+                let cause = sentence!("No service uses the files in the folder {name} on {node}", name, node);
+                faults.push((cause, words::attach_or_remove(&name, &created_for), None));
+            }
+            Some((_, None)) | None => {}
+        }
+    }
+    faults
+}
+
+fn of_room(name: &str, directory: &Path, node: &NodeName) -> Option<(Sentence, Sentence)> {
+    let room = rustix::fs::statvfs(directory).ok().filter(|_| mount_points::is_mounted(directory))?;
+    let cause = if room.f_bavail == 0 {
+        sentence!("The folder {name} on {node} is full", name, node)
+    } else if room.f_bavail < room.f_blocks / FREE_PARTS {
+        sentence!("The folder {name} on {node} is almost full", name, node)
+    } else if room.f_favail < room.f_files / FREE_PARTS {
+        sentence!("The folder {name} on {node} is running out of inodes", name, node)
+    } else {
+        return None;
+    };
+    Some((cause, sentence!("Delete files, or grow it: ccs -h {node} --growfolder {name} SIZE", node, name)))
+}
+
+fn of_strays(name: &str, directory: &Path, node: &NodeName) -> Option<(Sentence, Sentence)> {
+    let path = mount_points::stray_files(directory)?.display().to_string();
+    Some((
+        sentence!("{path} on {node} has files that were written outside of the folder {name}", path, node, name),
+        sentence!(
+            "Stop the program that writes them. Move what you need into the mounted folder, and delete the rest."
+        ),
+    ))
+}

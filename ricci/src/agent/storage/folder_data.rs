@@ -1,0 +1,118 @@
+//! The guard of a folder's data on this node: every step that overwrites or frees it asks here first, and writes its
+//! receipt here. `management::setup::folders::contents` explains the receipts.
+
+use std::path::{Path, PathBuf};
+
+use management::setup::folders::contents::COPYING;
+use management::setup::folders::{Contents, DataState, words};
+use management::setup::storage::drbd;
+use node::mount_points::{self, RECORDS};
+use node::{files, folders};
+
+use super::drbd::{require_unused, skip_first_copy, while_primary};
+use super::{end_of, folder_space, run};
+use crate::agent::app::App;
+use crate::agent::problem::ApiError;
+use crate::agent::servers::system;
+
+/// Of this node's copy.
+pub(in crate::agent) async fn contents(name: &str) -> Result<Contents, ApiError> {
+    if folders::mountpoint(name).is_none() {
+        return Ok(Contents::of(DataState::Missing));
+    }
+    let found = folders::contents(name).await;
+    if found != Contents::of(DataState::Unreadable) {
+        return Ok(found);
+    }
+    if folder_space::backing(name).await?.is_some_and(|backing| backing.size_bytes == 0) {
+        return Ok(Contents::of(DataState::Missing));
+    }
+    // DRBD gives a resource its first generation when it gets data. Without one, its number is 0 or 4.
+    let generations = end_of("drbdadm", &["get-gi", name]).await?;
+    let current = generations.stdout.split(':').next().and_then(|it| u64::from_str_radix(it.trim(), 16).ok());
+    let is_blank = current.map_or(generations.stderr.contains("No valid meta data"), |current| current <= 5);
+    Ok(if is_blank { Contents::of(DataState::Blank) } else { found })
+}
+
+fn copy_file(name: &str) -> PathBuf {
+    Path::new(RECORDS).join(format!("{name}.copy"))
+}
+
+/// The directory of this node that has exactly this data.
+pub(in crate::agent) fn copied_to(name: &str, contents: &Contents) -> Option<String> {
+    let file = (contents.state == DataState::Copied).then(|| copy_file(name))?;
+    let (copied, path): (Contents, String) = serde_json::from_slice(&std::fs::read(file).ok()?).ok()?;
+    (copied == *contents && Path::new(&path).is_dir()).then_some(path)
+}
+
+/// On the primary. `copied`: as read while the folder was mounted for the copy.
+pub(in crate::agent) async fn record_copy(name: &str, copied: Contents, path: &str) -> Result<(), ApiError> {
+    let copied = Contents { state: DataState::Copied, ..copied };
+    files::create_folder(Path::new(RECORDS), 0o755)?;
+    files::write_atomic(&copy_file(name), &serde_json::to_vec(&(&copied, path)).unwrap_or_default(), 0o600)?;
+    run("e2label", &[&drbd::device(name), &copied.receipt(DataState::Copied)]).await.map(drop)
+}
+
+/// Frees the space of a folder, unless files would be lost.
+pub(in crate::agent) async fn free(app: &App, name: &str, given_up: Option<&Contents>) -> Result<(), ApiError> {
+    require_unused(app, name).await?;
+    let Some(mountpoint) = folders::mountpoint(name) else { return Ok(()) };
+    if !contents(name).await?.may_free(given_up) {
+        return Err(ApiError::refused(words::not_copied(name)));
+    }
+    folder_space::destroy(name).await?;
+    files::remove(&copy_file(name))?;
+    Ok(mount_points::forget(Path::new(&mountpoint))?)
+}
+
+/// What is written to a new folder.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::agent) enum Filling {
+    FirstPass,
+    LastPass,
+    /// Everything, onto a new file system.
+    Whole,
+}
+
+/// Lets `work` write to the file system of a folder that no service has used.
+pub(in crate::agent) async fn while_unserved<T>(
+    app: &App,
+    name: &str,
+    filling: Filling,
+    work: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    let (mountpoint, device) = (folder_space::find(name).await?.mountpoint, drbd::device(name));
+    require_unused(app, name).await?;
+    let (own, directory) = (contents(name).await?.state, Path::new(&mountpoint));
+    let is_only_copy = own == DataState::Filled
+        && !mount_points::has_files(directory)
+        && mount_points::has_changed(directory).await != Some(false);
+    if !own.may_fill() || is_only_copy {
+        return Err(ApiError::refused(words::has_served(name)));
+    }
+    if own == DataState::Blank {
+        skip_first_copy(name).await?;
+    }
+    // Otherwise the other node may have data that this one lacks.
+    if !run("drbdadm", &["dstate", name]).await?.stdout.starts_with("UpToDate") {
+        return Err(ApiError::refused(words::has_served(name)));
+    }
+    let fill = async {
+        // Left by a ricci that was killed.
+        let _ = end_of("umount", &["--all-targets", &device]).await;
+        let shared = folders::contents_of(&device).await;
+        if !shared.state.may_fill() && !shared.id.is_empty() {
+            return Err(ApiError::refused(words::has_served(name)));
+        }
+        if own == DataState::Blank || filling == Filling::Whole {
+            system::run("mkfs.ext4", &["-q", "-E", "nodiscard", "-L", COPYING, &device]).await?;
+        } else {
+            run("e2label", &[&device, COPYING]).await?;
+        }
+        let done = work.await;
+        let state = if done.is_ok() && filling != Filling::FirstPass { DataState::Filled } else { DataState::Partial };
+        let labelled = run("e2label", &[&device, &folders::contents_of(&device).await.receipt(state)]).await;
+        done.and_then(|done| labelled.map(|_| done))
+    };
+    while_primary(name, Box::pin(fill)).await
+}
