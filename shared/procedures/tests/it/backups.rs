@@ -63,13 +63,13 @@ fn backups_are_set_up_with_their_key_only_on_the_nodes() {
 }
 
 #[test]
-fn backup_is_made_now() {
+pub(crate) fn backup_is_made_now() {
     let is_new = |world: &World| world.backups.last.as_ref().is_some_and(|last| world.now - last.started.0 < 600_000);
     withstands(with_backups, |fake| fake.get(BackUp::now(fake, &db())).into(), is_new);
 }
 
 #[test]
-fn database_is_restored_once() {
+pub(crate) fn database_is_restored_once() {
     withstands(with_backups, restore, |world| world.restored() > 0 && owner(world, "db") == "n2");
 }
 

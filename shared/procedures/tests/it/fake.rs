@@ -65,6 +65,10 @@ impl Fake {
         self.world.lock().expect("lock")
     }
 
+    pub(crate) fn into_world(self) -> World {
+        self.world.into_inner().expect("lock")
+    }
+
     pub(crate) fn script(&self) -> MutexGuard<'_, Script> {
         self.script.lock().expect("lock")
     }

@@ -1,5 +1,8 @@
 //! Every procedure runs once without a fault, and then with a failure, a lost reply and a kill at each of its calls and
 //! saves. After at most one retry it must have the same result, without a second reboot, update or fencing.
+//! If an administrator interferes before the retry, the newest data must still exist, and no older data be served.
+
+use std::cell::RefCell;
 
 use management::setup::databases::NewDatabase;
 use procedures::drill::DrillTarget;
@@ -8,11 +11,13 @@ use procedures::{
     End, Plan, copy, database, fence_test, hand_back, join, keepalived, leave, maintenance, rehearsal, rolling_restart,
     storage, template, witness,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use shared::ids::{NodeName, ServiceName};
 
+use crate::administrator::{HABITS, interfere};
 use crate::fake::{Fake, Fault, Job};
 use crate::world::{Keepalived, Manager, Node, PORTAL, TARGET, WEB, World, conf};
+use crate::{applications, backups, folders};
 
 pub(crate) fn names(count: usize) -> Vec<NodeName> {
     (1..=count).map(|id| NodeName(format!("n{id}"))).collect()
@@ -55,9 +60,32 @@ pub(crate) fn carry_through(fake: &Fake, job: &Job<'_>) -> bool {
     panic!("a retry does not complete the task after {fault:?}: {last:?}");
 }
 
+/// Where there are files, every habit follows every fault. Elsewhere the habits take turns.
+pub(crate) fn keeps_the_data(world: fn() -> World, plan: &Plan) {
+    let clean = Fake::new(world());
+    assert!(carry_through(&clean, &Job::new(&clean, "task", plan.clone())));
+    assert_eq!(clean.world().data.violation(), None);
+    let mut operations = std::mem::take(&mut clean.script().operations);
+    operations.retain(|operation| !operation.contains(calls::CLAIM.spec.path));
+    let has_files = operations.iter().any(|operation| operation.contains(calls::FOLDER_STEP.spec.path));
+    for (place, operation) in operations.iter().enumerate() {
+        let cases =
+            Vec::from_iter(HABITS.iter().flat_map(|habit| [Fault::Failure, Fault::Kill].map(|fault| (fault, *habit))));
+        for (fault, habit) in if has_files { &cases[..] } else { &cases[place % cases.len()..][..1] } {
+            let fake = Fake::new(world());
+            fake.script().fault = Some((operation.clone(), *fault));
+            interfere(&fake, &Job::new(&fake, "task", plan.clone()), habit);
+        }
+    }
+}
+
 pub(crate) fn withstands(world: fn() -> World, plan: fn(&Fake) -> Plan, is_right: fn(&World) -> bool) {
     let clean = Fake::new(world());
     let plan = plan(&clean);
+    if SEEN.with_borrow_mut(|seen| seen.as_mut().map(|seen| seen.push(format!("{plan:?}")))).is_some() {
+        return;
+    }
+    keeps_the_data(world, &plan);
     clean.script().operations.clear();
     assert!(
         carry_through(&clean, &Job::new(&clean, "task", plan.clone())) && is_right(&clean.world()),
@@ -72,10 +100,51 @@ pub(crate) fn withstands(world: fn() -> World, plan: fn(&Fake) -> Plan, is_right
             let is_done = carry_through(&fake, &Job::new(&fake, "task", plan.clone()));
             let (world, case) = (fake.world(), format!("{fault:?} at {operation}"));
             assert!(fake.script().fault.is_none(), "{case} did not happen");
+            assert_eq!(world.data.violation(), None, "{case}");
             assert!(world.most_down <= clean.most_down && all(&world, |node| !node.standby), "{case}");
             assert!(world.deeds == clean.deeds || (!is_done && world.deeds.is_empty()), "{case}: {:?}", world.deeds);
             assert!(!is_done || (is_right(&world) && world.conf.version == clean.conf.version), "{case}");
         }
+    }
+}
+
+thread_local! {
+    /// While it has a list, `withstands` only adds its plan to it.
+    static SEEN: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
+}
+
+#[test]
+fn every_procedure_has_a_fault_test() {
+    SEEN.set(Some(Vec::new()));
+    cluster_is_created();
+    cluster_is_imported_and_a_node_paired_without_a_change();
+    node_is_added();
+    node_is_deleted();
+    cluster_is_destroyed();
+    fencing_is_tested_with_one_power_cycle();
+    nodes_are_updated_and_rebooted_in_turn();
+    drill_causes_one_failure_and_restores_the_placement();
+    rehearsal_ends_where_it_began();
+    witness_is_set_up();
+    nodes_log_in_to_a_target();
+    service_is_created_from_a_template();
+    database_is_added();
+    rolling_restart_is_requested_once();
+    copy_is_added();
+    cluster_is_taken_over_from_pacemaker();
+    cluster_is_handed_back();
+    addresses_are_taken_over_from_keepalived_where_they_are();
+    backups::backup_is_made_now();
+    backups::database_is_restored_once();
+    folders::folder_is_added();
+    folders::folder_grows();
+    folders::folder_is_removed();
+    applications::application_is_adopted();
+    applications::application_is_updated();
+    let seen = SEEN.take().expect("a list");
+    for name in Plan::NAMES {
+        let is_seen = seen.iter().any(|plan| plan.starts_with(&format!("{name}(")));
+        assert!(is_seen, "test {name} with `withstands`, and call that test here");
     }
 }
 
@@ -183,6 +252,27 @@ fn nodes_log_in_to_a_target() {
         steps.unwrap_or_else(|| panic!("{findings:?}")).into()
     };
     withstands(three, plan, |world| all(world, |node| node.sessions.len() == 1));
+}
+
+#[test]
+fn retry_neither_erases_a_disk_nor_discards_changes() {
+    let retry = |step: Value| {
+        let plan = json!({ "plan": "log-in", "portal": PORTAL, "target": TARGET });
+        let plan: storage::Storage =
+            serde_json::from_value(json!({ "plan": plan, "stages": [[["n1", step]]] })).expect("a plan");
+        let fake = Fake::new(three());
+        let job = Job::new(&fake, "task", plan);
+        job.saved().steps[0].has_begun = true;
+        drop(fake.block_on(job.run()));
+        fake.world().storage_steps.pop()
+    };
+    assert_eq!(retry(json!({ "step": "connect-drbd", "resource": "r0", "discard": true })), None);
+    let volume = json!({ "step": "create-volume", "disk": "0x1", "group": "g", "volume": "v", "file_system": "ext4", "erase": true });
+    assert_eq!(retry(volume).expect("a step")["erase"], false);
+    assert_eq!(
+        retry(json!({ "step": "format-sbd", "disks": ["0x1"], "timeout_s": 5, "erase": ["0x1"] })).expect("a step")["erase"],
+        json!([])
+    );
 }
 
 /// Every node has each password, with one value.

@@ -1,7 +1,11 @@
 //! Every procedure against a fake cluster with a virtual clock.
 
+mod administrator;
+mod applications;
 mod backups;
 mod claims;
+mod data;
 mod fake;
 mod faults;
+mod folders;
 mod world;

@@ -8,6 +8,7 @@ use calls::claims::Leases;
 use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverStep};
 use management::setup::databases::backups::{Catalog, RepositoryFacts, Work, WorkKind, WorkState};
 use management::setup::databases::{Contents, CopyFacts, Installed};
+use management::setup::folders::{self, DataState};
 use management::setup::storage::{Disk, NodeStorage, Session};
 use management::wire::api::{CheckConf, FenceTest, ProblemCode, Secret, WatchdogTest};
 use management::wire::servers::{self, ServerFacts};
@@ -24,6 +25,10 @@ use shared::status::{
 };
 use shared::text::ServiceState;
 use shared::why::{Assumption, PredictedChange, Prediction};
+
+use crate::administrator::shop;
+use crate::applications;
+use crate::data::Data;
 
 const BOOT_MS: u64 = 8_000;
 pub(crate) const PORTAL: &str = "192.0.2.9:3260";
@@ -81,6 +86,13 @@ pub(crate) struct Backups {
 #[derive(Debug)]
 pub(crate) struct World {
     pub(crate) backups: Backups,
+    pub(crate) data: Data,
+    /// The version before the present one.
+    pub(crate) earlier: String,
+    pub(crate) storage_steps: Vec<Value>,
+    /// Enables `shop` as soon as this holds.
+    pub(crate) colleague: Option<fn(&World) -> bool>,
+    last_owners: BTreeMap<ServiceName, NodeName>,
     disabled: Vec<ServiceName>,
     pub(crate) now: u64,
     pub(crate) nodes: BTreeMap<NodeName, Node>,
@@ -128,6 +140,11 @@ impl World {
         let node = || Node { manager: Manager::Rgmanager, has_conf: true, ..Node::default() };
         let mut world = Self {
             backups: Backups::default(),
+            data: Data::default(),
+            earlier: String::new(),
+            storage_steps: Vec::new(),
+            colleague: None,
+            last_owners: BTreeMap::new(),
             disabled: Vec::new(),
             now: 1_800_000_000_000,
             nodes: conf.nodes.iter().map(|it| (it.name.clone(), node())).collect(),
@@ -152,8 +169,10 @@ impl World {
 
     pub(crate) fn install(&mut self, text: String) {
         let before = self.restored();
+        self.earlier.clone_from(&self.text);
         (self.conf, self.text) = (load(&text).accept().expect("a valid configuration"), text);
-        if self.restored() != before {
+        self.owners.retain(|service, _| self.conf.service(service).is_some());
+        if self.restored() != before && self.conf.services.iter().any(|service| service.database.is_some()) {
             let is_released = self.backups.released.as_ref().is_some_and(|(_, number)| *number == self.restored());
             assert!(is_released && !self.disabled.is_empty(), "data is replaced while it is in use, or by nothing");
             self.backups.awaits_loss = true;
@@ -175,6 +194,12 @@ impl World {
     pub(crate) fn changed(&mut self) {
         let has = |manager| self.nodes.values().any(|node| node.manager == manager);
         assert!(!(has(Manager::Pacemaker) && has(Manager::Rgmanager)), "two managers run at once");
+        if self.colleague.is_some_and(|is_due| is_due(self)) {
+            self.colleague = None;
+            self.carry_out(Command::Enable { service: shop(), on: None, by_domain: true });
+        }
+        self.last_owners.extend(self.owners.clone());
+        self.data.serve(self.owners.get(&shop()), folders::find(&self.conf, "shop").is_some());
         let down = self.conf.nodes.iter().filter(|node| !self.is_online(&node.name)).count();
         (self.most_down, self.revision, self.status) = (self.most_down.max(down), self.revision + 1, None);
     }
@@ -203,7 +228,8 @@ impl World {
                 let idle = if self.can_accept_loss() && service.database.is_some() { "stopped" } else { "disabled" };
                 json!({
                     "name": service.name, "state": if owner.is_some() { "started" } else { idle }, "owner": owner,
-                    "frozen": false, "partial": false, "restarts": 0, "reason": Reason::New, "resources": [],
+                    "frozen": false, "partial": false, "restarts": 0, "reason": Reason::New, "resources": applications::resources(self, service),
+                    "last_owner": self.last_owners.get(&service.name),
                     "database": self.database(service),
                 })
             });
@@ -285,6 +311,7 @@ impl World {
                 self.owners.remove(&service);
                 self.disabled.push(service);
             }
+            Command::Enable { service, .. } if self.conf.service(&service).is_none() => {}
             Command::Enable { .. } if self.backups.awaits_loss => self.disabled.clear(),
             Command::AcceptLoss { service } => {
                 assert!(std::mem::take(&mut self.backups.awaits_loss), "a loss is accepted without a restore");
@@ -373,7 +400,13 @@ impl World {
                 let succeeded = self.fencing_works && !is_wrong;
                 json!({ "succeeded": succeeded, "code": i32::from(!succeeded), "output": "1\n2\n3", "duration_ms": 1 })
             }
-            () if is(calls::STORAGE.spec) => to_json(storage(name, node)),
+            () if is(calls::STORAGE.spec) => {
+                to_json(NodeStorage { drbd: Vec::from_iter(self.data.drbd(name)), ..storage(name, node) })
+            }
+            () if is(calls::INSPECT_FOLDER.spec) => to_json(self.data.facts(name)),
+            () if is(calls::FOLDER_DATA.spec) => to_json(self.data.report(name).ok_or(ProblemCode::NotFound)?),
+            () if is(calls::READ_PROJECT.spec) => to_json(applications::project(name)),
+            () if is(calls::INSPECT_APPLICATION.spec) => json!({ "is_attached": true }),
             () if is(calls::INSPECT_SERVER.spec) => to_json(server()),
             () if is(calls::INSPECT_COPY.spec) => {
                 to_json(copy(if name.as_str() == "n3" { Contents::Data } else { Contents::Fresh }))
@@ -469,9 +502,24 @@ impl World {
                 return Ok(json!({ "answer": "accepted" }));
             }
             () if is(calls::STORAGE_STEP.spec) => {
+                self.storage_steps.push(body::<Value>(exchange)["step"].take());
                 node.sessions = vec![Session { portal: PORTAL.into(), target: TARGET.into() }]
             }
-            () if is(calls::SERVER_STEP.spec) || is(calls::SET_COPY_ASIDE.spec) => {}
+            () if is(calls::FOLDER_STEP.spec) => return Ok(json!({ "text": self.data.step(name, body(exchange))? })),
+            () if is(calls::APPLICATION_STEP.spec) => return Ok(applications::step(self, &body(exchange))),
+            () if is(calls::SERVER_STEP.spec) => {
+                // ricci asks for a running server to be stopped, and the administrator complies.
+                self.data.runs_by_hand &= name.as_str() != "n1";
+                let servers::ServerStep { step, setup } = body(exchange);
+                if step == servers::Step::Data && setup.device.is_some() {
+                    self.data.fill(name, DataState::Filled);
+                }
+            }
+            () if is(calls::SET_COPY_ASIDE.spec) => {
+                let mut databases = self.conf.services.iter().filter(|service| service.database.is_some());
+                let is_copy = databases.any(|service| self.conf.copy_nodes(service).any(|node| node.name == *name));
+                assert!(!is_copy, "a copy of the database is set aside");
+            }
             () if is(calls::TAKE_OVER_STEP.spec) => match body(exchange) {
                 TakeOverStep::Prepare { text } => (node.record, node.has_conf) = (Some(text), true),
                 TakeOverStep::BeginMaintenance => self.is_in_maintenance = true,
@@ -497,6 +545,8 @@ fn storage(name: &NodeName, node: &Node) -> NodeStorage {
         node.sessions.iter().map(|_| serde_json::from_value(disk.clone()).expect("a disk")).collect();
     NodeStorage {
         initiator: Some(format!("iqn.2026-01.com.example:{name}")),
+        hostname: name.to_string(),
+        addresses: vec![name.as_str().replace('n', "10.0.1.")],
         sessions: node.sessions.clone(),
         disks,
         ..Default::default()

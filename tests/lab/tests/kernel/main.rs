@@ -7,6 +7,7 @@ mod compose;
 mod crashes;
 mod directors;
 mod drbd;
+mod folder_data;
 mod folders;
 mod gfs2;
 mod nfs;

@@ -1,0 +1,75 @@
+//! Compose applications: the answers of the nodes, and the procedures under faults. `n1` has the project.
+
+use management::setup::applications::project::Project;
+use management::setup::applications::{Found, ImageSource, ProjectFacts};
+use procedures::Plan;
+use procedures::application::adopt::AddApplication;
+use procedures::application::update::UpdateApplication;
+use serde_json::{Value, json};
+use shared::conf::compose::Application;
+use shared::conf::model::Service;
+use shared::ids::NodeName;
+
+use crate::administrator::shop;
+use crate::data::DIRECTORY;
+use crate::fake::Fake;
+use crate::faults::{keeps_the_data, withstands};
+use crate::folders::{accepted, after, by_hand, is_on_folder, of_0_4_0};
+use crate::world::World;
+
+const NEW_IMAGE: &str = "ba9876543210";
+
+pub(crate) fn project(node: &NodeName) -> ProjectFacts {
+    let given = json!({ "directory": DIRECTORY, "images": "web=0123456789ab" });
+    let found = (node.as_str() == "n1").then(|| Found {
+        application: Application::read(|name| given[name].as_str().map(Into::into)).expect("valid"),
+        project: Project::read(
+            &json!({ "name": "shop", "services": { "web": { "image": "shop", "ports": [{ "published": "80" }] } } }),
+        ),
+        ..Found::default()
+    });
+    ProjectFacts { architecture: Some("x86_64".into()), runs: found.is_some(), found, ..ProjectFacts::default() }
+}
+
+pub(crate) fn step(world: &mut World, step: &Value) -> Value {
+    match step["step"].as_str() {
+        Some("stop") => world.data.runs_by_hand = false,
+        Some("resume" | "return") => world.data.runs_by_hand = true,
+        _ => {}
+    }
+    json!({ "text": "done", "images": { "web": NEW_IMAGE }, "tags": {} })
+}
+
+/// The containers restart with every version.
+pub(crate) fn resources(world: &World, service: &Service) -> Vec<Value> {
+    let started = |_| json!({ "name": "compose:shop", "depth": 0, "state": "started", "at": world.conf.version });
+    Application::all_of(service).map(started).collect()
+}
+
+fn adopt(fake: &Fake) -> Plan {
+    let entries = json!({ "name": "shop", "directory": DIRECTORY, "address": "10.0.0.80", "size": "1G" });
+    accepted(fake.get(AddApplication::plan(fake, &serde_json::from_value(entries).expect("entries"))))
+}
+
+fn adopted() -> World {
+    after(by_hand(), adopt)
+}
+
+#[test]
+pub(crate) fn application_is_adopted() {
+    withstands(by_hand, adopt, is_on_folder);
+}
+
+#[test]
+fn adoption_keeps_the_data_on_nodes_of_release_0_4_0() {
+    keeps_the_data(|| of_0_4_0(by_hand()), &adopt(&Fake::new(of_0_4_0(by_hand()))));
+}
+
+#[test]
+pub(crate) fn application_is_updated() {
+    withstands(
+        adopted,
+        |fake| fake.get(UpdateApplication::plan(fake, &shop(), ImageSource::Pull)).1.into(),
+        |world| is_on_folder(world) && world.text.contains(NEW_IMAGE),
+    );
+}
