@@ -16,7 +16,8 @@ const DEVICE: &str = "/dev/drbd/by-res/files/0";
 
 /// The root of these hosts is on 9p, so /srv gets a volume.
 fn start_on_plain_files(cluster: &Cluster) {
-    let volume = "vgcreate data /dev/disk/by-id/virtio-local?; lvcreate -L 60M -n srv data; mkfs.ext4 -qm0 /dev/data/srv";
+    let volume =
+        "vgcreate data /dev/disk/by-id/virtio-local?; lvcreate -L 60M -n srv data; mkfs.ext4 -qm0 /dev/data/srv";
     for host in [1, 2] {
         sh(cluster, host, &format!("{volume}; mount /dev/data/srv /srv"));
     }
@@ -43,9 +44,21 @@ fn wait_problem(cluster: &Cluster, text: &str) {
 #[test]
 fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
     let (daemon, unpacked) = (released_daemon("535cb9a9").unwrap(), tempfile::tempdir_in("/var/tmp").unwrap());
-    assert!(Command::new("dpkg-deb").arg("-x").arg(daemon.with_file_name("ricci.deb")).arg(unpacked.path()).status().unwrap().success());
+    assert!(
+        Command::new("dpkg-deb")
+            .arg("-x")
+            .arg(daemon.with_file_name("ricci.deb"))
+            .arg(unpacked.path())
+            .status()
+            .unwrap()
+            .success()
+    );
     let [old_ricci, old_ccs] = ["usr/sbin/ricci", "usr/sbin/ccs"].map(|program| unpacked.path().join(program));
-    let options = ClusterOptions { daemons: [1, 2].map(|host| (host, OLD_DAEMON.to_owned())).into(), token_ms: 30_000, ..pair(SERVICE) };
+    let options = ClusterOptions {
+        daemons: [1, 2].map(|host| (host, OLD_DAEMON.to_owned())).into(),
+        token_ms: 30_000,
+        ..pair(SERVICE)
+    };
     let cluster = &boot(options, |lab| {
         let lab = lab.local_disks(620_000).bind(daemon, OLD_DAEMON).bind(old_ricci, "/opt/ricci");
         lab.file(OLD_RICCI, "[Service]\nExecStart=\nExecStart=/opt/ricci\n", 0o644).file(UNIT.0, UNIT.1, 0o644)
@@ -57,7 +70,13 @@ fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
     let mounted = "findmnt -no ID /srv/files; systemctl show -p InvocationID app";
     let before = sh(cluster, 1, &format!("echo new >/srv/files/ledger; fallocate -l 5M /srv/files/big; {mounted}"));
     for host in [2, 1] {
-        sh(cluster, host, &format!("rm {FIRST_DAEMON} {OLD_RICCI}; systemctl daemon-reload; systemctl restart ricci; systemctl reload rgmanager"));
+        sh(
+            cluster,
+            host,
+            &format!(
+                "rm {FIRST_DAEMON} {OLD_RICCI}; systemctl daemon-reload; systemctl restart ricci; systemctl reload rgmanager"
+            ),
+        );
         wait_for("the new daemon", SOON, || (!cluster.runs_release(host)).then_some(())).unwrap();
         wait_sh(cluster, host, "clustat | grep 'very write is on two nodes'");
     }
@@ -69,7 +88,11 @@ fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
 
     sh(cluster, 1, "systemd-run sh -c 'sleep 900 | script -qc \"cd /srv/files; exec bash -i\" /dev/null'");
     wait_sh(cluster, 1, "readlink /proc/[0-9]*/cwd | grep -x /srv/files");
-    sh(cluster, 1, "clusvcadm -r files -m node2; journalctl -u rgmanager | grep 'bash .* keeps /srv/files busy; killing it'");
+    sh(
+        cluster,
+        1,
+        "clusvcadm -r files -m node2; journalctl -u rgmanager | grep 'bash .* keeps /srv/files busy; killing it'",
+    );
     assert_eq!(sh(cluster, 1, "ls -A /srv/files; cat /srv/files.original/ledger"), "old\n");
     // The disks are sparse, and must stay so.
     assert_eq!(sh(cluster, 2, "mount -o remount,noinit_itable /srv/files; cat /srv/files/ledger"), "new\n");
@@ -79,7 +102,11 @@ fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
         assert!(found >= gb * 97 / 100, "{found} of {gb} GB");
     }
 
-    sh(cluster, 2, "head -c 3M /dev/urandom >/srv/files/big; md5sum </srv/files/big >/srv/files/sum; clusvcadm -d files");
+    sh(
+        cluster,
+        2,
+        "head -c 3M /dev/urandom >/srv/files/big; md5sum </srv/files/big >/srv/files/sum; clusvcadm -d files",
+    );
     sh(cluster, 1, "fallocate -l $(($(df -k --output=avail /srv | tail -n 1) - 1000))K /srv/ballast");
     let retry = refused(&try_ccs(cluster, 1, "--rmfolder files"), "No space left");
     sh(cluster, 1, "rm /srv/ballast");
@@ -87,7 +114,8 @@ fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
     assert!(deleted.ok() && deleted.stderr.contains("stay in the folder files"), "{deleted:?}");
     refused(&try_ccs(cluster, 1, &retry), "has no verified copy");
 
-    let on_primary = |work: &str| sh(cluster, 1, &format!("drbdadm primary files; {work}; udevadm settle; drbdadm secondary files"));
+    let on_primary =
+        |work: &str| sh(cluster, 1, &format!("drbdadm primary files; {work}; udevadm settle; drbdadm secondary files"));
     let write = |from: &str| format!("dd if={from} of={DEVICE} bs=4k count=1 conv=fsync");
     on_primary(&format!("head -c 4k {DEVICE} >/run/superblock; {}", write("/dev/zero")));
     refused(&try_ccs(cluster, 1, "--rmfolder files"), "is damaged");
@@ -111,15 +139,22 @@ chmod +x /usr/sbin/rsync"#;
 
 #[test]
 fn files_are_copied_while_the_service_runs_and_outlive_it() {
-    let cluster = &boot(ClusterOptions { token_ms: 30_000, ..pair(SERVICE) }, |lab| lab.local_disks(700).file(UNIT.0, UNIT.1, 0o644));
+    let cluster = &boot(ClusterOptions { token_ms: 30_000, ..pair(SERVICE) }, |lab| {
+        lab.local_disks(800).file(UNIT.0, UNIT.1, 0o644)
+    });
     let (_journals, program) = (Journals(cluster), std::env::current_exe().unwrap().with_file_name("../ccs"));
     start_on_plain_files(cluster);
-    sh(cluster, 1, &format!("{SLOW_RSYNC}; touch /run/hold-stopped /srv/files/gone; touch -d 2020-01-01 /srv/files/ledger"));
+    sh(
+        cluster,
+        1,
+        &format!("{SLOW_RSYNC}; touch /run/hold-stopped /srv/files/gone; touch -d 2020-01-01 /srv/files/ledger"),
+    );
     let while_held = |words: &str, meanwhile: &dyn Fn()| {
         sh(cluster, 1, "rm -f /run/held");
         std::thread::scope(|scope| {
             let command = scope.spawn(|| script(cluster, &program, &format!("echo $$ >pid; exec $ccs {words}")));
-            let is_held = || command.is_finished() || cluster.lab.sh_ok(Place::Host(1), "sleep 2; test -e /run/held").is_ok();
+            let is_held =
+                || command.is_finished() || cluster.lab.sh_ok(Place::Host(1), "sleep 2; test -e /run/held").is_ok();
             wait_for("rsync", 2 * SOON, || is_held().then_some(())).unwrap();
             if !command.is_finished() {
                 meanwhile();
@@ -136,10 +171,14 @@ fn files_are_copied_while_the_service_runs_and_outlive_it() {
     refused(&while_held(&retry, &|| drop(sh(cluster, 1, colleague))), "files have changed during the last pass");
 
     sh(cluster, 1, "mv /run/hold-stopped /run/hold");
-    let rewrite = "systemctl is-active app; cd /srv/files; echo new >ledger; touch -d 2020-01-01 ledger; rm gone /run/hold";
+    let rewrite =
+        "systemctl is-active app; cd /srv/files; echo new >ledger; touch -d 2020-01-01 ledger; rm gone /run/hold";
     let done = while_held(&retry, &|| drop(sh(cluster, 1, rewrite)));
     assert!(done.ok() && (done.stdout + &interrupted.stdout).contains(" MB copied"), "{}", done.stderr);
-    assert_eq!(sh(cluster, 1, "mountpoint -q /srv/files; cd /srv/files; ls; cat ledger; echo newest >ledger"), "ledger\norder\nnew\n");
+    assert_eq!(
+        sh(cluster, 1, "mountpoint -q /srv/files; cd /srv/files; ls; cat ledger; echo newest >ledger"),
+        "ledger\norder\nnew\n"
+    );
 
     sh(cluster, 1, "fallocate -l 1G /srv/files/ballast || true");
     wait_problem(cluster, "The folder files on node1 is full");
