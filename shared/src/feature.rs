@@ -74,6 +74,8 @@ pub enum Feature {
     WeightedTargets,
     /// `<compose>`. A node that lacks the current data of a folder, or an image, is excluded.
     Prerequisites,
+    /// `skip` and `jobs` of `<compose>`.
+    SkippedContainers,
 }
 
 impl Feature {
@@ -107,7 +109,7 @@ impl Feature {
             | Self::RecoveryMoves
             | Self::WeightedTargets
             | Self::Prerequisites => 9,
-            Self::KeptTimeline => 10,
+            Self::KeptTimeline | Self::SkippedContainers => 10,
         }
     }
 
@@ -149,6 +151,13 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     if !Feature::Prerequisites.is_in(protocol) && prerequisites.any(|it| matches!(it, Prerequisite::Application { .. }))
     {
         return Some(Requirement { attribute: crate::conf::compose::ELEMENT, feature: Feature::Prerequisites });
+    }
+    let mut applications = conf.services.iter().flat_map(crate::conf::compose::Application::all_of);
+    if !Feature::SkippedContainers.is_in(protocol)
+        && let Some(found) = applications.find(|it| !it.skip.is_empty() || !it.jobs.is_empty())
+    {
+        let attribute = if found.skip.is_empty() { "jobs" } else { "skip" };
+        return Some(Requirement { attribute, feature: Feature::SkippedContainers });
     }
     if !Feature::Promotion.is_in(protocol) && conf.replicas().next().is_some() {
         return Some(Requirement { attribute: crate::conf::replicated::ELEMENT, feature: Feature::Promotion });

@@ -1273,6 +1273,7 @@ const ELSEWHERE: &[&str] = &[
     // `applications`.
     "/clusters/{cluster}/add-application",
     "/clusters/{cluster}/services/{service}/update-application",
+    "/clusters/{cluster}/services/{service}/remove-application",
     "/clusters/{cluster}/services/{service}/add-folder",
     "/clusters/{cluster}/services/{service}/grow-folder",
     "/clusters/{cluster}/services/{service}/remove-folder",

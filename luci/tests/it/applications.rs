@@ -85,6 +85,23 @@ async fn application_shows_its_folder_and_containers_and_only_operators_read_log
 }
 
 #[tokio::test]
+async fn project_joins_an_application_and_both_are_handed_back() {
+    let (mut stage, form) = (cluster().await, "/clusters/alpha/add-application");
+    let entries = [("a-name", "shop"), ("a-directory", "/srv/shop"), ("a-address", "10.0.0.80/24"), ("a-size", "1G")];
+    stage.carry_out(form, &[&entries[..], &NODES, &[("a-needed", "web")]].concat()).await;
+    assert!(stage.conf("node3").contains("needed=\"web\""), "{}", stage.conf("node3"));
+    let outside = stage.browser.submit(form, form, &[("a-name", "shop"), ("a-directory", "/srv/wiki")]).await.text();
+    assert!(outside.contains("/srv/shop follows the service"), "{outside}");
+    stage.carry_out(form, &[("a-name", "shop"), ("a-directory", "/srv/shop/wiki")]).await;
+    stage.browser.wait_for(&format!("{SHOP}/update-application"), "value=\"wiki\"").await;
+
+    let mut script = Script::new(&stage.luci, Role::Administrator).await;
+    assert_eq!(script.ask("POST", &format!("{API}/services/shop/application/remove"), json!({})).await.0, 422);
+    stage.carry_out(&format!("{SHOP}/remove-application"), &[]).await;
+    assert!(stage.sizes().is_empty() && !stage.conf("node1").contains("shop"), "{}", stage.conf("node1"));
+}
+
+#[tokio::test]
 async fn folder_is_added_grown_and_removed_only_after_its_name_is_typed() {
     let mut stage = cluster().await;
     stage.add_service("shop").await;

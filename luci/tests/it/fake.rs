@@ -450,7 +450,8 @@ impl World {
         let expected = u32::try_from(nodes.len()).expect("few");
         let services = conf.iter().flat_map(|conf| &conf.services).map(|service| {
             let known = self.services.get(service.name.as_str());
-            let resources = service.tree.iter().filter(|_| known.is_some_and(|s| s.owner.is_some()));
+            let inner = service.tree.iter().flat_map(|it| &it.children).filter(|it| it.kind == "compose");
+            let resources = service.tree.iter().chain(inner).filter(|_| known.is_some_and(|s| s.owner.is_some()));
             ServiceStatus {
                 name: service.name.clone(),
                 state: known.map_or(ServiceState::Stopped, |known| known.state),

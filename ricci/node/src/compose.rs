@@ -1,10 +1,11 @@
 //! What the agent of `<compose>` notes on its node, and which containers belong to an application. rgmanager and ricci
 //! read the notes. A reboot deletes them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use management::setup::applications::project::MANAGED;
+use management::setup::applications::project::{MANAGED, Project};
 use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, write_images};
 
@@ -27,6 +28,72 @@ pub struct Record {
     pub repairs: Vec<(String, u64)>,
     /// The containers at the last check, if somebody was changing them.
     pub changing: Option<String>,
+    /// As it was started. `None`: by 0.4.0.
+    pub project: Option<Project>,
+    pub phase: Phase,
+    /// When the cluster or the user last created containers, as the time since the boot.
+    pub changed_at: Option<Duration>,
+    /// The IDs of the containers that have passed their health check.
+    pub were_healthy: BTreeSet<String>,
+    /// How often each container that clients do not need was started again.
+    pub restarts: BTreeMap<String, u64>,
+    pub files: FileCheck,
+    pub notices: Vec<Notice>,
+}
+
+/// An action of the agent can be interrupted, and the next one continues.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    Removing,
+    Starting,
+    #[default]
+    Running,
+}
+
+/// The last test of the user's files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FileCheck {
+    /// Changes with the files.
+    pub stamp: String,
+    /// In seconds since the boot.
+    pub at_s: u64,
+    pub refusal: Option<String>,
+    /// Docker has refused to create the containers, which a test does not find.
+    pub is_from_start: bool,
+    /// What the next start would run.
+    pub services: BTreeSet<String>,
+}
+
+/// What the agent has found. rgmanager makes an alarm of each.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Notice {
+    /// A container that clients do not need.
+    Failing {
+        container: String,
+    },
+    Slow {
+        container: String,
+    },
+    FilesRefused {
+        why: String,
+        has_last_run: bool,
+    },
+    /// A volume was created anew, and its former data is at this path.
+    TwoSets {
+        volume: String,
+        former: String,
+    },
+    /// The newest data of a volume is in Docker's own folder.
+    NotStored {
+        volume: String,
+    },
+    /// Docker has other data under the name of a volume.
+    NameTaken {
+        volume: String,
+    },
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +118,11 @@ impl Record {
         std::fs::read(note(application, "record")).ok().map(|bytes| serde_json::from_slice(&bytes).unwrap_or_default())
     }
 
+    /// The time since containers were last created.
+    pub fn age(&self) -> Duration {
+        self.changed_at.map_or(Duration::MAX, |at| uptime().saturating_sub(at))
+    }
+
     pub fn write(&self, application: &Application) -> Result<(), FileError> {
         write_note(application, "record", &serde_json::to_string(self).unwrap_or_default())
     }
@@ -58,6 +130,18 @@ impl Record {
     pub fn remove(application: &Application) -> Result<(), FileError> {
         ["json", "record"].into_iter().try_for_each(|kind| files::remove(&note(application, kind)).map(drop))
     }
+}
+
+/// Whether new containers have not answered a client yet, and still have time. They may be migrating the data.
+pub fn is_warming_up(application: &Application, silence_ms: Option<u64>) -> bool {
+    let limit = application.start_wait().min(silence_ms.map_or(Duration::MAX, Duration::from_millis));
+    Record::read(application).is_some_and(|it| it.phase != Phase::Running || it.age() < limit)
+}
+
+/// The clock of the notes, which does not jump.
+pub fn uptime() -> Duration {
+    let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
+    text.split(' ').next().and_then(|it| Duration::try_from_secs_f64(it.parse().ok()?).ok()).unwrap_or_default()
 }
 
 /// Notes whether this node runs other images than those of cluster.conf.
@@ -78,9 +162,10 @@ pub fn belongs_to(container: &Container, application: &Application) -> bool {
     container.label(PROJECT) == application.project || container.label(DIRECTORY) == application.directory
 }
 
-/// One of `docker compose run`.
+/// One of `docker compose run`, or of a hook.
 pub fn is_one_off(container: &Container) -> bool {
     container.label("com.docker.compose.oneoff").eq_ignore_ascii_case("true")
+        || !container.label("com.docker.compose.hook").is_empty()
 }
 
 pub fn is_by_hand(container: &Container) -> bool {

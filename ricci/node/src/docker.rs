@@ -21,6 +21,8 @@ const PLUGIN_FOLDERS: [&str; 5] =
 /// Allows for the stop of a container.
 const LIMIT: Duration = Duration::from_secs(100);
 const ANSWER_MAX_BYTES: u64 = 32 << 20;
+const STOP_GRACE_DEFAULT_S: u64 = 10;
+const RUNNING: [&str; 3] = ["running", "paused", "restarting"];
 const LOG_LINES: usize = 200;
 
 #[derive(Debug, thiserror::Error)]
@@ -51,6 +53,7 @@ pub struct Container {
     /// For people.
     pub status: String,
     mounts: Option<Vec<Mount>>,
+    network_settings: Value,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -62,6 +65,7 @@ pub struct Mount {
     pub name: String,
     pub source: String,
     pub destination: String,
+    propagation: String,
 }
 
 /// What only `docker inspect` says about a container.
@@ -73,6 +77,31 @@ pub struct Details {
     pub health: String,
     /// Docker starts it by itself.
     pub restarts: bool,
+    /// The name with which it was created.
+    pub image: String,
+    pub stop_grace: Duration,
+    /// `NAME=VALUE`.
+    pub environment: Vec<String>,
+    pid: u64,
+    /// The TCP ports inside the container that it exposes or publishes.
+    ports: Vec<u16>,
+}
+
+impl Details {
+    pub fn runs(&self) -> bool {
+        RUNNING.contains(&self.state.as_str())
+    }
+
+    /// Whether a program accepts connections on one of its ports. `None` if it has no port. A connection would not show
+    /// that, because Docker's proxy accepts it.
+    pub fn listens(&self) -> Option<bool> {
+        let read = |table| std::fs::read_to_string(format!("/proc/{}/net/{table}", self.pid)).unwrap_or_default();
+        let is_listener = |line: &str| match Vec::from_iter(line.split_whitespace().take(4))[..] {
+            [_, local, _, "0A"] => self.ports.iter().any(|port| local.ends_with(&format!(":{port:04X}"))),
+            _ => false,
+        };
+        (!self.ports.is_empty()).then(|| ["tcp", "tcp6"].into_iter().any(|table| read(table).lines().any(is_listener)))
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -87,6 +116,7 @@ pub struct Volume {
     pub own_folder: Option<String>,
     /// The option `device`.
     pub device: String,
+    pub mountpoint: String,
 }
 
 impl Container {
@@ -108,8 +138,19 @@ impl Container {
         self.mounts.as_deref().unwrap_or_default()
     }
 
+    pub fn networks(&self) -> impl Iterator<Item = &String> {
+        keys(&self.network_settings["Networks"]).filter(|name| !matches!(name.as_str(), "bridge" | "host" | "none"))
+    }
+
+    /// Whether it gets a private copy of a mount at this path, which outlasts the unmounting on the node.
+    pub fn can_hold(&self, path: &str) -> bool {
+        let is_above = |source: &str| Path::new(path).parent().is_some_and(|parent| parent.starts_with(source));
+        let holds = |it: &Mount| it.kind == "bind" && it.propagation.ends_with("private") && is_above(&it.source);
+        self.runs() && self.mounts().iter().any(holds)
+    }
+
     pub fn runs(&self) -> bool {
-        matches!(self.state.as_str(), "running" | "paused" | "restarting")
+        RUNNING.contains(&self.state.as_str())
     }
 }
 
@@ -161,6 +202,10 @@ fn read_response(bytes: &[u8]) -> Result<Option<&[u8]>> {
 }
 
 async fn call(method: &str, path: &str, body: Option<Value>) -> Result<Option<Vec<u8>>> {
+    call_within(LIMIT, method, path, body).await
+}
+
+async fn call_within(limit: Duration, method: &str, path: &str, body: Option<Value>) -> Result<Option<Vec<u8>>> {
     let body = body.map(|body| body.to_string()).unwrap_or_default();
     let head = format!("{method} {path} HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
     let exchange = async {
@@ -168,7 +213,7 @@ async fn call(method: &str, path: &str, body: Option<Value>) -> Result<Option<Ve
         stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await?;
         stream.take(ANSWER_MAX_BYTES).read_to_end(&mut bytes).await.map(|_| bytes)
     };
-    let bytes = tokio::time::timeout(LIMIT, exchange)
+    let bytes = tokio::time::timeout(limit, exchange)
         .await
         .map_err(|_| DockerError::TooSlow)?
         .map_err(DockerError::Unreachable)?;
@@ -182,6 +227,10 @@ async fn get<T: DeserializeOwned>(path: &str) -> Result<Option<T>> {
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
+}
+
+fn keys(value: &Value) -> impl Iterator<Item = &String> {
+    value.as_object().into_iter().flat_map(serde_json::Map::keys)
 }
 
 /// The oldest first.
@@ -203,6 +252,11 @@ pub async fn details(id: &str) -> Result<Option<Details>> {
         exit_code: it["State"]["ExitCode"].as_i64().unwrap_or_default(),
         health: text(&it["State"]["Health"]["Status"]),
         restarts: !matches!(it["HostConfig"]["RestartPolicy"]["Name"].as_str(), None | Some("" | "no")),
+        image: text(&it["Config"]["Image"]),
+        stop_grace: Duration::from_secs(it["Config"]["StopTimeout"].as_u64().unwrap_or(STOP_GRACE_DEFAULT_S)),
+        environment: it["Config"]["Env"].as_array().into_iter().flatten().map(text).collect(),
+        pid: it["State"]["Pid"].as_u64().unwrap_or_default(),
+        ports: keys(&it["Config"]["ExposedPorts"]).filter_map(|port| port.strip_suffix("/tcp")?.parse().ok()).collect(),
     }))
 }
 
@@ -212,8 +266,32 @@ pub async fn forbid_restart(id: &str) -> Result<()> {
 }
 
 /// Also starts a container that does not run.
-pub async fn restart(id: &str) -> Result<()> {
-    call("POST", &format!("/containers/{id}/restart"), None).await.map(drop)
+pub async fn restart(id: &str, stop_grace: Duration) -> Result<()> {
+    call_within(LIMIT + stop_grace, "POST", &format!("/containers/{id}/restart"), None).await.map(drop)
+}
+
+pub async fn start(id: &str) -> Result<()> {
+    call("POST", &format!("/containers/{id}/start"), None).await.map(drop)
+}
+
+/// Creates a container from an image and removes it; nothing runs. The containerd store also lists images whose layers
+/// are missing or not unpacked.
+pub async fn try_image(name: &str) -> Result<()> {
+    // An image can carry the labels of the project that has built it.
+    let labels = json!({crate::compose::PROJECT: "", crate::compose::DIRECTORY: ""});
+    let body = json!({"Image": name, "Cmd": ["true"], "Labels": labels, "HostConfig": {"NetworkMode": "none"}});
+    let created = call("POST", "/containers/create", Some(body)).await?;
+    let created = created.ok_or_else(|| DockerError::Refused(format!("the image {name} is missing or incomplete")))?;
+    let created: Value = serde_json::from_slice(&created).map_err(|_| DockerError::Unreadable)?;
+    // `docker container prune` may be faster.
+    drop(call("DELETE", &format!("/containers/{}?v=1", text(&created["Id"])), None).await);
+    Ok(())
+}
+
+/// Where Docker stores its data.
+pub async fn root_folder() -> Result<String> {
+    let folder = get::<Value>("/info").await?.map(|it| text(&it["DockerRootDir"]));
+    folder.filter(|it| it.starts_with('/')).ok_or(DockerError::Unreadable)
 }
 
 /// Kills and removes a container. Its volumes stay.
@@ -240,10 +318,9 @@ fn read_log(mut bytes: &[u8]) -> String {
 }
 
 pub async fn image(name: &str) -> Result<Option<Image>> {
-    Ok(get::<Value>(&format!("/images/{}/json", escaped(name))).await?.map(|it| Image {
-        id: text(&it["Id"]),
-        volumes: it["Config"]["Volumes"].as_object().into_iter().flat_map(|all| all.keys().cloned()).collect(),
-    }))
+    Ok(get::<Value>(&format!("/images/{}/json", escaped(name)))
+        .await?
+        .map(|it| Image { id: text(&it["Id"]), volumes: keys(&it["Config"]["Volumes"]).cloned().collect() }))
 }
 
 /// Gives an image a further name.
@@ -265,21 +342,35 @@ pub async fn untag(name: &str) -> Result<()> {
     call("DELETE", &format!("/images/{}", escaped(name)), None).await.map(drop)
 }
 
-pub async fn has_network(name: &str) -> Result<bool> {
-    Ok(call("GET", &format!("/networks/{}", escaped(name)), None).await?.is_some())
+/// What `create_network` needs to create it again.
+pub async fn network(name: &str) -> Result<Option<Value>> {
+    let settings = ["Name", "Driver", "Internal", "Attachable", "EnableIPv6", "IPAM", "Options", "Labels"];
+    // Docker also finds a network whose ID begins with the name.
+    let found = get::<Value>(&format!("/networks/{}", escaped(name))).await?.filter(|it| it["Name"] == name);
+    Ok(found.map(|it| settings.into_iter().map(|key| (key, it[key].clone())).collect()))
+}
+
+pub async fn create_network(definition: Value) -> Result<()> {
+    let created = call("POST", "/networks/create", Some(definition)).await?;
+    created.map(drop).ok_or_else(|| DockerError::Refused("the driver of the network is missing".to_owned()))
 }
 
 pub async fn volume(name: &str) -> Result<Option<Volume>> {
     Ok(get::<Value>(&format!("/volumes/{}", escaped(name))).await?.map(|it| {
-        let device = text(&it["Options"]["device"]);
-        Volume { own_folder: (it["Driver"] == "local" && device.is_empty()).then(|| text(&it["Mountpoint"])), device }
+        let (device, mountpoint) = (text(&it["Options"]["device"]), text(&it["Mountpoint"]));
+        Volume {
+            own_folder: (it["Driver"] == "local" && device.is_empty()).then(|| mountpoint.clone()),
+            device,
+            mountpoint,
+        }
     }))
 }
 
-/// Creates a volume whose data is in a folder. A container does not start while the folder is missing.
-pub async fn bind_volume(name: &str, folder: &str, labels: &[(&str, &str)]) -> Result<()> {
+/// With a folder, the data is there, and a container does not start while the folder is missing.
+pub async fn create_volume(name: &str, folder: Option<&str>, labels: &[(&str, &str)]) -> Result<()> {
     let labels: BTreeMap<&str, &str> = labels.iter().copied().collect();
-    let body = json!({"Name": name, "DriverOpts": {"type": "none", "o": "bind", "device": folder}, "Labels": labels});
+    let options = folder.map(|folder| json!({"type": "none", "o": "bind", "device": folder}));
+    let body = json!({"Name": name, "DriverOpts": options, "Labels": labels});
     call("POST", "/volumes/create", Some(body)).await.map(drop)
 }
 

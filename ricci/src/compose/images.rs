@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use management::setup::applications::project::Project;
 use node::compose::{self, SERVICE};
-use node::docker::{self, Container};
+use node::docker::{self, Container, DockerError};
 use node::files;
 use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, Images, REPOSITORY, short_id};
@@ -40,7 +40,12 @@ pub(super) async fn adopt(application: &Application, containers: &[&Container]) 
     let mut images = before.clone();
     for container in containers.iter().filter(|it| !pins.is_empty() && it.state != "created") {
         let (part, id) = (container.label(SERVICE), short_id(&container.image_id));
-        if pins.get(part) == Some(&id) {
+        // The two image stores of Docker give one image different IDs.
+        let local = match pins.get(part) {
+            Some(pin) => docker::image(&application.tag(part, pin)).await?,
+            None => None,
+        };
+        if pins.get(part) == Some(&id) || local.is_some_and(|image| image.id == container.image_id) {
             images.remove(part);
         } else {
             docker::tag(&container.image_id, &application.tag(part, &id)).await?;
@@ -55,26 +60,72 @@ pub(super) async fn adopt(application: &Application, containers: &[&Container]) 
     Ok(())
 }
 
-/// The name of the image for each service. Adds the volumes of the images to the project.
+/// Fails, and removes the tag, if no container can be created from its image.
+pub(crate) async fn verify(tag: &str) -> Result<()> {
+    let tried = docker::try_image(tag).await;
+    if matches!(tried, Err(DockerError::Refused(_))) {
+        drop(docker::untag(tag).await);
+    }
+    tried.with_context(|| format!("this node cannot run the image {tag}; check the free space of Docker"))
+}
+
+/// `docker image prune --all` can remove the tag of an image that stays. Returns whether the node has the tag now.
+pub(crate) async fn restore_tag(application: &Application, part: &str, id: &str) -> Result<bool> {
+    let tag = application.tag(part, id);
+    if docker::image(&tag).await?.is_some() {
+        return Ok(true);
+    }
+    for container in super::tool::containers(application).await? {
+        let is_user = docker::details(&container.id).await?.is_some_and(|it| it.image == tag);
+        if is_user && docker::tag(&container.image_id, &tag).await.is_ok() {
+            return Ok(true);
+        }
+    }
+    Ok(docker::tag(&format!("sha256:{id}"), &tag).await.is_ok() && verify(&tag).await.is_ok())
+}
+
+/// Whether an image can be given this name.
+pub(crate) fn is_tag(name: &str) -> bool {
+    !name.contains('@') && !name.starts_with("sha256:")
+}
+
+/// Gives the images the names in the files where those were pruned, so that `docker compose run` finds them.
+pub(super) async fn restore_names(project: &Project, chosen: &BTreeMap<String, String>) {
+    for (part, name) in project.images().into_iter().filter(|(_, name)| is_tag(name)) {
+        if let (Ok(None), Some(tag)) = (docker::image(&name).await, chosen.get(&part)) {
+            drop(docker::tag(tag, &name).await);
+        }
+    }
+}
+
+/// The name to run for each of `Project::images`. Adds the volumes of the images to the project.
 pub(super) async fn choose(application: &Application, project: &mut Project) -> Result<BTreeMap<String, String>> {
-    let (others, pins, mut names) = (by_hand(application)?, &application.images, BTreeMap::new());
-    for part in &mut project.parts {
-        let id = others.get(&part.name).or(pins.get(&part.name));
-        let name = id.map_or_else(|| part.image.clone(), |id| application.tag(&part.name, id));
-        let image = docker::image(&name).await?.with_context(|| match others.contains_key(&part.name) {
+    let (others, mut names) = (by_hand(application)?, project.images());
+    for (part, name) in &mut names {
+        let id = others.get(part).or(application.images.get(part));
+        if let Some(id) = id {
+            restore_tag(application, part, id).await?;
+            *name = application.tag(part, id);
+        }
+        let image = docker::image(name).await?.with_context(|| match others.contains_key(part) {
             true => format!(
-                "{} last ran with an image that was pulled by hand and is only on that node. To use the older image anyway, delete {}",
-                part.name,
+                "{part} last ran with an image that was pulled by hand and is only on that node. To use the older image anyway, delete {}",
                 note(application).display()
             ),
             false => format!("this node does not have the image {name}; copy it with ccs --updateapp"),
         })?;
-        part.image_volumes = image.volumes;
-        names.insert(part.name.clone(), name);
+        if let Some(own) = project.parts.iter_mut().find(|it| it.name == *part) {
+            own.image_volumes = image.volumes;
+        }
     }
-    let is_unknown = |name: &String| others.contains_key(name) || !pins.contains_key(name);
-    compose::note_other_images(application, !pins.is_empty() && names.keys().any(is_unknown))?;
     Ok(names)
+}
+
+/// Keeps the service from nodes that cannot have the images of this project.
+pub(super) fn note_others(application: &Application, project: &Project) -> Result<()> {
+    let (others, pins) = (by_hand(application)?, &application.images);
+    let has_others = project.parts.iter().any(|it| others.contains_key(&it.name) || !pins.contains_key(&it.name));
+    Ok(compose::note_other_images(application, !pins.is_empty() && has_others)?)
 }
 
 /// Gives each image its tag of the cluster.

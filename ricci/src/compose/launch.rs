@@ -1,95 +1,260 @@
-//! Creates the containers of an application from its present files, and waits for them.
+//! Creates the containers of an application, waits for those that clients need, and stops them.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use management::setup::applications::project::managed;
-use node::compose::{self, Expected, Record};
+use management::setup::applications::selection::{self, Names};
+use node::compose::{self, Expected, FileCheck, Phase, Record, SERVICE, uptime};
 use node::docker;
 use shared::conf::compose::Application;
 
-use super::states::{State, observe};
-use super::tool::{self, Resolved};
-use super::{images, volumes};
+use super::budget::Budget;
+use super::memory::Memory;
+use super::states::{Seen, State, observe};
+use super::tool::{self, COPY_WAIT, HOOK_WAIT, QUERY_WAIT};
+use super::trial::{self, Prepared};
+use super::{images, repairs, volumes};
 
 /// Compose gives up if a container that another one waits for fails once.
-const UP_TRIES: u32 = 3;
+const UP_RETRIES: u32 = 3;
 /// Many containers exit until their database is ready, and rely on Docker to start them again.
 const RESTARTS_MAX: u32 = 10;
-/// As in Docker, the pause before a restart begins with this and doubles.
-const RESTART_PAUSE: Duration = Duration::from_millis(100);
-/// A database that recovers after a power cut can fail its health check for a while.
-const UNHEALTHY_WAIT: Duration = Duration::from_secs(60);
-/// Docker has no way to wait for several containers at once.
+/// Docker has no way to wait for several containers at once. The pause grows with the wait.
 const POLL: Duration = Duration::from_millis(100);
+const POLL_MAX: Duration = Duration::from_secs(1);
 
-pub(super) fn left(deadline: Instant) -> Duration {
-    deadline.saturating_duration_since(Instant::now())
+/// One action of the agent.
+pub(super) struct Action<'a> {
+    pub(super) application: &'a Application,
+    pub(super) budget: &'a Budget,
+    /// The attribute of that name.
+    pub(super) updates: String,
 }
 
-/// Replaces all containers. Saves what the checks can expect in the record.
-pub(super) async fn launch(application: &Application, record: &mut Record, deadline: Instant) -> Result<()> {
-    let Resolved { config, mut project, .. } = tool::resolve(application, &[]).await?;
-    ensure!(!project.parts.is_empty(), "the Compose file has no service for these profiles");
-    let names = images::choose(application, &mut project).await?;
-    tool::remove_containers(application, left(deadline) / 2).await?;
-    let mut kept = project.kept();
-    for volume in &mut kept {
-        volume.name = volumes::provide(application, volume).await?;
+impl Action<'_> {
+    /// Stops the containers in the reverse order of their dependencies, and removes them with their networks.
+    pub(super) async fn take_down(&self, record: &Record) -> Result<()> {
+        let (application, words) = (self.application, ["down", "--remove-orphans"]);
+        // Only the file has the hooks. If one fails, Compose leaves its container running.
+        if record.project.iter().flat_map(|it| &it.parts).any(|part| part.has_stop_hook)
+            && let Some(wait) = tool::stop_time(application).await?
+            && let Err(error) = tool::on_generated(application, &words, self.budget.allow(wait + HOOK_WAIT)).await
+        {
+            tool::log(application, &format!("{error:#}; stopping without hooks")).await;
+        }
+        if let Some(wait) = tool::stop_time(application).await? {
+            drop(tool::on_containers(application, &words, self.budget.allow(wait)).await);
+        }
+        tool::remove_containers(application).await
     }
-    record.parts = project
-        .parts
-        .iter()
-        .map(|it| (it.name.clone(), Expected { replicas: it.replicas, may_end: it.may_end }))
-        .collect();
-    record.changing = None;
-    record.write(application)?;
-    compose::write_note(application, "json", &managed(config, &names, &kept).to_string())?;
-    let file = compose::note(application, "json").display().to_string();
-    let mut words = vec!["--project-directory", &application.directory, "--file", &file];
-    let env_files = Vec::from_iter(
-        application
-            .env_files
-            .iter()
-            .map(|it| std::path::Path::new(&application.directory).join(it).display().to_string()),
-    );
-    words.extend(env_files.iter().flat_map(|file| ["--env-file", file]));
-    words.extend(["up", "--detach", "--pull", "never", "--no-build"]);
-    let mut result = Ok(());
-    for _ in 0..UP_TRIES {
-        result = tool::on_containers(application, &words, left(deadline)).await;
-        if !result.as_ref().is_err_and(|error| error.to_string().contains("dependency failed")) {
-            break;
+
+    /// Replaces all containers. If the present files are refused before anything of theirs has run, the project that
+    /// last ran takes their place, with the present images.
+    pub(super) async fn launch(&self, record: &mut Record) -> Result<()> {
+        let application = self.application;
+        let (last, stamp) = (Memory::read(application).config, trial::stamp(application));
+        record.files = FileCheck::default();
+        let (error, is_from_start) = match Prepared::of_files(application).await {
+            Ok(present) => {
+                let is_same = last.as_ref() == Some(&present.config);
+                match Box::pin(self.run(record, present)).await {
+                    Err(error) if !is_same && !self.has_any_run().await? => (error, true),
+                    result => return result,
+                }
+            }
+            Err(error) => (error, false),
+        };
+        let Some(last) = last else { return Err(error) };
+        let (last, why) = (Prepared::of(application, last).await?, trial::refusal(&error));
+        tool::log(application, &format!("{why}; starting the project that last ran")).await;
+        record.files =
+            FileCheck { stamp, at_s: uptime().as_secs(), refusal: Some(why), is_from_start, services: Names::new() };
+        Box::pin(self.run(record, last)).await
+    }
+
+    async fn has_any_run(&self) -> Result<bool> {
+        let all = tool::containers(self.application).await?;
+        Ok(all.iter().any(|it| it.state != "created") || !tool::running(self.application).await?.is_empty())
+    }
+
+    async fn run(&self, record: &mut Record, Prepared { config, project, images }: Prepared) -> Result<()> {
+        let (application, mut kept) = (self.application, project.kept());
+        volumes::note_newer(application, &kept, !record.parts.is_empty()).await?;
+        images::note_others(application, &project)?;
+        record.phase = Phase::Removing;
+        record.write(application)?;
+        self.take_down(record).await?;
+        self.store_volumes().await?;
+        let mut memory = Memory::read(application);
+        memory.provide_networks(&project.external_networks).await?;
+        for volume in &mut kept {
+            volume.name = volumes::provide(application, volume).await?;
+        }
+        let (is_update, usual) =
+            (memory.updates.as_ref().is_some_and(|it| *it != self.updates), selection::started(&project, application));
+        let started = project.parts.iter().filter(|part| is_update || usual.contains(&part.name));
+        record.parts =
+            started.map(|it| (it.name.clone(), Expected { replicas: it.replicas, may_end: it.may_end })).collect();
+        (memory.config, memory.updates) = (Some(config.clone()), Some(self.updates.clone()));
+        (memory.node, memory.bound) =
+            (node::corosync_conf::hostname(), kept.iter().map(|it| it.name.clone()).collect());
+        memory.write(application);
+        compose::write_note(application, "json", &managed(config, &images, &kept).to_string())?;
+        (record.project, record.phase) = (Some(project), Phase::Starting);
+        (record.changed_at, record.changing) = (Some(uptime()), None);
+        record.restarts.clear();
+        record.write(application)?;
+        self.bring_up(record).await
+    }
+
+    /// Copies the volumes that have newer data into the directory. No container may run.
+    pub(super) async fn store_volumes(&self) -> Result<()> {
+        for name in volumes::newer(self.application)?.into_keys() {
+            self.budget.allow(COPY_WAIT);
+            if let Err(error) = Box::pin(volumes::store(self.application, &name)).await {
+                tool::log(self.application, &format!("cannot store the volume {name}: {error:#}")).await;
+            }
+            self.budget.allow(Duration::ZERO);
+        }
+        Ok(())
+    }
+
+    /// `words`: further options, and the services.
+    pub(super) async fn up(&self, words: impl IntoIterator<Item = &str>, wait: Duration) -> Result<()> {
+        let Application { directory, env_files, .. } = self.application;
+        let env_files = env_files.iter().map(|it| Path::new(directory).join(it)).filter(|it| it.exists());
+        let env_files = Vec::from_iter(env_files.map(|it| it.display().to_string()));
+        let mut all = vec!["--project-directory", directory];
+        // Only secrets and configs still take variables from these files, which may have the typo.
+        let config = Memory::read(self.application).config.unwrap_or_default();
+        let mut sources = ["secrets", "configs"].into_iter().filter_map(|it| config[it].as_object()).flatten();
+        match config.is_null() || sources.any(|(_, it)| it.get("environment").is_some()) {
+            true => all.extend(env_files.iter().flat_map(|file| ["--env-file", file])),
+            false => all.extend(["--env-file", "/dev/null"]),
+        }
+        all.extend(["up", "--detach", "--pull", "never", "--no-build", "--no-recreate"]);
+        let words = Vec::from_iter(words);
+        tool::on_generated(self.application, &[&all[..], &words].concat(), self.budget.allow(wait)).await
+    }
+
+    /// Returns when the containers that clients need are ready. `up --wait` would refuse jobs, and wait for the others.
+    pub(super) async fn bring_up(&self, record: &mut Record) -> Result<()> {
+        let (application, project) = (self.application, record.project.clone().unwrap_or_default());
+        let (all, needed) = (Names::from_iter(record.parts.keys().cloned()), selection::needed(&project, application));
+        let vital = selection::with_dependencies(&project, |it| needed.contains(&it.name) && all.contains(&it.name));
+        let periods =
+            Duration::from_secs(project.parts.iter().map(|it| it.start_period_s).fold(0, u64::saturating_add));
+        let deadline = Instant::now() + self.budget.allow(application.start_wait().saturating_add(periods));
+        let mut start = Start { action: self, record, deadline, troubles: BTreeMap::new() };
+        let mut result = start.up(&all).await;
+        let is_partial = result.is_err();
+        // Without needed containers, Compose must still get past a dependency that is slow.
+        let awaited = if vital.is_empty() { &all } else { &vital };
+        for retry in 0..UP_RETRIES {
+            match &result {
+                Err(error) if error.to_string().contains("dependency failed") => {}
+                Err(_) if retry == 0 && *awaited != all => {}
+                _ => break,
+            }
+            start.wait(|it| vital.contains(it.container.label(SERVICE)) && is_pending(it)).await?;
+            result = start.up(awaited).await;
+        }
+        if result.is_err() && (!vital.is_empty() || !self.has_any_run().await?) {
+            return result;
+        }
+        if is_partial {
+            start.start_rest(&(&all - &vital)).await?;
+        }
+        // Its health check may be wrong. The checks give it the rest of its time.
+        let serves = |it: &Seen| it.state == State::Unhealthy && it.details.listens() == Some(true);
+        start.wait(|it| it.is_needed && is_pending(it) && !serves(it)).await?;
+        record.phase = Phase::Running;
+        Ok(record.write(application)?)
+    }
+}
+
+fn is_pending(seen: &Seen) -> bool {
+    matches!(seen.state, State::Starting | State::Unhealthy)
+        || (seen.state == State::Failed && seen.is_needed && seen.has_started())
+}
+
+/// Containers that are starting.
+struct Start<'a> {
+    action: &'a Action<'a>,
+    record: &'a mut Record,
+    deadline: Instant,
+    /// For each needed container: its restarts, and since when it is down.
+    troubles: BTreeMap<String, (u32, Option<Instant>)>,
+}
+
+impl Start<'_> {
+    fn left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
+    }
+
+    /// Compose waits for dependencies, which may need a restart or a report meanwhile.
+    async fn up(&mut self, services: &Names) -> Result<()> {
+        let (action, wait) = (self.action, self.left().max(2 * QUERY_WAIT));
+        let mut up = Box::pin(action.up(services.iter().map(String::as_str), wait));
+        loop {
+            match tokio::time::timeout(2 * POLL_MAX, &mut up).await {
+                Ok(result) => return result,
+                Err(_) => drop(self.tend().await?),
+            }
         }
     }
-    result
-}
 
-/// Returns when every container runs, is healthy, or has done its job. `up --wait` would refuse the last.
-pub(super) async fn wait_ready(application: &Application, record: &Record, deadline: Instant) -> Result<()> {
-    // For each container: its restarts, and since when it is not in order.
-    let mut troubles: BTreeMap<String, (u32, Option<Instant>)> = BTreeMap::new();
-    loop {
-        let all = observe(application, record).await?;
-        let pending = Vec::from_iter(
-            all.iter().filter(|it| matches!(it.state, State::Starting | State::Unhealthy | State::Failed)),
-        );
-        for seen in pending.iter().filter(|seen| seen.state != State::Starting) {
-            let (restarts, since) = troubles.entry(seen.container.id.clone()).or_default();
-            let lasts = since.get_or_insert_with(Instant::now).elapsed();
-            if *restarts >= RESTARTS_MAX || (seen.state == State::Unhealthy && lasts >= UNHEALTHY_WAIT) {
+    /// Compose has given up on all services because of one.
+    async fn start_rest(&mut self, services: &Names) -> Result<()> {
+        let all = self.tend().await?;
+        let has_started = |name: &str| all.iter().any(|it| it.container.label(SERVICE) == name && it.has_started());
+        for name in services.iter().filter(|name| !has_started(name)) {
+            if let Err(error) = self.action.up([name.as_str()], QUERY_WAIT).await {
+                tool::log(self.action.application, &format!("cannot start {name}: {error:#}")).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Restarts what has exited, and reports what is slow.
+    async fn tend(&mut self) -> Result<Vec<Seen>> {
+        let (application, before) = (self.action.application, self.record.clone());
+        let all = observe(application, self.record).await?;
+        // A crash may be due to a database that is still recovering.
+        let is_excused = all.iter().any(|it| it.is_needed && matches!(it.state, State::Starting | State::Unhealthy));
+        for seen in all.iter().filter(|seen| seen.state == State::Failed && seen.has_started()) {
+            if !seen.is_needed {
+                repairs::follow_policy(application, self.record, seen).await?;
+                continue;
+            }
+            let (restarts, since) = self.troubles.entry(seen.container.id.clone()).or_default();
+            if *restarts >= RESTARTS_MAX {
                 bail!("{}", seen.describe().await);
             }
-            if seen.state == State::Failed && lasts >= RESTART_PAUSE * 2_u32.pow((*restarts).min(6)) {
-                (*restarts, *since) = (*restarts + 1, None);
-                docker::restart(&seen.container.id).await?;
+            if since.get_or_insert_with(Instant::now).elapsed() >= repairs::PAUSE * 2_u32.pow((*restarts).min(6)) {
+                (*restarts, *since) = (*restarts + u32::from(!is_excused || *restarts < 6), None);
+                docker::start(&seen.container.id).await?;
             }
         }
-        match pending.first() {
-            None => return Ok(()),
-            Some(seen) if left(deadline).is_zero() => bail!("{}", seen.describe().await),
-            Some(_) => tokio::time::sleep(POLL).await,
+        self.record.notices = repairs::notices(application, self.record, &all);
+        if *self.record != before {
+            self.record.write(application)?;
+        }
+        Ok(all)
+    }
+
+    async fn wait(&mut self, blocks: impl Fn(&Seen) -> bool) -> Result<()> {
+        let begun = Instant::now();
+        loop {
+            self.action.budget.allow(Duration::ZERO);
+            match self.tend().await?.iter().find(|seen| blocks(seen)) {
+                None => return Ok(()),
+                Some(seen) if self.left().is_zero() => bail!("{}", seen.describe().await),
+                Some(_) => tokio::time::sleep((begun.elapsed() / 20).clamp(POLL, POLL_MAX)).await,
+            }
         }
     }
 }

@@ -5,16 +5,19 @@
 //! containers instead, and corrects those that somebody has created by hand.
 
 use std::io::Write as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use node::compose::{self, Record, SERVICE};
-use node::docker::{self, Container};
+use node::compose::{self, Notice, Phase, Record, SERVICE, uptime};
+use node::docker;
 use shared::conf::compose::Application;
 
-use super::launch::{launch, left, wait_ready};
-use super::states::{Seen, State, observe};
-use super::{images, tool};
+use super::budget::Budget;
+use super::launch::Action;
+use super::memory::Memory;
+use super::states::{Seen, State, expected, observe};
+use super::tool::{self, QUERY_WAIT};
+use super::{by_hand, images, repairs, trial, volumes};
 
 const SUCCESS: u8 = 0;
 const FAILED: u8 = 1;
@@ -23,8 +26,7 @@ const NOT_INSTALLED: u8 = 5;
 const NOT_CONFIGURED: u8 = 6;
 const NOT_RUNNING: u8 = 7;
 
-/// The time in which `max_repairs` count.
-pub(crate) const REPAIRS_WINDOW_S: u64 = 600;
+const DOCKER_WAIT: Duration = Duration::from_secs(240);
 const TIMEOUT_DEFAULT_MS: u64 = 300_000;
 
 /// Returns the exit code. The parameters are in the environment.
@@ -32,54 +34,77 @@ pub async fn run(action: &str) -> u8 {
     let value = |name: &str| std::env::var(format!("OCF_RESKEY_{name}")).ok();
     let timeout_ms =
         value("CRM_meta_timeout").and_then(|text| text.parse().ok()).filter(|ms| *ms > 0).unwrap_or(TIMEOUT_DEFAULT_MS);
-    // The rest is for the message, or for killing what did not stop.
-    let deadline = Instant::now() + Duration::from_millis(timeout_ms / 10 * 8);
+    let (budget, is_overdue) = Budget::new(Duration::from_millis(timeout_ms));
+    // Ends with the budget.
+    tokio::spawn(async {
+        if is_overdue.await {
+            explain("Docker or the directory does not respond");
+            std::process::exit(FAILED.into());
+        }
+    });
+    let updates = value("updates").unwrap_or_default();
     let (code, reason) = match Application::read(value) {
         Err((parameter, why)) => (NOT_CONFIGURED, format!("{parameter}: {why}")),
         Ok(_) if matches!(action, "start" | "validate-all") && !docker::is_installed() => {
             (NOT_INSTALLED, "Docker with Compose 2 is not installed".to_owned())
         }
-        Ok(application) => match act(action, &application, deadline).await {
-            Ok(code) => return code,
-            Err(error) => (FAILED, format!("{error:#}")),
-        },
+        Ok(application) => {
+            match Box::pin(act(action, &Action { application: &application, budget: &budget, updates })).await {
+                Ok(code) => return code,
+                Err(error) => (FAILED, format!("{error:#}")),
+            }
+        }
     };
-    // The exit code still reports the failure.
-    let _ = writeln!(std::io::stderr(), "ocf-exit-reason:{}", reason.replace('\n', " "));
+    explain(&reason);
     code
 }
 
-async fn act(action: &str, application: &Application, deadline: Instant) -> Result<u8> {
-    match (action, Record::read(application)) {
-        ("start", record) => start(application, record, deadline).await.map(|()| SUCCESS),
-        ("stop", record) => stop(application, record.is_some(), deadline).await.map(|()| SUCCESS),
-        ("monitor", Some(record)) => monitor(application, record, deadline).await.map(|()| SUCCESS),
-        ("monitor", None) => probe(application).await.map(|()| NOT_RUNNING),
+fn explain(reason: &str) {
+    // The exit code still reports the failure.
+    let _ = writeln!(std::io::stderr(), "ocf-exit-reason:{}", reason.replace('\n', " "));
+}
+
+async fn act(name: &str, action: &Action<'_>) -> Result<u8> {
+    match (name, Record::read(action.application)) {
+        ("start", record) => Box::pin(start(action, record)).await.map(|()| SUCCESS),
+        ("stop", record) => Box::pin(stop(action, record)).await.map(|()| SUCCESS),
+        ("monitor", Some(record)) => Box::pin(monitor(action, record)).await.map(|()| SUCCESS),
+        ("monitor", None) => probe(action.application).await.map(|()| NOT_RUNNING),
         ("validate-all", _) => Ok(SUCCESS),
         _ => Ok(UNIMPLEMENTED),
     }
 }
 
-async fn start(application: &Application, record: Option<Record>, deadline: Instant) -> Result<()> {
-    tool::start_docker(left(deadline)).await?;
-    if let Some(record) = record.filter(|record| !record.parts.is_empty()) {
-        return monitor(application, record, deadline).await;
-    }
-    let mut record = Record::default();
-    record.write(application)?;
-    launch(application, &mut record, deadline).await?;
-    wait_ready(application, &record, deadline).await
+async fn start_docker(action: &Action<'_>) -> Result<()> {
+    if docker::is_running() { Ok(()) } else { tool::start_docker(action.budget.allow(DOCKER_WAIT)).await }
 }
 
-async fn stop(application: &Application, was_started: bool, deadline: Instant) -> Result<()> {
+async fn start(action: &Action<'_>, record: Option<Record>) -> Result<()> {
+    start_docker(action).await?;
+    if let Some(record) = record.filter(|record| !record.parts.is_empty()) {
+        return Box::pin(monitor(action, record)).await;
+    }
+    let mut record = Record::default();
+    record.write(action.application)?;
+    action.launch(&mut record).await
+}
+
+/// Fails only if containers still run.
+async fn stop(action: &Action<'_>, record: Option<Record>) -> Result<()> {
+    let (application, record) = (action.application, record.unwrap_or_default());
     if docker::is_running() || docker::has_any_process() {
-        tool::start_docker(left(deadline)).await?;
-        // Their images may have migrated the data since the last check.
+        start_docker(action).await?;
+        let was_started = !record.parts.is_empty();
         if was_started {
-            let all = tool::containers(application).await?;
-            drop(images::adopt(application, &Vec::from_iter(all.iter().filter(|it| is_replacement(it)))).await);
+            drop(by_hand::remember(application, &record, &observe(application, &record).await?).await);
+            for (part, id) in &application.images {
+                drop(images::restore_tag(application, part, id).await);
+            }
         }
-        tool::remove_containers(application, left(deadline)).await?;
+        action.take_down(&record).await?;
+        if was_started {
+            drop(action.store_volumes().await);
+        }
     }
     Ok(Record::remove(application)?)
 }
@@ -94,75 +119,94 @@ async fn probe(application: &Application) -> Result<()> {
     Ok(())
 }
 
-fn is_replacement(container: &Container) -> bool {
-    compose::is_by_hand(container) && !compose::is_one_off(container)
-}
-
-async fn monitor(application: &Application, mut record: Record, deadline: Instant) -> Result<()> {
+async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
+    let application = action.application;
     ensure!(!record.parts.is_empty(), "the start was interrupted");
-    tool::start_docker(left(deadline)).await?;
-    let all = observe(application, &record).await?;
+    start_docker(action).await?;
+    match record.phase {
+        Phase::Removing => return action.launch(&mut record).await,
+        Phase::Starting => return action.bring_up(&mut record).await,
+        Phase::Running => {}
+    }
+    let before = record.clone();
+    trial::check(application, &mut record).await;
+    let mut all = observe(application, &record).await?;
     for seen in all.iter().filter(|seen| seen.details.restarts) {
         docker::forbid_restart(&seen.container.id).await?;
     }
-    let by_hand = Vec::from_iter(all.iter().map(|seen| &seen.container).filter(|it| is_replacement(it)));
-    let is_missing = |name: &str| all.iter().all(|seen| seen.container.label(SERVICE) != name);
-    let missing = record
-        .parts
-        .iter()
-        .find(|(name, it)| it.replicas > 0 && !it.may_end && is_missing(name))
-        .map(|(name, _)| name.clone());
-    if by_hand.is_empty() && missing.is_none() {
-        return repair(application, record, &all).await;
+    if Box::pin(correct(action, &mut record, &all)).await? {
+        action.launch(&mut record).await?;
+        all = observe(application, &record).await?;
     }
-    images::adopt(application, &by_hand).await?;
-    // The user's command may still be at work.
-    let now =
-        Some(Vec::from_iter(all.iter().map(|seen| format!("{} {}", seen.container.id, seen.details.state))).join(" "));
-    if record.changing != now {
-        return Ok(Record { changing: now, ..record }.write(application)?);
+    record.notices = repairs::notices(application, &mut record, &all);
+    let unstarted = all.iter().filter(|it| !it.has_started() && !it.is_needed && !compose::is_by_hand(&it.container));
+    record.notices.extend(unstarted.map(|it| Notice::Failing { container: it.container.name().to_owned() }));
+    let kept = record.project.as_ref().map(|project| project.kept()).unwrap_or_default();
+    record.notices.extend(volumes::notices(application, &kept, &all).await.unwrap_or_default());
+    if let Some(why) = record.files.refusal.clone() {
+        record.notices.push(Notice::FilesRefused { why, has_last_run: Memory::read(application).config.is_some() });
     }
-    match missing.filter(|_| by_hand.is_empty()) {
-        Some(name) => {
-            count_repair(application, &mut record, &name, &format!("the container of {name} was removed")).await?
-        }
-        None => tell(application, "containers were created by hand; creating them again for the cluster").await,
-    }
-    launch(application, &mut record, deadline).await
-}
-
-async fn repair(application: &Application, mut record: Record, all: &[Seen]) -> Result<()> {
-    if record.changing.take().is_some() {
+    if record != before {
         record.write(application)?;
     }
-    for seen in all.iter().filter(|seen| matches!(seen.state, State::Failed | State::Unhealthy)) {
-        count_repair(application, &mut record, seen.container.name(), &seen.describe().await).await?;
-        // The next check counts it again.
-        if let Err(error) = docker::restart(&seen.container.id).await {
-            tell(application, &error.to_string()).await;
+    Ok(())
+}
+
+/// Repairs single containers. Returns whether all must be created again.
+async fn correct(action: &Action<'_>, record: &mut Record, all: &[Seen]) -> Result<bool> {
+    let application = action.application;
+    let mut missing = expected(application, record);
+    missing.retain(|(it, _)| {
+        it.replicas > 0 && !it.may_end && all.iter().all(|own| own.container.label(SERVICE) != it.name)
+    });
+    let is_replaced = all.iter().any(|seen| by_hand::is_replacement(seen, record));
+    let others = all.iter().filter(|seen| compose::is_by_hand(&seen.container));
+    let others = others.map(|seen| format!("{}/{}", seen.container.id, seen.has_started()));
+    let now = Vec::from_iter(others.chain(missing.iter().map(|(it, _)| it.name.clone()))).join(" ");
+    // The user's command may still be at work.
+    if record.changing.replace(now.clone()).unwrap_or_default() != now {
+        record.changed_at = if is_replaced { Some(uptime()) } else { record.changed_at };
+        record.write(application)?;
+        if let Err(error) = by_hand::remember(application, record, all).await {
+            tool::log(application, &format!("{error:#}")).await;
+        }
+        return Ok(false);
+    }
+    let is_at_work = !now.is_empty() && by_hand::is_at_work(application, record, all).await?;
+    // If the directory is full, the user's containers keep serving the newest data.
+    if is_replaced
+        && !is_at_work
+        && record.files.refusal.is_none()
+        && by_hand::remember(application, record, all).await.is_ok()
+    {
+        tool::log(application, "containers were created by hand; creating them again for the cluster").await;
+        return Ok(true);
+    }
+    missing.sort_by_key(|(_, is_needed)| !is_needed);
+    for (part, is_needed) in missing.iter().filter(|_| !is_at_work) {
+        if *is_needed {
+            let cause = format!("the container of {} was removed", part.name);
+            return repairs::count(application, record, &part.name, &cause).await.map(|()| true);
+        }
+        if repairs::may_recreate(application, record, part).await? {
+            if all.is_empty() {
+                return Ok(true);
+            }
+            drop(action.up(["--no-deps", &part.name], QUERY_WAIT).await);
         }
     }
-    Ok(())
-}
-
-pub(crate) fn uptime_s() -> u64 {
-    rustix::system::sysinfo().uptime.try_into().unwrap_or_default()
-}
-
-/// Fails with the cause if the container has used up its repairs.
-async fn count_repair(application: &Application, record: &mut Record, name: &str, cause: &str) -> Result<()> {
-    let now_s = uptime_s();
-    record.repairs.retain(|(_, at_s)| now_s.saturating_sub(*at_s) < REPAIRS_WINDOW_S);
-    let count = record.repairs.iter().filter(|(other, _)| other == name).count();
-    ensure!(u32::try_from(count).is_ok_and(|count| count < application.max_repairs), "{cause}, after {count} repairs");
-    record.repairs.push((name.to_owned(), now_s));
-    record.write(application)?;
-    tell(application, &format!("{cause}; starting it again")).await;
-    Ok(())
-}
-
-/// rgmanager logs the output of an agent only if it fails.
-async fn tell(application: &Application, text: &str) {
-    let line = format!("{}: {text}", application.project);
-    drop(tool::run("logger", &["-t", "compose", "-p", "daemon.warning", "--", &line], Duration::from_secs(5)).await);
+    // A container that has never started waits for its dependencies.
+    let is_unready = |it: &Seen| {
+        !matches!(it.state, State::Healthy | State::Finished)
+            && (it.state != State::Running || it.part.as_ref().is_some_and(|it| it.is_awaited))
+    };
+    for seen in all {
+        let Some(part) = &seen.part else { continue };
+        let mut dependencies =
+            all.iter().filter(|it| part.dependencies.iter().any(|name| name == it.container.label(SERVICE)));
+        if seen.has_started() || !(is_at_work || dependencies.any(is_unready)) {
+            repairs::repair(application, record, seen, action.budget).await?;
+        }
+    }
+    Ok(false)
 }

@@ -1,9 +1,13 @@
 //! The state of a container, as far as the cluster cares.
 
 use anyhow::Result;
-use node::compose::{self, Record, SERVICE};
+use management::formats::masking::Mask;
+use management::setup::applications::project::Part;
+use management::setup::applications::selection;
+use node::compose::{self, Expected, Record, SERVICE};
 use node::docker::{self, Container, Details};
 use shared::conf::compose::Application;
+use shared::conf::secret::is_secret;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State {
@@ -49,23 +53,70 @@ pub(crate) struct Seen {
     pub(crate) container: Container,
     pub(crate) details: Details,
     pub(crate) state: State,
+    /// `None`: the cluster has not started its service.
+    pub(super) part: Option<Part>,
+    pub(crate) is_needed: bool,
+}
+
+/// The services that were started, and whether clients need each to keep running.
+pub(super) fn expected(application: &Application, record: &Record) -> Vec<(Part, bool)> {
+    let needed = record.project.as_ref().map(|project| selection::needed(project, application));
+    let all = record.parts.iter().map(|(name, &Expected { replicas, may_end })| {
+        let part = record.project.as_ref().and_then(|it| it.part(name)).cloned().unwrap_or_default();
+        let is_job = part.is_awaited || application.jobs.contains(name);
+        let is_needed = !is_job && needed.as_ref().is_none_or(|needed| needed.contains(name));
+        let may_end = is_job || (may_end && !application.needed.contains(name));
+        (Part { name: name.clone(), replicas, may_end, ..part }, is_needed)
+    });
+    all.collect()
 }
 
 /// The containers of the application, without those of `docker compose run`.
 pub(crate) async fn observe(application: &Application, record: &Record) -> Result<Vec<Seen>> {
-    let mut all = Vec::new();
+    let (expected, mut all) = (expected(application, record), Vec::new());
     for container in super::tool::containers(application).await?.into_iter().filter(|it| !compose::is_one_off(it)) {
-        let may_end = record.parts.get(container.label(SERVICE)).is_some_and(|part| part.may_end);
-        let details = docker::details(&container.id).await?;
-        all.extend(details.map(|details| Seen { state: State::of(&details, may_end), container, details }));
+        let Some(details) = docker::details(&container.id).await? else { continue };
+        let (part, is_needed) = expected.iter().find(|(it, _)| it.name == container.label(SERVICE)).cloned().unzip();
+        let state = State::of(&details, part.as_ref().is_none_or(|part| part.may_end));
+        all.push(Seen { container, details, state, part, is_needed: is_needed == Some(true) });
     }
     Ok(all)
 }
 
+/// The value of `NAME=VALUE`, if the name is that of a secret.
+fn secret_of(variable: &str) -> Option<&str> {
+    let (name, value) = variable.split_once('=')?;
+    let last = name.rsplit('_').next().unwrap_or_default().to_ascii_lowercase();
+    let is_switch = ["0", "1", "yes", "no", "true", "false"].contains(&value);
+    let is_named = is_secret(name) || ["pass", "pw", "pwd", "key", "token", "salt"].contains(&last.as_str());
+    (is_named && !is_switch).then_some(value)
+}
+
 impl Seen {
+    pub(super) fn has_started(&self) -> bool {
+        self.details.state != "created"
+    }
+
+    /// It lives, and has not been ready yet.
+    pub(super) fn is_warming_up(&self, record: &Record) -> bool {
+        match self.state {
+            State::Starting | State::Unhealthy => !record.were_healthy.contains(&self.container.id),
+            State::Running => {
+                self.part.as_ref().is_some_and(|it| it.is_awaited) || self.details.listens() == Some(false)
+            }
+            _ => false,
+        }
+    }
+
+    /// The end of its output, without labelled secrets and those of its environment.
+    pub(crate) async fn log(&self) -> Result<String> {
+        let mask = Mask::of(self.details.environment.iter().filter_map(|variable| secret_of(variable)));
+        Ok(mask.hide(&docker::log(&self.container.id).await?))
+    }
+
     /// For a container that is not in order: its state, and the end of its output.
     pub(super) async fn describe(&self) -> String {
-        let log = docker::log(&self.container.id).await.unwrap_or_default();
+        let log = self.log().await.unwrap_or_default();
         let last = log.lines().map(str::trim).rfind(|line| !line.is_empty()).unwrap_or_default();
         let output =
             if last.is_empty() { String::new() } else { format!(" ({})", last.chars().take(200).collect::<String>()) };

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use management::setup::applications::project::Project;
-use node::compose::belongs_to;
-use node::docker::{self, Container};
+use management::setup::applications::selection;
+use node::compose::{self, belongs_to};
+use node::docker::{self, Container, Details};
 use node::process::{Ended, Run};
 use serde_json::Value;
 use shared::conf::compose::Application;
@@ -14,16 +15,21 @@ use shared::conf::compose::Application;
 /// For programs that only read.
 pub(crate) const QUERY_WAIT: Duration = Duration::from_secs(90);
 pub(crate) const COPY_WAIT: Duration = Duration::from_secs(calls::COPY_S);
+/// Compose has no limit for `pre_stop`.
+pub(crate) const HOOK_WAIT: Duration = Duration::from_secs(300);
 
 /// Where Compose looks. If a directory has none of them, it would go on to the parents.
 pub(crate) const FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 
 /// Runs a program that must succeed.
 pub(crate) async fn run(program: &str, arguments: &[&str], wait: Duration) -> Result<Ended> {
+    run_with_input(program, arguments, b"", wait).await
+}
+
+pub(super) async fn run_with_input(program: &str, arguments: &[&str], stdin: &[u8], wait: Duration) -> Result<Ended> {
     // Docker finds the logins for registries there.
     let environment = [("HOME", "/root".into()), ("COMPOSE_ANSI", "never".into())];
-    let ended =
-        Run { program: Path::new(program), arguments, environment: &environment, stdin: b"", wait }.end().await?;
+    let ended = Run { program: Path::new(program), arguments, environment: &environment, stdin, wait }.end().await?;
     ensure!(ended.code == Some(0), "{}", last_words(program, &ended));
     Ok(ended)
 }
@@ -64,7 +70,13 @@ pub(crate) async fn on_containers(application: &Application, words: &[&str], wai
     run("docker", &[&["compose", "--project-name", &application.project], words].concat(), wait).await.map(drop)
 }
 
-/// The project as Compose resolves it.
+/// Runs Compose on the file that the start has generated.
+pub(super) async fn on_generated(application: &Application, words: &[&str], wait: Duration) -> Result<()> {
+    let file = compose::note(application, "json").display().to_string();
+    on_containers(application, &[&["--file", &file], words].concat(), wait).await
+}
+
+/// The project as Compose resolves it, without the skipped services.
 pub(crate) struct Resolved {
     /// Contains the environment.
     pub(crate) config: Value,
@@ -75,8 +87,9 @@ pub(crate) struct Resolved {
 /// `options`: of `docker compose config`.
 pub(crate) async fn resolve(application: &Application, options: &[&str]) -> Result<Resolved> {
     let ended = on_files(application, &[&["config", "--format", "json"], options].concat(), QUERY_WAIT).await?;
-    let config =
+    let mut config =
         serde_json::from_str(&ended.stdout).context("the resolved project is no JSON, or larger than 512 KiB")?;
+    selection::remove_skipped(&mut config, application);
     Ok(Resolved { project: Project::read(&config), config, warnings: ended.stderr })
 }
 
@@ -92,20 +105,38 @@ pub(crate) async fn containers(application: &Application) -> Result<Vec<Containe
     Ok(docker::containers().await?.into_iter().filter(|container| belongs_to(container, application)).collect())
 }
 
-/// Stops the containers in the reverse order of their dependencies, and removes them with their networks. What is left
-/// after `wait` is killed.
-pub(crate) async fn remove_containers(application: &Application, wait: Duration) -> Result<()> {
-    if containers(application).await?.iter().any(Container::runs) {
-        drop(on_containers(application, &["down", "--remove-orphans"], wait).await);
+/// The list of containers lags behind on a busy node, so each one is inspected.
+pub(crate) async fn running(application: &Application) -> Result<Vec<(Container, Details)>> {
+    let mut all = Vec::new();
+    for container in containers(application).await? {
+        let details = docker::details(&container.id).await?;
+        all.extend(details.filter(Details::runs).map(|details| (container, details)));
     }
+    Ok(all)
+}
+
+/// The longest that Compose may take to stop the containers, one after the other. `None` if none runs.
+pub(crate) async fn stop_time(application: &Application) -> Result<Option<Duration>> {
+    let graces = running(application).await?.into_iter().map(|(_, details)| details.stop_grace);
+    Ok(graces.reduce(Duration::saturating_add).map(|sum| sum.saturating_add(QUERY_WAIT)))
+}
+
+/// Kills and removes the containers.
+pub(crate) async fn remove_containers(application: &Application) -> Result<()> {
     let mut last = Ok(());
     for container in containers(application).await? {
         last = docker::remove(&container.id).await.and(last);
     }
-    match containers(application).await?.iter().find(|container| container.runs()) {
-        Some(left) => {
+    match running(application).await?.first() {
+        Some((left, _)) => {
             last.map_err(anyhow::Error::from).and_then(|()| bail!("the container {} still runs", left.name()))
         }
         None => Ok(()),
     }
+}
+
+/// rgmanager logs the output of an agent only if it fails.
+pub(super) async fn log(application: &Application, text: &str) {
+    let line = format!("{}: {text}", application.project);
+    drop(run("logger", &["-t", "compose", "-p", "daemon.warning", "--", &line], Duration::from_secs(5)).await);
 }

@@ -1,19 +1,48 @@
 //! Keeps the volumes of an application in its directory. They keep their names, so that `docker compose up` by hand
 //! finds the same data. No data is deleted before a complete copy of it exists.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use management::setup::applications::project::{Kept, VOLUMES};
-use node::compose::{PROJECT, SERVICE};
+use node::compose::{self, Notice, PROJECT, SERVICE};
+use node::corosync_conf::hostname;
 use node::docker::{self, Container};
 use node::files;
+use serde::{Deserialize, Serialize};
 use shared::conf::compose::Application;
 
-use super::tool::{COPY_WAIT, run};
+use super::memory::Memory;
+use super::states::Seen;
+use super::tool;
+use crate::tree_copy::{self, Pass};
 
-pub(crate) fn folder(application: &Application, volume: &Kept) -> String {
-    format!("{}/{VOLUMES}/{}", application.directory, volume.name)
+/// The former data of volumes that were created anew.
+const REPLACED: &str = ".cluster/replaced";
+const NEWER: &str = ".cluster/newer-volumes.json";
+
+/// Volumes of one node that have newer data than the directory.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Newer {
+    node: String,
+    /// For the name in the directory, that in Docker.
+    volumes: BTreeMap<String, String>,
+}
+
+fn inside(application: &Application, path: &str) -> PathBuf {
+    Path::new(&application.directory).join(path)
+}
+
+pub(super) fn folder(application: &Application, name: &str) -> String {
+    format!("{}/{VOLUMES}/{name}", application.directory)
+}
+
+/// A folder that cannot be read is not empty.
+pub(super) fn is_empty(folder: &str) -> bool {
+    std::fs::read_dir(folder)
+        .map_or_else(|it| it.kind() == std::io::ErrorKind::NotFound, |mut all| all.next().is_none())
 }
 
 /// Only root may enter, as with Docker's own folder.
@@ -21,65 +50,177 @@ pub(crate) fn create_parents(application: &Application) -> Result<()> {
     Ok(files::create_folder(&Path::new(&application.directory).join(VOLUMES), 0o700)?)
 }
 
-/// Where Docker itself has the data of a volume, if it does.
-pub(crate) async fn own_folder(volume: &Kept, containers: &[Container]) -> Result<Option<String>> {
+/// The name and the folder of the volume in which Docker itself has the data, if it does.
+pub(crate) async fn in_docker(volume: &Kept, containers: &[Container]) -> Result<Option<(String, String)>> {
     let name = match &volume.anonymous {
         None => Some(&volume.name),
         Some((part, path)) => {
-            let mut mounts = containers.iter().filter(|it| it.label(SERVICE) == part).flat_map(Container::mounts);
-            mounts
+            let own = containers.iter().filter(|it| it.label(SERVICE) == part && !compose::is_one_off(it));
+            own.flat_map(Container::mounts)
                 .find(|mount| mount.kind == "volume" && mount.destination.trim_end_matches('/') == path)
                 .map(|it| &it.name)
         }
     };
     let Some(name) = name else { return Ok(None) };
-    Ok(docker::volume(name).await?.and_then(|found| found.own_folder))
+    Ok(docker::volume(name).await?.and_then(|found| Some((name.clone(), found.own_folder?))))
 }
 
-/// Copies the data of a volume into the directory. An earlier copy is renamed and kept.
-pub(crate) async fn copy(application: &Application, volume: &Kept, source: &str) -> Result<()> {
+pub(super) fn rename(from: &Path, to: &Path) -> Result<()> {
+    let renamed = std::fs::rename(from, to).and_then(|()| std::fs::File::open(to.parent().unwrap_or(to))?.sync_all());
+    renamed.with_context(|| format!("cannot rename {} to {}", from.display(), to.display()))
+}
+
+/// Moves the data of a volume to the first free `NAME.NUMBER` in another folder of the directory.
+pub(super) fn set_aside(application: &Application, name: &str, place: &str) -> Result<()> {
+    let (present, place) = (folder(application, name), inside(application, place));
+    if is_empty(&present) {
+        drop(std::fs::remove_dir(&present));
+        return Ok(());
+    }
+    files::create_folder(&place, 0o700)?;
+    let free = (1..).map(|number| place.join(format!("{name}.{number}"))).find(|it| !it.exists()).unwrap_or_default();
+    rename(Path::new(&present), &free)
+}
+
+/// Names the source of a folder that is a mere copy. No other folder is ever overwritten.
+pub(super) fn copy_note(application: &Application, name: &str) -> PathBuf {
+    inside(application, &format!(".cluster/{name}.source"))
+}
+
+/// For the adoption: copies the data of a volume into the directory.
+pub(crate) async fn copy(application: &Application, volume: &Kept, source: &str, pass: Pass) -> Result<()> {
     create_parents(application)?;
-    let target = folder(application, volume);
-    let incomplete = format!("{target}.incomplete");
-    run("rm", &["-rf", "--one-file-system", &incomplete], COPY_WAIT).await?;
-    run("cp", &["-aT", "--reflink=auto", source, &incomplete], COPY_WAIT).await?;
-    run("sync", &["--file-system", &incomplete], COPY_WAIT).await?;
-    run("mv", &["-T", "--backup=numbered", &incomplete, &target], COPY_WAIT).await?;
-    run("sync", &["--file-system", &target], COPY_WAIT).await.map(drop)
+    let (note, target) = (copy_note(application, &volume.name), folder(application, &volume.name));
+    if files::read(&note)?.as_deref() != Some(source.as_bytes()) {
+        set_aside(application, &volume.name, REPLACED)?;
+        files::write_atomic(&note, source.as_bytes(), 0o600)?;
+    }
+    Box::pin(tree_copy::copy(&application.project, Path::new(source), Path::new(&target), pass)).await
 }
 
-async fn bind(application: &Application, volume: &Kept, name: &str) -> Result<()> {
+/// With a folder, the data is there.
+pub(super) async fn create(application: &Application, volume: &Kept, name: &str, folder: Option<&str>) -> Result<()> {
     let labels = [(PROJECT, application.project.as_str()), ("com.docker.compose.volume", &volume.key)];
-    Ok(docker::bind_volume(name, &folder(application, volume), &labels).await?)
+    Ok(docker::create_volume(name, folder, &labels).await?)
 }
 
 /// Replaces a volume of Docker with its copy. No container may use it.
 pub(crate) async fn replace(application: &Application, volume: &Kept) -> Result<()> {
-    if Path::new(&folder(application, volume)).is_dir() {
+    let target = folder(application, &volume.name);
+    if Path::new(&target).is_dir() {
         docker::remove_volume(&volume.name).await?;
-        bind(application, volume, &volume.name).await?;
+        create(application, volume, &volume.name, Some(&target)).await?;
     }
     Ok(())
 }
 
-/// Makes sure that Docker has a volume for the folder, and returns its name.
-pub(super) async fn provide(application: &Application, volume: &Kept) -> Result<String> {
-    let (target, mut name) = (folder(application, volume), volume.name.clone());
-    let has_data = Path::new(&target).exists();
-    match docker::volume(&name).await?.filter(|found| found.device != target).map(|found| found.own_folder) {
-        // `docker compose up` by hand has created it.
-        Some(Some(source)) if !has_data => {
-            copy(application, volume, &source).await?;
-            replace(application, volume).await?;
-        }
-        // Other data of this node has the name. It is left alone.
-        Some(_) => name = format!("{name}-{}", shared::conf::digest(&target).0.chars().take(8).collect::<String>()),
-        None => {}
+/// The volumes whose newest data is in Docker's own folder. Fails if that is on another node.
+pub(super) fn newer(application: &Application) -> Result<BTreeMap<String, String>> {
+    let path = inside(application, NEWER);
+    let Some(bytes) = files::read(&path)? else { return Ok(BTreeMap::new()) };
+    let Newer { node, volumes } =
+        serde_json::from_slice(&bytes).with_context(|| format!("cannot read {}", path.display()))?;
+    let names = Vec::from_iter(volumes.keys().map(String::as_str)).join(", ");
+    ensure!(
+        node == hostname(),
+        "the newest data of {names} is only on {node}. To use the older data anyway, delete {}",
+        path.display()
+    );
+    Ok(volumes)
+}
+
+pub(crate) fn write_newer(application: &Application, volumes: BTreeMap<String, String>) -> Result<()> {
+    if volumes.is_empty() {
+        return Ok(files::remove(&inside(application, NEWER)).map(drop)?);
     }
     create_parents(application)?;
-    std::fs::create_dir_all(&target).with_context(|| format!("cannot create {target}"))?;
+    let text = serde_json::to_vec(&Newer { node: hostname(), volumes })?;
+    Ok(files::write_atomic(&inside(application, NEWER), &text, 0o600)?)
+}
+
+/// Finds the volumes that somebody has created in Docker's own folder, as `down -v` and `up` do. They count only if no
+/// other node has run the application since. `is_owner`: this node runs it now.
+pub(super) async fn note_newer(application: &Application, kept: &[Kept], is_owner: bool) -> Result<()> {
+    let (before, memory, mut containers) =
+        (newer(application)?, Memory::read(application), tool::containers(application).await?);
+    containers.retain(|it| it.state != "created" && !compose::is_one_off(it));
+    let (mut all, was_last) = (before.clone(), memory.node == hostname());
+    for volume in kept {
+        let Some((name, source)) = in_docker(volume, &containers).await? else { continue };
+        let has_served =
+            (is_owner || was_last) && containers.iter().flat_map(Container::mounts).any(|it| it.name == name);
+        let was_refilled = was_last && memory.bound.contains(&name) && !is_empty(&source);
+        if has_served || was_refilled || !Path::new(&folder(application, &volume.name)).exists() {
+            all.insert(volume.name.clone(), name);
+        }
+    }
+    if all == before { Ok(()) } else { write_newer(application, all) }
+}
+
+/// Copies one of `newer` into the directory, and keeps the former data beside it.
+pub(super) async fn store(application: &Application, name: &str) -> Result<()> {
+    let (mut all, target) = (newer(application)?, folder(application, name));
+    let Some(own) = all.remove(name) else { return Ok(()) };
+    if let Some(source) = docker::volume(&own).await?.and_then(|it| it.own_folder) {
+        let incomplete = PathBuf::from(format!("{target}.incomplete"));
+        let copied = tree_copy::copy(&application.project, Path::new(&source), &incomplete, Pass::Last).await;
+        // The application needs the room.
+        copied.inspect_err(|_| drop(files::remove_all(&incomplete)))?;
+        set_aside(application, name, REPLACED)?;
+        rename(&incomplete, Path::new(&target))?;
+        let mut memory = Memory::read(application);
+        memory.bound.remove(&own);
+        memory.write(application);
+        write_newer(application, all)?;
+        return Ok(docker::remove_volume(&own).await?);
+    }
+    write_newer(application, all)
+}
+
+/// The name that the containers use while other data of this node has the true one.
+fn alias(application: &Application, name: &str) -> String {
+    format!("{name}-{}", shared::conf::digest(&folder(application, name)).0.chars().take(8).collect::<String>())
+}
+
+/// Makes sure that Docker has a volume with the newest data, and returns its name.
+pub(super) async fn provide(application: &Application, volume: &Kept) -> Result<String> {
+    let (target, mut name) = (folder(application, &volume.name), volume.name.clone());
+    if let Some(own) = newer(application)?.remove(&name) {
+        return Ok(own);
+    }
+    if let Some(other) = docker::volume(&name).await?.filter(|found| found.device != target)
+        && !(other.own_folder.is_some_and(|it| is_empty(&it)) && docker::remove_volume(&name).await.is_ok())
+    {
+        name = alias(application, &name);
+    }
+    create_parents(application)?;
+    files::remove(&copy_note(application, &volume.name))?;
     if docker::volume(&name).await?.is_none() {
-        bind(application, volume, &name).await?;
+        create(application, volume, &name, Some(&target)).await?;
+    }
+    if !Path::new(&target).exists() {
+        std::fs::create_dir(&target).with_context(|| format!("cannot create {target}"))?;
+        // With userns-remap, Docker's own folders belong to the root of the containers.
+        if let Some(model) = docker::volume(&name).await?.and_then(|it| std::fs::metadata(it.mountpoint).ok()) {
+            drop(std::os::unix::fs::chown(&target, Some(model.uid()), Some(model.gid())));
+            drop(std::fs::set_permissions(&target, model.permissions()));
+        }
     }
     Ok(name)
+}
+
+/// Where two sets of data exist. Takes the true name of a volume back as soon as it is free.
+pub(super) async fn notices(application: &Application, kept: &[Kept], all: &[Seen]) -> Result<Vec<Notice>> {
+    let mut notices = Vec::from_iter(newer(application)?.into_keys().map(|volume| Notice::NotStored { volume }));
+    for former in std::fs::read_dir(inside(application, REPLACED)).into_iter().flatten().flatten().map(|it| it.path()) {
+        let volume = former.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        notices.push(Notice::TwoSets { volume, former: former.display().to_string() });
+    }
+    let is_used = |name: String| all.iter().flat_map(|it| it.container.mounts()).any(|it| it.name == name);
+    for volume in kept.iter().filter(|it| is_used(alias(application, &it.name))) {
+        if provide(application, volume).await? != volume.name {
+            notices.push(Notice::NameTaken { volume: volume.name.clone() });
+        }
+    }
+    Ok(notices)
 }

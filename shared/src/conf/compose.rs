@@ -2,10 +2,12 @@
 //! function.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::duration::{is_duration, parse_duration_s};
 use super::model::{Resource, Service};
 
 pub const ELEMENT: &str = "compose";
@@ -13,9 +15,15 @@ pub const ELEMENT: &str = "compose";
 /// The repository of the tags that keep a node from pruning or replacing the images of an application.
 pub const REPOSITORY: &str = "localhost/cluster";
 
+/// The value of `needed` if no failure of a container is to move the service.
+pub const NONE_NEEDED: &str = "none";
+
 /// As many digits as Docker shows.
 const ID_DIGITS: usize = 12;
 const REPAIRS_DEFAULT: u32 = 5;
+const START_WAIT_DEFAULT_S: u64 = 3600;
+/// The timeout of the agent is longer.
+const START_WAIT_MAX_S: u64 = 12 * 3600;
 /// A tag has at most 128 characters.
 const TAG_STEM_MAX: usize = 100;
 
@@ -37,6 +45,17 @@ pub struct Application {
     pub images: Images,
     /// How often a container is started again within ten minutes.
     pub max_repairs: u32,
+    /// The services of the Compose file that are never started.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skip: Vec<String>,
+    /// Those that run only after an update.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jobs: Vec<String>,
+    /// Those that clients need. Empty: derived from the Compose file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub needed: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_wait_s: Option<u64>,
 }
 
 /// What Compose makes of a name, or of the last part of a path.
@@ -84,7 +103,15 @@ impl Application {
             return Err(("project", "use lowercase letters, digits, - and _"));
         }
         let images = read_images(&text("images").unwrap_or_default());
+        let start_wait = text("start_wait");
+        if start_wait.as_ref().is_some_and(|text| !is_duration(text) || parse_duration_s(text) > START_WAIT_MAX_S) {
+            return Err(("start_wait", "enter a duration of at most 12 hours, for example 90m"));
+        }
         Ok(Self {
+            skip: list("skip"),
+            jobs: list("jobs"),
+            needed: list("needed"),
+            start_wait_s: start_wait.map(|text| parse_duration_s(&text)),
             files: list("files"),
             env_files: list("env_files"),
             profiles: list("profiles"),
@@ -116,8 +143,17 @@ impl Application {
             ("env_files", self.env_files.join(",")),
             ("profiles", self.profiles.join(",")),
             ("images", write_images(&self.images)),
+            ("skip", self.skip.join(",")),
+            ("jobs", self.jobs.join(",")),
+            ("needed", self.needed.join(",")),
+            ("start_wait", self.start_wait_s.map(|seconds| seconds.to_string()).unwrap_or_default()),
         ];
         all.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+
+    /// How long a new container may take to become healthy.
+    pub fn start_wait(&self) -> Duration {
+        Duration::from_secs(self.start_wait_s.unwrap_or(START_WAIT_DEFAULT_S))
     }
 
     /// The name under which every node has the image with this ID.

@@ -38,6 +38,8 @@ pub enum AlarmKind {
     DuplicateContainer,
     /// A replicated folder is full or has no service, or files were written to its mount point instead.
     Folder,
+    /// A container, a volume or a file of a Compose application needs attention.
+    Application,
     /// corosync cannot save its state, and will exit at the next change of the membership.
     CorosyncStateUnwritable,
     /// The node cannot save configurations, or which services are disabled.

@@ -26,6 +26,10 @@ pub(crate) fn large(parts: usize) -> String {
         let own = json!({
             "image": "app:1",
             "restart": "always",
+            "stop_grace_period": "1m30.5s",
+            "ulimits": {"core": {}},
+            "blkio_config": {"weight_device": [{"Path": "/dev/sda", "Weight": 400}]},
+            "pre_start": [{"image": "tool:1"}],
             "deploy": {"replicas": 1, "restart_policy": {"condition": "any"}},
             "depends_on": {"s0": {"condition": "service_completed_successfully"}},
             "devices": ["/dev/dri:/dev/dri"],

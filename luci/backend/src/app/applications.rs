@@ -8,6 +8,7 @@ use management::setup::databases::Review;
 use management::setup::folders::NewFolder;
 use procedures::Plan;
 use procedures::application::adopt::AddApplication;
+use procedures::application::remove::RemoveApplication;
 use procedures::application::update::UpdateApplication;
 use procedures::folder::add::AddFolder;
 use procedures::folder::grow::GrowFolder;
@@ -25,10 +26,17 @@ use crate::repo::clusters::Cluster;
 #[derive(Debug, Clone)]
 pub enum Reviewed {
     AddApplication(NewApplication),
-    UpdateApplication(ServiceName, ImageSource),
+    /// With the project, which may be empty.
+    UpdateApplication(ServiceName, String, ImageSource),
+    RemoveApplication(ServiceName),
     AddFolder(NewFolder),
-    GrowFolder { name: String, size: String },
-    RemoveFolder { name: String },
+    GrowFolder {
+        name: String,
+        size: String,
+    },
+    RemoveFolder {
+        name: String,
+    },
 }
 
 impl Reviewed {
@@ -36,7 +44,8 @@ impl Reviewed {
     fn audited(&self) -> (&'static str, &str) {
         match self {
             Self::AddApplication(entries) => ("add-application", &entries.name),
-            Self::UpdateApplication(service, _) => ("update-application", service.as_str()),
+            Self::UpdateApplication(service, ..) => ("update-application", service.as_str()),
+            Self::RemoveApplication(service) => ("remove-application", service.as_str()),
             Self::AddFolder(entries) => ("add-folder", &entries.name),
             Self::GrowFolder { name, .. } => ("grow-folder", name),
             Self::RemoveFolder { name } => ("remove-folder", name),
@@ -52,10 +61,11 @@ impl App {
         let nodes = self.reach(cluster);
         Ok(match change {
             Reviewed::AddApplication(entries) => any(Box::pin(AddApplication::plan(&nodes, entries)).await?),
-            Reviewed::UpdateApplication(service, images) => {
-                let (review, update) = UpdateApplication::plan(&nodes, service, *images).await?;
+            Reviewed::UpdateApplication(service, project, images) => {
+                let (review, update) = UpdateApplication::plan_project(&nodes, service, project, *images).await?;
                 (review, Some(update.into()))
             }
+            Reviewed::RemoveApplication(service) => any(Box::pin(RemoveApplication::plan(&nodes, service)).await?),
             Reviewed::AddFolder(entries) => any(Box::pin(AddFolder::plan(&nodes, entries)).await?),
             Reviewed::GrowFolder { name, size } => any(Box::pin(GrowFolder::plan(&nodes, name, size)).await?),
             Reviewed::RemoveFolder { name } => any(Box::pin(RemoveFolder::plan(&nodes, name)).await?),

@@ -35,6 +35,8 @@ pub(super) fn routes() -> Vec<Route> {
             .doc(starts("Make a Compose project a service; the response names the task").takes::<NewApplication>()),
         post("/api/v1/clusters/{cluster}/services/{service}/application/update", ADMINISTRATOR, update)
             .doc(starts("Give a Compose application new images, or its former ones").takes::<ApplicationUpdate>()),
+        post("/api/v1/clusters/{cluster}/services/{service}/application/remove", ADMINISTRATOR, remove_application)
+            .doc(starts("Hand an application back to plain Compose on one node").takes::<ApplicationRemoval>()),
         get("/api/v1/clusters/{cluster}/services/{service}/containers", VIEWER, containers)
             .doc(says("List the containers on the owner of a service", 200).gives::<Containers>()),
         get("/api/v1/clusters/{cluster}/services/{service}/containers/{container}", Rule::Service(Role::Operator), log)
@@ -91,6 +93,9 @@ async fn add_application(
 struct ApplicationUpdate {
     #[serde(default)]
     images: ImageSource,
+    /// One of several. Default: the one with which the service was created.
+    #[serde(default)]
+    project: String,
 }
 
 async fn update(
@@ -100,7 +105,32 @@ async fn update(
     Path((_, service)): Named,
     Body(body): Body<ApplicationUpdate>,
 ) -> Started {
-    start(&app, &who, &cluster, Reviewed::UpdateApplication(ServiceName::parse(&service), body.images), true).await
+    start(
+        &app,
+        &who,
+        &cluster,
+        Reviewed::UpdateApplication(ServiceName::parse(&service), body.project, body.images),
+        true,
+    )
+    .await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ApplicationRemoval {
+    /// Make the changes that the review lists. Without it, the refusal names them.
+    #[serde(default)]
+    accept: bool,
+}
+
+async fn remove_application(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, service)): Named,
+    Body(body): Body<ApplicationRemoval>,
+) -> Started {
+    start(&app, &who, &cluster, Reviewed::RemoveApplication(ServiceName::parse(&service)), body.accept).await
 }
 
 #[derive(Serialize, JsonSchema)]

@@ -35,6 +35,8 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         post("/clusters/{cluster}/add-application", ADMIN, submit),
         get("/clusters/{cluster}/services/{service}/update-application", ADMIN, show),
         post("/clusters/{cluster}/services/{service}/update-application", ADMIN, submit),
+        get("/clusters/{cluster}/services/{service}/remove-application", ADMIN, show),
+        post("/clusters/{cluster}/services/{service}/remove-application", ADMIN, submit),
         get("/clusters/{cluster}/services/{service}/add-folder", ADMIN, show),
         post("/clusters/{cluster}/services/{service}/add-folder", ADMIN, submit),
         get("/clusters/{cluster}/services/{service}/grow-folder", ADMIN, show),
@@ -77,13 +79,17 @@ fn change(Subject { form, service, folder }: &Subject, fields: &Fields) -> Resul
                 source,
                 port,
                 local,
+                needed: text("needed"),
                 space,
                 erase,
                 accept: false,
             };
             Reviewed::AddApplication(entries)
         }
-        Form::UpdateApplication => Reviewed::UpdateApplication(service.clone(), ImageSource::parse(&text("images"))?),
+        Form::UpdateApplication => {
+            Reviewed::UpdateApplication(service.clone(), text("project"), ImageSource::parse(&text("images"))?)
+        }
+        Form::RemoveApplication => Reviewed::RemoveApplication(service.clone()),
         Form::AddFolder => {
             let (mountpoint, service) = (text("mountpoint"), service.to_string());
             Reviewed::AddFolder(NewFolder {

@@ -3,6 +3,7 @@
 
 use askama::Template;
 use backend::language::filters;
+use shared::conf::compose::Application;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
@@ -29,6 +30,7 @@ pub(super) const SPACE_HELP: &str =
 pub enum Form {
     AddApplication,
     UpdateApplication,
+    RemoveApplication,
     AddFolder,
     GrowFolder,
     RemoveFolder,
@@ -40,6 +42,7 @@ impl Form {
         match self {
             Self::AddApplication => "add-application",
             Self::UpdateApplication => "update-application",
+            Self::RemoveApplication => "remove-application",
             Self::AddFolder => "add-folder",
             Self::GrowFolder => "grow-folder",
             Self::RemoveFolder => "remove-folder",
@@ -47,8 +50,14 @@ impl Form {
     }
 
     pub fn parse(name: &str) -> Option<Self> {
-        let all =
-            [Self::AddApplication, Self::UpdateApplication, Self::AddFolder, Self::GrowFolder, Self::RemoveFolder];
+        let all = [
+            Self::AddApplication,
+            Self::UpdateApplication,
+            Self::RemoveApplication,
+            Self::AddFolder,
+            Self::GrowFolder,
+            Self::RemoveFolder,
+        ];
         all.into_iter().find(|form| form.name() == name)
     }
 
@@ -59,6 +68,9 @@ impl Form {
                     images. Your Compose file is not changed."
             }
             Self::UpdateApplication => "Every node gets the images before the containers restart.",
+            Self::RemoveApplication => {
+                "The service leaves the cluster. One node runs its containers, with all their data."
+            }
             Self::AddFolder => "Two nodes get a copy of the folder. A write is complete when both have it.",
             Self::GrowFolder => "The service keeps running. A folder cannot shrink.",
             Self::RemoveFolder => "One node keeps the files in a plain folder. The service then runs only there.",
@@ -68,10 +80,12 @@ impl Form {
     /// The entries that are shown at once, and those under *Advanced*.
     fn entries(self) -> [&'static [&'static str]; 2] {
         match self {
-            Self::AddApplication => {
-                [&["name", "directory", "address", "data", "size"], &["source", "port", "local", "space", "erase"]]
-            }
-            Self::UpdateApplication => [&["images"], &[]],
+            Self::AddApplication => [
+                &["name", "directory", "address", "data", "size"],
+                &["source", "port", "needed", "local", "space", "erase"],
+            ],
+            Self::UpdateApplication => [&["project", "images"], &[]],
+            Self::RemoveApplication => [&[], &[]],
             Self::AddFolder => [&["name", "mountpoint", "size"], &["source", "space", "erase"]],
             Self::GrowFolder => [&["size"], &[]],
             Self::RemoveFolder => [&[], &[]],
@@ -93,6 +107,7 @@ impl Subject {
         match self.form {
             Form::AddApplication => "Compose application".into(),
             Form::UpdateApplication => sentence!("Update {name}", name).into(),
+            Form::RemoveApplication => sentence!("Hand {name} back to Compose", name).into(),
             Form::AddFolder => sentence!("Add a replicated folder to {name}", name).into(),
             Form::GrowFolder => sentence!("Grow the folder {folder}", folder).into(),
             Form::RemoveFolder => sentence!("Stop replicating the folder {folder}", folder).into(),
@@ -107,7 +122,14 @@ impl Subject {
 
     /// The main and the advanced fields. `sent` reads a field of a submitted form.
     pub fn fields(&self, conf: &Conf, sent: impl Fn(&str) -> Option<String>) -> [Vec<Field>; 2] {
-        self.form.entries().map(|names| names.iter().map(|name| self.field(name, conf, sent(name))).collect())
+        let is_shown = |name: &&&str| **name != "project" || self.projects(conf).len() > 1;
+        self.form
+            .entries()
+            .map(|names| names.iter().filter(is_shown).map(|name| self.field(name, conf, sent(name))).collect())
+    }
+
+    fn projects(&self, conf: &Conf) -> Vec<String> {
+        conf.service(&self.service).into_iter().flat_map(Application::all_of).map(|it| it.project).collect()
     }
 
     fn field(&self, name: &str, conf: &Conf, sent: Option<String>) -> Field {
@@ -117,10 +139,26 @@ impl Subject {
         let text = |label: &str, help, example| field(name, label, (help, example), value.clone());
         let needed = |label: &str, help, example| Field { required: true, ..text(label, help, example) };
         match name {
-            "name" => needed(if is_folder { "Name" } else { "Service name" }, "", ""),
-            "directory" => needed("Directory", "The folder with the Compose file.", "/srv/shop"),
+            "name" if is_folder => needed("Name", "", ""),
+            "name" => needed("Service name", "A new name, or that of the application that the project joins.", ""),
+            "directory" => {
+                needed("Directory", "The folder with the Compose file, or with several running projects.", "/srv/shop")
+            }
             "mountpoint" => needed("Mount point", "The files that are there now are copied.", "/srv/shop"),
-            "address" => needed("IP address", "It follows the application.", "192.0.2.80/24"),
+            "address" => text(
+                "IP address",
+                "It follows the application. A project that joins another needs none.",
+                "192.0.2.80/24",
+            ),
+            "needed" => text(
+                "Containers that clients need",
+                "Only their failure moves the service. The review shows the default.",
+                "web,db",
+            ),
+            "project" => {
+                let choices = self.projects(conf).into_iter().map(|name| (name.clone(), name.into())).collect();
+                Field { widget: Widget::Options, choices, ..text("Project", "", "") }
+            }
             "data" => Field { widget: Widget::Choice(DATA), ..text("Where is the data?", "", "") },
             "images" => Field { widget: Widget::Choice(IMAGES), ..text("Images", "", "") },
             "size" if self.form == Form::GrowFolder => needed("New size", "", "40G"),

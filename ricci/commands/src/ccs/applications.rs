@@ -3,12 +3,13 @@
 use management::setup::applications::{ImageSource, NewApplication};
 use management::setup::databases::Review;
 use management::setup::folders::NewFolder;
-use procedures::Plan;
 use procedures::application::adopt::AddApplication;
+use procedures::application::remove::RemoveApplication;
 use procedures::application::update::UpdateApplication;
 use procedures::folder::add::AddFolder;
 use procedures::folder::grow::GrowFolder;
 use procedures::folder::remove::RemoveFolder;
+use procedures::{Cluster as _, Plan};
 use shared::ids::ServiceName;
 
 use super::cluster::Nodes;
@@ -78,14 +79,11 @@ pub(super) fn remove_folder(options: &Options, host: Remote, words: &[String]) -
 
 pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let names = ["directory", "address", "size", "data", "nodes", "source", "port", "local", "space", "erase"];
-    let [directory, address, size, data, chosen, source, port, local, space, erase] =
+    let names =
+        ["directory", "address", "size", "data", "nodes", "source", "port", "local", "needed", "space", "erase"];
+    let [directory, address, size, data, chosen, source, port, local, needed, space, erase] =
         take("addapp", rest, names)?.map(Option::unwrap_or_default);
-    require(&[
-        ("directory", &directory),
-        ("address", &address),
-        ("size", if data.is_empty() { &size } else { &data }),
-    ])?;
+    require(&[("directory", &directory)])?;
     let entries = NewApplication {
         name: name.clone(),
         directory,
@@ -96,11 +94,16 @@ pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<S
         source,
         port,
         local,
+        needed,
         space,
         erase,
         accept: true,
     };
     let nodes = nodes(options, host)?;
+    if shared::conf::load_view(&block_on(nodes.conf())?).is_none_or(|conf| entries.joined(&conf).is_none()) {
+        let NewApplication { address, size, data, .. } = &entries;
+        require(&[("address", address), ("size", if data.is_empty() { size } else { data })])?;
+    }
     let done = carry_out(options, &nodes, block_on(AddApplication::plan(&nodes, &entries))?)?;
     let host = options.host.as_deref().unwrap_or_default();
     Ok(if options.dry_run {
@@ -112,8 +115,15 @@ pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<S
 
 pub(super) fn update(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let [images] = take("updateapp", rest, ["images"])?.map(Option::unwrap_or_default);
+    let [images, project] = take("updateapp", rest, ["images", "project"])?.map(Option::unwrap_or_default);
     let (source, nodes) = (ImageSource::parse(&images)?, nodes(options, host)?);
-    let (review, update) = block_on(UpdateApplication::plan(&nodes, &ServiceName::parse(name), source))?;
+    let (review, update) =
+        block_on(UpdateApplication::plan_project(&nodes, &ServiceName::parse(name), &project, source))?;
     carry_out(options, &nodes, (review, Some(update)))
+}
+
+pub(super) fn remove(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name] = words else { return Err(options.misused()) };
+    let nodes = nodes(options, host)?;
+    carry_out(options, &nodes, block_on(RemoveApplication::plan(&nodes, &ServiceName::parse(name)))?)
 }

@@ -154,7 +154,8 @@ Replicated folders and Compose applications (require -h; all have --dry-run):
               [nodes=NODE,NODE] [space=NODE/GROUP|DISK|file,...] [erase=DISK]
   --growfolder NAME SIZE  --rmfolder NAME [discard=NAME]
   --addapp NAME directory=DIR address=ADDRESS size=SIZE|data=shared [OPTIONS]
-  --updateapp NAME [images=pull|local|former|same]
+  --updateapp NAME [images=pull|local|former|same] [project=NAME]
+  --rmapp NAME (plain Compose runs it on one node)
 Shared storage (requires -h):
   --lsstorage  --loginiscsi SERVER [TARGET [user=NAME]]
   --addvolume DISK group=NAME mountpoint=DIR service=SERVICE
@@ -314,6 +315,7 @@ const OPTIONS: &[OptionDefinition] = &[
         .then("[OPTIONS]"),
     long_value("addapp", "NAME", NOTHING, "make a project of Docker Compose a service").then("OPTIONS"),
     long_value("updateapp", "SERVICE", SERVICE, "give an application new images on all nodes").then("[OPTIONS]"),
+    long_value("rmapp", "SERVICE", SERVICE, "hand an application back to plain Compose on one node"),
     long("lsstorage", "list disks, volumes and iSCSI sessions of all nodes"),
     long_value("loginiscsi", "SERVER", NOTHING, "list iSCSI targets, or log in to one on all nodes")
         .then("[TARGET [user=NAME]]"),

@@ -53,6 +53,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("take-over", take_over::take_over, true),
     ("testrestore", backups::restore, true),
     ("updateapp", applications::update, true),
+    ("rmapp", applications::remove, true),
 ];
 
 pub(super) fn is_known(command: &str) -> bool {

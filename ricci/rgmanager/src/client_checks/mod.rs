@@ -190,7 +190,11 @@ impl ClientChecks {
             for entry in entries {
                 let reports = known.iter().filter_map(|(node, reports)| Some((*node, reports.get(&entry.key)?)));
                 let reports: Vec<NodeReport<'_>> = reports.collect();
-                let (check, must_recover) = verdict::judge(&entry.check, situation, &reports);
+                let (mut check, mut must_recover) = verdict::judge(&entry.check, situation, &reports);
+                let silence_ms = || Some(at.since_ms(self.own.get(&entry.key)?.gap?.last_answer?));
+                if must_recover && role == Role::Owner && is_warming_up(conf, &service.name, silence_ms()) {
+                    (check.reaction, must_recover) = (Some(shared::status::Reaction::NeverPassed), false);
+                }
                 let peer =
                     situation.report_of(if role == Role::Owner { Role::Observer } else { Role::Owner }, &reports);
                 let duty = Duty {
@@ -269,6 +273,12 @@ fn phase(service: &ServiceStatus) -> Phase {
         }
         _ => Phase::Changing,
     }
+}
+
+/// Containers are replaced while their service stays started.
+fn is_warming_up(conf: &Conf, service: &ServiceName, silence_ms: Option<u64>) -> bool {
+    let mut applications = conf.service(service).into_iter().flat_map(shared::conf::compose::Application::all_of);
+    applications.any(|it| node::compose::is_warming_up(&it, silence_ms))
 }
 
 /// The member that stands for the clients of a service. Nodes of its failover domain come first, because others may

@@ -1,15 +1,17 @@
 //! Keeps Docker from running an application by itself, and checks that this node has its images.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::Duration;
 
+use management::setup::applications::holder_texts;
 use node::compose::{self, Record};
 use node::docker::{self, Container, DockerError};
 use shared::attributes::Values;
 use shared::conf::compose::Application;
-use shared::conf::model::Conf;
+use shared::conf::model::{Conf, Service};
 use shared::conf::prerequisite::application_attribute;
-use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
+use shared::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
 use shared::placement::is_allowed;
 use shared::sentence;
 use shared::status::{Alarm, AlarmKind, ApplicationFault, ClusterStatus, Phase};
@@ -31,6 +33,8 @@ pub(super) struct Docker {
     /// Containers that Docker will not restart.
     tamed: BTreeSet<String>,
     removed: BTreeMap<String, Alarm>,
+    /// Those that last as long as their cause.
+    lasting: Vec<Alarm>,
     down_since: Option<Time>,
 }
 
@@ -41,20 +45,50 @@ struct Watched {
     /// When this node last had all images.
     complete_at: Option<Time>,
     lacks_image: bool,
+    /// Of the service's file system that has the directory.
+    mountpoint: Option<String>,
+    /// The containers that can keep it busy.
+    holders: Vec<String>,
+}
+
+impl Watched {
+    fn new(service: &Service, application: Application) -> Self {
+        let file_systems = shared::tree::start_order(service).into_iter().filter(|it| it.kind == "fs");
+        let mut mountpoints = file_systems.filter_map(|it| it.attributes.get("mountpoint"));
+        let mountpoint = mountpoints.find(|it| Path::new(&application.directory).starts_with(it)).cloned();
+        let service = service.name.clone();
+        Self { service, application, complete_at: None, lacks_image: false, mountpoint, holders: Vec::new() }
+    }
+
+    fn alarms(&self, node: &NodeName, now: Time) -> Vec<Alarm> {
+        let Some(record) = Record::read(&self.application) else { return Vec::new() };
+        let found = record.notices.iter().map(|it| super::notices::texts(it, &self.application, &self.service, node));
+        let held = self.mountpoint.iter().flat_map(|path| self.holders.iter().map(|name| holder_texts(name, path)));
+        let alarms = found.chain(held).map(|(cause, remedy)| Alarm::new(AlarmKind::Application, cause, remedy, now));
+        alarms.map(|alarm| Alarm { service: Some(self.service.clone()), ..alarm }).collect()
+    }
 }
 
 fn watched(conf: &Conf, local: NodeId) -> Vec<Watched> {
     let services =
         conf.services.iter().filter(|service| !service.prerequisites.is_empty() && is_allowed(conf, service, local));
-    let all = services
-        .flat_map(|service| Application::all_of(service).map(|application| (service.name.clone(), application)));
-    all.map(|(service, application)| Watched { service, application, complete_at: None, lacks_image: false }).collect()
+    services.flat_map(|service| Application::all_of(service).map(|it| Watched::new(service, it))).collect()
 }
 
 impl Docker {
     pub(super) fn alarms(&mut self, now: Time) -> Vec<Alarm> {
         self.removed.retain(|_, alarm| now.since_ms(alarm.since) < REMOVED_SHOWN_MS);
-        self.removed.values().cloned().collect()
+        self.removed.values().chain(&self.lasting).cloned().collect()
+    }
+
+    fn set_lasting(&mut self, alarms: impl Iterator<Item = Alarm>) {
+        let before = std::mem::take(&mut self.lasting);
+        for alarm in alarms {
+            let since = before.iter().find(|it| it.cause == alarm.cause).map_or(alarm.since, |it| it.since);
+            if self.lasting.iter().all(|it| it.cause != alarm.cause) {
+                self.lasting.push(Alarm { since, ..alarm });
+            }
+        }
     }
 
     pub(super) async fn observe(&mut self, conf: Option<&Conf>, feed: &Feed, now: Time) -> Values {
@@ -85,6 +119,7 @@ impl Docker {
             faults.into_iter().find(|(applies, _)| *applies).map(|(_, fault)| (name, fault.name().to_owned()))
         };
         let values = all.iter().filter_map(value).collect();
+        self.set_lasting(all.iter().flat_map(|one| one.alarms(&local.name, now)));
         self.applications = Some((conf.version, all));
         values
     }
@@ -94,7 +129,11 @@ impl Docker {
         let listed = tokio::time::timeout(Duration::from_millis(DOWN_AFTER_MS), docker::containers());
         let containers = listed.await.map_err(|_| DockerError::TooSlow)??;
         self.tamed.retain(|id| containers.iter().any(|container| container.id == *id));
+        let is_foreign = |it: &&Container| all.iter().all(|one| !compose::belongs_to(it, &one.application));
+        let foreign = Vec::from_iter(containers.iter().filter(is_foreign));
         for one in all {
+            let holders = foreign.iter().filter(|it| one.mountpoint.as_ref().is_some_and(|path| it.can_hold(path)));
+            one.holders = holders.map(|it| it.name().to_owned()).collect();
             for container in containers.iter().filter(|it| compose::belongs_to(it, &one.application)) {
                 // Another round follows, and a container can vanish meanwhile.
                 if let Err(error) = self.correct(one, container, &feed.status(), now).await {

@@ -5,6 +5,7 @@
 mod containers;
 mod folder_alarms;
 mod folders;
+mod notices;
 
 use std::sync::Arc;
 use std::time::Duration;

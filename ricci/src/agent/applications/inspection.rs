@@ -1,12 +1,13 @@
 //! Reads a project as its user has started it, and checks whether this node could run it. Changes nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
-use management::setup::applications::project::{Place, Project};
+use management::setup::applications::project::{Part, Place, Project};
+use management::setup::applications::selection::{self, Activity};
 use management::setup::applications::{Found, HostFacts, HostNeeds, ProjectFacts, ProjectQuery};
 use node::compose::{self, DIRECTORY, PROJECT, SERVICE};
 use node::docker::{self, Container};
@@ -17,7 +18,7 @@ use super::refused;
 use crate::agent::problem::ApiError;
 use crate::agent::servers::{self, system};
 use crate::compose::tool::{self, FILES, QUERY_WAIT, Resolved};
-use crate::compose::volumes;
+use crate::compose::{trial, volumes};
 
 const OVERRIDES: [&str; 4] =
     ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
@@ -30,7 +31,7 @@ pub(super) async fn project(query: &ProjectQuery) -> ProjectFacts {
     let mut facts = ProjectFacts { platform: node::distribution::platform(), ..ProjectFacts::default() };
     if docker::is_installed() {
         facts.architecture = Some(std::env::consts::ARCH.to_owned());
-        match read(query, &mut facts.runs).await {
+        match read(query, &mut facts).await {
             Ok(found) => facts.found = found,
             Err(error) => facts.failure = Some(format!("{error:#}").into()),
         }
@@ -67,56 +68,84 @@ fn as_started(directory: &str, first: Option<&Container>) -> Application {
     }
 }
 
-/// Adds the profiles of the containers that exist.
-async fn resolve(application: &mut Application, containers: &[Container]) -> Result<Resolved> {
-    let resolved = tool::resolve(application, &[]).await?;
-    let is_default = |name: &str| resolved.project.parts.iter().any(|part| part.name == name);
-    if containers.iter().all(|container| is_default(container.label(SERVICE))) {
-        return Ok(resolved);
+/// What became of each service, and those that are not in order.
+async fn activities(containers: &[Container]) -> Result<(BTreeMap<String, Activity>, BTreeSet<String>)> {
+    let (mut all, mut ailing) = (BTreeMap::new(), BTreeSet::new());
+    for container in containers {
+        let (Some(details), name) = (docker::details(&container.id).await?, container.label(SERVICE)) else { continue };
+        let activity = match details.state.as_str() {
+            _ if details.runs() => Activity::Runs,
+            // Higher codes stand for signals.
+            "exited" if details.exit_code < 128 => Activity::Ended,
+            _ => Activity::Stopped,
+        };
+        all.entry(name.to_owned()).and_modify(|it| *it = activity.max(*it)).or_insert(activity);
+        ailing.extend((details.state != "running" || details.health == "unhealthy").then(|| name.to_owned()));
     }
-    let all = tool::resolve(&Application { profiles: vec!["*".into()], ..application.clone() }, &[]).await?.project;
-    for part in all
-        .parts
-        .iter()
-        .filter(|part| is_default(&part.name) || containers.iter().any(|it| it.label(SERVICE) == part.name))
-    {
-        if !part.profiles.iter().any(|profile| application.profiles.contains(profile)) {
-            application.profiles.extend(part.profiles.first().cloned());
-        }
+    Ok((all, ailing))
+}
+
+/// Limits the application to what runs.
+async fn resolve(application: &mut Application, seen: &BTreeMap<String, Activity>) -> Result<Resolved> {
+    let usual = tool::resolve(application, &[]).await?;
+    let all = match seen.keys().all(|name| usual.project.part(name).is_some()) {
+        true => usual.project.clone(),
+        false => tool::resolve(&Application { profiles: vec!["*".into()], ..application.clone() }, &[]).await?.project,
+    };
+    selection::follow(application, &all, &usual.project, seen);
+    if application.profiles.is_empty() && application.skip.is_empty() {
+        return Ok(usual);
     }
     tool::resolve(application, &[]).await
 }
 
-async fn read(query: &ProjectQuery, runs: &mut bool) -> Result<Option<Found>> {
+/// Whether the container is of a project in this folder or below it.
+fn is_from(container: &Container, folder: &str) -> bool {
+    Path::new(container.label(DIRECTORY)).starts_with(folder)
+}
+
+async fn read(query: &ProjectQuery, facts: &mut ProjectFacts) -> Result<Option<Found>> {
     let directory = query.directory.as_str();
     tool::start_docker(QUERY_WAIT).await?;
     let all = docker::containers().await?;
     let here = || all.iter().filter(|it| it.label(DIRECTORY) == directory && !compose::is_one_off(it));
     let first = here().max_by_key(|container| container.runs());
-    *runs = first.is_some_and(Container::runs);
+    facts.runs = first.is_some_and(Container::runs);
     let mut application = as_started(directory, first);
     if application.files.is_empty() && !tool::has_default_file(Path::new(directory)) {
+        let below = all.iter().filter(|it| it.runs() && compose::is_by_hand(it) && is_from(it, directory));
+        facts.below = BTreeSet::from_iter(below.map(|it| it.label(DIRECTORY).to_owned())).into_iter().collect();
         return Ok(None);
     }
     let own: Vec<Container> =
         here().filter(|container| container.label(PROJECT) == application.project).cloned().collect();
-    let Resolved { mut project, warnings, .. } = resolve(&mut application, &own).await?;
+    let (seen, ailing) = activities(&own).await?;
+    let Resolved { mut project, warnings, config } = resolve(&mut application, &seen).await?;
     application.project.clone_from(&project.name);
+    trial::try_generated(&application, &config).await?;
     // Only this form names the files of environments.
     let raw = tool::resolve(&application, &["--no-interpolate"]).await.map(|raw| raw.project.files).unwrap_or_default();
     project.files.extend(raw.into_iter().filter(|file| !file.contains('$')));
-    for part in &mut project.parts {
-        let running = own.iter().filter(|it| it.label(SERVICE) == part.name).max_by_key(|it| it.runs());
-        if let Some(image) = docker::image(running.map_or(&part.image, |container| &container.image_id)).await? {
-            application.images.insert(part.name.clone(), short_id(&image.id));
-            part.image_volumes = image.volumes;
+    for (key, name) in project.images() {
+        let running = own.iter().filter(|it| it.label(SERVICE) == key).max_by_key(|it| it.runs());
+        if let Some(image) = docker::image(running.map_or(&name, |container| &container.image_id)).await? {
+            project
+                .parts
+                .iter_mut()
+                .filter(|it| it.name == key)
+                .for_each(|it| it.image_volumes.clone_from(&image.volumes));
+            application.images.insert(key, short_id(&image.id));
         }
     }
     let unset: BTreeSet<&str> =
         warnings.lines().filter(|line| line.contains("variable is not set")).filter_map(variable).collect();
     let mut found =
         Found { unset: unset.into_iter().map(str::to_owned).collect(), application, project, ..Found::default() };
-    add_storage(&mut found, &own, &all).await?;
+    let may_have_ended = |it: &&Part| if facts.runs { ailing.contains(&it.name) } else { it.may_end };
+    found.ailing = found.project.parts.iter().filter(may_have_ended).map(|it| it.name.clone()).collect();
+    let folder = query.shared_folder.as_deref();
+    add_storage(&mut found, &own, &all, folder).await?;
+    add_surroundings(&mut found, &own, &all, folder.unwrap_or(directory));
     found.web_ports = web_ports(&found.project, query).await;
     Ok(Some(found))
 }
@@ -130,7 +159,18 @@ fn real(path: &str) -> PathBuf {
     Path::new(path).canonicalize().unwrap_or_else(|_| path.into())
 }
 
-async fn add_storage(found: &mut Found, own: &[Container], all: &[Container]) -> Result<()> {
+fn add_surroundings(found: &mut Found, own: &[Container], all: &[Container], folder: &str) {
+    let networks = BTreeSet::from_iter(own.iter().flat_map(Container::networks));
+    for other in all.iter().filter(|it| it.runs() && !is_from(it, folder)) {
+        found.holders.extend(other.can_hold(folder).then(|| other.name().to_owned()));
+        for name in other.networks().filter(|name| networks.contains(name)) {
+            found.neighbours.entry(name.clone()).or_default().push(other.name().to_owned());
+        }
+    }
+}
+
+/// `shared`: the folder that the project shares with others.
+async fn add_storage(found: &mut Found, own: &[Container], all: &[Container], shared: Option<&str>) -> Result<()> {
     let (application, project) = (&found.application, &found.project);
     let binds = project.parts.iter().flat_map(|part| &part.mounts).filter(|it| it.kind == "bind").map(|it| &it.source);
     let bound =
@@ -139,13 +179,17 @@ async fn add_storage(found: &mut Found, own: &[Container], all: &[Container]) ->
     let links = paths.iter().map(|path| ((*path).clone(), real(path).display().to_string()));
     found.links = links.filter(|(path, real)| path != real).collect();
     let (kept, is_part) = (project.kept(), |name: &str| project.parts.iter().any(|part| part.name == name));
-    let uses_data = |mount: &docker::Mount| {
-        real(&mount.source).starts_with(&application.directory) || kept.iter().any(|it| it.name == mount.name)
+    let uses_data = |other: &Container| {
+        let (is_sibling, folder) =
+            (shared.is_some_and(|it| is_from(other, it)), shared.unwrap_or(&application.directory));
+        other.mounts().iter().any(|mount| {
+            (!is_sibling && real(&mount.source).starts_with(folder)) || kept.iter().any(|it| it.name == mount.name)
+        })
     };
     let is_stranger = |it: &&Container| match own.iter().any(|own| own.id == it.id) {
-        true => !is_part(it.label(SERVICE)),
+        true => !is_part(it.label(SERVICE)) && !application.skip.iter().any(|name| name == it.label(SERVICE)),
         false if compose::is_one_off(it) && compose::belongs_to(it, application) => false,
-        false => compose::belongs_to(it, application) || it.mounts().iter().any(uses_data),
+        false => compose::belongs_to(it, application) || uses_data(it),
     };
     found.strangers = all.iter().filter(is_stranger).map(|container| container.name().to_owned()).collect();
     let is_other = |mount: &&docker::Mount| match mount.kind.as_str() {
@@ -166,7 +210,7 @@ async fn add_storage(found: &mut Found, own: &[Container], all: &[Container]) ->
         found.own_writes.extend((bytes >= OWN_WRITES_BYTES).then(|| (container.name().to_owned(), bytes)));
     }
     for volume in &kept {
-        if let Some(folder) = volumes::own_folder(volume, own).await? {
+        if let Some((_, folder)) = volumes::in_docker(volume, own).await? {
             found.volume_bytes += system::used_bytes(&folder).await;
         }
     }
@@ -208,8 +252,12 @@ pub(super) async fn host(needs: &HostNeeds) -> Result<HostFacts, ApiError> {
             facts.shared_paths.push(path.clone());
         }
     }
+    let portable = facts.portable_networks.insert(Vec::new());
     for name in &needs.networks {
-        facts.missing_networks.extend((!docker::has_network(name).await.map_err(refused)?).then(|| name.clone()));
+        match docker::network(name).await.map_err(refused)? {
+            Some(network) => portable.extend((network["Driver"] == "bridge").then(|| name.clone())),
+            None => facts.missing_networks.push(name.clone()),
+        }
     }
     for name in &needs.volumes {
         let volume = docker::volume(name).await.map_err(refused)?;

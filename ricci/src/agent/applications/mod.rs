@@ -1,21 +1,25 @@
 //! The routes of Compose applications: `inspection` reads a project and checks this node, `steps` adopts and updates
-//! one, and `transfer` carries images between nodes. `procedures::application` decides which node does what.
+//! one, `transfer` carries images between nodes, and `upkeep` brings pruned ones back.
+//! `procedures::application` decides which node does what.
 
 mod inspection;
 mod steps;
 mod transfer;
+mod upkeep;
 
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Extension, Path, Query, State};
+use commands::logs::Local;
 use management::setup::applications::{
     ApplicationDone, ApplicationStep, ContainerStatus, HostFacts, HostNeeds, ProjectFacts, ProjectQuery,
 };
 use management::wire::api::ProblemCode;
 use node::compose::{Record, SERVICE};
 use node::docker;
+use node::files::off_loop;
 use serde::Deserialize;
 use shared::conf::compose::{Application, short_id};
 use shared::conf::model::Conf;
@@ -26,10 +30,11 @@ use super::app::App;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::Manager;
-use crate::compose::resource::{REPAIRS_WINDOW_S, uptime_s};
-use crate::compose::states::{Seen, observe};
+use crate::compose::repairs;
+use crate::compose::states::observe;
 
 pub(super) use transfer::send_images;
+pub(super) use upkeep::keep_images;
 
 /// The end of a long log is what matters.
 const LOG_MAX_BYTES: usize = 256 * 1024;
@@ -91,20 +96,20 @@ pub(super) async fn containers(
     let service = service.ok_or_else(|| ApiError::new(ProblemCode::NotFound, format!("{name} does not exist")))?;
     for application in Application::all_of(service).filter(|_| docker::is_running()).collect::<Vec<_>>() {
         let record = Record::read(&application).unwrap_or_default();
-        for Seen { container, state, .. } in observe(&application, &record).await.map_err(refused)? {
-            let (name, service) = (container.name().to_owned(), container.label(SERVICE).to_owned());
-            let is_recent = |at_s: u64| uptime_s().saturating_sub(at_s) < REPAIRS_WINDOW_S;
-            let repairs =
-                record.repairs.iter().filter(|(of, at_s)| (*of == name || *of == service) && is_recent(*at_s)).count();
-            let mut log = if wanted.log.as_ref() == Some(&name) {
-                Some(docker::log(&container.id).await.map_err(refused)?)
-            } else {
-                None
-            };
+        for seen in observe(&application, &record).await.map_err(refused)? {
+            let (name, service) = (seen.container.name().to_owned(), seen.container.label(SERVICE).to_owned());
+            let recreated = if name == service { 0 } else { repairs::recent(&record, &service).len() };
+            let (repairs, mut log) = (repairs::recent(&record, &name).len() + recreated, None);
+            if wanted.log.as_ref() == Some(&name) {
+                let (path, text) = (app.options.conf.clone(), seen.log().await.map_err(refused)?);
+                let masked = off_loop(move || Local::read(&path).map(|local| local.mask.hide(&text))).await;
+                log = Some(masked.map_err(|error| ApiError::internal(&error))?);
+            }
             log.iter_mut()
                 .for_each(|log| drop(log.drain(..log.ceil_char_boundary(log.len().saturating_sub(LOG_MAX_BYTES)))));
-            let (state, image) = (state.name().to_owned(), short_id(&container.image_id));
-            all.push(ContainerStatus { name, service, state, detail: container.status, image, repairs, log });
+            let (state, image) = (seen.state.name().to_owned(), short_id(&seen.container.image_id));
+            let (detail, is_optional) = (seen.container.status, !seen.is_needed);
+            all.push(ContainerStatus { name, service, state, detail, image, repairs, is_optional, log });
         }
     }
     all.sort_by(|one, other| one.name.cmp(&other.name));

@@ -1,12 +1,11 @@
-//! The steps that adopt and update an application on this node.
+//! The steps that adopt, update and hand back an application on this node.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail};
 use management::setup::applications::project::Project;
 use management::setup::applications::{ApplicationDone, ApplicationStep, Tags};
-use node::docker::{self, Container};
+use node::docker;
 use node::{compose, files};
 use shared::conf::compose::{Application, read_images, short_id};
 use shared::conf::model::Conf;
@@ -17,17 +16,17 @@ use shared::sentence::Sentence;
 use super::{checked, refused, transfer};
 use crate::agent::app::App;
 use crate::agent::problem::ApiError;
-use crate::compose::tool::{self, COPY_WAIT, QUERY_WAIT};
-use crate::compose::{images, volumes};
-
-const STOP_WAIT: Duration = Duration::from_secs(900);
+use crate::compose::memory::Memory;
+use crate::compose::tool::{self, COPY_WAIT, HOOK_WAIT, QUERY_WAIT};
+use crate::compose::{images, plain, trial, volumes};
+use crate::tree_copy::Pass;
 
 pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<ApplicationDone, ApiError> {
     tool::start_docker(QUERY_WAIT).await.map_err(refused)?;
     let conf = super::conf(app).await?;
     let unadopted = |application: &Application| {
         let mut all = conf.iter().flat_map(|conf| &conf.services).flat_map(Application::all_of);
-        match all.any(|other| other.project == application.project) {
+        match all.any(|other| other.project == application.project) || compose::Record::read(application).is_some() {
             true => Err(ApiError::refused(sentence!(
                 "{what} {name} already exists",
                 what = "application",
@@ -40,16 +39,26 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
         ApplicationStep::Renew { application, pulls } => {
             return renew(checked(&application)?, pulls).await.map_err(refused);
         }
-        ApplicationStep::Pin { application, mark } => pin(&checked(&application)?, mark).await,
+        ApplicationStep::Pin { application, mark } => pin(app, &checked(&application)?, mark).await,
         ApplicationStep::Fetch { application, from, tags, mark } => {
             let application = checked(&application)?;
             require_mark(&application, mark)?;
             fetch(app, (&application, conf.as_ref()), &from, &tags).await
         }
-        ApplicationStep::Stop { application } => stop(&unadopted(&application)?).await,
-        ApplicationStep::Resume { application } => {
-            let started = tool::on_containers(&unadopted(&application)?, &["start"], STOP_WAIT).await;
-            started.map(|()| sentence!("containers started"))
+        ApplicationStep::Prefill { application } => prefill(&unadopted(&application)?).await,
+        ApplicationStep::Stop { application } => Box::pin(stop(app, &unadopted(&application)?)).await,
+        ApplicationStep::Resume { application } => Box::pin(resume(app, &unadopted(&application)?)).await,
+        ApplicationStep::PrepareReturn { application, addresses } => {
+            Box::pin(plain::prepare(&checked(&application)?, &addresses)).await.map(|()| sentence!("volumes copied"))
+        }
+        ApplicationStep::Return { application } => {
+            let (name, path) = (&application.project, format!("{}/{}", application.directory, plain::HANDED_BACK));
+            Box::pin(plain::hand_back(&unadopted(&application)?)).await.map(|()| match Path::new(&path).exists() {
+                true => {
+                    sentence!("{name} runs with plain Compose; a spare copy of its volumes is in {path}", name, path)
+                }
+                false => sentence!("{name} runs with plain Compose", name),
+            })
         }
         ApplicationStep::Release { application } => release(&unadopted(&application)?).await,
     };
@@ -71,8 +80,9 @@ fn require_mark(application: &Application, mark: Option<String>) -> Result<(), A
     )))
 }
 
-async fn pin(application: &Application, mark: Option<String>) -> Result<Sentence> {
+async fn pin(app: &App, application: &Application, mark: Option<String>) -> Result<Sentence> {
     images::pin(application).await?;
+    files::remove(&stopped_note(app, application))?;
     if let Some(mark) = mark {
         volumes::create_parents(application)?;
         files::write_atomic(&mark_file(application), mark.as_bytes(), 0o600)?;
@@ -86,13 +96,22 @@ fn recorded(application: &Application) -> Sentence {
 
 async fn renew(mut application: Application, pulls: bool) -> Result<ApplicationDone> {
     let tool::Resolved { config, project, .. } = tool::resolve(&application, &[]).await?;
+    trial::try_generated(&application, &config).await?;
+    let tags: Tags = project.images();
     if pulls {
-        tool::on_files(&application, &["pull", "--quiet", "--ignore-buildable"], COPY_WAIT).await?;
-        if project.parts.iter().any(|part| config["services"][&part.name].get("build").is_some()) {
-            tool::on_files(&application, &["build", "--quiet", "--pull"], COPY_WAIT).await?;
+        let services = Vec::from_iter(project.parts.iter().map(|part| part.name.as_str()));
+        let pull = [&["pull", "--quiet", "--ignore-buildable"][..], &services].concat();
+        tool::on_files(&application, &pull, COPY_WAIT).await?;
+        if services.iter().any(|name| config["services"][name].get("build").is_some()) {
+            tool::on_files(&application, &[&["build", "--quiet", "--pull"][..], &services].concat(), COPY_WAIT).await?;
+        }
+        for (_, image) in
+            Vec::from_iter(tags.iter().filter(|(_, it)| project.parts.iter().all(|own| own.image != **it)))
+        {
+            // It may have been built here. A missing one is reported below.
+            drop(tool::run("docker", &["pull", "--quiet", "--", image], COPY_WAIT).await);
         }
     }
-    let tags: Tags = project.parts.into_iter().map(|part| (part.name, part.image)).collect();
     application.images.clear();
     for (part, name) in &tags {
         let image = docker::image(name).await?.with_context(|| format!("this node does not have the image {name}"))?;
@@ -119,25 +138,18 @@ async fn fetch(
     from: &[NodeName],
     tags: &Tags,
 ) -> Result<Sentence> {
-    let mut missing = Vec::new();
-    for tag in application.tags() {
-        missing.extend(docker::image(&tag).await?.is_none().then_some(tag));
-    }
-    if !missing.is_empty() {
-        transfer::fetch(app, from, &missing).await?;
-    }
+    let has_copied = transfer::complete(app, application, from).await?;
     // So that `docker compose up` by hand finds the same images on every node.
     for (part, id) in &application.images {
         let tag = application.tag(part, id);
-        ensure!(docker::image(&tag).await?.is_some(), "the image {tag} has not arrived");
-        if let Some(name) = tags.get(part).filter(|name| !name.contains('@') && !name.starts_with("sha256:")) {
+        if let Some(name) = tags.get(part).filter(|name| images::is_tag(name)) {
             docker::tag(&tag, name).await?;
         }
     }
     if !compose::has_other_images(application) {
         images::unpin_others(application, &[application.tags(), tags_in_use(conf)].concat()).await?;
     }
-    Ok(if missing.is_empty() { sentence!("the node has all images") } else { sentence!("images copied") })
+    Ok(if has_copied { sentence!("images copied") } else { sentence!("the node has all images") })
 }
 
 /// With the volumes of the pinned images.
@@ -151,30 +163,80 @@ async fn project(application: &Application) -> Result<Project> {
     Ok(project)
 }
 
-async fn stopped_containers(application: &Application) -> Result<Vec<Container>> {
-    let all = tool::containers(application).await?;
-    ensure!(!all.iter().any(Container::runs), "a container of {} is running", application.project);
-    Ok(all)
+async fn require_stopped(application: &Application) -> Result<()> {
+    match tool::running(application).await?.first() {
+        Some((container, _)) => bail!("the container {} is still running", container.name()),
+        None => Ok(()),
+    }
 }
 
-async fn stop(application: &Application) -> Result<Sentence> {
-    let kept = project(application).await?.kept();
-    if !tool::containers(application).await?.is_empty() {
-        tool::on_containers(application, &["stop"], STOP_WAIT).await?;
-    }
-    let containers = stopped_containers(application).await?;
-    for volume in &kept {
-        if let Some(source) = volumes::own_folder(volume, &containers).await? {
-            volumes::copy(application, volume, &source).await?;
+async fn copy_volumes(application: &Application, project: &Project, pass: Pass) -> Result<()> {
+    let containers = tool::containers(application).await?;
+    for volume in &project.kept() {
+        if let Some((_, source)) = volumes::in_docker(volume, &containers).await? {
+            volumes::copy(application, volume, &source, pass).await?;
         }
     }
-    Ok(sentence!("containers stopped"))
+    Ok(())
+}
+
+async fn prefill(application: &Application) -> Result<Sentence> {
+    copy_volumes(application, &project(application).await?, Pass::First).await.map(|()| sentence!("volumes copied"))
+}
+
+/// Lists the containers that the adoption has stopped. `docker compose start` would also run jobs that had ended.
+fn stopped_note(app: &App, application: &Application) -> PathBuf {
+    app.options.state_dir.join(format!("stopped-{}", application.project))
+}
+
+fn stopped_ids(app: &App, application: &Application) -> Result<Vec<String>> {
+    let bytes = files::read(&stopped_note(app, application))?.unwrap_or_default();
+    Ok(String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect())
+}
+
+async fn stop(app: &App, application: &Application) -> Result<Sentence> {
+    let (project, running) = (project(application).await?, tool::running(application).await?);
+    let is_job = |it: &docker::Container| compose::is_one_off(it) || project.part(it.label(compose::SERVICE)).is_none();
+    if let Some((job, _)) = running.iter().find(|(it, _)| is_job(it)) {
+        bail!("the container {} is at work; try again when it has ended", job.name());
+    }
+    // The first start may be on another node.
+    let mut memory = Memory::default();
+    memory.provide_networks(&project.external_networks).await?;
+    memory.write(application);
+    let ids = [stopped_ids(app, application)?, Vec::from_iter(running.into_iter().map(|(it, _)| it.id))].concat();
+    files::write_atomic(&stopped_note(app, application), ids.join("\n").as_bytes(), 0o600)?;
+    if let Some(wait) = tool::stop_time(application).await? {
+        tool::on_files(application, &["stop"], wait + HOOK_WAIT).await?;
+    }
+    require_stopped(application).await?;
+    copy_volumes(application, &project, Pass::Last).await?;
+    volumes::write_newer(application, [].into())?;
+    require_stopped(application).await.map(|()| sentence!("containers stopped"))
+}
+
+async fn resume(app: &App, application: &Application) -> Result<Sentence> {
+    let (ids, present) = (stopped_ids(app, application)?, tool::containers(application).await?);
+    if ids.iter().all(|id| present.iter().any(|it| it.id == *id)) {
+        // A container that shares the network of a younger one starts in the second round.
+        let mut refused = Vec::new();
+        for id in &ids {
+            refused.extend(docker::start(id).await.is_err().then_some(id));
+        }
+        for id in refused {
+            docker::start(id).await?;
+        }
+    } else {
+        plain::recreate(application).await?;
+    }
+    files::remove(&stopped_note(app, application))?;
+    Ok(sentence!("containers started"))
 }
 
 async fn release(application: &Application) -> Result<Sentence> {
     let kept = project(application).await?.kept();
-    stopped_containers(application).await?;
-    tool::remove_containers(application, STOP_WAIT).await?;
+    require_stopped(application).await?;
+    tool::remove_containers(application).await?;
     for volume in &kept {
         volumes::replace(application, volume).await?;
     }

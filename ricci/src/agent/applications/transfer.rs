@@ -16,10 +16,11 @@ use management::wire::api::{ProblemCode, path};
 use node::addresses::Addresses;
 use node::docker;
 use pinning::Trust;
-use shared::conf::compose::REPOSITORY;
+use shared::conf::compose::{Application, REPOSITORY};
 use shared::ids::NodeName;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::agent::app::App;
@@ -27,6 +28,7 @@ use crate::agent::diagnosis::{own_certificate, places};
 use crate::agent::problem::ApiError;
 use crate::agent::request_body::JsonBody;
 use crate::agent::routes::Caller;
+use crate::compose::images;
 
 const QUESTION: &str = "images question";
 const ANSWER: &str = "images answer";
@@ -68,8 +70,25 @@ pub(in crate::agent) async fn send_images(
     Ok(([(PROOF_HEADER, own_proof)], Body::from_stream(pieces)).into_response())
 }
 
+/// Makes sure that this node can run every image of an application. Returns whether it has copied one.
+pub(super) async fn complete(app: &App, application: &Application, from: &[NodeName]) -> Result<bool> {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
+    let (_turn, mut missing) = (ONE_AT_A_TIME.lock().await, Vec::new());
+    for (part, id) in &application.images {
+        let tag = application.tag(part, id);
+        if !images::restore_tag(application, part, id).await? || images::verify(&tag).await.is_err() {
+            missing.push(tag);
+        }
+    }
+    let mut result = if missing.is_empty() { Ok(()) } else { fetch(app, from, &missing).await };
+    for tag in &missing {
+        result = result.and(images::verify(tag).await);
+    }
+    result.map(|()| !missing.is_empty())
+}
+
 /// Loads the images from the first of these nodes that has them.
-pub(super) async fn fetch(app: &App, from: &[NodeName], tags: &[String]) -> Result<()> {
+async fn fetch(app: &App, from: &[NodeName], tags: &[String]) -> Result<()> {
     let places = places(app);
     let key = read_key(&places).await.context("this node has no corosync key to identify itself with")?;
     let mut result = Err(anyhow!("no other node can send the images"));

@@ -85,8 +85,13 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Lack<'a
 }
 
 fn of_fault<'a>(service: &ServiceStatus, name: &'a str, NodeFault { node, fault }: &'a NodeFault) -> Option<Lack<'a>> {
+    let project = if service.applications.len() > 1 { format!(" project={name}") } else { String::new() };
     let update = |images: &str| {
-        Some(format!("ccs -h {} --updateapp {} images={images}", shell_word(node), shell_word(service.name.bare())))
+        Some(format!(
+            "ccs -h {} --updateapp {} images={images}{project}",
+            shell_word(node),
+            shell_word(service.name.bare())
+        ))
     };
     let run = sentence!("To repair this, run on {node}:", node);
     let (code, summary, advice, command) = match fault {

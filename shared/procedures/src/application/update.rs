@@ -5,18 +5,19 @@ use std::time::Duration;
 
 use calls::claims::Claim;
 use management::formats::commands;
+use management::setup::applications::edits::Configured;
 use management::setup::applications::{ApplicationDone, ApplicationStep, ImageSource, edits};
 use management::setup::databases::Review;
 use serde::{Deserialize, Serialize};
 use shared::conf::Document;
-use shared::conf::compose::{Application, ELEMENT, Images, write_images};
-use shared::ids::{NodeName, ServiceName, Time};
+use shared::conf::compose::{Application, Images, write_images};
+use shared::ids::{NodeName, ResourceName, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::{ProbeStatus, ResourceState, ServiceStatus};
 use shared::text::ServiceState;
 
-use super::adopt::run;
+use super::{answer_patiently, run};
 use crate::cluster::{Cluster, is_changing, model};
 use crate::context::{Context, saved};
 use crate::database::require_in_service;
@@ -52,16 +53,29 @@ pub struct UpdateApplication {
 const BEFORE: Note<'static> = Note::OfStep(Step::Save.name(), None);
 
 /// When the containers started, if they run.
-fn started_at(own: &ServiceStatus) -> Option<Time> {
-    let resource = own.resources.iter().find(|it| it.name.as_str().split(':').next() == Some(ELEMENT))?;
+fn started_at(own: &ServiceStatus, resource: &ResourceName) -> Option<Time> {
+    let resource = own.resources.iter().find(|it| it.name == *resource)?;
     (resource.state == ResourceState::Started).then_some(resource.at)
 }
 
 impl UpdateApplication {
     pub async fn plan(cluster: &dyn Cluster, service: &ServiceName, source: ImageSource) -> Result<(Review, Self)> {
+        Self::plan_project(cluster, service, "", source).await
+    }
+
+    /// `project`: one of several. Empty: the one with which the service was created.
+    pub async fn plan_project(
+        cluster: &dyn Cluster,
+        service: &ServiceName,
+        project: &str,
+        source: ImageSource,
+    ) -> Result<(Review, Self)> {
         let (conf, view, name) = (model(&cluster.conf().await?)?, cluster.view().await, service.bare());
-        let missing = || Failure::NoSuch { what: "application", name: name.to_owned() };
-        let (mut application, former) = edits::find(&conf, service).ok_or_else(missing)?;
+        let missing = || Failure::NoSuch {
+            what: "application",
+            name: if project.is_empty() { name } else { project }.to_owned(),
+        };
+        let Configured { mut application, former, .. } = edits::find(&conf, service, project).ok_or_else(missing)?;
         let nodes = nodes_of(&conf, std::slice::from_ref(service));
         require_in_service(cluster, &nodes).await?;
         let own = view.require_live()?.service(service).ok_or_else(missing)?;
@@ -90,7 +104,8 @@ impl UpdateApplication {
             }
             (ImageSource::Same, _) => None,
         };
-        let restart = (source != ImageSource::Same).then(|| sentence!("Restart the containers of {name}", name));
+        let restart = (source != ImageSource::Same)
+            .then(|| sentence!("Restart the containers of {name}", name = application.project));
         let changes = [first, Some(sentence!("Copy the images to the nodes that lack them")), restart];
         let review = Review { changes: changes.into_iter().flatten().map(Text::from).collect(), ..Review::default() };
         Ok((review, Self { service: service.clone(), source, application, owner, nodes }))
@@ -135,11 +150,17 @@ impl UpdateApplication {
         .await
     }
 
+    async fn resource(&self, ctx: &Context<'_>) -> Result<ResourceName> {
+        let found = edits::find(&model(&ctx.cluster.conf().await?)?, &self.service, &self.application.project);
+        Ok(found.ok_or_else(outdated)?.resource)
+    }
+
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
         let (images, service): (Images, _) = (self.chosen(ctx).await?.images, &self.service);
-        let before = ctx.cluster.view().await.live().and_then(|status| started_at(status.service(service)?));
+        let resource = self.resource(ctx).await?;
+        let before = ctx.cluster.view().await.live().and_then(|status| started_at(status.service(service)?, &resource));
         ctx.keep(BEFORE, &before).await?;
-        let update = |text: &str| Ok(edits::update(&Document::parse(text).0, service, &images)?);
+        let update = |text: &str| Ok(edits::update(&Document::parse(text).0, service, &resource, &images)?);
         ctx.change_conf(sentence!("images of {name} updated", name = service.bare()), &update).await.map(saved)
     }
 
@@ -147,13 +168,22 @@ impl UpdateApplication {
     async fn answer(&self, ctx: &Context<'_>) -> Result<Text> {
         let (start, before) =
             (Start { ctx, service: &self.service }, ctx.recall::<Option<Time>>(BEFORE).await?.flatten());
+        let resource = self.resource(ctx).await?;
         let has_restarted = |own: &ServiceStatus| match own.state {
-            ServiceState::Started => started_at(own).is_some_and(|at| Some(at) != before),
+            ServiceState::Started => started_at(own, &resource).is_some_and(|at| Some(at) != before),
             _ => !is_changing(own) && own.state != ServiceState::Recovering,
         };
-        let own = start.until(RESTART_WAIT, &has_restarted).await?;
-        if let Some(failure) =
-            own.as_ref().filter(|own| before.is_some() && own.owner.is_none()).and_then(|own| own.failure.as_ref())
+        let has_given_up = |own: &ServiceStatus| {
+            before.is_some()
+                && own.partial
+                && own.failure.as_ref().is_some_and(|it| it.resource == resource && Some(it.at) > before)
+        };
+        let limit = RESTART_WAIT + self.application.start_wait();
+        let own = start.until(limit, &|own| has_restarted(own) || has_given_up(own)).await?;
+        if let Some(failure) = own
+            .as_ref()
+            .filter(|own| (before.is_some() && own.owner.is_none()) || has_given_up(own))
+            .and_then(|own| own.failure.as_ref())
         {
             return Err(Failure::refused(sentence!(
                 "{name} did not start: {cause}",
@@ -164,12 +194,14 @@ impl UpdateApplication {
         // A check counts as passed until several of its requests have failed.
         let is_asked = |own: &ServiceStatus| {
             own.checks.iter().all(|check| {
-                let is_new = |it: &&ProbeStatus| Some(&it.node) == own.owner.as_ref() && Some(it.at) > started_at(own);
+                let is_new = |it: &&ProbeStatus| {
+                    Some(&it.node) == own.owner.as_ref() && Some(it.at) > started_at(own, &resource)
+                };
                 check.probes.iter().filter(is_new).any(|it| it.failure.is_none() || check.cause.is_some())
             })
         };
         start.until(ANSWER_WAIT, &|own| own.owner.is_none() || is_asked(own)).await?;
-        start.run().await
+        answer_patiently(&start).await
     }
 
     /// Adds the way back to a failure.
@@ -180,7 +212,9 @@ impl UpdateApplication {
         let (Failure::Refused(_), Some(node), true) = (&failure, self.nodes.first(), has_changed) else {
             return Err(failure);
         };
-        let command = commands::line(["ccs", "-h", node.as_str(), "--updateapp", self.service.bare(), "images=former"]);
+        let (name, project) = (self.service.bare(), format!("project={}", self.application.project));
+        let words = ["ccs", "-h", node.as_str(), "--updateapp", name, "images=former"];
+        let command = commands::line(words.into_iter().chain((self.application.project != name).then_some(&*project)));
         let advice = sentence!(
             "If the new images have not migrated the data, you can return to the former ones: {command}",
             command
@@ -208,7 +242,11 @@ impl Procedure for UpdateApplication {
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
-        if Self::plan(cluster, &self.service, self.source).await?.1 == *self { Ok(()) } else { Err(outdated()) }
+        if Self::plan_project(cluster, &self.service, &self.application.project, self.source).await?.1 == *self {
+            Ok(())
+        } else {
+            Err(outdated())
+        }
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

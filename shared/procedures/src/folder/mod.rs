@@ -116,7 +116,7 @@ async fn require_paused(ctx: &Context<'_>, service: &ServiceName) -> Result<()> 
 }
 
 /// Adds to a failure that the task has left the service stopped.
-fn left_disabled(error: Failure, service: &ServiceName) -> Failure {
+pub(crate) fn left_disabled(error: Failure, service: &ServiceName) -> Failure {
     if matches!(error, Failure::Store(_) | Failure::Canceled) {
         return error;
     }
@@ -127,7 +127,7 @@ fn left_disabled(error: Failure, service: &ServiceName) -> Failure {
 
 /// Ends the copy on the node of the step, and starts the service if the task has stopped it. Whether or not the switch
 /// was saved, cluster.conf names the place of the newest files.
-async fn roll_back(ctx: &Context<'_>, name: &str, service: &ServiceName) -> Result<()> {
+pub(crate) async fn roll_back(ctx: &Context<'_>, name: &str, service: &ServiceName) -> Result<()> {
     let aborted = abort(ctx, ctx.node()?, name).await;
     if ctx.recall(was_enabled(ctx)).await? != Some(true) {
         return Ok(());
@@ -157,7 +157,7 @@ async fn enable_again(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
 }
 
 /// Stops the service for the last pass. If that fails, the service runs again as before.
-async fn while_paused(
+pub(crate) async fn while_paused(
     ctx: &Context<'_>,
     name: &str,
     service: &ServiceName,

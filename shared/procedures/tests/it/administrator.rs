@@ -1,6 +1,7 @@
 //! What an administrator does between the failure of a task and its retry.
 
 use management::setup::folders;
+use procedures::{Kind, Plan};
 use shared::conf::check::data::check_data;
 use shared::conf::{Document, Edit, Severity, apply, load};
 use shared::ids::{ConfVersion, ServiceName};
@@ -77,7 +78,8 @@ pub(crate) fn shop() -> ServiceName {
 pub(crate) fn interfere(fake: &Fake, job: &Job<'_>, actions: &[Action]) {
     let case = format!("{:?}, then {actions:?}", fake.script().fault);
     let runs = |world: &World| world.data.runs_by_hand || world.owners.contains_key(&shop());
-    let is_owed_a_start = job.plan.kind() == procedures::Kind::Folder && runs(&fake.world());
+    let is_owed_a_start =
+        (job.plan.kind() == Kind::Folder || matches!(job.plan, Plan::RemoveApplication(_))) && runs(&fake.world());
     drop(fake.block_on(job.run()));
     fake.script().fault = None;
     for action in actions {

@@ -4,6 +4,7 @@ use management::setup::applications::project::Project;
 use management::setup::applications::{Found, ImageSource, ProjectFacts};
 use procedures::Plan;
 use procedures::application::adopt::AddApplication;
+use procedures::application::remove::RemoveApplication;
 use procedures::application::update::UpdateApplication;
 use serde_json::{Value, json};
 use shared::conf::compose::Application;
@@ -12,8 +13,8 @@ use shared::ids::NodeName;
 
 use crate::administrator::shop;
 use crate::data::DIRECTORY;
-use crate::fake::Fake;
-use crate::faults::{keeps_the_data, withstands};
+use crate::fake::{Fake, Fault, Job};
+use crate::faults::{carry_through, keeps_the_data, withstands};
 use crate::folders::{accepted, after, by_hand, is_on_folder, of_0_4_0};
 use crate::world::World;
 
@@ -72,4 +73,35 @@ pub(crate) fn application_is_updated() {
         |fake| fake.get(UpdateApplication::plan(fake, &shop(), ImageSource::Pull)).1.into(),
         |world| is_on_folder(world) && world.text.contains(NEW_IMAGE),
     );
+}
+
+#[test]
+pub(crate) fn application_is_handed_back() {
+    withstands(
+        adopted,
+        |fake| accepted(fake.get(RemoveApplication::plan(fake, &shop()))),
+        |World { data, text, .. }| {
+            data.runs_by_hand && data.has_newest(&"n1".into()) && data.copies.is_empty() && !text.contains("shop")
+        },
+    );
+}
+
+#[test]
+fn canceled_adoption_leaves_the_application_running() {
+    let clean = Fake::new(by_hand());
+    let plan = adopt(&clean);
+    assert!(carry_through(&clean, &Job::new(&clean, "task", plan.clone())));
+    let operations = std::mem::take(&mut clean.script().operations);
+    for operation in operations {
+        for fault in [Fault::Failure, Fault::LostReply, Fault::Kill] {
+            let fake = Fake::new(by_hand());
+            fake.script().fault = Some((operation.clone(), fault));
+            let job = Job::new(&fake, "task", plan.clone());
+            drop(fake.block_on(job.run()));
+            fake.script().fault = None;
+            fake.get(procedures::cancel(plan.procedure(), &fake, &job));
+            let world = fake.world();
+            assert_ne!(world.data.runs_by_hand, world.conf.service(&shop()).is_some(), "{fault:?} at {operation}");
+        }
+    }
 }

@@ -141,6 +141,7 @@ fn every_procedure_has_a_fault_test() {
     folders::folder_is_removed();
     applications::application_is_adopted();
     applications::application_is_updated();
+    applications::application_is_handed_back();
     let seen = SEEN.take().expect("a list");
     for name in Plan::NAMES {
         let is_seen = seen.iter().any(|plan| plan.starts_with(&format!("{name}(")));

@@ -651,6 +651,16 @@ pub const KINDS: &[Kind] = &[
             same("files").effect("Separated by commas. Default: the files that Compose finds in the folder."),
             same("env_files").effect("Separated by commas. Default: .env."),
             same("profiles").effect("Separated by commas."),
+            same("skip").effect("Services of the Compose file that are never started, separated by commas."),
+            same("jobs").effect("Services that run only after an update, separated by commas."),
+            same("needed")
+                .reloads()
+                .effect("Services that clients need, or none. Default: those with a published port, and what they use.")
+                .example("web,db"),
+            same("start_wait")
+                .holds(Values::Duration)
+                .reloads()
+                .effect("How long a new container may take to become healthy. Default: 1h."),
             same("images")
                 .effect("The images that every node must have. An update of the application sets them.")
                 .example("web=3f2a1b9c0d1e"),

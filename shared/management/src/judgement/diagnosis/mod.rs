@@ -74,6 +74,7 @@ impl Cause {
             AlarmKind::DuplicateAddress => "duplicate-address",
             AlarmKind::DuplicateUnit => "duplicate-unit",
             AlarmKind::DuplicateContainer => "duplicate-container",
+            AlarmKind::Application => "application",
             AlarmKind::CorosyncStateUnwritable | AlarmKind::FilesUnwritable => "disk-unwritable",
             AlarmKind::Folder => "folder",
             AlarmKind::ReleaseTooOld => "release-differs",

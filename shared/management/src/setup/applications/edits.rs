@@ -1,11 +1,14 @@
 //! What a Compose application changes in cluster.conf.
 
+use std::net::IpAddr;
+
+use shared::agents::footprint::parse_address;
 use shared::conf::client_check;
-use shared::conf::compose::{Application, ELEMENT, Images, read_images, write_images};
+use shared::conf::compose::{Application, ELEMENT, Images, NONE_NEEDED, project_name, read_images, write_images};
 use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
-use shared::conf::model::Conf;
+use shared::conf::model::{Conf, Service};
 use shared::conf::{Document, EditError};
-use shared::ids::ServiceName;
+use shared::ids::{ResourceName, ServiceName};
 use shared::tree::start_order;
 
 use super::{Found, Wanted};
@@ -14,40 +17,117 @@ use crate::setup::storage::{attributes, resource};
 const FORMER: &str = "former_images";
 const UPDATES: &str = "updates";
 
-/// The address comes first, because a port can be bound to it. The agent repairs containers itself, so a service that
+/// A project beside the main one. If clients need none of its containers, its failure leaves the others running.
+fn further(service: &str, application: &Application) -> ResourceSpec {
+    let mut own = application.attributes();
+    own.insert("name".into(), format!("{service}-{}", application.project));
+    if application.needed == [NONE_NEEDED] {
+        own.extend(attributes(&[
+            ("__independent_subtree", "2"),
+            ("__max_restarts", "3"),
+            ("__restart_expire_time", "600"),
+        ]));
+    }
+    resource(ELEMENT, own)
+}
+
+/// The service, or what joins it. The address comes first, because a port can be bound to it. The project with the port
+/// comes last, because a proxy may not start without its servers. The agent repairs containers itself, so a service that
 /// fails moves.
-pub fn service(wanted: &Wanted, found: &Found, port: Option<u16>) -> ServiceSpec {
+pub fn service(wanted: &Wanted, others: &[Application], found: &Found, port: Option<u16>) -> ServiceSpec {
     let mut own = found.application.attributes();
     own.insert("name".into(), wanted.name.clone());
     let check = port.map(|port| {
         let kind = if found.web_ports.contains(&port) { "http" } else { "tcp" };
         resource(client_check::ELEMENT, attributes(&[("type", kind), ("port", &port.to_string())]))
     });
-    let resources = [resource("ip", attributes(&[("address", &wanted.address)])), resource(ELEMENT, own)];
+    let address = (!wanted.joins).then(|| resource("ip", attributes(&[("address", &wanted.address)])));
+    let main = if wanted.joins { further(&wanted.name, &found.application) } else { resource(ELEMENT, own) };
+    let others = others.iter().map(|application| further(&wanted.name, application));
     ServiceSpec {
         name: ServiceName::parse(&wanted.name),
         attributes: attributes(&[("recovery", "relocate")]),
-        resources: resources.into_iter().chain(check).collect(),
+        resources: address.into_iter().chain(others).chain([main]).chain(check).collect(),
     }
 }
 
-/// The first application of a service, and its images before the last update.
-pub fn find(conf: &Conf, service: &ServiceName) -> Option<(Application, Images)> {
-    start_order(conf.service(service)?).into_iter().find_map(|resource| {
-        let former = resource.attributes.get(FORMER).and_then(|text| read_images(text));
-        Some((Application::of(resource)?, former.unwrap_or_default()))
+fn missing(service: &ServiceName) -> EditError {
+    EditError::NotFound { what: "application", name: service.bare().to_owned() }
+}
+
+fn set_resources(service: &ServiceName, resources: Vec<ResourceSpec>) -> Vec<Edit> {
+    vec![Edit::SetService { name: service.clone(), attributes: AttributeChanges::new(), resources: Some(resources) }]
+}
+
+/// Moves `projects` before the last project of a tree.
+fn insert(resources: &mut Vec<ResourceSpec>, projects: &mut Vec<ResourceSpec>) {
+    match resources.iter().rposition(|it| it.kind == ELEMENT) {
+        Some(at) => drop(resources.splice(at..at, projects.drain(..))),
+        None => resources.iter_mut().for_each(|it| insert(&mut it.children, projects)),
+    }
+}
+
+/// Adds the result of `service` to the service of that name. Its resources keep running.
+pub fn join(document: &Document, joining: &ServiceSpec) -> Result<Vec<Edit>, EditError> {
+    let name = &joining.name;
+    let mut resources = ServiceSpec::read(document, name).ok_or_else(|| missing(name))?.resources;
+    let (mut projects, checks): (Vec<_>, Vec<_>) = joining.resources.iter().cloned().partition(|it| it.kind == ELEMENT);
+    insert(&mut resources, &mut projects);
+    if projects.is_empty() { Ok(set_resources(name, [resources, checks].concat())) } else { Err(missing(name)) }
+}
+
+/// Removes a service, and the failover domain that its adoption has made.
+pub fn remove(conf: &Conf, name: &ServiceName) -> Vec<Edit> {
+    let Some(service) = conf.service(name) else { return Vec::new() };
+    let own = service.domain.clone().filter(|domain| {
+        ["copies", "node"].iter().any(|end| domain.as_str().starts_with(&format!("{}-{end}", name.bare())))
+            && conf.services.iter().all(|other| other.name == *name || other.domain != service.domain)
+    });
+    [Edit::RemoveService { name: name.clone() }]
+        .into_iter()
+        .chain(own.map(|name| Edit::RemoveDomain { name }))
+        .collect()
+}
+
+/// The addresses of a service.
+pub fn addresses(service: &Service) -> Vec<IpAddr> {
+    super::wanted::values(service, "address").filter_map(|text| parse_address(text)).collect()
+}
+
+/// A project in cluster.conf.
+pub struct Configured {
+    pub resource: ResourceName,
+    pub application: Application,
+    /// Its images before the last update.
+    pub former: Images,
+}
+
+/// A project of a service. Without a name: the one with which the service was created, or else the first.
+pub fn find(conf: &Conf, service: &ServiceName, project: &str) -> Option<Configured> {
+    let all = start_order(conf.service(service)?).into_iter().filter_map(|it| Some((it, Application::of(it)?)));
+    let (resource, application) = all
+        .filter(|(_, application)| project.is_empty() || application.project == project_name(project))
+        .min_by_key(|(it, _)| it.attributes.get("name").is_none_or(|name| name != service.bare()))?;
+    let former = resource.attributes.get(FORMER).and_then(|text| read_images(text)).unwrap_or_default();
+    Some(Configured { resource: resource.name.clone(), application, former })
+}
+
+fn named<'a>(resources: &'a mut [ResourceSpec], name: &ResourceName) -> Option<&'a mut ResourceSpec> {
+    resources.iter_mut().find_map(|it| {
+        let own = it.reference.as_ref().or(it.attributes.get("name")).map(|own| format!("{}:{own}", it.kind));
+        if own.as_deref() == Some(name.as_str()) { Some(it) } else { named(&mut it.children, name) }
     })
 }
 
-fn first(resources: &mut [ResourceSpec]) -> Option<&mut ResourceSpec> {
-    resources.iter_mut().find_map(|it| if it.kind == ELEMENT { Some(it) } else { first(&mut it.children) })
-}
-
 /// Sets the images. The containers restart even if they are the same, and so follow a changed Compose file.
-pub fn update(document: &Document, service: &ServiceName, images: &Images) -> Result<Vec<Edit>, EditError> {
-    let missing = || EditError::NotFound { what: "application", name: service.bare().to_owned() };
-    let mut resources = ServiceSpec::read(document, service).ok_or_else(missing)?.resources;
-    let own = first(&mut resources).ok_or_else(missing)?;
+pub fn update(
+    document: &Document,
+    service: &ServiceName,
+    resource: &ResourceName,
+    images: &Images,
+) -> Result<Vec<Edit>, EditError> {
+    let mut resources = ServiceSpec::read(document, service).ok_or_else(|| missing(service))?.resources;
+    let own = named(&mut resources, resource).ok_or_else(|| missing(service))?;
     let shared = own
         .reference
         .as_ref()
@@ -64,9 +144,5 @@ pub fn update(document: &Document, service: &ServiceName, images: &Images) -> Re
         return Ok(vec![Edit::SetResource { kind: ELEMENT.into(), name, attributes, actions: None }]);
     }
     own.attributes.extend(changes);
-    Ok(vec![Edit::SetService {
-        name: service.clone(),
-        attributes: AttributeChanges::new(),
-        resources: Some(resources),
-    }])
+    Ok(set_resources(service, resources))
 }

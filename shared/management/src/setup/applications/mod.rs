@@ -1,16 +1,18 @@
 //! Compose applications: a project that runs on one node becomes a service.
 //!
 //! Pure. Compose reads the user's files; `project` reads what Compose has resolved, and makes from it the file that the
-//! agent runs. `wanted` reads the entries, `review` names what cannot follow the service, and `edits` changes
-//! cluster.conf. ricci runs the steps of `wire`, in the order that `procedures::application` gives them.
+//! agent runs. `selection` decides which containers run, and which of them clients need. `wanted` reads the entries,
+//! `review` names what cannot follow the service, and `edits` changes cluster.conf.
+//! ricci runs the steps of `wire`, in the order that `procedures::application` gives them.
 
 pub mod edits;
 pub mod project;
 mod review;
+pub mod selection;
 mod wanted;
 mod wire;
 
-pub use review::{Hosts, needs, review_project};
+pub use review::{Hosts, holder_texts, needs, not_ready_text, review_project, review_service};
 pub use wanted::{Data, ImageSource, NewApplication, Wanted};
 pub use wire::{
     ApplicationDone, ApplicationStep, ContainerStatus, Found, HostFacts, HostNeeds, ImagesQuestion, ProjectFacts,

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use shared::conf::duration::parse_duration_s;
 
 /// The label of the containers that the cluster has created.
 pub const MANAGED: &str = "cluster.managed";
@@ -42,6 +43,39 @@ pub struct Part {
     pub devices: Vec<String>,
     pub ports: Vec<Port>,
     pub uses_host_network: bool,
+    /// Another service waits for its end.
+    #[serde(default)]
+    pub is_awaited: bool,
+    #[serde(default)]
+    pub restart: Restart,
+    /// The services that Compose must start first.
+    #[serde(default)]
+    pub dependencies: Vec<String>,
+    /// The services that its environment or command names.
+    #[serde(default)]
+    pub mentions: Vec<String>,
+    /// The images of its hooks and mounts, other than its own.
+    #[serde(default)]
+    pub further_images: Vec<String>,
+    /// Of its health check.
+    #[serde(default)]
+    pub start_period_s: u64,
+    #[serde(default)]
+    pub stop_grace_s: u64,
+    #[serde(default)]
+    pub has_stop_hook: bool,
+}
+
+/// When Docker would start a container again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Restart {
+    #[default]
+    Never,
+    Always,
+    /// At most this often; 0: without a limit.
+    OnFailure(u64),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -148,7 +182,41 @@ fn read_place(volume: &Value) -> Place {
     }
 }
 
-fn read_part(project: &str, (name, service): (&String, &Value), is_awaited: bool) -> Part {
+fn read_restart(service: &Value) -> Restart {
+    let (policy, short) = (&service["deploy"]["restart_policy"], text(&service["restart"]));
+    let (word, count) = short.split_once(':').unwrap_or((&short, ""));
+    match policy["condition"].as_str().unwrap_or(word) {
+        "always" | "unless-stopped" | "any" => Restart::Always,
+        "on-failure" => Restart::OnFailure(policy["max_attempts"].as_u64().or(count.parse().ok()).unwrap_or_default()),
+        _ => Restart::Never,
+    }
+}
+
+/// The whole seconds of a duration as Go prints it: `1h2m3.5s`, `500ms`.
+fn seconds(duration: &Value) -> u64 {
+    let text = text(duration);
+    let is_fraction = ["ms", "µs", "ns"].iter().any(|unit| text.ends_with(unit));
+    if is_fraction { 0 } else { parse_duration_s(text.split('.').next().unwrap_or_default()) }
+}
+
+/// The name of a service is its host name.
+fn mentions(service: &Value, services: &Value) -> Vec<String> {
+    let values = entries(&service["environment"]).map(|(_, value)| value).chain(list(&service["command"]));
+    let words =
+        values.filter_map(Value::as_str).flat_map(|it| it.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c)));
+    BTreeSet::from_iter(words.filter(|word| services.get(word).is_some())).into_iter().map(str::to_owned).collect()
+}
+
+/// The name in `images` of cluster.conf for the image of a hook or a mount.
+fn further_key(part: &str, image: &str) -> String {
+    format!("{part}.{}", shared::conf::digest(image).0.chars().take(6).collect::<String>())
+}
+
+fn image_of(project: &str, name: &str, service: &Value) -> String {
+    Some(text(&service["image"])).filter(|it| !it.is_empty()).unwrap_or_else(|| format!("{project}-{name}"))
+}
+
+fn read_part(config: &Value, (name, service): (&String, &Value), is_awaited: bool) -> Part {
     let mount = |it: &Value| Mount {
         kind: text(&it["type"]),
         source: text(&it["source"]),
@@ -156,13 +224,23 @@ fn read_part(project: &str, (name, service): (&String, &Value), is_awaited: bool
         read_only: it["read_only"] == true,
     };
     let device = |it: &Value| text(it.get("source").unwrap_or(it)).split(':').next().unwrap_or_default().to_owned();
-    let restarts = matches!(service["restart"].as_str(), Some("always" | "unless-stopped"))
-        || service["deploy"]["restart_policy"]["condition"] == "any";
+    let (restart, image) = (read_restart(service), image_of(&text(&config["name"]), name, service));
+    let mounted = list(&service["volumes"]).filter(|it| it["type"] == "image").map(|it| text(&it["source"]));
+    let further = list(&service["pre_start"]).map(|hook| text(&hook["image"])).chain(mounted);
+    let required = entries(&service["depends_on"]).filter(|(_, it)| it["required"] != false);
     let ports: Vec<Port> = list(&service["ports"]).map(read_port).collect();
     Part {
         name: name.clone(),
-        image: Some(text(&service["image"])).filter(|it| !it.is_empty()).unwrap_or_else(|| format!("{project}-{name}")),
-        may_end: is_awaited || (!restarts && ports.is_empty()),
+        further_images: further.filter(|it| !it.is_empty() && *it != image).collect(),
+        image,
+        may_end: is_awaited || (restart != Restart::Always && ports.is_empty()),
+        is_awaited,
+        restart,
+        dependencies: required.map(|(name, _)| name.clone()).collect(),
+        mentions: mentions(service, &config["services"]),
+        start_period_s: seconds(&service["healthcheck"]["start_period"]),
+        stop_grace_s: seconds(&service["stop_grace_period"]),
+        has_stop_hook: list(&service["pre_stop"]).next().is_some(),
         replicas: service["deploy"]["replicas"].as_u64().or(service["scale"].as_u64()).unwrap_or(1),
         profiles: list(&service["profiles"]).map(text).collect(),
         mounts: list(&service["volumes"]).map(mount).collect(),
@@ -190,12 +268,25 @@ impl Project {
         let environments =
             environments.filter(|it| it["required"] != false).map(|it| text(it.get("path").unwrap_or(it)));
         Self {
-            parts: services().map(|service| read_part(&name, service, awaited.contains(service.0))).collect(),
+            parts: services().map(|service| read_part(config, service, awaited.contains(service.0))).collect(),
             volumes: entries(&config["volumes"]).map(volume).collect(),
             external_networks: networks.map(|(key, it)| named(key, it)).collect(),
             files: files.chain(environments).filter(|file| !file.is_empty()).collect(),
             name,
         }
+    }
+
+    pub fn part(&self, name: &str) -> Option<&Part> {
+        self.parts.iter().find(|part| part.name == name)
+    }
+
+    /// The names that the files give all images, by their names in cluster.conf.
+    pub fn images(&self) -> BTreeMap<String, String> {
+        let all = self.parts.iter().flat_map(|part| {
+            let further = part.further_images.iter().map(|image| (further_key(&part.name, image), image.clone()));
+            further.chain([(part.name.clone(), part.image.clone())])
+        });
+        all.collect()
     }
 
     /// The paths at which Docker would give a part a volume without a name.
@@ -245,10 +336,52 @@ fn object<'a>(parent: &'a mut Value, key: &str) -> Option<&'a mut Map<String, Va
     own.as_object_mut()
 }
 
+fn list_mut<'a>(parent: &'a mut Value, key: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    parent.get_mut(key).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
+fn values_mut<'a>(parent: &'a mut Value, key: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    parent.get_mut(key).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut)
+}
+
+/// Compose refuses some of its own output.
+fn make_readable(service: &mut Value, services: &BTreeSet<String>) {
+    if let Some(dependencies) = service.get_mut("depends_on").and_then(Value::as_object_mut) {
+        dependencies.retain(|name, _| services.contains(name));
+    }
+    for limit in values_mut(service, "ulimits").filter_map(Value::as_object_mut) {
+        for kind in ["soft", "hard"] {
+            limit.entry(kind).or_insert(0.into());
+        }
+    }
+    let devices = values_mut(service, "blkio_config").filter_map(Value::as_array_mut).flatten();
+    for device in devices.filter_map(Value::as_object_mut) {
+        *device = std::mem::take(device).into_iter().map(|(key, value)| (key.to_lowercase(), value)).collect();
+    }
+    if let Some(limit) = service.get_mut("memswap_limit").filter(|limit| **limit == "-1") {
+        *limit = (-1).into();
+    }
+}
+
+fn pin_further_images(project: &str, (name, service): (&str, &mut Value), images: &BTreeMap<String, String>) {
+    let own = image_of(project, name, service);
+    let pin = |image: &mut Value| {
+        let key = if text(image) == own { name.to_owned() } else { further_key(name, &text(image)) };
+        if let Some(pinned) = images.get(&key) {
+            *image = pinned.as_str().into();
+        }
+    };
+    list_mut(service, "pre_start").filter_map(|hook| hook.get_mut("image")).for_each(pin);
+    list_mut(service, "volumes").filter(|it| it["type"] == "image").filter_map(|it| it.get_mut("source")).for_each(pin);
+}
+
 /// The project as the cluster runs it: Docker restarts nothing, and nothing is pulled or built. `images`: by service.
 /// `volumes` exist already, under their `name`.
 pub fn managed(mut config: Value, images: &BTreeMap<String, String>, volumes: &[Kept]) -> Value {
+    let (project, names) = (text(&config["name"]), entries(&config["services"]).map(|it| it.0.clone()).collect());
     for (name, service) in object(&mut config, "services").into_iter().flatten() {
+        make_readable(service, &names);
+        pin_further_images(&project, (name, service), images);
         object(service, "labels").into_iter().for_each(|labels| drop(labels.insert(MANAGED.into(), "1".into())));
         let Some(service) = service.as_object_mut() else { continue };
         service.retain(|key, _| !["build", "develop", "profiles", "pull_policy"].contains(&key.as_str()));

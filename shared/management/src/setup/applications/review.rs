@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use shared::agents::programs::Platform;
-use shared::conf::compose::Application;
+use shared::conf::compose::{Application, NONE_NEEDED};
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
-use shared::sentence::Text;
+use shared::sentence::{Sentence, Text};
 
 use super::project::{Part, Place, Port};
 use super::{Data, Found, HostFacts, HostNeeds, ProjectFacts, Wanted};
@@ -35,12 +35,21 @@ const OF_THE_NODE: [&str; 14] = [
     "/var/run",
 ];
 
+/// systemd gives rgmanager 15 minutes to stop all services.
+const SHUTDOWN_S: u64 = 14 * 60;
+
 /// What the nodes have reported about the directory.
 pub struct Hosts(pub Vec<(NodeName, Result<ProjectFacts, Text>)>);
 
 impl Hosts {
     fn answers(&self) -> impl Iterator<Item = (&NodeName, &ProjectFacts)> {
         self.0.iter().filter_map(|(node, facts)| Some((node, facts.as_ref().ok()?)))
+    }
+
+    /// The node that runs projects below the directory, with their directories.
+    pub fn below(&self, wanted: &Wanted) -> Option<(&NodeName, &[String])> {
+        let named = self.answers().filter(|(node, _)| wanted.source.as_ref().is_none_or(|source| source == *node));
+        named.map(|(node, facts)| (node, facts.below.as_slice())).find(|(_, below)| !below.is_empty())
     }
 
     /// The node to adopt the project from. `Err`: a review with errors.
@@ -109,8 +118,8 @@ struct Use<'a> {
 }
 
 /// Those outside of the directory, each once.
-fn outside(found: &Found) -> Vec<Use<'_>> {
-    let (project, directory) = (&found.project, &found.application.directory);
+fn outside<'a>(wanted: &Wanted, found: &'a Found) -> Vec<Use<'a>> {
+    let (project, directory) = (&found.project, wanted.folder());
     let mut all = Vec::new();
     for Part { name: by, mounts, devices, .. } in &project.parts {
         all.extend(devices.iter().filter(|it| it.starts_with('/')).map(|path| Use {
@@ -153,7 +162,7 @@ fn ports(found: &Found) -> impl Iterator<Item = (&Part, &Port)> {
 /// What to ask every node.
 pub fn needs(wanted: &Wanted, found: &Found) -> HostNeeds {
     let published = ports(found).filter(|(_, port)| port.is_tcp).filter_map(|(_, port)| port.number);
-    let paths = outside(found).into_iter().map(|it| it.path).chain([wanted.query.directory.as_str()]);
+    let paths = outside(wanted, found).into_iter().map(|it| it.path).chain([wanted.query.directory.as_str()]);
     HostNeeds {
         application: found.application.clone(),
         address: wanted.query.address,
@@ -172,10 +181,12 @@ pub fn review_project(
     hosts: &BTreeMap<NodeName, HostFacts>,
 ) -> (Vec<Finding>, Option<u16>) {
     let mut findings = of_project(wanted, found, source);
-    findings.extend(outside(found).iter().filter_map(|one| of_path(wanted, one, hosts)));
+    findings.extend(outside(wanted, found).iter().filter_map(|one| of_path(wanted, one, hosts)));
     findings.extend(of_volumes(wanted, found));
     findings.extend(ports(found).filter_map(|(part, port)| of_port(wanted, part, port)));
-    findings.extend(hosts.iter().flat_map(|(node, facts)| of_host(wanted, node, facts, node == source)));
+    findings.extend(of_surroundings(wanted, found));
+    findings.extend(of_networks(hosts, source));
+    findings.extend(hosts.iter().flat_map(|(node, facts)| of_host(wanted, found, node, facts, node == source)));
     let is_same = |it: Application| it.project == found.application.project || it.directory == wanted.query.directory;
     findings.extend(conf.services.iter().find(|it| Application::all_of(it).any(is_same)).map(|service| {
         let text = sentence!(
@@ -191,22 +202,84 @@ pub fn review_project(
     let reached: Vec<u16> = reached.filter_map(|port| port.number).collect();
     let port =
         wanted.query.port.or(reached.iter().find(|it| found.web_ports.contains(it)).or(reached.first()).copied());
-    if port.is_none() {
+    (findings, port)
+}
+
+/// What concerns all projects together. `port`: that of the client check.
+pub fn review_service(wanted: &Wanted, projects: &[&Found], port: Option<u16>) -> Vec<Finding> {
+    let parts = || projects.iter().flat_map(|found| &found.project.parts).map(|part| part.name.as_str());
+    let unknown =
+        wanted.needed.iter().filter(|it| !it.eq_ignore_ascii_case(NONE_NEEDED) && parts().all(|own| own != *it));
+    let mut findings = Vec::from_iter(unknown.map(|name| {
+        let text = sentence!("The project does not run a service {name}", name);
+        error(text, sentence!("For needed=, choose from: {names}", names = Vec::from_iter(parts()).join(", ")))
+    }));
+    if port.is_none() && !wanted.joins {
         findings.push(warning(
             sentence!("The project publishes no TCP port on the address, so the service gets no client check"),
             sentence!("If clients use a port of the node, as with network_mode: host, enter that port."),
         ));
     }
-    (findings, port)
+    findings
+}
+
+/// The cause and the remedy for containers that mount a parent of a service's file system.
+pub fn holder_texts(names: &str, directory: &str) -> (Sentence, Sentence) {
+    (
+        sentence!("{names} mounts a parent of {directory}, which can keep the service from moving", names, directory),
+        sentence!("Add the option rslave to that mount, as in /srv:/backup:ro,rslave"),
+    )
+}
+
+/// The cause of the alarm for a new container. Procedures wait while it lasts.
+pub fn not_ready_text(container: &str, name: &str, node: &str) -> Sentence {
+    sentence!("The container {container} of {name} is not ready yet on {node}", container, name, node)
+}
+
+fn of_surroundings(wanted: &Wanted, found: &Found) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(found.neighbours.iter().filter(|_| !wanted.joins).map(|(name, others)| {
+        let names = others.join(", ");
+        warning(
+            sentence!("The network {name} also connects {names}, which will not move with this service", name, names),
+            sentence!("To move projects together, enter their parent folder, or add each under the same service name."),
+        )
+    }));
+    if !found.holders.is_empty() && wanted.data != Data::Shared {
+        let (text, remedy) = holder_texts(&found.holders.join(", "), wanted.folder());
+        findings.push(warning(text, remedy));
+    }
+    findings.extend(found.project.parts.iter().filter(|part| part.stop_grace_s > SHUTDOWN_S).map(|part| {
+        warning(
+            sentence!("The stop_grace_period of {by} is longer than a node waits when it shuts down", by = part.name),
+            sentence!("Put the node in standby before you shut it down."),
+        )
+    }));
+    findings
+}
+
+/// A node creates the plain networks that it lacks.
+fn of_networks(hosts: &BTreeMap<NodeName, HostFacts>, source: &NodeName) -> Vec<Finding> {
+    let portable = hosts.get(source).and_then(|facts| facts.portable_networks.as_deref()).unwrap_or_default();
+    let missing = hosts.iter().flat_map(|(node, facts)| {
+        let stays_missing = move |name: &&String| facts.portable_networks.is_none() || !portable.contains(name);
+        facts.missing_networks.iter().filter(stays_missing).map(move |name| {
+            error(
+                sentence!("{node} does not have the network {name}", node, name),
+                sentence!("Create it there with: docker network create {name}", name),
+            )
+        })
+    });
+    missing.collect()
 }
 
 fn of_project(wanted: &Wanted, found: &Found, node: &NodeName) -> Vec<Finding> {
     let directory = &wanted.query.directory;
-    let imageless = found.project.parts.iter().filter(|part| !found.application.images.contains_key(&part.name));
-    let mut findings = Vec::from_iter(imageless.map(|part| {
+    let imageless = found.project.images().into_iter().filter(|(key, _)| !found.application.images.contains_key(key));
+    // With the containerd store, a second build drops the image of a container that keeps running.
+    let mut findings = Vec::from_iter(imageless.map(|(_, image)| {
         error(
-            sentence!("{node} does not have the image {image}", node, image = part.image),
-            sentence!("Correct it until this works in {directory}: docker compose up -d", directory),
+            sentence!("{node} does not have the image {image}", node, image),
+            sentence!("Run in {directory}: docker compose up -d --force-recreate", directory),
         )
     }));
     if !found.strangers.is_empty() {
@@ -258,7 +331,7 @@ fn of_path(
     &Use { path, by, is_written, is_device }: &Use<'_>,
     hosts: &BTreeMap<NodeName, HostFacts>,
 ) -> Option<Finding> {
-    let (directory, has) = (&wanted.query.directory, |list: &[String]| list.iter().any(|it| it == path));
+    let (directory, has) = (wanted.folder(), |list: &[String]| list.iter().any(|it| it == path));
     let is_local = wanted.local.iter().any(|local| Path::new(path).starts_with(local));
     let is_system = OF_THE_NODE.iter().any(|tree| Path::new(path).starts_with(tree));
     let is_shared = hosts.values().all(|facts| has(&facts.shared_paths));
@@ -272,7 +345,10 @@ fn of_path(
                 path,
                 directory
             ),
-            sentence!("Move it into the directory, mount it read-only, or enter it as a local path."),
+            sentence!(
+                "Move it into the directory, or mount it read-only. If its data may stay on each node, enter local={path}",
+                path
+            ),
         )
     } else if !missing.is_empty() && (is_device || missing.len() < hosts.len()) {
         let text = sentence!("{by} needs {path}, which {nodes} does not have", by, path, nodes = missing.join(", "));
@@ -298,7 +374,7 @@ fn of_volumes(wanted: &Wanted, found: &Found) -> Vec<Finding> {
         Place::External => Some(error(
             sentence!("The external volume {name} stays on its node", name = volume.name),
             sentence!(
-                "Replace “external: true” with “name: {name}” to take it along, or enter it as a local path.",
+                "Replace “external: true” with “name: {name}” to take it along. If its data may stay on each node, enter local={name}",
                 name = volume.name
             ),
         )),
@@ -332,7 +408,20 @@ fn of_volumes(wanted: &Wanted, found: &Found) -> Vec<Finding> {
 
 fn of_port(wanted: &Wanted, part: &Part, port: &Port) -> Option<Finding> {
     let (by, service) = (&part.name, wanted.query.address);
-    let address = port.address.filter(|address| !address.is_loopback() && *address != service)?;
+    let address = port.address.filter(|address| *address != service)?;
+    if address.is_loopback() {
+        return Some(warning(
+            sentence!(
+                "{by} publishes a port only on {address}, so that port serves nobody at {service}",
+                by,
+                address,
+                service
+            ),
+            sentence!(
+                "If clients need it, remove that address from the Compose file. A proxy on the node does not follow the service."
+            ),
+        ));
+    }
     Some(error(
         sentence!("{by} publishes a port only on {address}, which does not follow the service", by, address),
         sentence!(
@@ -342,17 +431,17 @@ fn of_port(wanted: &Wanted, part: &Part, port: &Port) -> Option<Finding> {
     ))
 }
 
-fn of_host(wanted: &Wanted, node: &NodeName, facts: &HostFacts, is_source: bool) -> Vec<Finding> {
+fn of_host(wanted: &Wanted, found: &Found, node: &NodeName, facts: &HostFacts, is_source: bool) -> Vec<Finding> {
     let (address, directory) = (wanted.query.address, &wanted.query.directory);
-    let mut findings = Vec::from_iter(facts.missing_networks.iter().map(|name| {
-        error(
-            sentence!("{node} does not have the network {name}", node, name),
-            sentence!("Create it there with: docker network create {name}", name),
-        )
-    }));
+    let mut findings = Vec::new();
     if !facts.is_attached {
         let text = sentence!("{address} is in no network of {nodes}", address, nodes = node);
         findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
+    }
+    let Application { skip, jobs, .. } = &found.application;
+    if facts.portable_networks.is_none() && !(skip.is_empty() && jobs.is_empty()) {
+        let text = sentence!("The release on {node} would also start services that do not run now", node);
+        findings.push(error(text, sentence!("Start or update ricci on {node}, then try again.", node)));
     }
     if is_source {
         return findings;

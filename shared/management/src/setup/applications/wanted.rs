@@ -1,13 +1,17 @@
 //! What an administrator enters for a Compose application, and its validation.
 
 use std::net::IpAddr;
+use std::path::Path;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::agents::footprint::parse_address;
-use shared::conf::model::Conf;
-use shared::ids::NodeName;
+use shared::conf::compose::Application;
+use shared::conf::model::{Conf, Service};
+use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
+use shared::sentence::Sentence;
+use shared::tree::start_order;
 
 use super::ProjectQuery;
 use crate::setup::databases::Invalid;
@@ -18,9 +22,9 @@ use crate::setup::folders::{self, NewFolder, check_mountpoint, clean_path};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct NewApplication {
-    /// The name of its service.
+    /// The name of its service. If that service has an application already, the project joins it.
     pub name: String,
-    /// The folder with the Compose file.
+    /// The folder with the Compose file, or a folder with several running projects.
     pub directory: String,
     /// The floating address, optionally with a prefix length.
     pub address: String,
@@ -36,6 +40,9 @@ pub struct NewApplication {
     pub port: String,
     /// Paths and external volumes outside of the directory whose data may stay on each node.
     pub local: String,
+    /// The services of the Compose file that clients need, or `none`. Default: those behind the port.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub needed: String,
     /// As for a replicated folder.
     pub space: String,
     pub erase: String,
@@ -48,6 +55,8 @@ pub struct NewApplication {
 pub enum Data {
     Replicated(Box<folders::Wanted>),
     Shared,
+    /// It is on the storage of the service that the project joins.
+    OfService,
 }
 
 /// Valid entries.
@@ -61,22 +70,84 @@ pub struct Wanted {
     pub nodes: Vec<NodeName>,
     pub source: Option<NodeName>,
     pub(super) local: Vec<String>,
+    pub needed: Vec<String>,
+    /// The service exists.
+    pub joins: bool,
+}
+
+impl Wanted {
+    /// The folder that follows the service.
+    pub fn folder(&self) -> &String {
+        self.query.shared_folder.as_ref().unwrap_or(&self.query.directory)
+    }
+}
+
+/// The values of an attribute in the resources of a service.
+pub(super) fn values<'a>(service: &'a Service, attribute: &'a str) -> impl Iterator<Item = &'a String> {
+    start_order(service).into_iter().filter_map(move |resource| resource.attributes.get(attribute))
+}
+
+fn shares_all(service: &Service) -> Sentence {
+    let name = service.name.bare();
+    sentence!("{name} exists, and a further project shares its address and folder; leave this out", name)
 }
 
 impl NewApplication {
+    /// The service that the project joins.
+    pub fn joined<'a>(&self, conf: &'a Conf) -> Option<&'a Service> {
+        conf.service(&ServiceName::parse(bare(&self.name))).filter(|it| Application::all_of(it).next().is_some())
+    }
+
+    fn address(&self, conf: &Conf) -> Result<String, Invalid> {
+        let given = bare(&self.address);
+        let is_given = |own: &&String| parse_address(own) == parse_address(given);
+        if let Some(service) = self.joined(conf) {
+            let own = values(service, "address").find(|own| given.is_empty() || is_given(own));
+            return own.cloned().ok_or_else(|| invalid("address", shares_all(service)));
+        }
+        let mut others = conf.services.iter().filter(|it| Application::all_of(it).next().is_some());
+        match others.find(|it| values(it, "address").any(|own| is_given(&own))).map(|it| it.name.bare()) {
+            Some(name) => Err(invalid(
+                "address",
+                sentence!("{name} has this address; to add the project to it, enter {name} as the name", name),
+            )),
+            None => network("address", given),
+        }
+    }
+
+    /// With the mount point that the directory is on.
+    fn data_of_service(&self, service: &Service, directory: &str) -> Result<(Data, Option<String>), Invalid> {
+        if [&self.size, &self.space, &self.erase].iter().any(|text| !bare(text).is_empty()) {
+            return Err(invalid("size", shares_all(service)));
+        }
+        let mountpoints = || values(service, "mountpoint");
+        match (mountpoints().find(|it| Path::new(directory).starts_with(it)), mountpoints().next()) {
+            (Some(folder), _) => Ok((Data::OfService, Some(clean_path(folder)))),
+            (None, Some(folder)) if !bare(&self.data).eq_ignore_ascii_case("shared") => Err(invalid(
+                "directory",
+                sentence!("only {folder} follows the service; move the project into it, and start it there", folder),
+            )),
+            _ => Ok((Data::Shared, None)),
+        }
+    }
+
     /// Validates the entries against a configuration.
     pub fn parse(&self, conf: &Conf) -> Result<Wanted, Invalid> {
-        let name = new_service_name(conf, &self.name)?;
+        let joined = self.joined(conf);
+        let name = joined.map_or_else(|| new_service_name(conf, &self.name), |it| Ok(it.name.bare().to_owned()))?;
         let directory = clean_path(&self.directory);
         check_mountpoint(&directory).map_or(Ok(()), |text| Err(invalid("directory", text)))?;
-        let address = network("address", bare(&self.address))?;
+        let address = self.address(conf)?;
         let port = Some(bare(&self.port)).filter(|text| !text.is_empty()).map(|text| {
             text.parse()
                 .ok()
                 .filter(|port| *port > 0)
                 .ok_or_else(|| invalid("port", sentence!("enter a port from 1 to 65535")))
         });
-        let data = self.data(conf, &name, &directory)?;
+        let (data, shared_folder) = match joined {
+            Some(service) => self.data_of_service(service, &directory)?,
+            None => (self.data(conf, &name, &directory)?, None),
+        };
         let mut chosen = nodes(conf, "nodes", &self.nodes)?;
         if chosen.is_empty() {
             chosen = conf.nodes.iter().map(|node| node.name.clone()).collect();
@@ -87,7 +158,7 @@ impl NewApplication {
             _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
         };
         let ip = parse_address(&address).unwrap_or(IpAddr::from([0; 4]));
-        let query = ProjectQuery { directory, address: ip, port: port.transpose()? };
+        let query = ProjectQuery { directory, address: ip, port: port.transpose()?, shared_folder };
         Ok(Wanted {
             name,
             address,
@@ -96,6 +167,8 @@ impl NewApplication {
             nodes: chosen,
             source,
             local: items(&self.local).map(clean_path).collect(),
+            needed: items(&self.needed).map(str::to_owned).collect(),
+            joins: joined.is_some(),
         })
     }
 

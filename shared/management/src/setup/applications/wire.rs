@@ -22,6 +22,9 @@ pub struct ProjectQuery {
     pub address: IpAddr,
     /// The port of the client check, if it is given.
     pub port: Option<u16>,
+    /// The folder that the project shares with others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_folder: Option<String>,
 }
 
 /// What a node has in a directory.
@@ -37,6 +40,8 @@ pub struct ProjectFacts {
     pub runs: bool,
     /// `None` also if there is no Compose file.
     pub found: Option<Found>,
+    /// Without a Compose file: the directories of the projects that run below it.
+    pub below: Vec<String>,
 }
 
 /// A project on the node that has it.
@@ -63,6 +68,12 @@ pub struct Found {
     pub free_bytes: u64,
     /// The ports that answer `GET /` without an error.
     pub web_ports: Vec<u16>,
+    /// The services that have ended, keep crashing or are unhealthy while the project runs.
+    pub ailing: Vec<String>,
+    /// Other containers that mount a parent of the directory, and would keep its device busy.
+    pub holders: Vec<String>,
+    /// For each network of the project, the containers on it that will not follow the service.
+    pub neighbours: BTreeMap<String, Vec<String>>,
 }
 
 /// What a project needs on each node.
@@ -86,6 +97,8 @@ pub struct HostFacts {
     /// The paths on a network or cluster file system.
     pub shared_paths: Vec<String>,
     pub missing_networks: Vec<String>,
+    /// The networks that another node can create alike. `None`: the release of the node creates none.
+    pub portable_networks: Option<Vec<String>>,
     /// The volumes that exist already, with data of this node.
     pub own_volumes: Vec<String>,
     /// The containers of a project with the same name or directory.
@@ -107,13 +120,20 @@ pub enum ApplicationStep {
     /// Gets the missing images from one of these nodes, and gives all of them the names in `tags`. With `mark`, fails
     /// unless the directory has that text.
     Fetch { application: Application, from: Vec<NodeName>, tags: Tags, mark: Option<String> },
+    /// Copies the volumes into the directory while the containers run, so that `stop` has little left to copy.
+    Prefill { application: Application },
     /// Stops the containers, and copies their volumes into the directory. This and the next two steps are refused once
     /// cluster.conf has the application.
     Stop { application: Application },
-    /// Undoes `stop`.
+    /// Undoes `stop` and `release`.
     Resume { application: Application },
     /// Removes the stopped containers, and replaces their volumes with the copies.
     Release { application: Application },
+    /// Checks that plain Compose can run the project without these addresses, and copies the volumes to Docker's disk
+    /// while the containers run.
+    PrepareReturn { application: Application, addresses: Vec<IpAddr> },
+    /// Gives Docker the volumes, and starts the project with plain Compose. Refused while cluster.conf has it.
+    Return { application: Application },
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -149,6 +169,8 @@ pub struct ContainerStatus {
     pub image: String,
     /// How often the cluster has started it again in the last ten minutes.
     pub repairs: usize,
+    /// Clients do not need it, so its failure does not move the service.
+    pub is_optional: bool,
     /// Its last lines, if they were asked for.
     pub log: Option<String>,
 }

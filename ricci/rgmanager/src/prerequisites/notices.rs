@@ -1,0 +1,82 @@
+//! The texts for what the agent of `<compose>` has found.
+
+use management::setup::applications::not_ready_text;
+use management::setup::applications::project::VOLUMES;
+use node::compose::Notice;
+use shared::conf::compose::Application;
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::Sentence;
+
+/// The cause and the remedy.
+pub(super) fn texts(
+    notice: &Notice,
+    application: &Application,
+    service: &ServiceName,
+    node: &NodeName,
+) -> (Sentence, Sentence) {
+    let (name, directory) = (service.bare(), &application.directory);
+    match notice {
+        Notice::Failing { container } => (
+            sentence!("The container {container} of {name} is failing on {node}", container, name, node),
+            sentence!(
+                "The service stays, because this container is not listed as needed. See: docker logs {container}",
+                container
+            ),
+        ),
+        Notice::Slow { container } => (
+            not_ready_text(container, name, node.as_str()),
+            sentence!(
+                "It may be migrating data, and has {seconds} s (start_wait) unless you disable the service. See: docker logs {container}",
+                seconds = application.start_wait().as_secs(),
+                container
+            ),
+        ),
+        Notice::FilesRefused { why, has_last_run } => (
+            sentence!("The Compose files of {name} cannot be started on {node}: {why}", name, node, why),
+            match has_last_run {
+                true => sentence!(
+                    "Correct the files in {directory}. Until then, a start uses the project that last ran",
+                    directory
+                ),
+                false => sentence!(
+                    "Correct the files in {directory}. Until then, the service cannot move or restart",
+                    directory
+                ),
+            },
+        ),
+        Notice::TwoSets { volume, former } => (
+            sentence!(
+                "The volume {volume} of {name} was created anew; its former data is in {former}",
+                volume,
+                name,
+                former
+            ),
+            sentence!(
+                "To keep the new data, delete that folder on {node}. To return, freeze the service, stop the containers, and move it in place of {present}",
+                node,
+                present = format!("{directory}/{VOLUMES}/{volume}")
+            ),
+        ),
+        Notice::NotStored { volume } => (
+            sentence!(
+                "The newest data of the volume {volume} is only on {node}, so {name} cannot fail over",
+                volume,
+                node,
+                name
+            ),
+            sentence!(
+                "Check the free space in {directory}. To copy the data now, run: clusvcadm -R {name}",
+                directory,
+                name
+            ),
+        ),
+        Notice::NameTaken { volume } => (
+            sentence!("The volume {volume} on {node} has other data than {name} uses", volume, node, name),
+            sentence!(
+                "docker compose would use it. Save what you need from it, then run there: docker volume rm {volume}",
+                volume
+            ),
+        ),
+    }
+}

@@ -1,0 +1,60 @@
+//! Brings back the images that rgmanager misses on this node: by their ID, or from another member.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use node::compose::Record;
+use node::docker;
+use shared::conf::compose::Application;
+use shared::socket::{Ask, Reply};
+use shared::status::ApplicationFault;
+
+use super::transfer;
+use crate::agent::app::App;
+use crate::compose::images;
+
+const EVERY: Duration = Duration::from_secs(5);
+/// The pause doubles after each failure, because a copy to a full disk loads both nodes.
+const PAUSE_MAX: Duration = Duration::from_secs(900);
+const STATUS_WAIT: Duration = Duration::from_secs(10);
+
+/// Runs as long as ricci.
+pub(in crate::agent) async fn keep_images(app: Arc<App>) {
+    let (mut pause, mut is_verified) = (EVERY, false);
+    loop {
+        tokio::time::sleep(pause).await;
+        let result = Box::pin(round(&app, &mut is_verified)).await;
+        pause = if result.is_ok() { EVERY } else { PAUSE_MAX.min(2 * pause) };
+        if let Err(error) = result {
+            tracing::warn!("cannot restore the images of an application: {error:#}");
+        }
+    }
+}
+
+async fn round(app: &App, is_verified: &mut bool) -> Result<()> {
+    if !docker::is_running() {
+        return Ok(());
+    }
+    let Ok(Some((_, text))) = crate::agent::conf::read(app).await else { return Ok(()) };
+    let Some(conf) = text.contains("<compose").then(|| shared::conf::load_view(&text)).flatten() else { return Ok(()) };
+    let all = Vec::from_iter(conf.services.iter().flat_map(Application::all_of));
+    // 0.4.0 has not tested its copies, and a power cut can damage one. rgmanager then misses the tag.
+    if !std::mem::replace(is_verified, true) {
+        for tag in Vec::from_iter(all.iter().filter(|it| Record::read(it).is_none()).flat_map(Application::tags)) {
+            drop(images::verify(&tag).await);
+        }
+    }
+    let Ok(Reply::Status { status }) = app.rgmanager.ask(&Ask::Status, STATUS_WAIT).await else { return Ok(()) };
+    let Some(local) = status.nodes.iter().find(|it| it.local) else { return Ok(()) };
+    let from = Vec::from_iter(status.nodes.iter().filter(|it| it.online && !it.local).map(|it| it.name.clone()));
+    let mut result = Ok(());
+    for application in &all {
+        let fault = local.attributes.get(&shared::conf::prerequisite::application_attribute(&application.project));
+        if fault.is_some_and(|it| ApplicationFault::read(it) == ApplicationFault::NoImage) {
+            let done = transfer::complete(app, application, &from).await;
+            result = done.map(|_| tracing::info!("restored the images of {}", application.project)).and(result);
+        }
+    }
+    result
+}

@@ -1,0 +1,72 @@
+//! What the last start has noted in the directory of an application, for the next start on any node. Only root can read
+//! it, because it contains the environment.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+use node::{docker, files};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use shared::conf::compose::Application;
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Memory {
+    /// The resolved project that last ran with the data.
+    pub(super) config: Option<Value>,
+    /// The host name of that node.
+    pub(super) node: String,
+    /// Its volumes that led into the directory.
+    pub(super) bound: BTreeSet<String>,
+    /// The attribute `updates` at that start.
+    pub(super) updates: Option<String>,
+    /// The definitions of the external networks.
+    networks: BTreeMap<String, Value>,
+}
+
+pub(super) fn path(application: &Application) -> PathBuf {
+    Path::new(&application.directory).join(".cluster/last-run.json")
+}
+
+impl Memory {
+    /// Empty if it cannot be read. A start does not depend on it.
+    pub(crate) fn read(application: &Application) -> Self {
+        std::fs::read(path(application)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+    }
+
+    /// On a full disk, the note is removed, because an outdated one could bring former volumes back.
+    pub(crate) fn write(&self, application: &Application) {
+        let write = || -> Result<()> {
+            super::volumes::create_parents(application)?;
+            Ok(files::write_atomic(&path(application), &serde_json::to_vec(self)?, 0o600)?)
+        };
+        if *self != Self::read(application) && write().is_err() {
+            drop(files::remove(&path(application)));
+        }
+    }
+
+    /// Notes the networks that this node has, and creates the others as they were noted. `docker system prune` deletes
+    /// them on a standby.
+    pub(crate) async fn provide_networks(&mut self, names: &[String]) -> Result<()> {
+        for name in names {
+            if let Some(definition) = docker::network(name).await? {
+                self.networks.insert(name.clone(), definition);
+                continue;
+            }
+            let missing = || format!("this node does not have the network {name}");
+            let mut definition = self.networks.get(name).cloned().with_context(missing)?;
+            let mut created = docker::create_network(definition.clone()).await;
+            // Docker has given its subnet to another network here.
+            if created.is_err() && definition["Driver"] == "bridge" {
+                definition["IPAM"] = Value::Null;
+                created = docker::create_network(definition).await;
+            }
+            // Another application may have been faster.
+            if docker::network(name).await?.is_none() {
+                created.with_context(missing)?;
+            }
+        }
+        Ok(())
+    }
+}

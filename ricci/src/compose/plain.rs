@@ -1,0 +1,157 @@
+//! Gives an application back to plain Compose on this node: after a failed adoption, and on the way out. The caller makes
+//! sure that the cluster does not have it.
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use management::setup::applications::project::{Kept, Project};
+use management::setup::applications::selection;
+use node::{compose, docker, files};
+use shared::conf::compose::Application;
+
+use super::memory::{self, Memory};
+use super::tool::{self, QUERY_WAIT};
+use super::trial::Prepared;
+use super::{images, volumes};
+use crate::tree_copy::{self, Pass};
+
+/// The volumes as they were when Docker got them.
+pub(crate) const HANDED_BACK: &str = ".cluster/handed-back";
+
+/// On Docker's disk, so that a complete copy becomes a volume at once.
+async fn stage(application: &Application, volume: &Kept, pass: Pass) -> Result<PathBuf> {
+    let place = Path::new(&docker::root_folder().await?).join("cluster-copies");
+    files::create_folder(&place, 0o700)?;
+    let (source, staged) = (volumes::folder(application, &volume.name), place.join(&volume.name));
+    let copied = Box::pin(tree_copy::copy(&application.project, Path::new(&source), &staged, pass)).await;
+    copied.inspect_err(|_| drop(files::remove_all(&staged))).map(|()| staged)
+}
+
+/// The volumes whose newest data is in the directory. Fails if Docker has other data under one of their names.
+async fn stored(application: &Application, project: &Project) -> Result<Vec<Kept>> {
+    let (newer, mut all) = (volumes::newer(application)?, project.kept());
+    all.retain(|it| {
+        Path::new(&volumes::folder(application, &it.name)).exists() && newer.get(&it.name) != Some(&it.name)
+    });
+    for Kept { name, .. } in &all {
+        let folder = volumes::folder(application, name);
+        ensure!(!newer.contains_key(name), "{folder} lacks the newest data; restart the service first");
+        let other = docker::volume(name).await?.filter(|it| it.device != folder);
+        ensure!(
+            other.is_none_or(|it| it.own_folder.is_some_and(|own| volumes::is_empty(&own))),
+            "the volume {name} has other data than {folder}; remove the one that you do not need"
+        );
+    }
+    Ok(all)
+}
+
+/// Finds what would keep the project from starting, and copies its volumes while it runs.
+pub(crate) async fn prepare(application: &Application, addresses: &[IpAddr]) -> Result<()> {
+    let project = Prepared::of_files(application).await?.project;
+    for part in &project.parts {
+        if let Some(address) = part.ports.iter().filter_map(|it| it.address).find(|it| addresses.contains(it)) {
+            bail!(
+                "{} publishes a port on {address}, which ends with the service; remove it from the Compose file",
+                part.name
+            );
+        }
+    }
+    for volume in stored(application, &project).await? {
+        stage(application, &volume, Pass::First).await?;
+    }
+    Ok(())
+}
+
+async fn up(application: &Application, project: &Project, option: &str) -> Result<()> {
+    let (services, mut words) =
+        (selection::started(project, application), vec!["up", option, "--no-build", "--no-recreate"]);
+    // A pull could replace the image that has written the data. A node that got an image from another lacks its digest.
+    let is_local = project.images().values().all(|name| images::is_tag(name));
+    words.extend(["--pull", if is_local { "never" } else { "missing" }]);
+    words.extend(services.iter().map(String::as_str));
+    tool::on_files(application, &words, application.start_wait() + QUERY_WAIT).await.map(drop)
+}
+
+/// Gives the images that ran the names in the files.
+async fn provide(application: &Application) -> Result<Project> {
+    let Prepared { project, images, .. } = Prepared::of_files(application).await?;
+    for (part, name) in project.images().iter().filter(|(_, name)| images::is_tag(name)) {
+        docker::tag(images.get(part).unwrap_or(name), name).await?;
+    }
+    Memory::read(application).provide_networks(&project.external_networks).await?;
+    Ok(project)
+}
+
+/// Gives the data to a volume of Docker that no container has used yet.
+async fn fill(application: &Application, volume: &Kept) -> Result<()> {
+    let containers = tool::containers(application).await?;
+    if volume.anonymous.is_some() && volumes::in_docker(volume, &containers).await?.is_none() {
+        // That of a job, which gets no container.
+        return Ok(());
+    }
+    let staged = stage(application, volume, Pass::Last).await?;
+    docker::remove_volume(&volume.name).await?;
+    if volume.anonymous.is_none() {
+        volumes::create(application, volume, &volume.name, None).await?;
+    }
+    let (_, target) = volumes::in_docker(volume, &containers).await?.context("Docker has not created the volume")?;
+    require_unstarted(application).await?;
+    files::remove_all(Path::new(&target))?;
+    // Docker's volumes may be on a file system of their own.
+    tool::run("mv", &["-T", &staged.display().to_string(), &target], tool::COPY_WAIT).await?;
+    tool::run("sync", &["--file-system", &target], tool::COPY_WAIT).await.map(drop)
+}
+
+async fn require_unstarted(application: &Application) -> Result<()> {
+    let all = tool::containers(application).await?;
+    match all.iter().find(|it| it.runs() || (compose::is_by_hand(it) && it.state != "created")) {
+        Some(it) => {
+            bail!("the container {} was started before its volumes were back; run docker compose down", it.name())
+        }
+        None => Ok(()),
+    }
+}
+
+/// After an adoption that has removed the containers. Named volumes stay in the directory, where Compose finds them.
+pub(crate) async fn recreate(application: &Application) -> Result<()> {
+    let (project, present) = (provide(application).await?, tool::containers(application).await?);
+    let is_original = |part: &str| present.iter().any(|it| it.label(compose::SERVICE) == part && it.state != "created");
+    up(application, &project, "--no-start").await?;
+    let containers = tool::containers(application).await?;
+    for volume in project.kept().iter().filter(|it| it.anonymous.as_ref().is_some_and(|(part, _)| !is_original(part))) {
+        let source = PathBuf::from(volumes::folder(application, &volume.name));
+        if let Some((_, target)) = volumes::in_docker(volume, &containers).await?.filter(|_| source.exists()) {
+            Box::pin(tree_copy::copy(&application.project, &source, Path::new(&target), Pass::Last)).await?;
+            files::write_atomic(&volumes::copy_note(application, &volume.name), target.as_bytes(), 0o600)?;
+        }
+    }
+    up(application, &project, "--detach").await
+}
+
+/// The way out. A volume leaves the directory when Docker has it, so a repetition never overwrites newer data.
+pub(crate) async fn hand_back(application: &Application) -> Result<()> {
+    let project = provide(application).await?;
+    let (named, anonymous): (Vec<_>, Vec<_>) =
+        stored(application, &project).await?.into_iter().partition(|it| it.anonymous.is_none());
+    if !named.is_empty() || !anonymous.is_empty() {
+        require_unstarted(application).await?;
+    }
+    // Those of an earlier attempt have anonymous volumes already.
+    if !named.is_empty() || !tool::containers(application).await?.iter().all(compose::is_by_hand) {
+        tool::remove_containers(application).await?;
+    }
+    for (at, volume) in named.iter().chain(&anonymous).enumerate() {
+        if at == named.len() {
+            up(application, &project, "--no-start").await?;
+        }
+        fill(application, volume).await?;
+        volumes::set_aside(application, &volume.name, HANDED_BACK)?;
+    }
+    // If an earlier cluster.conf brings the service back, it starts only here, and with Docker's data.
+    volumes::note_newer(application, &project.kept(), true).await?;
+    compose::note_other_images(application, false)?;
+    up(application, &project, "--detach").await?;
+    volumes::note_newer(application, &project.kept(), true).await?;
+    Ok(files::remove(&memory::path(application)).map(drop)?)
+}

@@ -1,0 +1,99 @@
+//! Turns the user's files into what the cluster would start, and tests that while the application runs. Touches no
+//! container.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use management::formats::masking::Mask;
+use management::setup::applications::project::{Project, managed};
+use management::setup::applications::selection;
+use node::compose::{FileCheck, Record, uptime};
+use serde_json::Value;
+use shared::conf::compose::Application;
+
+use super::memory::Memory;
+use super::{images, tool};
+
+/// The stamp does not cover files that are included from other folders.
+const AGAIN_S: u64 = 300;
+/// The cause may be a missing image or network.
+const AGAIN_AFTER_REFUSAL_S: u64 = 30;
+const REFUSAL_MAX: usize = 400;
+
+/// A project whose images this node has.
+pub(super) struct Prepared {
+    pub(super) config: Value,
+    pub(super) project: Project,
+    pub(super) images: BTreeMap<String, String>,
+}
+
+impl Prepared {
+    pub(super) async fn of(application: &Application, mut config: Value) -> Result<Self> {
+        selection::remove_skipped(&mut config, application);
+        let mut project = Project::read(&config);
+        ensure!(!project.parts.is_empty(), "the Compose file has no service for these profiles");
+        let images = images::choose(application, &mut project).await?;
+        Ok(Self { config, project, images })
+    }
+
+    pub(super) async fn of_files(application: &Application) -> Result<Self> {
+        Self::of(application, tool::resolve(application, &[]).await?.config).await
+    }
+}
+
+/// Fails if Compose refuses the file that the agent would give it.
+pub(crate) async fn try_generated(application: &Application, config: &Value) -> Result<()> {
+    let project = Project::read(config);
+    let text = managed(config.clone(), &project.images(), &project.kept()).to_string();
+    let words = ["compose", "--project-name", &application.project, "--file", "-", "config", "--quiet"];
+    let tried = tool::run_with_input("docker", &words, text.as_bytes(), tool::QUERY_WAIT).await;
+    tried.map(drop).context("Compose refuses the project as the cluster would run it")
+}
+
+/// Changes with the Compose files and the files of variables.
+pub(super) fn stamp(application: &Application) -> String {
+    let root = Path::new(&application.directory);
+    let names =
+        std::fs::read_dir(root).into_iter().flatten().flatten().filter_map(|it| it.file_name().into_string().ok());
+    let names =
+        names.filter(|name| name.starts_with(".env") || [".env", ".yml", ".yaml"].iter().any(|it| name.ends_with(it)));
+    let identities = names.chain(application.files.iter().chain(&application.env_files).cloned()).map(|name| {
+        let identity = root.join(&name).metadata().ok().map(|it| (it.len(), it.ctime(), it.ctime_nsec()));
+        (name, identity)
+    });
+    shared::conf::digest(&format!("{:?}", BTreeMap::from_iter(identities))).0
+}
+
+/// Compose quotes lines of the files.
+pub(super) fn refusal(error: &anyhow::Error) -> String {
+    Mask::default().hide(&format!("{error:#}")).chars().take(REFUSAL_MAX).collect()
+}
+
+async fn try_files(application: &Application, record: &mut Record) -> Result<()> {
+    let (Prepared { config, project, images }, mut memory) =
+        (Prepared::of_files(application).await?, Memory::read(application));
+    if memory.config.as_ref() != Some(&config) {
+        try_generated(application, &config).await?;
+    }
+    memory.provide_networks(&project.external_networks).await?;
+    images::restore_names(&project, &images).await;
+    record.files.services = selection::started(&project, application);
+    // 0.4.0 has started the containers, and has noted neither.
+    if record.project.is_none() {
+        (memory.config, record.project) = (Some(config), Some(project));
+    }
+    memory.write(application);
+    Ok(())
+}
+
+/// Tests the files if they have changed, and from time to time.
+pub(super) async fn check(application: &Application, record: &mut Record) {
+    let (stamp, at_s, last) = (stamp(application), uptime().as_secs(), &record.files);
+    let pause_s = if last.refusal.is_some() { AGAIN_AFTER_REFUSAL_S } else { AGAIN_S };
+    if stamp != last.stamp || (!last.is_from_start && at_s.saturating_sub(last.at_s) >= pause_s) {
+        record.files = FileCheck { stamp, at_s, ..FileCheck::default() };
+        record.files.refusal = Box::pin(try_files(application, record)).await.err().as_ref().map(refusal);
+    }
+}

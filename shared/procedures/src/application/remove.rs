@@ -1,0 +1,289 @@
+//! Hands the projects of a service back to plain Compose on one node. They start there only when the service has stopped
+//! everywhere and has left cluster.conf, and when that node has its newest data.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use calls::claims::Claim;
+use management::setup::applications::{ApplicationStep, edits};
+use management::setup::databases::Review;
+use management::setup::folders::{self, FolderQuery};
+use serde::{Deserialize, Serialize};
+use shared::conf::compose::{Application, ELEMENT};
+use shared::conf::model::{Conf, Resource, Service};
+use shared::conf::prerequisite::Prerequisite;
+use shared::conf::{Document, Edit};
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+use shared::tree::start_order;
+
+use super::{run_each, with_advice};
+use crate::cluster::{Cluster, View, check_edits, model};
+use crate::context::{Context, saved};
+use crate::database::{digest, require_same};
+use crate::entries::nodes_of;
+use crate::failure::{Failure, Result, outdated};
+use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::{folder, guard};
+
+/// For the fencing of a node that has just failed.
+const GONE_WAIT: Duration = Duration::from_secs(120);
+
+steps! {
+    /// Copies, stops the service, copies the rest, and saves.
+    Move = "folder-move": "Move the files",
+    Start = "compose-start": "Start with plain Compose",
+    Destroy = "folder-destroy": "Free the space",
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveApplication {
+    pub service: ServiceName,
+    /// In start order.
+    projects: Vec<Application>,
+    addresses: Vec<IpAddr>,
+    /// The first one runs the projects afterwards. The others have a copy of the folder.
+    nodes: Vec<NodeName>,
+    folder: Option<Folder>,
+    /// The `digest` of the review.
+    accepted: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Folder {
+    name: String,
+    /// Of its data.
+    id: String,
+}
+
+/// The name of the replicated folder. Fails if the service has anything that plain Compose would lack.
+fn folder_of(service: &Service) -> Result<Option<&String>> {
+    let found = service.prerequisites.iter().find_map(|it| match it {
+        Prerequisite::Folder { name, mountpoint } => Some((name, mountpoint.as_ref())),
+        Prerequisite::Application { .. } => None,
+    });
+    let is_known = |it: &Resource| match (it.kind.as_str(), found) {
+        ("drbd", Some((name, _))) => it.attributes.get("resource") == Some(name),
+        ("fs", Some((_, mountpoint))) => it.attributes.get("mountpoint") == mountpoint,
+        (kind, _) => matches!(kind, "ip" | ELEMENT),
+    };
+    let other = start_order(service).into_iter().find(|it| !is_known(it)).map(|it| it.name.as_str());
+    match other.or(service.database.as_ref().map(|_| shared::conf::database::ELEMENT)) {
+        Some(resource) => Err(Failure::refused(sentence!(
+            "{name} also has {resource}, which plain Compose does not start; remove it from the service first",
+            name = service.name.bare(),
+            resource
+        ))),
+        None => Ok(found.map(|(name, _)| name)),
+    }
+}
+
+/// The owner, the last one, or any member that may run the service.
+async fn preferred_node(cluster: &dyn Cluster, conf: &Conf, service: &ServiceName) -> Result<NodeName> {
+    let view = cluster.view().await;
+    let own = view.require_live()?.service(service).ok_or_else(outdated)?;
+    if own.frozen {
+        return Err(Failure::refused(sentence!("unfreeze the service first (clusvcadm -U)")));
+    }
+    let all = Vec::from_iter(
+        own.owner.iter().chain(&own.last_owner).cloned().chain(nodes_of(conf, std::slice::from_ref(service))),
+    );
+    all.iter().find(|node| view.is_member(node)).or(all.first()).cloned().ok_or_else(outdated)
+}
+
+/// A node that has failed may run the service until it is fenced.
+fn is_gone(view: &View, service: &ServiceName) -> bool {
+    view.live().is_some_and(|it| {
+        it.quorum.quorate && it.nodes.iter().all(|node| node.fencing.is_none()) && it.service(service).is_none()
+    })
+}
+
+impl RemoveApplication {
+    /// There are no steps if the review has errors.
+    pub async fn plan(cluster: &dyn Cluster, service: &ServiceName) -> Result<(Review, Option<Self>)> {
+        let (text, name) = (cluster.conf().await?, service.bare());
+        let conf = model(&text)?;
+        let own = conf.service(service).filter(|it| Application::all_of(it).next().is_some());
+        let own = own.ok_or_else(|| Failure::NoSuch { what: "application", name: name.to_owned() })?;
+        check_edits(&text, &edits::remove(&conf, service))?;
+        let (mut review, mut nodes) = (Review::default(), vec![preferred_node(cluster, &conf, service).await?]);
+        let mut folder = None;
+        if let Some(name) = folder_of(own)? {
+            let query = FolderQuery { name: name.clone(), mountpoint: None };
+            let survey = folder::survey(cluster, &cluster.nodes().await?, &query).await?;
+            (review, nodes) = folders::review_removal(name, &conf, &survey, false);
+            let id = nodes.first().and_then(|node| survey.data(node)).map(|data| data.contents.id.clone());
+            folder = Some(Folder { name: name.clone(), id: id.unwrap_or_default() });
+        }
+        let Some(node) = nodes.first().filter(|_| !review.has_errors()) else { return Ok((review, None)) };
+        let (projects, addresses) = (Vec::from_iter(Application::all_of(own)), edits::addresses(own));
+        let names = Vec::from_iter(projects.iter().map(|it| it.project.as_str())).join(", ");
+        let changes = [
+            sentence!("Stop the service {name}, and remove it from the cluster", name),
+            sentence!("Copy the volumes back to Docker on {node}", node),
+            sentence!(
+                "Start {names} there with docker compose up. Clients must then use the address of {node}",
+                names,
+                node
+            ),
+        ];
+        let freed = folder.as_ref().map(|it| {
+            sentence!("Keep the files of the folder {name} on {node}, and free its space", name = it.name, node)
+        });
+        review.changes = changes.into_iter().chain(freed).map(Text::from).collect();
+        let accepted = digest(&review);
+        Ok((review, Some(Self { service: service.clone(), projects, addresses, nodes, folder, accepted })))
+    }
+
+    fn keeper(&self) -> Result<&NodeName> {
+        self.nodes.first().ok_or_else(outdated)
+    }
+
+    /// The name under which ricci copies.
+    fn copy_name(&self) -> &str {
+        self.folder
+            .as_ref()
+            .map(|it| &it.name)
+            .or(self.projects.first().map(|it| &it.project))
+            .map_or("", String::as_str)
+    }
+
+    /// Fails if the projects have changed, because their images may have migrated the data.
+    async fn is_configured(&self, ctx: &Context<'_>) -> Result<bool> {
+        let conf = model(&ctx.cluster.conf().await?)?;
+        let Some(own) = conf.service(&self.service) else { return Ok(false) };
+        let is_same = Application::all_of(own).eq(self.projects.iter().cloned())
+            && folder_of(own)?.is_none_or(|name| self.folder.as_ref().is_some_and(|it| it.name == *name));
+        if is_same { Ok(true) } else { Err(outdated()) }
+    }
+
+    /// The folder, while a service has it.
+    async fn mounted(&self, ctx: &Context<'_>) -> Result<Option<&Folder>> {
+        let conf = model(&ctx.cluster.conf().await?)?;
+        Ok(self.folder.as_ref().filter(|it| folders::find(&conf, &it.name).is_some()))
+    }
+
+    /// The folder leaves in a version of its own, so that undoing the last one does not bring its older files back.
+    async fn save(&self, ctx: &Context<'_>, mounted: Option<&Folder>) -> Result<Text> {
+        let (service, keeper) = (&self.service, ctx.node()?);
+        if let Some(Folder { name, .. }) = mounted {
+            let part = |text: &str| {
+                let mut all = folders::edits::remove(&Document::parse(text).0, service, name, keeper)?;
+                let own = edits::remove(&model(text)?, service).into_iter();
+                all.extend(own.filter(|it| matches!(it, Edit::RemoveDomain { .. })));
+                Ok(all)
+            };
+            let message = sentence!("folder {name} removed from {service}", name, service = service.bare());
+            ctx.change_conf(message, &part).await?;
+        }
+        let remove = |text: &str| Ok(edits::remove(&model(text)?, service));
+        ctx.change_conf(sentence!("{name} handed back to Compose", name = service.bare()), &remove).await.map(saved)
+    }
+
+    async fn move_files(&self, ctx: &Context<'_>) -> Result<Text> {
+        if !self.is_configured(ctx).await? {
+            return Ok(saved(None));
+        }
+        let (service, node) = (&self.service, ctx.node()?);
+        guard::folder_data(ctx, node, self.copy_name()).await?.ok_or_else(|| guard::too_old(node))?;
+        let prepare = |application| ApplicationStep::PrepareReturn { application, addresses: self.addresses.clone() };
+        let owner = ctx.cluster.view().await.live().and_then(|status| status.service(service)?.owner.clone());
+        let mounted = self.mounted(ctx).await?;
+        let has_files = mounted.is_none() || owner.as_ref() == Some(node);
+        if has_files {
+            run_each(ctx, &self.projects, &prepare).await?;
+        }
+        if let Some(Folder { name, .. }) = mounted {
+            folder::unpack_first(ctx, name).await?;
+        }
+        let last_pass = Box::pin(async {
+            let Some(Folder { name, .. }) = mounted else { return Ok(sentence!("containers stopped").into()) };
+            let copied = folder::unpack_last(ctx, name, true).await?;
+            if !has_files {
+                run_each(ctx, &self.projects, &prepare).await?;
+            }
+            Ok(copied)
+        });
+        let copied = folder::while_paused(ctx, self.copy_name(), service, last_pass).await?;
+        let version = self.save(ctx, mounted).await.map_err(|error| folder::left_disabled(error, service))?;
+        Ok(Text::clauses([copied, version]))
+    }
+
+    async fn start(&self, ctx: &Context<'_>) -> Result<Text> {
+        if ctx.until(GONE_WAIT, &|view| is_gone(view, &self.service)).await?.is_none() {
+            let name = self.service.bare();
+            return Err(Failure::refused(sentence!("{name} may still run on a node, so nothing was started", name)));
+        }
+        run_each(ctx, &self.projects, &|application| ApplicationStep::Return { application }).await
+    }
+
+    fn left_down(&self) -> Sentence {
+        sentence!(
+            "{name} has left the cluster and may be down. Retry the task, so that it gets its volumes",
+            name = self.service.bare()
+        )
+    }
+}
+
+impl Procedure for RemoveApplication {
+    type Step = Step;
+
+    fn title(&self, cluster: Option<&str>) -> Sentence {
+        sentence!("Handing {name} of {cluster} back to Compose", name = self.service.bare(), cluster = called(cluster))
+    }
+
+    fn stages(&self) -> Vec<Stage<Step>> {
+        let keeper = self.nodes.get(..1).unwrap_or_default();
+        let free = self.nodes.iter().rev().filter(|_| self.folder.is_some()).map(|node| Stage::at(Step::Destroy, node));
+        [Stage::on(Step::Move, keeper), Stage::on(Step::Start, keeper)].into_iter().chain(free).collect()
+    }
+
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
+        Terms::of(Claim::Configuration)
+    }
+
+    async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
+        let (review, now) = Self::plan(cluster, &self.service).await?;
+        require_same(&review, &self.accepted)?;
+        if now.as_ref() == Some(self) { Ok(()) } else { Err(outdated()) }
+    }
+
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        let (is_configured, is_mounted) = (self.is_configured(ctx).await?, self.mounted(ctx).await?.is_some());
+        match &self.folder {
+            _ if (is_configured && step != Step::Move) || (is_mounted && !is_configured) => Err(outdated()),
+            Some(Folder { name, id }) if is_mounted => guard::require_identity(ctx, name, id).await,
+            Some(Folder { name, .. }) => guard::require_copied(ctx, name, self.keeper()?).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        match step {
+            Step::Move => Box::pin(self.move_files(ctx)).await,
+            Step::Start => self.start(ctx).await.map_err(|error| with_advice(error, self.left_down())),
+            Step::Destroy => folder::destroy(ctx, self.copy_name(), self.keeper()?).await,
+        }
+    }
+
+    async fn undo(&self, ctx: &Context<'_>) -> Result<()> {
+        if ctx.step.name == Step::Destroy.name() || (ctx.step.name == Step::Move.name() && !ctx.step.has_begun) {
+            return Ok(());
+        }
+        if model(&ctx.cluster.conf().await?)?.service(&self.service).is_some() {
+            return folder::roll_back(ctx, self.copy_name(), &self.service).await;
+        }
+        // There is no service to return to, and a canceled task of luci cannot be retried.
+        self.guard(Step::Start, ctx).await?;
+        if !is_gone(&ctx.cluster.view().await, &self.service) {
+            return Err(Failure::refused(self.left_down()));
+        }
+        for application in self.projects.clone() {
+            super::run(ctx, ApplicationStep::Return { application })
+                .await
+                .map_err(|it| with_advice(it, self.left_down()))?;
+        }
+        Ok(())
+    }
+}
