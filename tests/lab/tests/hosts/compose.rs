@@ -1,23 +1,35 @@
 //! Compose applications with the Docker of Debian 13. These hosts have no DRBD, so they share the directory.
 
+mod data;
+mod projects;
+mod running;
+
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::shop::{ADDRESS, COMPOSE_FILE, DIRECTORY, Shop};
 use lab::{LabOptions, Place, wait_for};
 
-use crate::advice::{SOON, follow, no_problem, sh};
+use crate::advice::{SOON, cause, follow, no_problem, sh};
 
 const CCS: &str = "HOME=/root ccs -h node1 -p westos";
+const NODE1: &str = "10.77.0.11";
+const NODE2: &str = "10.77.0.12";
+const PROBLEMS: &str = "clustat --problems";
 const RUNNING: &str = "echo running: $(docker ps --format '{{.Names}}' | sort).";
 const BOTH: &str = "running: shop-web-1 shop-worker-1.";
 const NONE: &str = "running: .";
 
 /// Runs a story on two hosts without a service.
 fn tell(story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>) -> Result<()> {
+    tell_on(LabOptions::hosts(2), story)
+}
+
+fn tell_on(hosts: LabOptions, story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>) -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let hosts = LabOptions::hosts(2).with_docker()?.share(directory.path(), DIRECTORY);
-    let cluster = Cluster::boot_named(ClusterOptions { rm: String::new(), ..ClusterOptions::web(2) }, |_| hosts)?;
-    let shop = Shop { lab: &cluster.lab, limit: SOON };
+    let hosts = hosts.with_docker()?.share(directory.path(), DIRECTORY);
+    let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(2) };
+    let cluster = Cluster::boot_named(options, |_| hosts)?;
+    let shop = Shop { lab: &cluster.lab, limit: 2 * SOON };
     for host in [1, 2] {
         shop.sh(host, "echo ricci:westos | chpasswd")?;
         cluster.wait_members(host, &[1, 2], SOON)?;
@@ -37,6 +49,41 @@ fn adopt(shop: Shop<'_>) -> Result<()> {
 
 fn compose(shop: Shop<'_>, host: usize, words: &str) -> Result<String> {
     shop.sh(host, &format!("cd {DIRECTORY}; docker compose {words}"))
+}
+
+/// Adds to the Compose file of the shop.
+fn extend(shop: Shop<'_>, text: &str) -> Result<()> {
+    shop.sh(1, &format!("cat >{DIRECTORY}/compose.override.yaml <<'END'\n{text}\nEND")).map(drop)
+}
+
+fn relocate(shop: Shop<'_>, to: usize) -> Result<()> {
+    shop.sh(to, &format!("clusvcadm -r shop -m node{to}"))?;
+    ensure!(shop.owner()? == to, "the service did not start on node{to}");
+    Ok(())
+}
+
+/// What a client gets, once it gets an answer.
+fn fetch(shop: Shop<'_>, url: &str) -> Result<String> {
+    wait_for(url, shop.limit, || shop.lab.sh_ok(Place::Client, &format!("curl -sf --max-time 20 '{url}'")).ok())
+}
+
+fn order(shop: Shop<'_>, address: &str, number: u32) -> Result<()> {
+    let answer = fetch(shop, &format!("{address}:8080/cgi-bin/order?{number}"))?;
+    ensure!(answer.contains("stored"), "the order {number} was refused");
+    Ok(())
+}
+
+/// An order counts if both the directory and the volume have it.
+fn expect_orders(shop: Shop<'_>, address: &str, expected: &str) -> Result<()> {
+    let orders = fetch(shop, &format!("{address}:8080/cgi-bin/orders"))?.replace('\n', " ");
+    ensure!(orders == format!("{expected} end "), "{address} has the orders {orders}instead of {expected}");
+    Ok(())
+}
+
+fn expect_texts(said: &str, texts: &[&str]) -> Result<()> {
+    let missing = Vec::from_iter(texts.iter().filter(|text| !said.contains(**text)));
+    ensure!(missing.is_empty(), "{missing:?} is not in: {said}");
+    Ok(())
 }
 
 fn wait_no_restart_policy(shop: Shop<'_>, host: usize) -> Result<()> {
@@ -89,7 +136,7 @@ fn containers_are_repaired_a_few_times_and_then_the_service_moves() -> Result<()
             "services: {web: {healthcheck: {test: [CMD, test, '!', -e, /dev/shm/sick], interval: 1s, retries: 2}}}";
         shop.sh(1, &format!("echo \"{check}\" >{DIRECTORY}/compose.override.yaml"))?;
         shop.start_by_hand(1)?;
-        adopt(shop)?;
+        shop.sh(1, &add_app("needed=web,worker"))?;
         let started = |name: &str| {
             shop.sh(1, &format!("docker inspect -f '{{{{.State.Running}}}} {{{{.State.StartedAt}}}}' {name}"))
         };
@@ -123,7 +170,8 @@ fn images_are_on_both_nodes_and_a_bad_update_is_not_undone_unasked() -> Result<(
         shop.start_by_hand(1)?;
         adopt(shop)?;
         let survival = "clustat --survival";
-        shop.sh(2, "docker image prune --all --force")?;
+        // ricci would bring them back.
+        shop.sh(2, "systemctl stop ricci; docker image prune --all --force")?;
         shop.shows(1, "clustat --problems", "node2 lacks an image of shop")?;
         shop.shows(1, survival, "image")?;
         let web = shop.sh(1, "docker ps -q")?;
@@ -134,8 +182,9 @@ fn images_are_on_both_nodes_and_a_bad_update_is_not_undone_unasked() -> Result<(
         // A large image takes longer than an unpaired client may stay connected.
         let slow = "#!/bin/sh\n[ $1 != save ] || { rm $0; sleep 50; }\nexec /usr/bin/docker \"$@\"\n";
         cluster.lab.put(1, "/usr/local/bin/docker", slow, 0o755)?;
-        Shop { limit: 2 * SOON, ..shop }
-            .sh(1, &format!("{CCS} --updateapp shop images=same; test ! -e /usr/local/bin/docker"))?;
+        shop.sh(2, "systemctl start ricci")?;
+        shop.shows(2, "ss -Htln", ":11111")?;
+        shop.sh(1, &format!("{CCS} --updateapp shop images=same; test ! -e /usr/local/bin/docker"))?;
         wait_for("no weak point", SOON, || {
             cluster.lab.sh(Place::Host(1), survival).ok().filter(|it| !it.stdout.contains("image"))
         })?;
@@ -198,8 +247,14 @@ fn commands_of_the_diagnosis_and_a_restore_repair_the_application() -> Result<()
             follow(cluster, 3 - host, code);
             no_problem(cluster);
         };
-        repair(2, "docker image prune --all --force", "image-missing");
         repair(2, "systemctl kill --kill-whom=main -s STOP docker", "docker-down");
+        // Otherwise ricci brings the images back before the diagnosis misses them.
+        shop.sh(1, "ln -s /bin/false /usr/local/bin/docker")?;
+        shop.sh(2, "docker image prune --all --force")?;
+        let missing = cause(cluster, 1, "image-missing");
+        shop.sh(1, "rm /usr/local/bin/docker")?;
+        sh(cluster, 2, missing["command"].as_str().unwrap_or("false"));
+        no_problem(cluster);
         shop.build(1, "docker", "second")?;
         repair(1, &format!("cd {DIRECTORY}; docker compose up -d"), "images-differ");
         shop.sh(1, "clusvcadm -r shop -m node2")?;
@@ -218,10 +273,15 @@ fn commands_of_the_diagnosis_and_a_restore_repair_the_application() -> Result<()
 const FILES: &[(&str, &str, &str, &str)] = &[
     ("compose.yml", "", "", "Start the project"),
     ("docker-compose.yaml", "network_mode: host", "", "gets no client check"),
-    ("docker-compose.yml", "ports: ['10.77.0.80:81:80', '127.0.0.1:82:80']", "version: '3.8'", "Start the project"),
+    (
+        "docker-compose.yml",
+        "ports: ['10.77.0.80:81:80', '127.0.0.1:82:80']",
+        "version: '3.8'",
+        "serves nobody at 10.77.0.80",
+    ),
     ("compose.yaml", "ports: ['10.77.0.1:81:80']", "", "only on 10.77.0.1, which does not follow"),
     ("compose.yaml", "volumes: ['/var/mail:/mail']", "", "can write to /var/mail, which is outside"),
-    ("compose.yaml", "volumes: ['../mail:/mail']", "", "can write to /srv/mail"),
+    ("compose.yaml", "volumes: ['../mail:/mail']", "", "enter local=/srv/mail"),
     ("compose.yaml", "volumes: ['/var/mail:/mail:ro']", "", "reads /var/mail"),
     ("compose.yaml", "volumes: ['/var/run/docker.sock:/socket']", "", "controls Docker"),
     (
@@ -244,6 +304,8 @@ const FILES: &[(&str, &str, &str, &str)] = &[
     ("compose.yaml", "", "  debug: {image: absent, profiles: [debug]}", "Start the project"),
     ("compose.yaml", "", "  other: {image: absent}", "does not have the image absent"),
     ("compose.yaml", "\tports: 80", "", "Compose cannot read the project on node1"),
+    ("compose.yaml", "memswap_limit: -1", "", "Start the project"),
+    ("compose.yaml", "blkio_config: {device_read_bps: [{path: /dev/sda, rate: 1mb}]}", "", "Start the project"),
     ("stack.yml", "", "", "There is no Compose file"),
 ];
 

@@ -1,0 +1,189 @@
+//! The data of an application through its adoption, the habits of its users, an upgrade, and the way out.
+
+use lab::cluster::built_programs;
+
+use super::*;
+
+const WITH_TOOLS: &str = "services:
+  web:
+    volumes: [/cache]
+    ulimits: {core: {soft: 0, hard: 0}}
+    depends_on: {debug: {condition: service_started, required: false}}
+  debug: {image: absent, profiles: [debug]}
+  certbot: {image: localhost/shop, volumes: ['./data:/data'], command: [sh, -c, 'echo ran >>/data/certbot; exit 1']}
+  backup: {image: localhost/shop, profiles: [tools], volumes: ['./data:/data'], command: [sh, -c, 'echo ran >>/data/backup']}
+  restore: {image: localhost/shop, profiles: [tools], volumes: ['uploads:/u'], command: [sh, -c, 'busybox rm /u/*']}";
+
+fn expect_runs(shop: Shop<'_>, certbot: usize, backup: usize) -> Result<()> {
+    let count = format!("cd {DIRECTORY}/data; echo $(grep -c . certbot backup).");
+    shop.shows(1, &count, &format!("certbot:{certbot} backup:{backup}."))
+}
+
+fn start_with_tools(shop: Shop<'_>) -> Result<()> {
+    shop.start_by_hand(1)?;
+    extend(shop, WITH_TOOLS)?;
+    compose(
+        shop,
+        1,
+        "up -d; docker compose up backup; docker wait shop-certbot-1; docker exec shop-web-1 touch /cache/old",
+    )?;
+    expect_runs(shop, 1, 1)
+}
+
+#[test]
+fn only_what_ran_is_started_and_plain_compose_gets_all_volumes_back() -> Result<()> {
+    tell(|_, shop| {
+        start_with_tools(shop)?;
+        let review =
+            ["(needed=): web\n", "file says: worker", "have ended: certbot", "do not run now: backup, restore"];
+        expect_texts(&shop.sh(1, &add_app(""))?, &review)?;
+        order(shop, ADDRESS, 1)?;
+        relocate(shop, 2)?;
+        expect_orders(shop, ADDRESS, "0 1")?;
+        expect_runs(shop, 1, 1)?;
+
+        // A tool that the user starts restarts nothing. The repair shows that a check has seen it.
+        let containers = shop.sh(2, "docker ps -q")?;
+        compose(shop, 2, "up backup; docker exec shop-web-1 touch /cache/new")?;
+        shop.sh(2, "docker kill shop-worker-1")?;
+        shop.shows(2, "docker ps -q", &containers)?;
+        shop.build(2, "docker", "second")?;
+        shop.sh(1, &format!("{CCS} --updateapp shop images=local"))?;
+        expect_runs(shop, 2, 2)?;
+        shop.shows(1, PROBLEMS, "The container shop-certbot-1 of shop is failing on node2")?;
+
+        // A newer image under the same name has never run with the data.
+        shop.build(2, "docker", "third")?;
+        order(shop, ADDRESS, 2)?;
+        shop.sh(
+            1,
+            &format!("cp /etc/cluster/cluster.conf /root; {CCS} --rmapp shop; ! grep shop /etc/cluster/cluster.conf"),
+        )?;
+        shop.sh(2, &format!("rm -r {DIRECTORY}/.cluster/handed-back; systemctl restart docker"))?;
+        expect_orders(shop, NODE2, "0 1 2")?;
+        ensure!(fetch(shop, &format!("{NODE2}:8080"))? == "second\n", "plain Compose runs another image");
+        shop.sh(2, "docker exec shop-web-1 ls /cache/old /cache/new; ls /var/lib/docker/volumes/shop_uploads/_data/2")?;
+        expect_runs(shop, 2, 2)?;
+
+        // An earlier configuration, which prefers node1, must not serve empty volumes.
+        order(shop, NODE2, 3)?;
+        let newer = "sed -i 's/config_version=\"[0-9]*/config_version=\"50/' /root/cluster.conf";
+        shop.sh(1, &format!("{newer}; {CCS} -f /root/cluster.conf --setconf"))?;
+        shop.shows(1, "clustat -s shop", "started")?;
+        expect_orders(shop, ADDRESS, "0 1 2 3")?;
+        shop.sh(2, "docker exec shop-web-1 ls /cache/old /cache/new").map(drop)
+    })
+}
+
+#[test]
+fn volume_that_was_created_anew_is_served_and_the_former_one_is_kept() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        let frozen = |host, script: &str| shop.sh(host, &format!("cd {DIRECTORY}; clusvcadm -Z shop; {script}"));
+        // The backup of the manual.
+        frozen(1, "docker compose stop; tar --numeric-owner -cf /root/shop.tar .; clusvcadm -U shop")?;
+        order(shop, ADDRESS, 1)?;
+
+        frozen(1, "docker compose down -v; docker compose up -d")?;
+        order(shop, ADDRESS, 2)?;
+        shop.sh(1, "clusvcadm -U shop")?;
+        wait_no_restart_policy(shop, 1)?;
+        order(shop, ADDRESS, 3)?;
+        expect_orders(shop, ADDRESS, "2 3")?;
+        ensure!(compose(shop, 1, "run --rm -T worker ls /uploads")? == "2\n3\n", "a job sees other data");
+        shop.shows(2, PROBLEMS, "its former data is in /srv/shop/.cluster/replaced/shop_uploads.1")?;
+
+        // No container is left, and no check comes before the move.
+        frozen(1, "docker compose down -v; docker compose up -d")?;
+        order(shop, ADDRESS, 4)?;
+        compose(shop, 1, "down; clusvcadm -U shop; clusvcadm -r shop -m node2")?;
+        expect_orders(shop, ADDRESS, "4")?;
+
+        let back = "cd .cluster; rm -r volumes/shop_uploads; mv replaced/shop_uploads.1 volumes/shop_uploads";
+        frozen(2, &format!("docker compose stop; {back}; rm -r replaced/shop_uploads.2; clusvcadm -U shop"))?;
+        expect_orders(shop, ADDRESS, "0 1")?;
+        relocate(shop, 1)?;
+        // The restore of the manual.
+        frozen(
+            1,
+            "docker compose stop; find . -mindepth 1 -delete; tar --numeric-owner -xf /root/shop.tar; clusvcadm -U shop",
+        )?;
+        expect_orders(shop, ADDRESS, "0")?;
+        no_problem(cluster);
+        Ok(())
+    })
+}
+
+#[test]
+fn failed_or_interrupted_adoption_starts_the_containers_again() -> Result<()> {
+    tell(|cluster, shop| {
+        start_with_tools(shop)?;
+        let containers = shop.sh(1, "docker ps -q")?;
+        // The copy after the stop does this instead.
+        let last_copy = |script: &str| {
+            let text = format!(
+                "#!/bin/sh\n[ -n \"$(docker ps -q)\" ] || {{ rm $0; {script}; }}\nexec /usr/bin/rsync \"$@\"\n"
+            );
+            cluster.lab.put(1, "/usr/sbin/rsync", &text, 0o755)
+        };
+        last_copy("echo rsync: No space left on device >&2; exit 11")?;
+        let said = shop.sh(1, &format!("! {} 2>&1", add_app("")))?;
+        expect_texts(&said, &["No space left", "The containers run again with plain Compose"])?;
+        order(shop, NODE1, 1)?;
+
+        last_copy("kill -INT $(cat /run/ccs.pid); sleep 600")?;
+        let said = shop.sh(1, &format!("! sh -c 'echo $$ >/run/ccs.pid; exec env {}' 2>&1", add_app("")))?;
+        ensure!(said.contains("interrupted") && shop.sh(1, "docker ps -q")? == containers, "{said}");
+        order(shop, NODE1, 2)?;
+
+        // Another service takes the name, so the task fails when the containers are gone.
+        last_copy(&format!("{CCS} --addservice shop >/dev/null"))?;
+        let said = shop.sh(1, &format!("! {} 2>&1", add_app("")))?;
+        expect_texts(&said, &["already exists", "The containers run again with plain Compose"])?;
+        order(shop, NODE1, 3)?;
+        shop.sh(1, "docker exec shop-web-1 ls /cache/old; docker exec shop-web-1 touch /cache/new")?;
+
+        let retry = said.rsplit("run: ").next().unwrap_or_default();
+        shop.sh(1, &format!("{CCS} --rmservice shop; HOME=/root {retry}"))?;
+        expect_orders(shop, ADDRESS, "0 1 2 3")?;
+        shop.sh(
+            1,
+            &format!("docker exec shop-web-1 ls /cache/old /cache/new; test ! -e {DIRECTORY}/.cluster/replaced"),
+        )?;
+        expect_runs(shop, 1, 1)
+    })
+}
+
+#[test]
+fn shop_of_release_0_4_0_keeps_running_through_the_upgrade() -> Result<()> {
+    let (old, new) = (built_programs()?.join("../releases/535cb9a9").canonicalize()?, built_programs()?.join("debian"));
+    tell_on(LabOptions::hosts(2).bind(old, "/opt/old").bind(new, "/opt/new"), |cluster, shop| {
+        for host in [1, 2] {
+            shop.sh(host, "systemctl stop rgmanager; dpkg -i /opt/old/ricci.deb")?;
+        }
+        [1, 2].into_iter().try_for_each(|host| shop.sh(host, "systemctl start --no-block rgmanager").map(drop))?;
+        cluster.wait_members(1, &[1, 2], SOON)?;
+        shop.start_by_hand(1)?;
+        // That release can fail right after its own stop on a busy node.
+        compose(shop, 1, "stop")?;
+        let said = shop.sh(1, &add_app("source=node1"))?;
+        ensure!(!said.contains("needed="), "this is not the release: {said}");
+        let upgrade = |host| {
+            let states = "docker inspect -f '{{.Id}} {{.State.StartedAt}}' $(docker ps -q)";
+            let before = shop.sh(host, states)?;
+            shop.sh(host, "dpkg -i $(ls -t /opt/new/ricci_*.deb | head -n 1); systemctl reload rgmanager")?;
+            cluster.wait_members(host, &[1, 2], SOON)?;
+            shop.shows(host, "cat /run/cluster/compose/shop.record", "\"project\":{")?;
+            ensure!(shop.sh(host, states)? == before, "the upgrade of node{host} restarted a container");
+            Ok(())
+        };
+        upgrade(1)?;
+        order(shop, ADDRESS, 1)?;
+        relocate(shop, 2)?;
+        upgrade(2)?;
+        shop.sh(2, &format!("sed -i s/restart:/restrat:/ {DIRECTORY}/compose.yaml"))?;
+        cluster.lab.power_off(2)?;
+        expect_orders(shop, ADDRESS, "0 1")
+    })
+}
