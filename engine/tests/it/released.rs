@@ -5,31 +5,13 @@ use std::path::Path;
 use engine::{Message, WIRE};
 use serde_json::Value;
 
-/// Finds content of `before` that is missing from `now`.
-fn lacks(at: &str, before: &Value, now: &Value, found: &mut Vec<String>) {
-    match (before, now) {
-        (Value::Object(before), Value::Object(now)) => {
-            for (name, value) in before {
-                let at = format!("{at}/{name}");
-                match now.get(name) {
-                    Some(now) => lacks(&at, value, now, found),
-                    None => found.push(at),
-                }
-            }
-        }
-        (Value::Array(before), Value::Array(now)) if before.len() == now.len() => {
-            before.iter().zip(now).for_each(|(before, now)| lacks(at, before, now, found));
-        }
-        _ if before == now => {}
-        _ => found.push(format!("{at}: {before} became {now}")),
-    }
-}
+use crate::kept_json::assert_kept;
 
 #[test]
 fn messages_of_each_release_are_read_whole() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/released");
     let read = |release| std::fs::read_to_string(folder.join(release).join("messages.jsonl")).expect("fixture");
-    let text = ["0.1.0", "0.2.0", "0.3.0"].map(read).concat();
+    let text = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"].map(read).concat();
     assert!(text.lines().count() > 200);
     for line in text.lines() {
         let mut bytes = vec![WIRE];
@@ -37,8 +19,6 @@ fn messages_of_each_release_are_read_whole() {
         let message = Message::decode(&bytes).unwrap_or_else(|error| panic!("{error:?}: {line}"));
         let again: Value = serde_json::from_slice(&message.encode()[1..]).expect("JSON");
         let before: Value = serde_json::from_str(line).expect("JSON");
-        let mut found = Vec::new();
-        lacks("", &before, &again, &mut found);
-        assert!(found.is_empty(), "{found:#?}\n{line}");
+        assert_kept(&before, &again);
     }
 }

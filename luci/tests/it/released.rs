@@ -4,13 +4,20 @@
 use std::path::{Path, PathBuf};
 
 use axum::http::StatusCode;
+use backend::app::task_inputs::Input;
 use backend::incidents::{Outage, Phase};
 use backend::repo::events::EventFilter;
 use luci::backup;
+use procedures::Plan;
 use serde_json::Value;
+use sqlx::Connection as _;
+use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 
 use crate::kept_api::missing_since;
 use crate::support::TestApp;
+
+#[path = "../../../engine/tests/it/kept_json.rs"]
+mod kept_json;
 
 /// The administrator's password in the backup.
 const PASSWORD: &str = "admin-of-the-demo";
@@ -99,7 +106,7 @@ async fn history_of_each_release_is_converted_to_incidents() {
 
 #[tokio::test]
 async fn api_of_each_release_is_still_there() {
-    for release in RELEASES.into_iter().chain(["0.3.0"]) {
+    for release in RELEASES.into_iter().chain(["0.3.0", "0.4.0"]) {
         let luci = TestApp::new().await;
         let answer = luci.browser().get("/api/v1/openapi.json").await;
         let now: Value = serde_json::from_str(&answer.body).expect("JSON");
@@ -139,10 +146,7 @@ async fn backup_of_0_3_0_opens_whole() {
     assert!(outages.iter().any(|down| (down.from_at, down.until_at) == (1_798_515_510_241, Some(1_798_515_515_413))));
     assert_eq!(luci.app.incidents_since(&cluster, 0, 100).await.expect("incidents").len(), 2);
 
-    let mut admin = luci.browser();
-    let token = admin.get("/login").await.hidden("csrf").expect("token");
-    admin.post("/login", &[("csrf", token.as_str()), ("name", "admin"), ("password", PASSWORD)]).await;
-    for (page, words) in [
+    let pages = [
         ("/clusters", &["demo", "berlin"][..]),
         ("/clusters/demo", &["orders", "reports", "sessions", "shares"]),
         ("/clusters/demo/services/service:web", &["shop"]),
@@ -153,7 +157,60 @@ async fn backup_of_0_3_0_opens_whole() {
         ("/notifications", &["pager"]),
         ("/users", &["viewer1"]),
         ("/account", &["fixture-admin"]),
-    ] {
+    ];
+    assert_pages_and_metrics(&luci, "0.3.0", &pages).await;
+}
+
+#[tokio::test]
+async fn backup_of_0_4_0_opens_whole() {
+    let options = SqliteConnectOptions::new().filename(fixture("0.4.0", "luci-backup/luci.db")).immutable(true);
+    let mut stored = SqliteConnection::connect_with(&options).await.expect("the fixture");
+    let counts =
+        "SELECT count(*) FROM conf_versions UNION ALL SELECT count(*) FROM events UNION ALL SELECT count(*) FROM tasks";
+    let counts: Vec<i64> = sqlx::query_scalar(counts).fetch_all(&mut stored).await.expect("counts");
+
+    let dir = tempfile::tempdir().expect("folder");
+    backup::restore(dir.path(), &fixture("0.4.0", "luci-backup")).await.expect("restored");
+    let luci = TestApp::on(dir).await;
+    let (repo, cluster) = (&luci.app.repo, luci.app.cluster("demo").await.expect("the cluster demo"));
+    let tasks = repo.recent_tasks(1000).await.expect("tasks");
+    let events = repo.events(cluster.id, &EventFilter::default(), 1000).await.expect("events");
+    let found = [repo.confs(cluster.id).await.expect("versions").len(), events.len(), tasks.len()];
+    assert_eq!(counts, found.map(|count| i64::try_from(count).expect("a count")));
+    for task in &tasks {
+        let input: Input = serde_json::from_str(&task.input).expect(&task.input);
+        kept_json::assert_kept(
+            &serde_json::from_str(&task.input).expect("JSON"),
+            &serde_json::to_value(input).expect("JSON"),
+        );
+        for step in repo.steps(&task.id).await.expect("steps") {
+            assert!(Plan::all_steps().any(|(name, _)| name == step.step), "{} of {}", step.step, task.input);
+        }
+    }
+
+    let of_tasks: Vec<String> = tasks.iter().map(|task| format!("/tasks/{}", task.id)).collect();
+    let mut pages = vec![
+        ("/clusters", &["demo", "berlin"][..]),
+        ("/clusters/demo", &["files", "reports", "shop", "web"]),
+        ("/clusters/demo/services/service:files", &["/var/files"]),
+        ("/clusters/demo/services/service:shop", &["/srv/shop"]),
+        ("/clusters/demo/services/service:reports", &["/srv/backup"]),
+        ("/clusters/demo/events", &["node3"]),
+        ("/clusters/demo/draft", &["drafted"]),
+        ("/notifications", &["pager"]),
+        ("/users", &["viewer1"]),
+        ("/account", &["fixture-admin"]),
+    ];
+    pages.extend(of_tasks.iter().map(|page| (page.as_str(), &[][..])));
+    assert_pages_and_metrics(&luci, "0.4.0", &pages).await;
+}
+
+/// Each page shows its words to the administrator, and every metric of the release is there.
+async fn assert_pages_and_metrics(luci: &TestApp, release: &str, pages: &[(&str, &[&str])]) {
+    let mut admin = luci.browser();
+    let token = admin.get("/login").await.hidden("csrf").expect("token");
+    admin.post("/login", &[("csrf", token.as_str()), ("name", "admin"), ("password", PASSWORD)]).await;
+    for &(page, words) in pages {
         let answer = admin.get(page).await;
         assert_eq!(answer.status, StatusCode::OK, "{page}: {}", answer.text());
         for word in words {
@@ -161,7 +218,7 @@ async fn backup_of_0_3_0_opens_whole() {
         }
     }
     let metrics = admin.get("/metrics").await.body;
-    let before = std::fs::read_to_string(fixture("0.3.0", "luci-metrics.txt")).expect("fixture");
+    let before = std::fs::read_to_string(fixture(release, "luci-metrics.txt")).expect("fixture");
     let gone: Vec<_> = before.lines().filter(|line| line.starts_with("# TYPE") && !metrics.contains(line)).collect();
     assert!(gone.is_empty(), "{gone:#?}");
 }

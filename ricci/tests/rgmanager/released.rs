@@ -6,11 +6,18 @@ use std::path::{Path, PathBuf};
 
 use engine::Intents;
 use engine::database::SavedRoster;
+use management::setup::folders;
 use rgmanager::files::{Files, Paths};
 use rgmanager::started::Started;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use shared::conf::model::Service;
 use shared::ids::{ConfVersion, NodeId, ServiceName};
 use shared::status::ClusterStatus;
 use shared::text::ServiceState;
+
+#[path = "../../../engine/tests/it/kept_json.rs"]
+mod kept_json;
 
 /// Their fixtures show the same cluster. That of 0.3.0 has databases.
 const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
@@ -91,4 +98,41 @@ fn node_of_0_3_0_is_read_whole() {
         assert_eq!([&again["roster"]["term"], &again["roster"]["primary"]], [term, primary], "{database}");
         assert_eq!(status.service(&ServiceName::parse(database)).unwrap().database.as_ref().unwrap().copies.len(), 3);
     }
+}
+
+#[test]
+fn node_of_0_4_0_is_read_whole() {
+    let files = Files::open(Paths::below(&fixture("0.4.0", "node")));
+    let stored = std::fs::read_dir(fixture("0.4.0", "node/var/lib/cluster/conf")).unwrap();
+    assert_eq!(files.versions().len(), stored.count());
+    for (version, digest) in files.versions() {
+        let name = format!("node/var/lib/cluster/conf/{}-{digest}.conf", version.0);
+        let loaded = shared::conf::load(&read_0_4_0(&name));
+        assert!(!loaded.has_errors(), "{name}: {:?}", loaded.findings);
+    }
+    let intents: Intents = read_whole("node/var/lib/cluster/intents.json");
+    assert!(intents.services[&ServiceName::parse("broken")].disabled && intents.standby.contains(&NodeId(3)));
+    read_whole::<SavedRoster>("node/var/lib/cluster/databases/reports.roster");
+    let status: ClusterStatus = read_whole("status.json");
+    assert_eq!(status.service(&ServiceName::parse("files")).unwrap().folders.len(), 1);
+
+    let conf = shared::conf::load(&read_0_4_0("node/etc/cluster/cluster.conf")).conf.unwrap();
+    let started = Started::new(fixture("0.4.0", "node/run/cluster/started")).read();
+    for name in ["files", "reports", "shop", "web"].map(ServiceName::parse) {
+        let tops = |service: &Service| Vec::from_iter(service.tree.iter().map(|resource| resource.name.to_string()));
+        assert_eq!(tops(&started[&name][0]), tops(conf.service(&name).unwrap()));
+    }
+    assert_eq!(folders::find(&conf, "files").unwrap().0.name.as_str(), "service:files");
+    assert_eq!(folders::mountpoint_of(&read_0_4_0("node/etc/drbd.d/files.res")), Some("/var/files"));
+}
+
+fn read_0_4_0(name: &str) -> String {
+    std::fs::read_to_string(fixture("0.4.0", name)).expect(name)
+}
+
+fn read_whole<T: Serialize + DeserializeOwned>(name: &str) -> T {
+    let text = read_0_4_0(name);
+    let read = serde_json::from_str(&text).expect(name);
+    kept_json::assert_kept(&serde_json::from_str(&text).expect(name), &serde_json::to_value(&read).expect(name));
+    read
 }

@@ -19,6 +19,8 @@ mod list;
 mod options;
 mod placement;
 mod plans;
+#[cfg(test)]
+mod released_tasks;
 mod remote;
 mod run;
 mod section;

@@ -29,24 +29,34 @@ fn cluster_with_members_of_release_0_3_0_works() {
 }
 
 #[test]
+fn cluster_with_members_of_release_0_4_0_works() {
+    upgrade("535cb9a9", ClusterOptions::web(3).with_overlap("always")).unwrap();
+}
+
+#[test]
+fn postgresql_of_release_0_4_0_keeps_its_commits() -> Result<()> {
+    upgrade_database("535cb9a9", POSTGRESQL)
+}
+
+#[test]
 fn postgresql_of_release_0_3_0_keeps_its_commits() -> Result<()> {
-    upgrade_database(POSTGRESQL)
+    upgrade_database("0402d2d9", POSTGRESQL)
 }
 
 #[test]
 fn mariadb_of_release_0_3_0_keeps_its_commits() -> Result<()> {
-    upgrade_database(MARIADB)
+    upgrade_database("0402d2d9", MARIADB)
 }
 
 #[test]
 fn redis_of_release_0_3_0_keeps_its_commits() -> Result<()> {
-    upgrade_database(REDIS)
+    upgrade_database("0402d2d9", REDIS)
 }
 
 /// The release creates the database and gives it a history. Then one node after the other gets this build, under a
 /// writer, and the primary loses its power.
-fn upgrade_database(dialect: Dialect) -> Result<()> {
-    let old = released_daemon("0402d2d9")?;
+fn upgrade_database(commit: &str, dialect: Dialect) -> Result<()> {
+    let old = released_daemon(commit)?;
     let daemons = (1..=2).map(|host| (host, OLD_DAEMON.to_owned())).collect();
     let options = ClusterOptions { daemons, ..dialect.options(2) };
     let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(old, OLD_DAEMON))?;
