@@ -83,7 +83,7 @@ fn check(fields: &[&str]) -> Result<(), Sentence> {
     let (is_remote, rest) = match rest {
         _ if *kind == "local" => (false, rest),
         [address, mask, rest @ ..] if address.parse::<IpAddr>().is_ok() && mask.parse::<IpAddr>().is_ok() => {
-            (true, rest)
+            (!is_loopback_network(address, mask), rest)
         }
         [address, rest @ ..] if !METHODS.contains(address) => (!is_this_node(address)?, rest),
         _ => return Err(incomplete()),
@@ -103,12 +103,30 @@ fn check(fields: &[&str]) -> Result<(), Sentence> {
     }
     options.iter().try_for_each(|option| match option.trim_start_matches('"').split_once('=') {
         Some(_) if *method == "reject" => Err(sentence!("the method reject has no options")),
-        Some(_) if option.split(['=', ',']).rev().skip(1).any(is_secret) => {
+        Some(_) if has_secret(option) => {
             Err(sentence!("every user of the console can read the rules, so they cannot contain a password"))
         }
         Some(_) => Ok(()),
         None => Err(sentence!("write each option as name=value, not: {option}", option)),
     })
+}
+
+/// A comma outside of quotes begins another option.
+fn has_secret(options: &str) -> bool {
+    let mut is_quoted = false;
+    let mut options = options.split(|letter| {
+        is_quoted ^= letter == '"';
+        letter == ',' && !is_quoted
+    });
+    options.any(|option| option.split_once('=').is_some_and(|(name, _)| is_secret(&name.replace('"', ""))))
+}
+
+fn is_loopback_network(address: &str, mask: &str) -> bool {
+    match (address.parse(), mask.parse()) {
+        (Ok(IpAddr::V4(address)), Ok(IpAddr::V4(mask))) => address.is_loopback() && mask.octets()[0] == u8::MAX,
+        (Ok(IpAddr::V6(address)), Ok(IpAddr::V6(mask))) => address.is_loopback() && mask.to_bits() == u128::MAX,
+        _ => false,
+    }
 }
 
 /// Fails if the text is no address, network or host name.
@@ -143,6 +161,20 @@ mod tests {
             ("# host", ""),
         ] {
             assert_eq!(parse(line), Ok(rule.to_owned()));
+        }
+    }
+
+    #[test]
+    fn loopback_with_a_mask_is_local_and_only_names_of_options_are_passwords() {
+        for (rest, is_valid) in [
+            ("127.0.0.1 255.255.255.255 trust", true),
+            ("::1 ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff trust", true),
+            ("127.0.0.1 0.0.0.0 trust", false),
+            ("10.0.0.1 255.255.255.255 trust", false),
+            (r#"all ldap ldapserver=localhost ldapbasedn="ou=Secretariat,dc=example""#, true),
+            (r#"all ldap ldapbasedn="a,b","ldapbindpasswd=c""#, false),
+        ] {
+            assert_eq!(parse(&format!("host all all {rest}")).is_ok(), is_valid, "{rest}");
         }
     }
 
