@@ -88,6 +88,28 @@ impl History {
         !self.local_domains().is_empty()
     }
 
+    /// The history before these writes, and their GTIDs.
+    pub(super) fn split_local_writes(&self) -> (Self, impl Iterator<Item = String> + use<>) {
+        let (mut clean, mut local) = (self.clone(), self.ends());
+        local.retain(|domain, (_, server)| *server < FIRST_TERM && clean.0.remove(&(*domain, *server)).is_some());
+        let ends = clean.ends();
+        let gtids = local.into_iter().flat_map(move |(domain, (last, server))| {
+            let first = ends.get(&domain).map_or(1, |(sequence, _)| sequence.saturating_add(1)).min(last);
+            (first..=last).map(move |sequence| format!("{domain}-{server}-{sequence}"))
+        });
+        (clean, gtids)
+    }
+
+    /// The value for `gtid_binlog_state`, in which the last GTID of a domain is its newest.
+    pub(super) fn state(&self) -> String {
+        let mut all: Vec<_> = self.0.iter().collect();
+        all.sort_by_key(|(_, sequence)| **sequence);
+        all.iter()
+            .map(|((domain, server), sequence)| format!("{domain}-{server}-{sequence}"))
+            .collect::<Vec<_>>()
+            .join(",")
+    }
+
     pub(super) fn domains(&self) -> BTreeSet<u64> {
         self.0.keys().map(|(domain, _)| *domain).collect()
     }

@@ -7,6 +7,7 @@ mod accounts;
 mod copy;
 mod files;
 mod history;
+mod maintenance;
 mod primary;
 mod session;
 mod standby;
@@ -99,6 +100,9 @@ pub(super) struct Mariadb {
     has_source: bool,
     /// The stream flows, and the source has the writes of other servers with which the log of this standby ends.
     has_vouched: bool,
+    bookmark: Option<maintenance::Bookmark>,
+    /// A history whose local writes may have changed data.
+    written: History,
     probes: BTreeMap<NodeName, Probe>,
     /// False for a primary that an earlier daemon has promoted, until its standbys have been queried.
     knows_standbys: bool,
@@ -260,12 +264,14 @@ impl Mariadb {
         if let Some(purge) = files.purge() {
             self.ask(files, &purge).await?;
         }
+        // An administrator may have changed or dropped the accounts.
+        self.admitted = None;
         self.admit(ctx, files).await?;
         self.survey(ctx, files).await
     }
 
     async fn see(&mut self, ctx: &Context, files: &Files) -> Outcome<Seen> {
-        let Log { has_term, is_writable, history } = self.log(files).await?;
+        let Log { has_term, is_writable, history } = self.tidy_log(files).await?;
         self.has_source = false;
         // The primary can itself replicate from a server outside of the cluster.
         let has_local_writes = !has_term && history.has_local_writes() && !self.has_vouched;

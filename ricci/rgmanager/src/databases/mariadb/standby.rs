@@ -28,6 +28,7 @@ impl Mariadb {
 
     /// Stops receiving, applies the relay log and forgets the source. Returns the error if the log cannot be applied.
     pub(super) async fn halt(&mut self, files: &Files) -> Outcome<Option<String>> {
+        self.tidy_log(files).await?;
         self.has_vouched = false;
         let Some(stream) = self.stream(files).await? else { return Ok(None) };
         if !stream.applies()
@@ -178,7 +179,7 @@ impl Mariadb {
 
     /// Ends the stream of a standby that was written to. Otherwise it would flow until the next commit.
     async fn check_local_writes(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<()> {
-        let own = self.log(files).await?.history;
+        let own = self.tidy_log(files).await?.history;
         if !own.has_local_writes() {
             return Ok(());
         }
