@@ -22,6 +22,9 @@
       const [, day, clock] = /^\s*(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)\s*$/.exec(field.value) ?? [];
       const east = -new Date(`${day}T${clock}`).getTimezoneOffset();
       if (!day || Number.isNaN(east)) return;
+      // When the clocks change, an hour is missing or occurs twice. The server then asks for the zone.
+      const hourAfter = (ms) => new Date(new Date(`${day}T${clock}`).getTime() + ms).getHours();
+      if (hourAfter(0) !== Number(clock.slice(0, 2)) || hourAfter(0) === hourAfter(3600000)) return;
       field.value = `${day} ${clock}${east < 0 ? "-" : "+"}${new Date(Math.abs(east) * 60000).toISOString().slice(11, 16)}`;
     });
   }

@@ -59,6 +59,8 @@ pub enum Feature {
     RollingRestart,
     /// Backups and restores of databases.
     Backups,
+    /// A passphrase for the repository of backups.
+    EncryptedBackups,
     /// The watchdog as a fence method.
     Watchdog,
     /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
@@ -101,6 +103,7 @@ impl Feature {
             | Self::PlacementRules
             | Self::Promotion
             | Self::UpgradeRequired => 8,
+            Self::EncryptedBackups => 10,
             Self::StrayCopies
             | Self::AccessRules
             | Self::RollingRestart
@@ -173,6 +176,9 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
         && let Some(attribute) = [backup::REPOSITORY, backup::RESTORED].into_iter().find(is_used)
     {
         return Some(Requirement { attribute, feature: Feature::Backups });
+    }
+    if !Feature::EncryptedBackups.is_in(protocol) && is_used(&backup::PASSPHRASE) {
+        return Some(Requirement { attribute: backup::PASSPHRASE, feature: Feature::EncryptedBackups });
     }
     let mut used = conf.services.iter().flat_map(|service| {
         let own = [

@@ -1,5 +1,7 @@
 //! Backups of a database against simulated nodes: the card, the forms, a restore, and the API.
 
+use std::time::Duration;
+
 use axum::http::StatusCode;
 use backend::repo::users::Role;
 use management::setup::databases::backups::WorkKind;
@@ -51,10 +53,16 @@ async fn one_form_sets_up_a_bucket_and_its_key_stays_on_the_nodes() {
     let refused = stage.browser.submit(&form, &form, &bucket).await;
     assert!(refused.body.contains("name=\"replace_archive_command\"") && !stage.conf("node1").contains("backup_"));
 
-    let done =
-        stage.run_task("/backups", "/backups", &[&bucket[..], &[("replace_archive_command", "on")]].concat()).await;
+    let done = stage
+        .run_task(
+            "/backups",
+            "/backups",
+            &[&bucket[..], &[("replace_archive_command", "on"), ("a-passphrase", "canary phrase")]].concat(),
+        )
+        .await;
     let secrets = stage.fake.change(|world| world.nodes["node2"].secrets.clone().expect("secrets"));
     assert!(secrets.values().any(|value| value == "canary"), "{done}");
+    assert!(secrets.iter().any(|(name, value)| name.contains("cipher") && value == "canary phrase"));
     let repo = &stage.luci.app.repo;
     let stored =
         format!("{:?}{:?}", repo.recent_tasks(9).await.unwrap(), repo.audit(&Default::default(), 50).await.unwrap());
@@ -93,6 +101,35 @@ async fn restore_needs_a_zone_the_shown_review_and_the_typed_name() {
     stage.run_task("/restore", "/restore", &confirmed(TARGET.0, "db")).await;
     assert_eq!(stage.restores(), [WorkKind::Restore { target_us: Some(TARGET.1) }]);
     assert!(stage.conf("node1").contains("restored=\""));
+}
+
+#[tokio::test]
+async fn running_restore_is_canceled_before_it_replaces_the_data() {
+    let mut stage = with_backups().await;
+    stage.fake.change(|world| world.databases.backups.is_slow = true);
+    let mut admin = Script::new(&stage.luci, Role::Administrator).await;
+    let (_, task) = admin.ask("POST", &format!("{API}/restore"), json!({ "time": TARGET.0, "confirm": "db" })).await;
+    let page = format!("/tasks/{}", task["id"].as_str().unwrap());
+    assert!(stage.browser.wait_for(&page, "eplaying the log").await.text().contains("Cancel task"));
+    stage.done(&page, &format!("{page}/give-up"), &[]).await;
+    let discarded = async {
+        while !stage.fake.change(|world| world.databases.backups.work.contains(&WorkKind::Discard)) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), discarded).await.expect("the node ends its work");
+    assert!(!stage.conf("node1").contains("restored="));
+}
+
+#[tokio::test]
+async fn restore_offers_one_table_first_and_the_period_is_untested_until_a_test_has_passed() {
+    let mut stage = with_backups().await;
+    assert!(stage.conf("node1").contains("backup_test=\"weekly\""));
+    let page = stage.browser.wait_for(&format!("{DB}/restore"), "(untested)").await.body;
+    assert!(page.find("/test-restore?stay=2h").unwrap() < page.find("restore-form").unwrap());
+    assert!(stage.browser.get(&format!("{DB}/test-restore?stay=2h")).await.body.contains("value=\"2h\""));
+    stage.run_task("/test-restore", "/test-restore", &[]).await;
+    assert!(!stage.browser.wait_for(DB, "passed on node2").await.body.contains("(untested)"));
 }
 
 #[tokio::test]

@@ -35,6 +35,8 @@ pub struct Databases {
 pub struct Backups {
     pub has_other_archiver: bool,
     pub work: Vec<WorkKind>,
+    /// A restore does not end.
+    pub is_slow: bool,
     last: Option<StoredBackup>,
     tests: BTreeMap<String, RestoreTest>,
 }
@@ -60,7 +62,8 @@ async fn inspect_repository(State(server): State<Server>) -> Json<RepositoryFact
     let backups = &world.databases.backups;
     let (system, version) = ("7".to_owned(), "15".to_owned());
     let (stored, periods) = (backups.last.iter().cloned().collect(), backups.periods());
-    let catalog = Catalog { system: system.clone(), version: version.clone(), backups: stored, periods };
+    let catalog =
+        Catalog { system: system.clone(), version: version.clone(), backups: stored, periods, ..Catalog::default() };
     Json(RepositoryFacts {
         program: Some("2.45".into()),
         catalog: backups.work.contains(&WorkKind::Prepare).then_some(catalog),
@@ -69,6 +72,7 @@ async fn inspect_repository(State(server): State<Server>) -> Json<RepositoryFact
         directory: "/var/lib/postgresql/15/main".into(),
         free_bytes: 90 << 30,
         has_other_archiver: backups.has_other_archiver,
+        has_options: true,
         now: now(),
         ..RepositoryFacts::default()
     })
@@ -82,10 +86,13 @@ async fn work(State(server): State<Server>, Json(Work { kind, .. }): Json<Work>)
         if kind == WorkKind::BackUp {
             backups.last = Some(StoredBackup { started: at, finished: at, size_bytes: 40 << 20, ..Default::default() });
         } else if matches!(kind, WorkKind::Test { .. }) {
-            let test = RestoreTest { at, duration_ms: 4200, last_commit: Some(at), failure: None };
+            let test = RestoreTest { at, duration_ms: 4200, last_commit: Some(at), ..RestoreTest::default() };
             backups.tests.insert(server.name.clone(), test);
         }
     });
+    if matches!(kind, WorkKind::Restore { .. }) && server.fake.change(|world| world.databases.backups.is_slow) {
+        return Json(WorkState::Running { text: "replaying the log".into() });
+    }
     Json(WorkState::Done { text: Default::default(), at })
 }
 

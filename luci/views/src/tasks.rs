@@ -127,6 +127,7 @@ pub struct TaskPanel {
     pub is_checked: bool,
     /// What the task waits for before its next step.
     pub in_line: Option<Text>,
+    pub can_cancel_running: bool,
     pub can_hand_back: bool,
     /// The label and the address of the next step of the cluster's setup.
     pub next: Option<(Text, String)>,
@@ -166,6 +167,7 @@ impl TaskPanel {
             outcome: outcome(steps),
             stopping: false,
             is_checked: app::tasks::is_checked(steps),
+            can_cancel_running: app::tasks::can_cancel_running(task, steps),
             in_line: steps
                 .iter()
                 .find(|step| step.state != StepState::Done)

@@ -5,11 +5,22 @@
 
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::process;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+static IS_OUTPUT_OPTIONAL: AtomicBool = AtomicBool::new(false);
+
+/// From now on, the program continues without its output.
+pub(crate) fn outlive_terminal() {
+    IS_OUTPUT_OPTIONAL.store(true, Ordering::Relaxed);
+}
 
 /// Writes data to stdout. Exits on errors.
 pub fn print(text: &str) {
     let mut stdout = io::stdout().lock();
     let Err(error) = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) else { return };
+    if IS_OUTPUT_OPTIONAL.load(Ordering::Relaxed) {
+        return;
+    }
     if error.kind() == io::ErrorKind::BrokenPipe {
         process::exit(0);
     }

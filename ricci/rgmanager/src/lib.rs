@@ -74,7 +74,7 @@ mod warm_up;
 mod watchdog;
 mod withdrawal;
 
-pub use databases::BackupWork;
+pub use databases::{BackupRequest, BackupWork};
 pub use watchdog::has_watchdog;
 
 /// Reads a text as what systemctl prints and as what the kernel reports. Only for tests with damaged text.

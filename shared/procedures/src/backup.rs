@@ -6,7 +6,7 @@ use std::time::Duration;
 use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::setup::databases::backups::{
-    self, BackupEntries, RepositoryQuery, RepositoryReport, Setup, Work, WorkKind, WorkState, words,
+    self, BackupEntries, RepositoryQuery, RepositoryReport, Setup, Work, WorkKind, WorkState, Writer, words,
 };
 use management::setup::databases::{Review, words::bytes_text};
 use serde::{Deserialize, Serialize};
@@ -88,10 +88,36 @@ pub(crate) async fn carry_out(ctx: &Context<'_>, node: &NodeName, work: &Work) -
     Err(Failure::refused(sentence!("no progress: {text}", text = shown)))
 }
 
-/// Stores the secret key that the user has entered.
+/// Another cluster that still writes to the repository. If one wrote just now, waits whether it does so again.
+pub(crate) async fn find_rival(
+    cluster: &dyn Cluster,
+    reports: &[RepositoryReport],
+    query: &RepositoryQuery,
+) -> Option<Writer> {
+    let earlier = backups::other_writer(reports)?;
+    let (node, facts) = reports.iter().find_map(|report| Some((&report.node, report.facts.as_ref().ok()?)))?;
+    let left_ms = Writer::GONE_AFTER_MS.saturating_sub(facts.now.0.saturating_sub(earlier.at.0));
+    let deadline = cluster.deadline(Duration::from_millis(left_ms));
+    while !deadline.has_passed(cluster) {
+        cluster.wait(deadline.left(cluster).min(LOOK_EVERY * 3), None).await;
+        let catalog = cluster.call(node, calls::INSPECT_REPOSITORY, query).await.ok().and_then(|facts| facts.catalog);
+        let mut writers = catalog.into_iter().flat_map(|catalog| catalog.writers);
+        if let Some(rival) = writers.find(|it| it.lineage == earlier.lineage && it.at != earlier.at) {
+            return Some(rival);
+        }
+    }
+    None
+}
+
+/// Stores the secret key and the passphrase that the user has entered.
 pub(crate) async fn store_key(ctx: &Context<'_>, setup: &Setup, nodes: &[NodeName]) -> Result<Text> {
     let lost = || Failure::refused(sentence!("the secret key was not saved with this task; start a new task"));
-    store_secrets(ctx, setup.new_secret.as_slice(), nodes, &|| ctx.task.secret(ctx.step).ok_or_else(lost)).await
+    let (secrets, mut text) = (ctx.task.secret(ctx.step).unwrap_or_default(), Text::default());
+    for (line, (_, name)) in setup.new_secrets().into_iter().enumerate() {
+        let value = || secrets.lines().nth(line).map(str::to_owned).ok_or_else(lost);
+        text = store_secrets(ctx, std::slice::from_ref(name), nodes, &value).await?;
+    }
+    Ok(text)
 }
 
 /// The present backups of a database.
@@ -102,7 +128,7 @@ async fn configured(cluster: &dyn Cluster, service: &ServiceName) -> Result<Setu
 
 impl BackUp {
     /// Checks new or changed backups on the nodes. There are no steps if the review has errors. The task needs
-    /// `entries.secret_key()` as the secret of its first step.
+    /// `entries.secrets()` as the secret of its first step.
     pub async fn plan(
         cluster: &dyn Cluster,
         service: &ServiceName,
@@ -116,8 +142,10 @@ impl BackUp {
         require_in_service(cluster, &nodes).await?;
         let primary = primary(cluster, service).await?;
         nodes.sort_by_key(|node| *node != primary);
-        let reports = inspect(cluster, &nodes, &setup.query(entries.secret_key())).await;
-        let review = backups::review_setup(database, &setup, &reports);
+        let query = setup.query(entries.secrets());
+        let reports = inspect(cluster, &nodes, &query).await;
+        let rival = if setup.is_repository_of(database) { None } else { find_rival(cluster, &reports, &query).await };
+        let review = backups::review_setup(database, &setup, &reports, rival.as_ref());
         if review.has_errors() {
             return Ok((review, None));
         }
@@ -138,7 +166,7 @@ impl BackUp {
     }
 
     fn edits(&self, text: &str) -> Vec<Edit> {
-        let edit = |setup| backups::edit(&Document::parse(text).0, &self.service, setup, &[]);
+        let edit = |setup| backups::edit(&Document::parse(text).0, &self.service, setup);
         self.setup.as_ref().map(edit).unwrap_or_default()
     }
 
@@ -161,8 +189,12 @@ impl BackUp {
         let (cluster, mut shown) = (ctx.cluster, Text::default());
         // The primary begins the first backup by itself.
         let number = if self.setup.is_some() && !ctx.step.has_begun { ctx.task.started().0 } else { u64::MAX };
-        let work =
-            Work { repository: configured(cluster, &self.service).await?.query(None), number, kind: WorkKind::BackUp };
+        let work = Work {
+            repository: configured(cluster, &self.service).await?.query(None),
+            number,
+            kind: WorkKind::BackUp,
+            options: Default::default(),
+        };
         let (deadline, mut patience) = (cluster.deadline(WORK_WAIT), cluster.deadline(BEGIN_WAIT));
         let (mut asked, mut since) = (None, None);
         while !deadline.has_passed(cluster) && !patience.has_passed(cluster) {
@@ -218,7 +250,7 @@ impl Procedure for BackUp {
     fn stages(&self) -> Vec<Stage<Step>> {
         let mut stages = Vec::new();
         if let Some(setup) = &self.setup {
-            stages.extend(setup.new_secret.as_ref().map(|_| Stage::once(Step::Passwords)));
+            stages.extend(setup.new_secrets().first().map(|_| Stage::once(Step::Passwords)));
             stages.extend([Stage::once(Step::Prepare), Stage::on(Step::Reach, &self.nodes), Stage::once(Step::Save)]);
         }
         stages.extend(self.makes_backup.then(|| Stage::once(Step::BackUp)));
@@ -235,7 +267,12 @@ impl Procedure for BackUp {
             (Step::BackUp, _) | (_, None) => self.back_up(ctx).await,
             (Step::Passwords, Some(setup)) => store_key(ctx, setup, &self.nodes).await,
             (Step::Prepare, Some(setup)) => {
-                let work = Work { repository: setup.query(None), number: 0, kind: WorkKind::Prepare };
+                let work = Work {
+                    repository: setup.query(None),
+                    number: 0,
+                    kind: WorkKind::Prepare,
+                    options: Default::default(),
+                };
                 Ok(carry_out(ctx, &primary(ctx.cluster, &self.service).await?, &work).await?.0)
             }
             (Step::Reach, Some(setup)) => Self::reach(ctx, setup).await,

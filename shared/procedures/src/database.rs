@@ -90,7 +90,9 @@ pub(crate) async fn follow(ctx: &Context<'_>, service: &ServiceName) -> Result<T
 pub(crate) async fn answer(ctx: &Context<'_>, service: &ServiceName) -> Result<Text> {
     let start = Start { ctx, service };
     let answer = start.run().await?;
-    let is_settled = |own: &ServiceStatus| own.database.as_ref().is_none_or(|it| it.protection != Protection::Alone);
+    let is_settled = |own: &ServiceStatus| {
+        own.database.as_ref().is_none_or(|it| it.protection != Protection::Alone || it.copies.len() < 2)
+    };
     start.until(PROTECTION_WAIT, &is_settled).await?;
     let database = start.until(Duration::ZERO, &|_| true).await?.and_then(|own| own.database);
     Ok(Text::clauses([answer].into_iter().chain(database.map(|database| words::protection(&database).into()))))

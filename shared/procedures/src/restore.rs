@@ -8,25 +8,28 @@ use std::time::Duration;
 
 use calls::claims::Claim;
 use management::formats::period::Clock;
-use management::setup::databases::backups::{self, RestoreEntries, RestoreReview, Restoring, Setup, Work, WorkKind};
+use management::setup::databases::backups::{
+    self, Configuration, RepositoryQuery, RestoreEntries, RestoreOptions, RestoreReview, Restoring, Setup, Work,
+    WorkKind,
+};
 use management::setup::databases::words;
 use serde::{Deserialize, Serialize};
 use shared::conf::backup::RESTORED;
 use shared::conf::{Document, Edit};
-use shared::ids::{NodeName, ServiceName};
+use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{Command, CopyRole, ServiceStatus};
+use shared::status::{Command, CopyRole, DatabaseStatus, ServiceStatus};
 use shared::text::ServiceState;
 
-use crate::backup::{carry_out, database, inspect, primary, store_key};
+use crate::backup::{carry_out, database, find_rival, inspect, primary, store_key};
 use crate::cluster::{Cluster, View, check_edits, model};
 use crate::context::{Context, LOOK_EVERY, saved};
 use crate::database::{answer, follow, require_in_service};
 use crate::failure::{Failure, Result};
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::Start;
-use crate::task::Note;
+use crate::task::{Note, Wish};
 
 /// A stop writes all changed pages, and a start syncs all files.
 const SERVER_WAIT: Duration = Duration::from_secs(1800);
@@ -36,6 +39,8 @@ const REQUEST_EVERY: Duration = Duration::from_secs(10);
 const FAILURE_WAIT: Duration = Duration::from_secs(60);
 /// Whether this task has stopped the service.
 const HAS_STOPPED: Note<'static> = Note::OfStep("restore-replace", None);
+/// The term of the database and the time, when its data was replaced.
+const REPLACED: Note<'static> = Note::OfStep("restore-promote", None);
 
 steps! {
     Passwords = "service-passwords": "Store the passwords",
@@ -63,6 +68,11 @@ pub struct Restore {
     others: Vec<NodeName>,
     /// The primary may have commits before the target that are not archived yet.
     flushes: bool,
+    #[serde(default)]
+    options: RestoreOptions,
+    /// From the repository, for fresh nodes.
+    #[serde(default)]
+    configuration: Box<Configuration>,
 }
 
 fn refuse_frozen(view: &View, service: &ServiceName) -> Result<()> {
@@ -74,7 +84,7 @@ fn refuse_frozen(view: &View, service: &ServiceName) -> Result<()> {
 
 impl Restore {
     /// Checks a restore, or with `is_test` a test of one. `clock` reads the entered time. There are no steps if the
-    /// review has errors. The task needs `entries.backup.secret_key()` as the secret of its first step.
+    /// review has errors. The task needs `entries.backup.secrets()` as the secret of its first step.
     pub async fn plan(
         cluster: &dyn Cluster,
         service: &ServiceName,
@@ -87,6 +97,7 @@ impl Restore {
         let (own, configured) = backups::find(&conf, service)?;
         let (target_us, chosen) = (entries.target_us(clock, is_test)?, entries.node(&conf, own)?);
         let setup = entries.backup.parse(configured, cluster.unique())?;
+        let (stay_s, is_clone) = (entries.stay_s(is_test)?, entries.clone && !is_test);
         if !is_test {
             refuse_frozen(&view, service)?;
         }
@@ -99,14 +110,34 @@ impl Restore {
         nodes.truncate(if is_test { 1 } else { nodes.len() });
         let none = || Failure::refused(sentence!("no node with a copy of {name} is in service", name = service.bare()));
         let (node, others) = nodes.split_first().ok_or_else(none)?;
-        let reports = inspect(cluster, &nodes, &setup.query(entries.backup.secret_key())).await;
+        let query = RepositoryQuery { only_reads: is_test || is_clone, ..setup.query(entries.backup.secrets()) };
+        let reports = inspect(cluster, &nodes, &query).await;
+        let rival = if query.only_reads { None } else { find_rival(cluster, &reports, &query).await };
         // Reinstalled nodes have the repository in cluster.conf, but an empty database.
         let mut answers = reports.iter().filter_map(|report| report.facts.as_ref().ok());
         let has_other =
             answers.any(|it| it.system.as_ref().zip(it.catalog.as_ref()).is_some_and(|(own, it)| *own != it.system));
         let is_archiving = primary.is_some() && setup.is_repository_of(configured) && !has_other;
-        let restoring =
-            Restoring { database: configured, setup: &setup, target_us, is_test, is_archiving, absent: &absent };
+        let former_writer = backups::other_writer(&reports).filter(|_| !query.only_reads).map(|it| (it.lineage, it.at));
+        let catches_up = is_archiving && !is_test && target_us.is_none();
+        let options = RestoreOptions { is_clone, catches_up, stay_s, former_writer };
+        // Machines from one image have the same system identifier.
+        let last_writer =
+            reports.iter().find_map(|report| report.facts.as_ref().ok()?.catalog.as_ref()?.writers.last());
+        let is_of_others = !setup.is_repository_of(configured) && last_writer == backups::other_writer(&reports);
+        let is_fresh =
+            has_other || is_of_others || status.is_some_and(|it| it.term == 0 && configured.backup().is_none());
+        let restoring = Restoring {
+            database: configured,
+            setup: &setup,
+            target_us,
+            is_test,
+            is_archiving,
+            absent: &absent,
+            options,
+            rival: rival.as_ref(),
+            is_fresh,
+        };
         let review = backups::review_restore(restoring, &reports);
         if review.review.has_errors() {
             return Ok((review, None));
@@ -124,22 +155,26 @@ impl Restore {
             is_test,
             number: cluster.now().0.max(configured.restored().saturating_add(1)),
             others: others.iter().filter(|node| !has_other_data(node)).cloned().collect(),
-            flushes: is_archiving && (target_us.is_some() || !is_test),
+            flushes: is_archiving && (target_us.is_some() || stay_s.is_some() || !is_test),
+            options,
+            configuration: Box::new(restoring.configuration(&reports).unwrap_or_default()),
             setup,
         };
-        check_edits(&text, &restore.edits(&text, false))?;
+        check_edits(&text, &restore.edits(&text, false)?)?;
         Ok((review, Some(restore)))
     }
 
     /// `is_new`: the database has never had a primary, so only its source can get one.
-    fn edits(&self, text: &str, is_new: bool) -> Vec<Edit> {
+    fn edits(&self, text: &str, is_new: bool) -> Result<Vec<Edit>> {
         let mut more = vec![(RESTORED, self.number.to_string())];
         more.extend(is_new.then(|| ("source", self.node.to_string())));
-        backups::edit(&Document::parse(text).0, &self.service, &self.setup, &more)
+        let added = self.configuration.clone().missing_in(backups::find(&model(text)?, &self.service)?.1);
+        let setup = (!self.options.is_clone).then_some(&self.setup);
+        Ok(backups::restore_edit(&Document::parse(text).0, &self.service, setup, &added, &more))
     }
 
     fn work(&self, kind: WorkKind) -> Work {
-        Work { repository: self.setup.query(None), number: self.number, kind }
+        Work { repository: self.setup.query(None), number: self.number, kind, options: self.options }
     }
 
     async fn on_node(&self, ctx: &Context<'_>, kind: WorkKind) -> Result<Text> {
@@ -182,6 +217,14 @@ impl Restore {
     /// Starts the service again with its present data, if this task has stopped it.
     async fn resume(&self, ctx: &Context<'_>) -> Result<()> {
         if ctx.recall(HAS_STOPPED).await? == Some(true) && !self.is_saved(&ctx.cluster.conf().await?)? {
+            // The cluster refuses the request while the service stops.
+            let is_busy = |view: View| {
+                view.live().and_then(|it| it.service(&self.service)).is_some_and(|it| it.request.is_some())
+            };
+            let deadline = ctx.cluster.deadline(FAILURE_WAIT);
+            while is_busy(ctx.cluster.view().await) && !deadline.has_passed(ctx.cluster) {
+                ctx.cluster.wait(LOOK_EVERY / 4, None).await;
+            }
             ctx.request(Command::Enable { service: self.service.clone(), on: None, by_domain: true }).await?;
             ctx.keep(HAS_STOPPED, &false).await?;
         }
@@ -193,22 +236,41 @@ impl Restore {
         if self.is_saved(&ctx.cluster.conf().await?)? {
             return Ok(saved(None));
         }
+        if ctx.is_resumed || ctx.step.has_begun {
+            // If the restore must be repeated, the database still runs meanwhile.
+            self.on_node(ctx, WorkKind::Restore { target_us: self.target_us }).await?;
+        }
         self.stop(ctx).await?;
         self.on_node(ctx, WorkKind::Release { target_us: self.target_us }).await?;
-        let is_new = database(&ctx.cluster.view().await, &self.service).is_some_and(|database| database.term == 0);
+        if ctx.task.wish().await? == Wish::Cancel {
+            return Err(Failure::Canceled);
+        }
+        let term = database(&ctx.cluster.view().await, &self.service).map(|database| database.term);
+        ctx.keep(REPLACED, &(term.unwrap_or_default(), ctx.cluster.now())).await?;
+        let is_new = term == Some(0);
         let target = backups::words::target(self.target_us);
         let message = sentence!("{name} restored up to {target}", name = self.service.bare(), target);
-        let edits = |text: &str| self.is_saved(text).map(|_| self.edits(text, is_new));
+        let edits = |text: &str| self.is_saved(text).and_then(|_| self.edits(text, is_new));
         ctx.change_conf(message, &edits).await.map(saved)
     }
 
-    /// The engine may ask for the commits of the former primary. Giving them up is what a restore is.
-    async fn promote(&self, ctx: &Context<'_>) -> Result<Text> {
+    /// Whether no copy has been promoted since this term. The node with the restored data would know of it.
+    fn is_still_in(&self, term: u64, database: &DatabaseStatus) -> bool {
+        let is_present = database.copies.iter().any(|copy| copy.node == self.node && copy.role != CopyRole::Offline);
+        term > 0 && database.term == term && is_present
+    }
+
+    /// The engine may ask for the commits of the former primary. Giving them up is what a restore is, but only until
+    /// the restored database has run. A cancellation does not end this, because it would leave the service down.
+    async fn promote(&self, ctx: &Context<'_>, limit: Duration) -> Result<Text> {
+        let (term, replaced): (u64, Time) = ctx.recall(REPLACED).await?.unwrap_or_default();
+        let is_at_once =
+            !ctx.step.has_begun && Duration::from_millis(ctx.cluster.now().since_ms(replaced)) < REQUEST_EVERY;
         let (cluster, service, text) = (ctx.cluster, &self.service, ctx.cluster.conf().await?);
         if !self.is_saved(&text)? {
             return Err(Failure::refused(sentence!("cluster.conf no longer has this restore; start a new one")));
         }
-        let (version, deadline) = (model(&text)?.version, cluster.deadline(SERVER_WAIT));
+        let (version, deadline) = (model(&text)?.version, cluster.deadline(limit));
         let (mut pause, mut patience) = (cluster.deadline(Duration::ZERO), cluster.deadline(FAILURE_WAIT));
         let mut state = Text::from("waiting for status from the cluster");
         while !deadline.has_passed(cluster) && !patience.has_passed(cluster) {
@@ -227,6 +289,12 @@ impl Restore {
                 {
                     patience = cluster.deadline(FAILURE_WAIT);
                 }
+                if database.can_accept_loss && !is_at_once && !self.is_still_in(term, database) {
+                    return Err(Failure::refused(sentence!(
+                        "{name} may have new commits on a missing node. Bring it back, or run: clusvcadm --accept-loss {name}",
+                        name = service.bare()
+                    )));
+                }
                 let command = match own.state {
                     _ if database.can_accept_loss => Some(Command::AcceptLoss { service: service.clone() }),
                     ServiceState::Disabled if own.request.is_none() => {
@@ -241,7 +309,7 @@ impl Restore {
                     pause = cluster.deadline(if is_enable { LOOK_EVERY } else { REQUEST_EVERY });
                 }
             }
-            ctx.wait(LOOK_EVERY, Some(view.revision)).await?;
+            cluster.wait(LOOK_EVERY, Some(view.revision)).await;
         }
         Err(Failure::refused(sentence!("{name} did not start: {cause}", name = service.bare(), cause = state)))
     }
@@ -259,7 +327,8 @@ impl Procedure for Restore {
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {
-        let mut stages: Vec<_> = self.setup.new_secret.iter().map(|_| Stage::once(Step::Passwords)).collect();
+        let mut stages: Vec<_> =
+            self.setup.new_secrets().iter().take(1).map(|_| Stage::once(Step::Passwords)).collect();
         stages.extend(self.flushes.then(|| Stage::once(Step::Flush)));
         if self.is_test {
             stages.push(Stage::at(Step::Test, &self.node));
@@ -297,7 +366,7 @@ impl Procedure for Restore {
                 }
                 result => result,
             },
-            Step::Promote => self.promote(ctx).await,
+            Step::Promote => self.promote(ctx, SERVER_WAIT).await,
             Step::Copy => follow(ctx, &self.service).await,
             Step::Start => answer(ctx, &self.service).await,
         }
@@ -305,6 +374,12 @@ impl Procedure for Restore {
 
     async fn undo(&self, ctx: &Context<'_>) -> Result<()> {
         if self.is_saved(&ctx.cluster.conf().await?).unwrap_or(true) {
+            // The data is replaced, so the service can only start with the restored data.
+            let replaced: Option<(u64, Time)> = ctx.recall(REPLACED).await?;
+            let term = database(&ctx.cluster.view().await, &self.service).map(|database| database.term);
+            if replaced.is_some_and(|(earlier, _)| Some(earlier) == term) {
+                self.promote(ctx, FAILURE_WAIT).await?;
+            }
             return Ok(());
         }
         self.resume(ctx).await?;

@@ -14,6 +14,10 @@ pub const PREFIX: &str = "backup_";
 pub const REPOSITORY: &str = "backup_repository";
 /// The secret key of S3.
 pub const SECRET: &str = "backup_secret";
+/// The passphrase of an encrypted repository.
+pub const PASSPHRASE: &str = "backup_cipher_secret";
+/// Whether the cluster tests restores by itself.
+pub const TEST: &str = "backup_test";
 /// The number of the last restore. Data from before that restore is no copy of the database.
 pub const RESTORED: &str = "restored";
 /// Settings of the server that backups take over.
@@ -32,6 +36,10 @@ pub struct Backup {
     pub schedule: Schedule,
     /// Any time within so many days can be restored.
     pub keep_days: u32,
+    /// `None`: the administrator has not decided, so there are no tests.
+    pub tests_weekly: Option<bool>,
+    /// The passphrase, or a reference to it.
+    pub passphrase: Option<String>,
 }
 
 /// A repository of pgBackRest.
@@ -127,6 +135,15 @@ fn days(text: &str) -> Option<u32> {
     count.parse::<u32>().ok()?.checked_mul(unit).filter(|days| (1..=KEEP_DAYS_MAX).contains(days))
 }
 
+/// Reads yes or no.
+pub fn switch(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "yes" | "1" | "true" | "on" => Some(true),
+        "no" | "0" | "false" | "off" => Some(false),
+        _ => None,
+    }
+}
+
 struct Fields<'a>(&'a BTreeMap<String, String>);
 
 impl Fields<'_> {
@@ -192,7 +209,15 @@ impl Backup {
             field: "keep",
             hint: sentence!("enter 1 to {max} days, such as 14d or 4w", max = KEEP_DAYS_MAX),
         })?;
-        Ok(Some(Self { repository, schedule, keep_days }))
+        let tests_weekly = fields.text("test").map(|text| {
+            let is_weekly = text.eq_ignore_ascii_case("weekly").then_some(true);
+            is_weekly.or(switch(text)).ok_or_else(|| Fault { field: "test", hint: sentence!("enter weekly or off") })
+        });
+        let (tests_weekly, passphrase) = (tests_weekly.transpose()?, fields.text("cipher_secret").map(str::to_owned));
+        if passphrase.as_ref().is_some_and(|text| !super::sealed::is_value(text)) {
+            return Err(Fault { field: "cipher_secret", hint: sentence!("enter the passphrase, on one line") });
+        }
+        Ok(Some(Self { repository, schedule, keep_days, tests_weekly, passphrase }))
     }
 
     /// The attributes that `read` reads.
@@ -202,11 +227,23 @@ impl Backup {
             ("schedule", self.schedule.to_string()),
             ("keep", format!("{}d", self.keep_days)),
         ];
+        fields.extend(self.tests_weekly.map(|is_on| ("test", if is_on { "weekly" } else { "off" }.to_owned())));
+        fields.extend(self.passphrase.clone().map(|passphrase| ("cipher_secret", passphrase)));
         if let Storage::S3(Bucket { endpoint, region, key_id, secret, ca_file, .. }) = self.repository.storage.clone() {
             fields.extend([("endpoint", endpoint), ("region", region), ("key_id", key_id), ("secret", secret)]);
             fields.extend(ca_file.map(|file| ("ca_file", file)));
         }
         fields.into_iter().map(|(field, value)| (format!("{PREFIX}{field}"), value)).collect()
+    }
+}
+
+impl Repository {
+    /// Its place without the login. Buckets of one name can be on several servers.
+    pub fn identity(&self) -> String {
+        match &self.storage {
+            Storage::S3(bucket) => format!("{self} at {}", bucket.endpoint),
+            Storage::Folder | Storage::Ssh { .. } => self.to_string(),
+        }
     }
 }
 

@@ -343,6 +343,8 @@ pub const DATABASE: Element = element(
             .example("/mnt/backup"),
         text("backup_schedule", "When a backup is made, in the time zone of the primary.").default("daily 02:00"),
         text("backup_keep", "How far back a restore must be possible, in days or weeks.").default("14d"),
+        text("backup_test", "With weekly, a standby tests a restore. With off, untested backups are accepted."),
+        text("backup_cipher_secret", "The passphrase of an encrypted repository."),
         text("backup_endpoint", "The HTTPS server of S3.").example("s3.eu-central-1.amazonaws.com"),
         text("backup_region", "The region of S3.").default("us-east-1"),
         text("backup_key_id", "The ID of the access key of S3."),

@@ -29,6 +29,15 @@ pub struct BackupStatus {
     pub waiting_files: u64,
     /// Log is missing after the last backup, so later times cannot be restored until the next one.
     pub has_hole: bool,
+    /// While the archive is stuck: how long the room on the disk of the primary lasts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub room_minutes: Option<u64>,
+    /// When the last test restore from this repository ended, if it passed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tested: Option<Time>,
+    /// Whether a standby tests restores. Absent until the administrator has decided.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tests_weekly: Option<bool>,
 }
 
 /// Both ends can be restored.
@@ -62,7 +71,7 @@ pub struct BackupFailure {
 }
 
 /// The result of a restore into a scratch folder.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize, JsonSchema)]
 pub struct RestoreTest {
     /// When it ended.
     pub at: Time,
@@ -71,6 +80,18 @@ pub struct RestoreTest {
     pub last_commit: Option<Time>,
     /// `None`: it passed.
     pub failure: Option<String>,
+    /// Of pgBackRest and PostgreSQL.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// A test restore that stays for a while, read-only and on a local socket.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct OpenRestore {
+    pub until: Time,
+    /// Dumps a table from it.
+    pub command: String,
 }
 
 impl DatabaseStatus {
@@ -78,6 +99,15 @@ impl DatabaseStatus {
     pub fn backup(&self) -> Option<&BackupStatus> {
         let copies = self.copies.iter().filter(|copy| self.primary.as_ref().is_none_or(|node| *node == copy.node));
         copies.filter_map(|copy| copy.figures.backup.as_deref()).max_by_key(|backup| backup.checked)
+    }
+
+    /// When a test restore from the present repository passed, unless a later one has failed.
+    pub fn tested(&self) -> Option<Time> {
+        let recorded = self.backup().and_then(|backup| backup.tested);
+        match self.restore_test().filter(|(_, test)| Some(test.at) > recorded) {
+            Some((_, test)) => test.failure.is_none().then_some(test.at),
+            None => recorded,
+        }
     }
 
     /// The last test on any member.

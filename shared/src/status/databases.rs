@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{BackupStatus, RestoreTest};
+use super::{BackupStatus, OpenRestore, RestoreTest};
 use crate::conf::database::{DatabaseKind, ReplicationMode};
 use crate::ids::{NodeName, Time};
 use crate::sentence;
@@ -133,6 +133,11 @@ pub struct CopyFigures {
     /// The last one on this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore_test: Option<Box<RestoreTest>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub open_restore: Option<Box<OpenRestore>>,
+    /// Restored data has been waiting beside the stopped copy for a while.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_unfinished_restore: bool,
 }
 
 /// A setting of one copy that is not in cluster.conf.

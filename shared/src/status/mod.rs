@@ -23,7 +23,7 @@ use crate::sentence::Sentence;
 use crate::watch::Watch;
 
 pub use alarms::{Alarm, AlarmKind};
-pub use backups::{BackupFailure, BackupStatus, RestorablePeriod, RestoreTest, StoredBackup};
+pub use backups::{BackupFailure, BackupStatus, OpenRestore, RestorablePeriod, RestoreTest, StoredBackup};
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
 pub use databases::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, LocalSetting, Protection};
 pub use evidence::{

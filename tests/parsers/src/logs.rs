@@ -2,17 +2,21 @@
 
 use management::formats::masking::Mask;
 use management::formats::period::{Clock, HOUR_US, Period, time_text};
+use management::formats::point_in_time;
 use management::wire::logs::{LogQuery, Record, Selection};
 use management::wire::usage::{Counters, Tables};
 
 const CANARY: &str = "Zq7-canary";
 
-const SAMPLES: [&str; 7] = [
+const SAMPLES: [&str; 10] = [
     r#"{"__REALTIME_TIMESTAMP":"1797617137309999","PRIORITY":"4","_SYSTEMD_UNIT":"rgmanager.service","MESSAGE":"service:web: \u001b[1mpasswd='a'"}"#,
     r#"{"__REALTIME_TIMESTAMP":"17","_PID":"1","UNIT":"a.service","SYSLOG_IDENTIFIER":["a","b"],"MESSAGE":[104,255]}"#,
     r#"run --password x {\"api_key\": \"y\"} to postgres://me:z@db/x secret=&quot;w&quot;"#,
     "2026-11-21T03:00:00.25+08:00",
     "2 hours ago",
+    "Thu Nov  5 10:00:00 PM CET 2026",
+    "yesterday 9:14",
+    "21.11.2026 03:00 GMT+8",
     "1797617137309",
     "cpu  1 2 3 4 5 6 7 8\ncpu0 1\nMemTotal: 9 kB\nMemAvailable: 3 kB\npgpgin 7\n  eth0: 1 2 3 4 5 6 7 8 9\n",
 ];
@@ -34,6 +38,10 @@ pub(crate) fn check(text: &str) {
     let until = |text: &str| Period::parse("", text, HOUR_US, Clock::utc(1_797_617_137_309_999)).ok()?.until_us;
     if let Some(at_us) = until(text) {
         assert_eq!(until(&time_text(at_us)), Some(at_us), "what was written is read otherwise");
+    }
+    let target = |text: &str| point_in_time::read(text, Clock::utc(1_797_617_137_309_999)).ok();
+    if let Some(at_us) = target(text) {
+        assert_eq!(target(&time_text(at_us)), Some(at_us), "what was written is read otherwise");
     }
 
     let counters = Counters::read(Tables { stat: text, meminfo: text, vmstat: text, net_dev: text }, |_| true);

@@ -14,9 +14,9 @@ use super::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 
 /// Pages show the times of the browser, and the nodes have their own zone. A guess could restore the wrong hour.
-fn clock_for(time: &str) -> Result<Clock, AppError> {
+fn clock_for(entries: &RestoreEntries) -> Result<Clock, AppError> {
     let utc = Clock::utc(crate::clock::now_ms().unsigned_abs() * 1000);
-    if utc.read(time) != (Clock { offset_s: |_| 3600, ..utc }).read(time) {
+    if entries.target_us(utc, true)? != entries.target_us(Clock { offset_s: |_| 3600, ..utc }, true)? {
         return Err(AppError::field("time", sentence!("add the time zone, such as UTC or +01:00")));
     }
     Ok(utc)
@@ -48,7 +48,7 @@ impl App {
         let (review, plan) = self.review_backups(cluster, service, entries).await?;
         let Some(plan) = plan else { return Ok((review, None)) };
         let start = Start::new(plan, "set-backups", service.as_str(), changes(&review));
-        let task = self.start(who, cluster, Start { secret: entries.secret_key().map(str::to_owned), ..start }).await?;
+        let task = self.start(who, cluster, Start { secret: entries.secrets(), ..start }).await?;
         Ok((review, Some(task)))
     }
 
@@ -66,7 +66,7 @@ impl App {
         entries: &RestoreEntries,
         is_test: bool,
     ) -> Result<(RestoreReview, Option<Restore>), AppError> {
-        Ok(Box::pin(Restore::plan(&self.reach(cluster), service, entries, clock_for(&entries.time)?, is_test)).await?)
+        Ok(Box::pin(Restore::plan(&self.reach(cluster), service, entries, clock_for(entries)?, is_test)).await?)
     }
 
     /// Starts what `review_restore` has planned for these entries. Returns the ID of the task.
@@ -79,6 +79,6 @@ impl App {
     ) -> Result<String, AppError> {
         let (service, action) = (plan.service.clone(), if plan.is_test { "test-restore" } else { "restore-database" });
         let start = Start::new(plan, action, service.as_str(), changes(review));
-        self.start(who, cluster, Start { secret: entries.backup.secret_key().map(str::to_owned), ..start }).await
+        self.start(who, cluster, Start { secret: entries.backup.secrets(), ..start }).await
     }
 }

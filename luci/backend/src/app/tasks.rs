@@ -53,6 +53,13 @@ pub fn is_in_line(task: &Task, steps: &[Step]) -> bool {
         && next.is_some_and(|step| step.state == StepState::Waiting && !step.text.is_empty())
 }
 
+/// Whether the task runs, and can still take its work back: a restore that has not replaced the data, or a test.
+pub fn can_cancel_running(task: &Task, steps: &[Step]) -> bool {
+    let has_replaced =
+        |step: &Step| step.step == procedures::restore::Step::Replace.name() && step.state == StepState::Done;
+    task.state == TaskState::Running && task.kind == TaskKind::Restore && !steps.iter().any(has_replaced)
+}
+
 /// Whether the name and address of the step's node can be corrected: no node has a configuration with them yet.
 pub fn is_correctable(task: &Task, step: &Step) -> bool {
     task.state == TaskState::Failed
@@ -284,15 +291,16 @@ impl App {
     /// Cancels a task that cannot be completed. Completed steps are not undone; the task's page lists them.
     pub async fn give_up_task(&self, who: &Who, task_id: &str) -> Result<(), AppError> {
         let task = self.stored_task(task_id).await?;
-        let in_line = is_in_line(&task, &self.repo.steps(task_id).await?);
-        if !in_line && !matches!(task.state, TaskState::Failed | TaskState::Confirm) {
+        let steps = self.repo.steps(task_id).await?;
+        let is_running = is_in_line(&task, &steps) || can_cancel_running(&task, &steps);
+        if !is_running && !matches!(task.state, TaskState::Failed | TaskState::Confirm) {
             return Err(AppError::Conflict("only waiting or failed tasks can be canceled".into()));
         }
         self.repo.set_task_state(task_id, TaskState::GivenUp).await?;
         self.secrets.forget(task_id);
         self.audit_task(who, "give-up-task", task_id).await?;
-        // A task in line is still running, and undoes its own work.
-        if !in_line && let Ok((journal, plan)) = Journal::open(self, task.clone()).await {
+        // A running task undoes its own work.
+        if !is_running && let Ok((journal, plan)) = Journal::open(self, task.clone()).await {
             journal.undo(&plan).await;
         }
         self.clean_up(&task).await?;

@@ -60,7 +60,7 @@ pub(super) fn routes() -> Vec<Route> {
 struct Backups {
     /// The version that a change is based on.
     version: u64,
-    /// `null` without backups. `secret` is always empty.
+    /// `null` without backups. `secret` and `passphrase` are always empty.
     settings: Option<BackupEntries>,
     /// `null` until the primary has reported.
     status: Option<BackupStatus>,
@@ -139,6 +139,8 @@ struct ConfirmedRestore {
     node: String,
     /// For fresh nodes: the repository of the lost database.
     backup: BackupEntries,
+    /// Only read that repository, which belongs to another cluster.
+    clone: bool,
     /// The name of the service.
     confirm: String,
     /// Continue despite warnings. Without it, the refusal lists them.
@@ -150,9 +152,10 @@ async fn restore(
     who: Who,
     cluster: Cluster,
     Path((_, service)): Service,
-    Body(ConfirmedRestore { time, node, backup, confirm, accept }): Body<ConfirmedRestore>,
+    Body(ConfirmedRestore { time, node, backup, clone, confirm, accept }): Body<ConfirmedRestore>,
 ) -> Answer<Response> {
-    let (service, entries) = (ServiceName::parse(&service), RestoreEntries { time, node, backup });
+    let (service, entries) =
+        (ServiceName::parse(&service), RestoreEntries { time, node, backup, clone, stay: String::new() });
     if confirm != service.bare() {
         return Err(
             AppError::field("confirm", sentence!("type the name {name} to confirm", name = service.bare())).into()

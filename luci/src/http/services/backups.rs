@@ -59,6 +59,9 @@ fn entries(fields: &Fields) -> BackupEntries {
         repository: text("repository"),
         schedule: text("schedule"),
         keep: text("keep"),
+        test: text("test"),
+        encrypt: text("encrypt"),
+        passphrase: text("passphrase"),
         endpoint: text("endpoint"),
         region: text("region"),
         key_id: text("key_id"),
@@ -188,8 +191,7 @@ async fn restore_page(
 ) -> Result<RestorePage, PageError> {
     let (service, database) = find(known, name)?;
     let snapshot = snapshot(app, &known.cluster);
-    let status = snapshot.live().and_then(|status| status.service(name)?.database.as_deref()?.backup());
-    let periods = status.filter(|it| it.checked.is_some()).map(|status| words::periods(&status.periods));
+    let periods = snapshot.live().and_then(|status| words::restorable(status.service(name)?.database.as_deref()?));
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
     Ok(RestorePage {
         shell,
@@ -197,6 +199,7 @@ async fn restore_page(
         service: name.bare().to_owned(),
         root: service_address(&known.cluster, name.as_str()),
         is_test,
+        is_clone: entries.clone,
         periods,
         fields: restore_fields(entries, known.conf.copy_nodes(service), is_test),
         is_set_up: database.backup().is_some(),
@@ -214,7 +217,8 @@ async fn restore_form(
     Path((_, service)): Named,
 ) -> Page {
     let asked = (&ServiceName::parse(&service), is_test(&uri));
-    render(&restore_page(&app, who, &known, asked, &RestoreEntries::default()).await?)
+    let stay = uri.query().and_then(|query| query.strip_prefix("stay=")).unwrap_or_default().to_owned();
+    render(&restore_page(&app, who, &known, asked, &RestoreEntries { stay, ..RestoreEntries::default() }).await?)
 }
 
 /// A test starts at once. A restore starts when its review was shown, is still the same, and the name is typed.
@@ -226,7 +230,13 @@ async fn restore(
     Posted { who, fields }: Posted,
 ) -> Page {
     let (name, is_test, backup) = (ServiceName::parse(&service), is_test(&uri), entries(&fields));
-    let mut entries = RestoreEntries { time: fields.text("a-time").into(), node: fields.text("a-node").into(), backup };
+    let mut entries = RestoreEntries {
+        time: fields.text("a-time").into(),
+        node: fields.text("a-node").into(),
+        stay: fields.text("a-stay").into(),
+        clone: fields.checked("clone"),
+        backup,
+    };
     let (mut errors, mut shown) = (FormErrors::default(), None);
     match app.review_restore(&cluster, &name, &entries, is_test).await {
         Ok((RestoreReview { review, periods, .. }, plan)) => {

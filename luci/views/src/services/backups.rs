@@ -75,7 +75,10 @@ fn test_result((node, test): (&NodeName, &RestoreTest)) -> Text {
     }
     let commit = test.last_commit.map(|at| Text::from(sentence!("last commit {at}", at = words::time(at))));
     Text::clauses(
-        [sentence!("passed on {node} at {at} (took {took})", node, at, took).into()].into_iter().chain(commit),
+        [sentence!("passed on {node} at {at} (took {took})", node, at, took).into()]
+            .into_iter()
+            .chain(commit)
+            .chain(test.warnings.iter().map(|text| sentence!("warning: {text}", text).into())),
     )
 }
 
@@ -89,7 +92,9 @@ fn facts(backup: &Backup, database: &DatabaseStatus) -> Vec<Fact> {
         Some(_) => Some(sentence!("{percent} % copied", percent = status.percent.unwrap_or(0)).into()),
         None => status.next.map(|at| words::time(at).into()),
     });
-    let periods = read.map_or_else(|| "waiting for status from the cluster".into(), |it| words::periods(&it.periods));
+    let periods = words::restorable(database).unwrap_or_else(|| "waiting for status from the cluster".into());
+    let open =
+        database.copies.iter().find_map(|it| Some(words::open_restore(&it.node, it.figures.open_restore.as_ref()?)));
     let schedule =
         sentence!("{schedule}; kept for {days} d", schedule = backup.schedule.to_string(), days = backup.keep_days);
     let all = [
@@ -101,6 +106,7 @@ fn facts(backup: &Backup, database: &DatabaseStatus) -> Vec<Fact> {
             "Last test restore",
             Some(database.restore_test().map_or_else(|| "never".into(), test_result)),
         ),
+        ("open-restore", "Open restore", open),
         ("repository", "Repository", Some(backup.repository.to_string().into())),
         ("schedule", "Schedule", Some(schedule.into())),
     ];
@@ -142,6 +148,9 @@ fn kept(field: Field, present: &str) -> Field {
 pub struct RepositoryFields {
     pub place: Vec<Field>,
     pub bucket: Vec<Field>,
+    pub encryption: Vec<Field>,
+    /// Like `lost_secret`.
+    pub lost_passphrase: bool,
     /// The place or any field of a bucket has a value.
     pub is_entered: bool,
     pub is_bucket: bool,
@@ -171,6 +180,8 @@ impl RepositoryFields {
         Self {
             place: vec![kept(Field { required: present.repository.is_empty(), ..place }, &present.repository)],
             bucket,
+            encryption: encryption_fields(entries, present),
+            lost_passphrase: !entries.passphrase.is_empty(),
             is_entered: is_bucket || !entries.repository.is_empty(),
             is_bucket,
             lost_secret,
@@ -187,12 +198,34 @@ impl RepositoryFields {
     }
 }
 
+fn options(field: Field, choices: &[(&str, &'static str)]) -> Field {
+    let choices = choices.iter().map(|(value, label)| ((*value).to_owned(), (*label).into())).collect();
+    Field { widget: Widget::Options, choices, ..field }
+}
+
+/// A form that is shown again has lost its passphrase, and must not create an unencrypted repository then.
+fn encryption_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Field> {
+    let help = "Keep a copy outside of the cluster: no restore works without it.";
+    let is_stored = !present.encrypt.is_empty() && entries.passphrase.is_empty();
+    let passphrase = field("passphrase", "Passphrase", (help, ""), "*".repeat(usize::from(is_stored)));
+    let chosen = if entries.passphrase.is_empty() { &entries.encrypt } else { "yes" };
+    let encrypt = field("encrypt", "Encryption", ("A repository stays as it was created.", ""), chosen.to_owned());
+    vec![
+        Field { widget: Widget::Secret, ..passphrase },
+        options(encrypt, &[("", "automatic"), ("yes", "yes"), ("no", "no")]),
+    ]
+}
+
 pub fn schedule_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Field> {
     let schedule = "daily 02:00, weekly sunday 02:00, hourly or every 6h, in the time zone of the nodes.";
     let keep = "How far back a restore must be possible, in days or weeks.";
+    let test = "A standby reads the whole repository, which can cost money.";
+    let choices = [("", "not decided"), ("weekly", "every week"), ("off", "never; I accept the risk")];
+    let is_decided = present.repository.is_empty() || !present.test.is_empty();
     vec![
         kept(field("schedule", "Schedule", (schedule, "daily 02:00"), entries.schedule.clone()), &present.schedule),
         kept(field("keep", "Retention", (keep, "14d"), entries.keep.clone()), &present.keep),
+        options(field("test", "Test restores", (test, ""), entries.test.clone()), &choices[usize::from(is_decided)..]),
     ]
 }
 
@@ -205,14 +238,17 @@ pub fn restore_fields<'a>(
     let time = field("time", "Point in time", (help, if is_test { "latest" } else { "" }), entries.time.clone());
     let help = if is_test { "Default: a standby." } else { "It gets the primary. Default: the present one." };
     let nodes = nodes.map(|node| (node.name.to_string(), node.name.as_str().into()));
-    vec![
+    let stay = "Such as 2h, to dump a table from it. Empty: verify the backups and delete the folder.";
+    let mut fields = vec![
         Field { required: !is_test, ..time },
         Field {
             widget: Widget::Options,
             choices: [(String::new(), "automatic".into())].into_iter().chain(nodes).collect(),
             ..field("node", "On node", (help, ""), entries.node.clone())
         },
-    ]
+    ];
+    fields.extend(is_test.then(|| field("stay", "Keep it readable for", (stay, ""), entries.stay.clone())));
+    fields
 }
 
 #[derive(Debug, Template)]
@@ -240,6 +276,7 @@ pub struct RestorePage {
     /// Path of the service's page.
     pub root: String,
     pub is_test: bool,
+    pub is_clone: bool,
     /// What can be restored, if that is known.
     pub periods: Option<Text>,
     pub fields: Vec<Field>,

@@ -1,13 +1,15 @@
 //! The commands of `ccs` for the backups of a database. All but the list run a procedure.
 
 use std::fmt::Write as _;
+use std::io::IsTerminal as _;
 
 use management::formats::period::Clock;
-use management::setup::databases::backups::{self, BackupEntries, RestoreEntries, words};
+use management::setup::databases::backups::{self, BackupEntries, RepositoryQuery, RestoreEntries, words};
 use management::setup::databases::words::bytes_text;
 use procedures::backup::{BackUp, inspect};
 use procedures::restore::Restore;
 use procedures::{Cluster as _, Failure};
+use shared::conf::backup::switch;
 use shared::conf::load_view;
 use shared::ids::ServiceName;
 
@@ -20,23 +22,69 @@ use super::run::{block_on, start};
 use crate::clock;
 use crate::console::print;
 
-const NAMES: [&str; 9] =
-    ["repository", "schedule", "keep", "endpoint", "region", "key_id", "secret", "ca_file", "replace_archive_command"];
+const NAMES: [&str; 12] = [
+    "repository",
+    "schedule",
+    "keep",
+    "endpoint",
+    "region",
+    "key_id",
+    "secret",
+    "ca_file",
+    "replace_archive_command",
+    "test",
+    "encrypt",
+    "passphrase",
+];
 
-/// The secret key is read like a password unless it is an option, where other users of this machine could see it.
+fn is_on(name: &str, value: &str) -> Result<bool, Fault> {
+    switch(value)
+        .or(value.is_empty().then_some(false))
+        .ok_or_else(|| Fault::usage(format!("{name}= must be yes or no")))
+}
+
+/// A secret is read like a password unless it is an option, where other users of this machine could see it.
 fn entries(command: &str, words: &[String]) -> Result<BackupEntries, Fault> {
-    let [repository, schedule, keep, endpoint, region, key_id, mut secret, ca_file, replace] =
-        take(command, words, NAMES)?.map(Option::unwrap_or_default);
-    let replace_archive_command = match replace.to_ascii_lowercase().as_str() {
-        "yes" | "1" | "true" | "on" => true,
-        "" | "no" | "0" | "false" | "off" => false,
-        _ => return Err(Fault::usage("replace_archive_command= must be yes or no")),
-    };
+    let [
+        repository,
+        schedule,
+        keep,
+        endpoint,
+        region,
+        key_id,
+        mut secret,
+        ca_file,
+        replace,
+        test,
+        encrypt,
+        mut passphrase,
+    ] = take(command, words, NAMES)?.map(Option::unwrap_or_default);
+    let replace_archive_command = is_on("replace_archive_command", &replace)?;
     if !key_id.is_empty() && secret.is_empty() {
         let missing = |_| Fault::usage("the secret key is missing; type it, or pass it on the standard input");
         secret = ask_password(&key_id).map_err(missing)?;
     }
-    Ok(BackupEntries { repository, schedule, keep, endpoint, region, key_id, secret, ca_file, replace_archive_command })
+    if is_on("encrypt", &encrypt)? && passphrase.is_empty() {
+        let missing = |_| Fault::usage("the passphrase is missing; type it, or pass it on the standard input");
+        passphrase = ask_password("repository").map_err(missing)?;
+        if std::io::stdin().is_terminal() && ask_password("repeat the repository").map_err(missing)? != passphrase {
+            return Err(Fault::new("the passphrases differ"));
+        }
+    }
+    Ok(BackupEntries {
+        repository,
+        schedule,
+        keep,
+        test,
+        encrypt,
+        passphrase,
+        endpoint,
+        region,
+        key_id,
+        secret,
+        ca_file,
+        replace_archive_command,
+    })
 }
 
 pub(super) fn set(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
@@ -45,7 +93,7 @@ pub(super) fn set(options: &Options, host: Remote, words: &[String]) -> Result<S
     let (review, plan) = block_on(BackUp::plan(&nodes, &ServiceName::parse(name), &entries))?;
     announce(&review)?;
     match plan.filter(|_| !options.dry_run) {
-        Some(plan) => start(options, &nodes, plan, entries.secret_key().map(str::to_owned)),
+        Some(plan) => start(options, &nodes, plan, entries.secrets()),
         None => Ok("Nothing was changed.\n".to_owned()),
     }
 }
@@ -60,11 +108,16 @@ pub(super) fn restore(options: &Options, host: Remote, words: &[String]) -> Resu
     let (command, [name, rest @ ..]) = (options.command.unwrap_or_default(), words) else {
         return Err(options.misused());
     };
-    let is_own = |word: &String| ["time=", "node="].iter().any(|name| word.to_ascii_lowercase().starts_with(name));
+    let is_own = |word: &String| {
+        ["time=", "node=", "clone=", "stay="].iter().any(|name| word.to_ascii_lowercase().starts_with(name))
+    };
     let (own, rest): (Vec<String>, Vec<String>) = rest.iter().cloned().partition(is_own);
-    let [time, node] = take(command, &own, ["time", "node"])?.map(Option::unwrap_or_default);
-    let (entries, is_test) =
-        (RestoreEntries { time, node, backup: entries(command, &rest)? }, command == "testrestore");
+    let [time, node, clone, stay] =
+        take(command, &own, ["time", "node", "clone", "stay"])?.map(Option::unwrap_or_default);
+    let (entries, is_test) = (
+        RestoreEntries { time, node, stay, clone: is_on("clone", &clone)?, backup: entries(command, &rest)? },
+        command == "testrestore",
+    );
     let nodes = Nodes::of_host(options, host)?;
     let nodes = if is_test { nodes } else { nodes.without_draft()? };
     let clock = Clock { now_us: clock::now().0.saturating_mul(1000), offset_s: clock::local_offset_s };
@@ -74,7 +127,7 @@ pub(super) fn restore(options: &Options, host: Remote, words: &[String]) -> Resu
     }
     announce(&review.review)?;
     match plan.filter(|_| !options.dry_run) {
-        Some(plan) => start(options, &nodes, plan, entries.backup.secret_key().map(str::to_owned)),
+        Some(plan) => start(options, &nodes, plan, entries.backup.secrets()),
         None => Ok("Nothing was changed.\n".to_owned()),
     }
 }
@@ -87,7 +140,7 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
         load_view(&block_on(nodes.conf())?).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
     let (service, database) = backups::find(&conf, &ServiceName::parse(name))?;
     let setup = entries.parse(database, 0)?;
-    let (query, mut failure) = (setup.query(entries.secret_key()), String::new());
+    let (query, mut failure) = (RepositoryQuery { only_reads: true, ..setup.query(entries.secrets()) }, String::new());
     for node in conf.copy_nodes(service).map(|node| &node.name) {
         let report = block_on(async { Ok::<_, Failure>(inspect(&nodes, std::slice::from_ref(node), &query).await) })?;
         let facts = report.into_iter().next().map(|report| report.facts.map_err(|why| why.to_string()));
@@ -109,7 +162,8 @@ fn listing(repository: &str, catalog: &backups::Catalog) -> String {
     let mut text = format!("Repository: {repository}\nCan be restored: {}\n", words::periods(&catalog.periods));
     for backup in &catalog.backups {
         let (kind, size) = (if backup.is_full { "full" } else { "differential" }, bytes_text(backup.size_bytes));
-        let _ = writeln!(text, "  {}  {kind:<12}  {size:>8}  {}", words::time(backup.finished), backup.label);
+        let damage = if catalog.damaged.contains(&backup.label) { "  damaged" } else { "" };
+        let _ = writeln!(text, "  {}  {kind:<12}  {size:>8}  {}{damage}", words::time(backup.finished), backup.label);
     }
     text
 }

@@ -148,7 +148,7 @@ Backups of PostgreSQL (all but --rmbackup require -h):
               [schedule=\"daily 02:00\"] [keep=14d] [OPTIONS] [--dry-run]
   --lsbackups NAME  --runbackup NAME  --rmbackup NAME
   --restoredatabase NAME time=TIME|latest [node=NODE] [OPTIONS] [--dry-run]
-  --testrestore NAME [time=TIME] [node=NODE]
+  --testrestore NAME [time=TIME] [node=NODE] [stay=2h]
 Replicated folders and Compose applications (require -h; all have --dry-run):
   --addfolder NAME mountpoint=DIR size=SIZE [service=SERVICE] [source=NODE]
               [nodes=NODE,NODE] [space=NODE/GROUP|DISK|file,...] [erase=DISK]

@@ -75,6 +75,9 @@ async fn interruption() {
 fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Fault> {
     let procedure = plan.procedure();
     let end = runtime()?.block_on(async {
+        // A task that ended with its terminal could leave a service stopped.
+        let _ignored = signal(SignalKind::hangup());
+        crate::console::outlive_terminal();
         tokio::select! {
             biased;
             () = interruption() => None,

@@ -18,12 +18,19 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
         for copy in &database.copies {
             line(out, &format!("  {:<12} : {}", copy.node.as_str(), state(page, database, copy)));
         }
-        if let Some(backup) = database.backup().filter(|backup| backup.checked.is_some()) {
-            line(out, &format!("  Restorable   : {}", backups::words::periods(&backup.periods)));
+        if let Some(periods) = backups::words::restorable(database) {
+            line(out, &format!("  Restorable   : {periods}"));
         }
         if let Some((node, test)) = database.restore_test() {
             let result = if test.failure.is_none() { "passed" } else { "failed" };
             line(out, &format!("  Test restore : {result} on {node}, {}", backups::words::time(test.at)));
+            for warning in &test.warnings {
+                line(out, &format!("  Warning      : {}", one_line(warning)));
+            }
+        }
+        for (node, open) in database.copies.iter().filter_map(|it| Some((&it.node, it.figures.open_restore.as_ref()?)))
+        {
+            line(out, &format!("  Open restore : {}", backups::words::open_restore(node, open)));
         }
         if database.can_accept_loss {
             let advice = "Bring the missing nodes back, or continue and possibly lose commits: clusvcadm --accept-loss";

@@ -62,6 +62,11 @@ async fn watch(folder: PathBuf, reporter: Reporter) {
     }
 }
 
+/// With less free space, a disk of this size is nearly full.
+pub(super) fn low_bytes(total: u64) -> u64 {
+    (total / 10).min(LOW_BYTES_MAX)
+}
+
 /// Why writes fail, and the free bytes of a disk that is nearly full. A link in the folder can lead to another disk.
 fn look(folder: &Path, writes: bool) -> (Option<String>, Option<u64>) {
     let linked = entries(folder).into_iter().filter(|path| path.is_symlink() && path.is_dir());
@@ -77,7 +82,7 @@ fn look(folder: &Path, writes: bool) -> (Option<String>, Option<u64>) {
             writes.then(|| write_error(&path)).flatten().map(|error| format!("refuses writes: {error}"))
         };
         error = error.or(why.map(|why| format!("the disk of {} {why}", path.display())));
-        if free < (total / 10).min(LOW_BYTES_MAX) {
+        if free < low_bytes(total) {
             low = Some(low.map_or(free, |other| other.min(free)));
         }
     }

@@ -18,6 +18,7 @@ use node::databases::{self, Contents, MARK, beside};
 use node::files::{self, off_loop};
 
 use super::server::Outcome;
+use super::tablespaces;
 
 /// PostgreSQL's backups contain it. A restored backup has our mark, but may lack commits that this copy has confirmed.
 const BACKUP_LABEL: &str = "backup_label";
@@ -56,9 +57,8 @@ impl Folder {
     pub(super) fn judge(path: &Path, contents: &Contents, job: &Job) -> Self {
         // A rename must move the data, not a link to it.
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        let lineage = || marked(&path, 1);
         let is_ours =
-            |name: &String| *name == job.database.name && (job.lineage == 0 || lineage() == Some(job.lineage));
+            |name: &String| *name == job.database.name && (job.lineage == 0 || lineage(&path) == Some(job.lineage));
         let holds = match contents {
             Contents::Nothing => Holds::Nothing,
             Contents::Fresh => Holds::Fresh,
@@ -136,8 +136,8 @@ impl Folder {
             self.erase().await?;
         }
         let new = beside(&self.path, "new");
-        remove(new.clone()).await?;
-        remove(beside(&self.path, "replaced")).await?;
+        self.remove_beside("new").await?;
+        self.remove_beside("replaced").await?;
         Ok(new)
     }
 
@@ -156,7 +156,7 @@ impl Folder {
         };
         self.set_unfinished(true).await?;
         rename(&new, &self.path)?;
-        remove(beside(&self.path, "replaced")).await?;
+        self.remove_beside("replaced").await?;
         Ok(kept)
     }
 
@@ -186,17 +186,38 @@ impl Folder {
     /// The folder is renamed first, because a half-deleted one could still have its mark.
     pub(super) async fn erase(&self) -> Outcome<()> {
         let replaced = beside(&self.path, "replaced");
-        remove(replaced.clone()).await?;
+        self.remove_beside("replaced").await?;
         if self.path.exists() {
             rename(&self.path, &replaced)?;
         }
-        remove(replaced).await
+        self.remove_beside("replaced").await
+    }
+
+    /// Deletes `FOLDER.SUFFIX`, with the tablespaces that only it uses.
+    async fn remove_beside(&self, suffix: &str) -> Outcome<()> {
+        let doomed = beside(&self.path, suffix);
+        tablespaces::remove(&self.path, &doomed).await?;
+        remove(doomed).await
     }
 }
 
 /// The number in a line of the mark.
 fn marked(folder: &Path, line: usize) -> Option<u64> {
     std::fs::read_to_string(folder.join(MARK)).ok()?.lines().nth(line)?.parse().ok()
+}
+
+pub(super) fn lineage(folder: &Path) -> Option<u64> {
+    marked(folder, 1)
+}
+
+/// Whether the data is neither a stray nor from before the restore with this number.
+pub(super) fn is_current(folder: &Path, last_restore: u64) -> bool {
+    restored(folder) >= last_restore && !folder.join(STRAY).exists()
+}
+
+/// Whether the cluster has promoted the data, and has not made it a standby since.
+pub(super) fn was_primary(folder: &Path) -> bool {
+    lineage(folder).is_some() && ![STANDBY, STRAY, BACKUP_LABEL].iter().any(|name| folder.join(name).exists())
 }
 
 fn restored(folder: &Path) -> u64 {

@@ -14,6 +14,7 @@ mod reporter;
 mod restarts;
 mod server;
 mod store;
+mod tablespaces;
 mod unit;
 
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 use self::keeper::{Keeper, Order};
-pub use self::postgresql::BackupWork;
+pub use self::postgresql::{BackupRequest, BackupWork};
 use self::reporter::Reporter;
 use self::server::{Server, Surroundings};
 use self::store::{Known, Store};

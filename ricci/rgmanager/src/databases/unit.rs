@@ -23,7 +23,7 @@ pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(60);
 /// A stop writes all changed pages. After this time systemd kills the server, which loses nothing.
 const STOP_WAIT: Duration = Duration::from_secs(600);
 /// A tool that copies data may be silent for this long, during a checkpoint or the final sync.
-const SILENCE_MAX: Duration = Duration::from_secs(3600);
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(3600);
 /// Lines of a tool's or server's output in an error.
 const LINES_TOLD: usize = 3;
 
@@ -75,7 +75,9 @@ pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> 
     arguments
         .extend(own.iter().map(String::as_str).chain(properties.iter().copied()).flat_map(|it| ["--property", it]));
     arguments.push("--");
-    arguments.extend(command);
+    // systemd expands variables in the arguments, but not in the path of the program.
+    let escaped: Vec<String> = command.iter().skip(1).map(|word| word.replace('$', "$$")).collect();
+    arguments.extend(command.first().copied().into_iter().chain(escaped.iter().map(String::as_str)));
     let abort = tokio_util::sync::CancellationToken::new();
     let queued = Unit { systemctl: Path::new("systemctl"), name: unit, timeout: None, abort: &abort };
     let ended = Box::pin(queued.unless_held(run("systemd-run", &arguments, "", COMMAND_WAIT))).await;
@@ -248,29 +250,30 @@ impl Account {
     /// Runs a long command. `each` gets every line of its standard error; it returns whether the line was routine, or
     /// an error to end the command.
     pub(super) async fn run_long(self, command: &[&str], each: impl FnMut(&str) -> Outcome<bool>) -> Outcome<()> {
-        self.run_long_after(&[], command, each).await
+        self.run_long_after(&[], command, SILENCE_MAX, each).await
     }
 
-    /// Like `run_long`, with `before` as for `spawn`.
+    /// Like `run_long`, with `before` as for `spawn`, and a limit for the time between two lines.
     pub(super) async fn run_long_after(
         self,
         before: &[String],
         command: &[&str],
+        silence: Duration,
         mut each: impl FnMut(&str) -> Outcome<bool>,
     ) -> Outcome<()> {
         let program = command.first().copied().unwrap_or_default();
         let (mut child, mut group) = self.spawn(before, command, Stdio::null())?;
         let mut lines = BufReader::new(child.stderr.take().ok_or("the command has no output")?).split(b'\n');
         let mut last = Vec::new();
-        let silent = |_| format!("{program} made no progress for {} minutes", SILENCE_MAX.as_secs() / 60);
-        while let Ok(Some(line)) = tokio::time::timeout(SILENCE_MAX, lines.next_segment()).await.map_err(silent)? {
+        let silent = |_| format!("{program} made no progress for {} minutes", silence.as_secs() / 60);
+        while let Ok(Some(line)) = tokio::time::timeout(silence, lines.next_segment()).await.map_err(silent)? {
             let line = String::from_utf8_lossy(&line).into_owned();
             if !each(&line)? {
                 last.push(line);
                 last.drain(..last.len().saturating_sub(LINES_TOLD));
             }
         }
-        let status = tokio::time::timeout(SILENCE_MAX, child.wait()).await.map_err(silent)?.map_err(text)?;
+        let status = tokio::time::timeout(silence, child.wait()).await.map_err(silent)?.map_err(text)?;
         group.0 = None;
         if status.success() { Ok(()) } else { Err(failure(program, last.iter().map(String::as_str))) }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use management::setup::databases::backups::{RepositoryFacts, RepositoryQuery, Work, WorkState};
-use rgmanager::BackupWork;
+use rgmanager::{BackupRequest, BackupWork};
 use shared::conf::backup::{Backup, PREFIX};
 use shared::conf::database::{Database, DatabaseKind};
 use shared::sentence;
@@ -16,33 +16,36 @@ use crate::agent::problem::ApiError;
 use crate::agent::request_body::JsonBody;
 
 /// The database of this node's cluster.conf, with the repository of the request. A request names no other path.
-async fn database(app: &App, query: RepositoryQuery) -> Result<Database, ApiError> {
+async fn request(app: &App, query: RepositoryQuery) -> Result<BackupRequest, ApiError> {
     let services = conf_on_disk(app).await.into_iter().flat_map(|conf| conf.services);
     let mut databases =
         services.filter_map(|service| service.database).filter(|it| it.kind == DatabaseKind::Postgresql);
     let missing = || ApiError::refused(sentence!("there is no replicated database {name}", name = query.database));
     let mut database = *databases.find(|database| database.name == query.database).ok_or_else(missing)?;
+    let identity = |database: &Database| database.backup().map(|backup| backup.repository.identity());
+    let configured = identity(&database);
     database.attributes.retain(|name, _| !name.starts_with(PREFIX));
     database.attributes.extend(query.attributes.into_iter().filter(|(name, _)| name.starts_with(PREFIX)));
     Backup::read(&database.attributes).map_err(|fault| ApiError::bad_request(fault.hint))?;
-    Ok(database)
+    let is_configured = identity(&database) == configured;
+    Ok(BackupRequest { database, is_configured, only_reads: query.only_reads, secrets: app.secrets.clone() })
 }
 
 pub(in crate::agent) async fn inspect_repository(
     State(app): State<Arc<App>>,
     JsonBody(query): JsonBody<RepositoryQuery>,
 ) -> Result<Json<RepositoryFacts>, ApiError> {
-    let facts = Box::pin(BackupWork::inspect(database(&app, query).await?, app.secrets.clone())).await;
+    let facts = Box::pin(BackupWork::inspect(request(&app, query).await?)).await;
     facts.map(Json).map_err(ApiError::refused)
 }
 
 pub(in crate::agent) async fn follow_backup_work(
     State(app): State<Arc<App>>,
-    JsonBody(Work { repository, number, kind }): JsonBody<Work>,
+    JsonBody(Work { repository, number, kind, options }): JsonBody<Work>,
 ) -> Result<Json<WorkState>, ApiError> {
-    let database = database(&app, repository).await?;
-    let name = database.name.clone();
-    let state = Box::pin(app.backups.follow(database, app.secrets.clone(), number, kind)).await;
+    let request = request(&app, repository).await?;
+    let name = request.database.name.clone();
+    let state = Box::pin(app.backups.follow(request, number, kind, options)).await;
     match &state {
         WorkState::Running { .. } => {}
         WorkState::Done { text, .. } => tracing::info!(database = name, ?kind, "backup work done: {text}"),

@@ -4,4 +4,5 @@ pub mod commands;
 pub mod masking;
 pub mod openmetrics;
 pub mod period;
+pub mod point_in_time;
 pub mod secret_marks;

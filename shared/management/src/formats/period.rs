@@ -122,7 +122,7 @@ pub fn time_text(at_us: u64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
 }
 
-fn age_us(text: &str) -> Option<u64> {
+pub(crate) fn age_us(text: &str) -> Option<u64> {
     let text = text.trim_start_matches('-').trim_end_matches("ago");
     let (count, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit())?);
     let unit_us = match unit.trim() {
@@ -136,7 +136,7 @@ fn age_us(text: &str) -> Option<u64> {
     Some(count.parse::<u64>().ok()?.saturating_mul(unit_us))
 }
 
-fn zone_s(zone: &str) -> Option<i64> {
+pub(super) fn zone_s(zone: &str) -> Option<i64> {
     let (sign, digits) = match zone.split_at_checked(1)? {
         ("z", "") | ("u", "tc") => return Some(0),
         ("+", digits) => (1, digits),

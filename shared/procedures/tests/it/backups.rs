@@ -9,7 +9,7 @@ use serde_json::json;
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::StoredBackup;
 
-use crate::fake::{Fake, Job};
+use crate::fake::{Fake, Fault, Job};
 use crate::faults::{carry_through, owner, withstands};
 use crate::world::{World, conf};
 
@@ -110,4 +110,31 @@ fn earlier_task_cannot_undo_a_later_restore() {
     let restored = fake.world().restored();
     assert!(matches!(fake.block_on(earlier.run()), Some(Ok(End::Failed(_)))));
     assert_eq!(fake.world().restored(), restored);
+}
+
+/// The task has ended just after it replaced the data.
+fn interrupted(fake: &Fake) -> Job<'_> {
+    let job = Job::new(fake, "task", restore(fake));
+    fake.script().fault = Some(("4 running".into(), Fault::Kill));
+    assert!(fake.block_on(job.run()).is_none() && fake.world().restored() > 0);
+    job
+}
+
+#[test]
+fn retry_accepts_no_loss_once_the_restored_database_has_run() {
+    let fake = Fake::new(with_backups());
+    let job = interrupted(&fake);
+    // It has started without the task, and now waits for the node with its new commits.
+    fake.world().backups.promotions += 1;
+    fake.world().changed();
+    let Some(Ok(End::Failed(steps))) = fake.block_on(job.run()) else { panic!("the retry has accepted the loss") };
+    assert!(fake.world().backups.awaits_loss && steps[0].1.text().contains("--accept-loss"), "{steps:?}");
+}
+
+#[test]
+fn restore_that_is_canceled_too_late_starts_the_restored_database() {
+    let fake = Fake::new(with_backups());
+    let job = interrupted(&fake);
+    fake.get(procedures::cancel(job.plan.procedure(), &fake, &job));
+    assert_eq!(owner(&fake.world(), "db"), "n2");
 }

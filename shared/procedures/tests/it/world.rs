@@ -80,7 +80,9 @@ pub(crate) struct Backups {
     /// Work of this kind fails.
     pub(crate) fails: Option<fn(WorkKind) -> bool>,
     /// The restored database waits for its former primary.
-    awaits_loss: bool,
+    pub(crate) awaits_loss: bool,
+    /// The promotions after the first one.
+    pub(crate) promotions: u64,
 }
 
 #[derive(Debug)]
@@ -262,7 +264,7 @@ impl World {
             primary,
             protection: Protection::TwoNodes,
             copies,
-            term: 1,
+            term: 1 + self.backups.promotions,
             can_accept_loss: self.can_accept_loss(),
             ..DatabaseStatus::default()
         })
@@ -438,7 +440,8 @@ impl World {
         let (system, version, now) = ("77".to_owned(), "15".to_owned(), Time(self.now));
         let backups = Vec::from_iter(self.backups.last.clone());
         let periods = backups.iter().map(|backup| RestorablePeriod { from: backup.finished, until: now }).collect();
-        let catalog = Catalog { system: system.clone(), version: version.clone(), backups, periods };
+        let catalog =
+            Catalog { system: system.clone(), version: version.clone(), backups, periods, ..Catalog::default() };
         let (program, catalog) = (Some("2.45".into()), self.backups.is_prepared.then_some(catalog));
         RepositoryFacts {
             program,

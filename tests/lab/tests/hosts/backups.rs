@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result, ensure};
-use lab::cluster::{Cluster, built_programs};
+use anyhow::{Context, Result, anyhow, ensure};
+use lab::cluster::{Cluster, ClusterOptions, built_programs};
 use lab::database::{POSTGRESQL, Replicated, numbers, query};
 use lab::{LabOptions, Place, wait_for};
 use shared::status::{BackupStatus, CopyRole};
 
-const DATA: &str = POSTGRESQL.folder;
-const FOLDER: &str = "/srv/backup";
+pub(crate) const DATA: &str = POSTGRESQL.folder;
+pub(crate) const FOLDER: &str = "/srv/backup";
 
 /// Comes before the real program in the path of the servers. The archive is slow, and stands still while a file exists.
 const SLOW_ARCHIVE: &str = "#!/bin/sh\ncase \"$*\" in *archive-push*) sleep 2\n\
@@ -29,8 +29,10 @@ systemd-run --quiet --unit=s3 --working-directory="$PWD" /opt/weed server -dir=.
     -s3 -s3.config=login -s3.ip.bind=10.77.0.201 -s3.port.https=9443 -s3.cert.file=cert -s3.key.file=key
 cat cert"#;
 
-fn boot(hosts: usize, lab: impl FnOnce(LabOptions) -> LabOptions) -> Result<Replicated> {
-    let cluster = Cluster::boot_named(POSTGRESQL.options(hosts), |hosts| lab(LabOptions::hosts(hosts)))?;
+pub(crate) fn boot(hosts: usize, lab: impl FnOnce(LabOptions) -> LabOptions) -> Result<Replicated> {
+    // Backups and restores keep a small machine busy.
+    let options = ClusterOptions { token_ms: 10_000, ..POSTGRESQL.options(hosts) };
+    let cluster = Cluster::boot_named(options, |hosts| lab(LabOptions::hosts(hosts)))?;
     let db = Replicated { limit: Duration::from_secs(240), ..Replicated::new(cluster, POSTGRESQL) };
     for host in 1..=hosts {
         db.sh(host, "echo ricci:westos | chpasswd")?;
@@ -39,44 +41,60 @@ fn boot(hosts: usize, lab: impl FnOnce(LabOptions) -> LabOptions) -> Result<Repl
     Ok(db)
 }
 
-fn boot_with_folder(hosts: usize) -> Result<(tempfile::TempDir, Replicated)> {
+pub(crate) fn boot_with_folder(hosts: usize) -> Result<(tempfile::TempDir, Replicated)> {
     let folder = tempfile::tempdir()?;
     let db = boot(hosts, |lab| lab.share(folder.path(), FOLDER))?;
     db.sh(1, &format!("chown postgres: {FOLDER}"))?;
     Ok((folder, db))
 }
 
-fn command(host: usize, words: &str) -> String {
-    format!("HOME=/root timeout 400 ccs -h node{host} -p westos {words} 2>&1")
+pub(crate) fn command(host: usize, words: &str) -> String {
+    format!("HOME=/root ccs -h node{host} -p westos {words} 2>&1")
 }
 
-fn ccs(db: &Replicated, host: usize, words: &str) -> Result<String> {
-    db.sh(host, &command(host, words)).inspect(|said| println!("$ ccs {words}\n{said}"))
+/// Returns the output of a script that may take minutes.
+pub(crate) fn run_long(db: &Replicated, host: usize, script: &str, succeeds: bool) -> Result<String> {
+    let said = db.cluster.lab.exec_within(Duration::from_secs(400), Place::Host(host), &["sh", "-c", script])?;
+    println!("$ {script}\n{}", said.stdout);
+    db.explained(if said.ok() == succeeds {
+        Ok(said.stdout)
+    } else {
+        Err(anyhow!("{script}: {}{}", said.stdout, said.stderr))
+    })
+}
+
+pub(crate) fn ccs(db: &Replicated, host: usize, words: &str) -> Result<String> {
+    run_long(db, host, &command(host, words), true)
 }
 
 /// The command must fail with this text.
-fn refused(db: &Replicated, host: usize, words: &str, text: &str) -> Result<()> {
-    let said = db.cluster.lab.sh(Place::Host(host), &command(host, words))?;
-    ensure!(!said.ok() && said.stdout.contains(text), "{words}: {}", said.stdout);
+pub(crate) fn refused(db: &Replicated, host: usize, words: &str, text: &str) -> Result<()> {
+    let said = run_long(db, host, &command(host, words), false)?;
+    ensure!(said.contains(text), "{words}: {said}");
     Ok(())
 }
 
-fn wait_backup(db: &Replicated, host: usize, what: &str, test: impl Fn(&BackupStatus) -> bool) -> Result<()> {
+pub(crate) fn wait_backup(
+    db: &Replicated,
+    host: usize,
+    what: &str,
+    test: impl Fn(&BackupStatus) -> bool,
+) -> Result<()> {
     db.wait(host, what, |status| status.backup().filter(|backup| backup.checked.is_some() && test(backup)).map(drop))
 }
 
-fn wait_problem(db: &Replicated, host: usize, text: &str, is_shown: bool) -> Result<()> {
+pub(crate) fn wait_problem(db: &Replicated, host: usize, text: &str, is_shown: bool) -> Result<()> {
     let problems = || db.cluster.lab.sh(Place::Host(host), "clustat --problems").map(|said| said.stdout);
     let seen = wait_for(text, db.limit, || problems().ok().filter(|said| said.contains(text) == is_shown).map(drop));
     db.explained(seen.with_context(|| format!("{:?}", problems())))
 }
 
 /// The option of a restore.
-fn time(at: SystemTime) -> Result<String> {
+pub(crate) fn time(at: SystemTime) -> Result<String> {
     Ok(format!("time={}", at.duration_since(UNIX_EPOCH)?.as_millis()))
 }
 
-fn client(db: &Replicated, statements: &str) -> Result<String> {
+pub(crate) fn client(db: &Replicated, statements: &str) -> Result<String> {
     db.explained(wait_for(statements, db.limit, || query(&db.cluster.lab, &db.dialect, statements).ok()))
 }
 
@@ -202,7 +220,14 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
     trust_by_ssh(&db)?;
     ccs(&db, 1, "--setparameter db archive_command=/bin/true")?;
     refused(&db, 1, &format!("--setbackup db {repository}"), "already has an archive_command")?;
+    let repository = format!("{repository} passphrase='canary $x #;= \\n 密'");
     ccs(&db, 1, &format!("--setbackup db {repository} replace_archive_command=yes"))?;
+    let readable = lab.sh(Place::Luci, &format!("grep -rLa ^Salted__ {FOLDER}"))?.stdout;
+    ensure!(
+        readable.lines().all(|file| file.contains("/bundle/") || file.ends_with(".tmp")),
+        "not encrypted: {readable}"
+    );
+    ensure!(!db.sh(1, "cat /etc/cluster/cluster.conf; journalctl -u ricci -u rgmanager")?.contains("canary $x"));
     let primary = db.healthy()?;
     client(&db, "create table if not exists numbers (n bigint); insert into numbers values (1);")?;
 

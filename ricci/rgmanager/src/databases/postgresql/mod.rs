@@ -30,7 +30,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use self::backups::Archivist;
-pub use self::backups::BackupWork;
+pub use self::backups::{BackupRequest, BackupWork};
 use self::files::{Control, Files, Postmaster, word};
 use self::history::{History, PROMOTIONS_KEPT, Source};
 use self::session::{Row, Session};
@@ -73,6 +73,10 @@ const REPLAY: &str = "select not pg_is_in_recovery() or current_setting('primary
             and wait_event = 'RecoveryRetrieveRetryInterval'), \
     pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()";
 
+/// What an administrator can change about the replication account.
+const ROLE: &str = "select oid, rolpassword, rolcanlogin, rolreplication, rolvaliduntil, rolconnlimit \
+    from pg_authid where rolname = 'rgmanager_replication'";
+
 /// Only for tests with damaged text.
 pub(super) fn read_output(text: &str) {
     drop((Source::read(text), Postmaster::read(text), Control(text.to_owned()).last_record()));
@@ -104,8 +108,10 @@ pub(super) struct Postgresql {
     /// It ends when the next one is due.
     survey: Option<JoinHandle<()>>,
     archivist: Option<Archivist>,
-    /// With the job for which it was started.
+    /// These three have the job for which they were started.
     deputy: Option<(Job, backups::Task)>,
+    renewals: Option<(Job, backups::Task)>,
+    housekeeping: Option<(Job, backups::Task)>,
     /// The last term in which this copy was the primary or received from it.
     known_term: Option<u64>,
     /// The last query got no answer in time.
@@ -120,6 +126,8 @@ pub(super) struct Postgresql {
     configured: Option<(Database, BTreeMap<NodeId, NodeName>)>,
     /// The password and the user for which the accounts were last checked.
     accounts: Option<(String, Option<String>)>,
+    /// The answer to `ROLE` after that.
+    role: Row,
 }
 
 fn acknowledgers(job: &Job) -> (Vec<String>, bool) {
@@ -224,6 +232,7 @@ impl Postgresql {
 
     /// Starts the server as a standby with role.conf of `part`.
     async fn start_standby(&mut self, ctx: &Context, files: &Files, part: Part, value: &str) -> Outcome<()> {
+        files.hold_unarchived(&ctx.job.database);
         self.write_files(ctx, files).await?;
         files.generate("role.conf", &part.text(ctx.job.node.0, value))?;
         if !self.has_own_limits {
@@ -301,17 +310,21 @@ impl Postgresql {
     async fn create_accounts(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
         let wanted = (ctx.password("password")?, ctx.job.database.attribute("user").map(str::to_owned));
         if self.accounts.as_ref() == Some(&wanted) {
-            return Ok(());
+            if self.ask(files, ROLE).await? == self.role {
+                return Ok(());
+            }
+            tracing::warn!("database {}: resetting the role {REPLICATOR}, which was changed", ctx.job.database.name);
         }
         let statements = format!(
             "do $$begin if to_regrole('{REPLICATOR}') is null then create role {REPLICATOR}; end if; end$$; \
-            alter role {REPLICATOR} login replication password {}; \
+            alter role {REPLICATOR} login replication connection limit -1 valid until 'infinity' password {}; \
             grant pg_checkpoint to {REPLICATOR}; \
             grant execute on function pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), \
-                pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean) to {REPLICATOR}",
+                pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean) to {REPLICATOR}; \
+            {ROLE}",
             verifier(wanted.0.clone()).await
         );
-        self.ask(files, &statements).await?;
+        self.role = self.ask(files, &statements).await?;
         if let Some(user) = &wanted.1 {
             let (name, literal) = (escape_identifier(user), escape_literal(user));
             let exist = format!(
@@ -503,6 +516,7 @@ impl Server for Postgresql {
 
     async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
         let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
+        self.keep_house(ctx, &files);
         while !self.is_down && !self.archives {
             if files.is_starting() {
                 return self.see_starting(&files).await;
@@ -517,7 +531,7 @@ impl Server for Postgresql {
             }
             sleep((begun.elapsed() / 20).min(SLOW_POLL)).await;
         }
-        self.archivist = None;
+        (self.archivist, self.renewals) = (None, None);
         Ok(Seen::from(State::Down))
     }
 
@@ -749,6 +763,8 @@ impl Server for Postgresql {
     async fn release(&mut self, database: &Database, starts: bool) -> Outcome<()> {
         let files = self.files(database).await?;
         let data = &files.layout.data;
+        self.housekeeping = None;
+        files.end_tests().await?;
         folder::remove(data.join("standby.signal")).await?;
         files.restore_auto_conf().await?;
         // The distribution's configuration has no limit for slots.

@@ -120,7 +120,7 @@ impl Sources<'_> {
             text += "archive_timeout = 60s\n";
         }
         text += configured;
-        text += &super::backups::archive_settings(&self.job.database, self.run);
+        text += &super::backups::archive_settings(&self.job.database, self.run, self.data);
         text += &line("data_directory", self.data.display());
         text += &line("hba_file", self.run.join("pg_hba.conf").display());
         text += &line("ident_file", self.run.join("pg_ident.conf").display());

@@ -48,7 +48,7 @@ async fn end_senders(files: &Files) {
 impl Postgresql {
     /// `leaves_archiver`: returns while the archiver of a primary still works, and notes that in `archives`.
     pub(super) async fn shut_down(&mut self, ctx: &Context, leaves_archiver: bool) -> Outcome<Option<Position>> {
-        (self.archivist, self.deputy) = (None, None);
+        (self.archivist, self.deputy, self.renewals) = (None, None, None);
         if self.is_down {
             return Ok(None);
         }
@@ -63,7 +63,9 @@ impl Postgresql {
             unit::signal(&files.unit, "SIGKILL").await;
         } else if was_primary && self.session.is_some() {
             // Clients can still write now, but not during the checkpoint of the stop.
-            drop(self.query_within(&files, "checkpoint", CHECKPOINT_WAIT).await);
+            // A restore needs a commit after its time.
+            let commit = if ctx.job.database.backup().is_some() { "; select pg_current_xact_id()" } else { "" };
+            drop(self.query_within(&files, &format!("checkpoint{commit}"), CHECKPOINT_WAIT).await);
         }
         (self.frozen, self.closed, self.session) = (None, None, None);
         let archiving = async {

@@ -13,8 +13,8 @@ use shared::ids::NodeName;
 use super::files::{Files, word};
 use super::history::{self, History, Source};
 use super::settings::{self, REPLICATOR};
-use crate::databases::folder;
 use crate::databases::server::{Context, Outcome};
+use crate::databases::{folder, tablespaces};
 
 const QUERY_WAIT: Duration = Duration::from_secs(20);
 /// For a checkpoint, and for saving log files.
@@ -146,15 +146,32 @@ impl Files {
         self.account.create_folder(&folder).map(|()| Some(folder))
     }
 
+    /// The options that give each tablespace an empty folder.
+    async fn map_tablespaces(&self, connection: &str) -> Outcome<Vec<String>> {
+        let paths =
+            self.psql(connection, "select pg_tablespace_location(oid) from pg_tablespace;\n", QUERY_WAIT).await?;
+        let escaped = |path: &Path| word(path).replace('=', "\\=");
+        let option =
+            |path: &Path| format!("--tablespace-mapping={}={}", escaped(path), escaped(&tablespaces::free_place(path)));
+        Ok(paths
+            .lines()
+            .map(Path::new)
+            .filter(|path| path.is_absolute() && !path.starts_with(&self.layout.data))
+            .map(option)
+            .collect())
+    }
+
     pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
         self.account.create_folder(into)?;
         let (program, target, connection) = (self.program("pg_basebackup"), word(into), self.connection(ctx, source));
         let options = ["--checkpoint=fast", "--wal-method=stream", "--progress", "--no-password", "--no-manifest"];
+        let mappings = self.map_tablespaces(&connection).await?;
         let log = self.prepare_log_folder().await?.map(|folder| format!("--waldir={}", word(&folder)));
         let command: Vec<&str> = [program.as_str(), "-D", &target, "-d", &connection]
             .into_iter()
             .chain(options)
             .chain(log.as_deref())
+            .chain(mappings.iter().map(String::as_str))
             .collect();
         let each = |line: &str| match progress(line) {
             Some((done, total)) => ctx.copied(into, done, total).map(|()| true),

@@ -15,6 +15,7 @@ fn problem(service: &ServiceStatus, topic: &str, summary: Sentence) -> Problem {
 
 /// A database without a primary has a more urgent problem.
 pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
+    problems.extend(unfinished_restore(service, database));
     if let Some((backup, node)) = database.backup().zip(database.primary.as_ref()) {
         problems.extend(archive(service, backup, node));
         problems.extend(base_backup(service, backup, node));
@@ -22,6 +23,17 @@ pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, p
         let standbys = database.copies.iter().filter(|copy| copy.node != *node && backup.archive_failure.is_none());
         problems.extend(standbys.filter_map(|copy| standby(service, copy)));
     }
+}
+
+fn unfinished_restore(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    database.copies.iter().find(|copy| copy.figures.has_unfinished_restore && database.primary.is_none())?;
+    let name = service.name.bare();
+    let advice =
+        sentence!("If its task has ended, repeat the restore, or start the database: clusvcadm -e {name}", name);
+    Some(
+        problem(service, "restore", sentence!("{name} is stopped for a restore that is not finished", name))
+            .advice(advice),
+    )
 }
 
 fn standby(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
@@ -42,7 +54,14 @@ fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> O
         Some(failure) => problem(service, "archive", sentence!("The log of {name} is not being archived", name))
             .cause(&failure.why)
             .since(failure.at)
-            .next(sentence!("New commits cannot be restored, and the log fills the disk of the primary."))
+            .next(match backup.room_minutes.map(words::minutes) {
+                Some(time) => sentence!(
+                    "New commits cannot be restored. At this rate, the disk of {node} is full in about {time}.",
+                    node,
+                    time
+                ),
+                None => sentence!("New commits cannot be restored, and the log fills the disk of the primary."),
+            })
             .advice(sentence!(
                 "Repair the repository, or choose another one: ccs -h {node} --setbackup {name} repository=…",
                 node,
@@ -74,7 +93,7 @@ fn base_backup(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) 
 }
 
 fn test(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
-    let (name, (node, test)) = (service.name.bare(), database.restore_test()?);
+    let (name, (node, test)) = (service.name.bare(), database.restore_test().filter(|_| database.tested().is_none())?);
     let problem = problem(service, "test", sentence!("The last test restore of {name} failed on {node}", name, node))
         .cause(test.failure.as_ref()?)
         .since(test.at)

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use management::setup::databases::backups::Writer;
 use node::files::off_loop;
 use shared::conf::backup::{PREFIX, Schedule};
 use shared::conf::database::Database;
@@ -13,13 +14,14 @@ use tokio::time::{sleep, timeout};
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
+use super::records::{VERDICT, Verdict};
 use super::{CONFIG, REQUEST, Task, now};
 use crate::databases::postgresql::files::Files;
 use crate::databases::postgresql::session::{Row, Session};
 use crate::databases::postgresql::{ANSWER_WAIT, history, open};
 use crate::databases::reporter::Reporter;
 use crate::databases::server::{Context, Outcome};
-use crate::databases::unit;
+use crate::databases::{folder, unit};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Between two readings of the whole repository, and the same while something is wrong with it.
@@ -38,16 +40,19 @@ const OVERDUE_MS: [u64; 2] = [HOUR_MS, 24 * HOUR_MS];
 /// A little less than a week, so that a daily schedule has its full backup on the same weekday.
 const FULL_EVERY_MS: u64 = (7 * 24 - 1) * HOUR_MS;
 const PERIODS_MAX: usize = 8;
+/// Between two looks for the result of a test restore on another node.
+const VERDICT_EVERY: Duration = Duration::from_secs(20);
 
 /// Whether the server archives, whether its last attempt has failed, the last write to the last archived file, the
-/// timeline, the system identifier, and the number of standbys.
+/// timeline, the system identifier, the number of standbys, the last archived file, and the size of a file.
 const ARCHIVER: &str = "select current_setting('archive_mode') <> 'off', \
         last_failed_time > coalesce(last_archived_time, 'epoch'), \
         case when length(last_archived_wal) = 24 then \
             (extract(epoch from (pg_stat_file('pg_wal/' || last_archived_wal, true)).modification) * 1000)::bigint end, \
         ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::bigint, \
         (select system_identifier from pg_control_system()), \
-        (select count(*) from pg_stat_replication where usename = 'rgmanager_replication') \
+        (select count(*) from pg_stat_replication where usename = 'rgmanager_replication'), \
+        last_archived_wal, pg_size_bytes(current_setting('wal_segment_size')) \
     from pg_stat_archiver";
 
 /// Ends its work when it is dropped.
@@ -124,10 +129,28 @@ pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Arch
     if archive.newest() > timeline {
         return Err(format!("another server has archived the later timeline {} in {repository}", archive.newest()));
     }
-    archive.histories.insert(timeline, program.files.read(&history::file(timeline)).unwrap_or_default());
+    let own = program.files.read(&history::file(timeline)).unwrap_or_default();
+    if archive.contradicts(timeline, &own) {
+        return Err(format!("another server has archived a timeline {timeline} of its own in {repository}"));
+    }
+    let lineage = folder::lineage(&program.files.layout.data);
+    let is_rival = |it: &&Writer| Some(it.lineage) != lineage && now().0.abs_diff(it.at.0) < Writer::GONE_AFTER_MS;
+    if let Some(rival) = archive.writers.iter().find(is_rival) {
+        return Err(format!("another cluster writes to {repository}, from {}", rival.node));
+    }
+    archive.own = Some(timeline);
+    archive.histories.insert(timeline, own);
     let unarchived = program.files.unarchived();
     program.fill(&mut archive, timeline, |name| !unarchived.contains(name)).await?;
     Ok(archive)
+}
+
+/// How long the room for WAL lasts, if the primary has written these bytes in this time.
+fn room_minutes(files: &Files, bytes: u64, age: Duration) -> Option<u64> {
+    let free = folder::room(&files.layout.data.join("pg_wal"))?.free;
+    let minutes = free.checked_div(bytes.saturating_mul(60) / age.as_secs().max(60))?.max(1);
+    // One digit, so that the text rarely changes.
+    Some(minutes - minutes % 10_u64.pow(minutes.ilog10()))
 }
 
 fn next_time(schedule: Schedule, after: Time) -> Time {
@@ -179,11 +202,13 @@ impl Duty {
                     complaint = Some(format!("a file has been waiting for {} minutes", STUCK_MS[1] / 60_000));
                 }
                 archived = archived.max(row.number(2).map(Time));
+                let bytes = row.number(7).filter(|_| complaint.is_some()).map(|size| size * waiting.len() as u64);
+                let room = bytes.and_then(|bytes| room_minutes(files, bytes, age));
                 let why = fault.borrow().clone().or_else(|| complaint.clone());
                 self.note(|status| {
                     let at = status.archive_failure.as_ref().map_or(now, |failure| failure.at);
                     status.archive_failure = why.map(|why| BackupFailure { at, why });
-                    status.waiting_files = waiting.len() as u64;
+                    (status.waiting_files, status.room_minutes) = (waiting.len() as u64, room);
                     let is_open = !status.has_hole && status.last.is_some() && status.archive_failure.is_none();
                     if let Some((period, archived)) = status.periods.last_mut().zip(archived).filter(|_| is_open) {
                         period.until = archived.max(period.from);
@@ -213,18 +238,30 @@ impl Duty {
         // After a restore, the backups of the history before it expire in time.
         let is_current = |started: &Time| archive.last_departure().is_none_or(|left| started.0 / 1000 >= left.0 / 1000);
         let started = last.as_ref().map(|backup| backup.started).filter(|started| is_current(started) && !has_hole);
-        let full = archive.backups.iter().rfind(|placed| placed.backup.is_full).map(|placed| placed.backup.started);
+        let started = started.filter(|_| archive.backups.last().is_none_or(|placed| !archive.is_damaged(placed)));
+        let full = archive.backups.iter().rfind(|placed| placed.backup.is_full);
+        let full = full.filter(|placed| !archive.is_damaged(placed)).map(|placed| placed.backup.started);
         let next = started.map_or(self.begun, |started| next_time(self.program.backup.schedule, started));
         self.note(|status| {
             (status.checked, status.next, status.has_hole) = (Some(now()), Some(next), has_hole);
             (status.periods, status.last) = (periods, last);
+            status.tested = archive.verdict.has_passed.then_some(archive.verdict.at);
+            status.tests_weekly = self.program.backup.tests_weekly;
         });
-        Due { next, started, full: full.filter(is_current), has_hole }
+        Due {
+            next,
+            started,
+            full: full.filter(is_current),
+            has_hole,
+            id: archive.id.clone(),
+            tested: archive.verdict.at,
+        }
     }
 
     async fn keep_schedule(&self, faults: tokio::sync::watch::Sender<Option<String>>) {
         let (mut session, mut due, mut surveyed) = (None, None::<Due>, None::<Instant>);
         let (mut attempted, mut retry) = (Time(0), None::<(Instant, Duration)>);
+        let mut polled = Instant::now();
         loop {
             let has_waited =
                 attempted > Time(0) || surveyed.is_some() || now().since_ms(self.begun) >= HANDOVER_WAIT_MS;
@@ -233,20 +270,29 @@ impl Duty {
                 sleep(LOOK_EVERY).await;
                 continue;
             };
-            let pause = SURVEY_EVERY[usize::from(due.is_none_or(|due| due.has_hole))];
+            let mut is_tested = false;
+            if let Some(due) = due.as_ref().filter(|_| polled.elapsed() >= VERDICT_EVERY) {
+                is_tested = self.program.load(&due.id, VERDICT).await.is_some_and(|it: Verdict| it.at != due.tested);
+                polled = Instant::now();
+            }
+            let pause = SURVEY_EVERY[usize::from(due.as_ref().is_none_or(|due| due.has_hole))];
             let requested = Time(self.program.files.generated(REQUEST).parse().unwrap_or_default());
-            if surveyed.is_none_or(|at| at.elapsed() >= pause) || (due.is_none() && requested > attempted) {
+            if is_tested || surveyed.is_none_or(|at| at.elapsed() >= pause) || (due.is_none() && requested > attempted)
+            {
                 let result = self.survey(&archiver).await;
                 (due, surveyed) = (result.clone().ok(), Some(Instant::now()));
                 faults.send_replace(result.err());
             }
-            let is_met = due.and_then(|due| due.started).is_some_and(|started| started.0 / 1000 >= requested.0 / 1000);
+            let is_met =
+                due.as_ref().and_then(|due| due.started).is_some_and(|started| started.0 / 1000 >= requested.0 / 1000);
             let is_requested = requested > attempted && requested <= now() && !is_met;
-            let is_scheduled = due.is_some_and(|due| due.next <= now()) && now().since_ms(attempted) >= PAUSE_MS;
+            let is_scheduled = due.as_ref().is_some_and(|due| due.next <= now())
+                && (is_tested || now().since_ms(attempted) >= PAUSE_MS);
             let is_due = retry.map_or(is_scheduled, |(at, pause)| at.elapsed() >= pause);
             if archiver.is_true(0) && (is_requested || is_due) {
                 attempted = now();
-                let full = due.and_then(|due| due.full).filter(|full| attempted.since_ms(*full) < FULL_EVERY_MS);
+                let full =
+                    due.as_ref().and_then(|due| due.full).filter(|full| attempted.since_ms(*full) < FULL_EVERY_MS);
                 let fault = faults.borrow().clone();
                 let has_failed = self.back_up(is_requested || full.is_none(), fault).await.is_err();
                 let pause = retry.map_or(RETRY[0], |(_, pause)| (pause * 2).min(RETRY[1]));
@@ -276,8 +322,11 @@ impl Duty {
 }
 
 /// What the repository means for the next backup.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Due {
+    /// `Archive::id`, and the time of its verdict.
+    id: String,
+    tested: Time,
     next: Time,
     /// The start of the last backup from which the present can be restored.
     started: Option<Time>,

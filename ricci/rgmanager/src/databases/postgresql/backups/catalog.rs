@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use management::setup::databases::backups::Writer;
 use serde::Deserialize;
 use shared::ids::Time;
 use shared::status::{RestorablePeriod, StoredBackup};
 
+use super::records::{self, Verdict};
 use crate::databases::postgresql::history;
 use crate::databases::postgresql::session::lsn;
 use crate::databases::server::Outcome;
@@ -54,6 +56,8 @@ struct Set {
     lsn: Option<Span<String>>,
     timestamp: Span<u64>,
     info: Size,
+    /// Pages had invalid checksums.
+    error: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -82,9 +86,10 @@ struct Listed {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Placed {
     pub(super) backup: StoredBackup,
-    timeline: u64,
+    pub(super) timeline: u64,
     start: u64,
-    stop: u64,
+    pub(super) stop: u64,
+    pub(super) has_page_errors: bool,
 }
 
 /// What a repository has of one database.
@@ -100,9 +105,18 @@ pub(super) struct Archive {
     /// When each file of the log was archived, by its timeline and start.
     segments: BTreeMap<(u64, u64), Time>,
     /// Those with a history file.
-    timelines: BTreeSet<u64>,
+    pub(super) timelines: BTreeSet<u64>,
     /// The history files that were read.
     pub(super) histories: BTreeMap<u64, String>,
+    /// The names of our own files, with the time of their last change.
+    pub(super) records: BTreeSet<(Time, String)>,
+    /// The latest last.
+    pub(super) writers: Vec<Writer>,
+    pub(super) verdict: Verdict,
+    /// A timeline that the database is known to have had lately.
+    pub(super) own: Option<u64>,
+    /// A WAL file that its primary has archived.
+    pub(super) archived: String,
 }
 
 /// A timeline with those that lead to it.
@@ -119,10 +133,10 @@ pub(super) fn read_output(text: &str) {
         Archive::read(text).ok().flatten().unwrap_or_else(|| Archive { segment_bytes: 1 << 24, ..Archive::default() });
     drop(archive.read_files(text));
     archive.histories.insert(archive.newest(), text.to_owned());
-    drop((archive.periods(), archive.head().has_hole(&[]), archive.choose(Some(Time(1)))));
+    drop((archive.periods(), archive.head().has_hole(&[]), archive.line_for(Some(Time(1))).candidates(None)));
 }
 
-fn history_number(name: &str) -> Option<u64> {
+pub(super) fn history_number(name: &str) -> Option<u64> {
     u32::from_str_radix(name.strip_suffix(".history")?, 16).ok().map(u64::from)
 }
 
@@ -153,7 +167,7 @@ impl Set {
             finished: seconds(self.timestamp.stop).plus_ms(1000),
             size_bytes: self.info.size,
         };
-        Some((Placed { backup, timeline, start, stop }, bytes))
+        Some((Placed { backup, timeline, start, stop, has_page_errors: self.error == Some(true) }, bytes))
     }
 }
 
@@ -186,6 +200,9 @@ impl Archive {
             serde_json::from_str(list).map_err(|error| format!("unexpected output of pgbackrest repo-ls: {error}"))?;
         for (path, listed) in files.iter().filter(|(path, _)| !path.contains(".pgbackrest.tmp")) {
             let name = path.rsplit('/').next().and_then(|name| name.split('-').next()).unwrap_or_default();
+            self.records.extend(
+                path.starts_with(records::PREFIX).then(|| (seconds(listed.time.unwrap_or_default()), path.clone())),
+            );
             self.add(name, seconds(listed.time.unwrap_or_default()));
         }
         Ok(())
@@ -197,10 +214,30 @@ impl Archive {
         self.segments.extend(history::segment(name, self.segment_bytes).map(|segment| (segment, at)));
     }
 
-    /// The highest timeline that the repository knows. The cluster never continues a lower one.
+    /// The highest timeline that the repository knows. The cluster never begins a lower one.
     pub(super) fn newest(&self) -> u64 {
         let known = self.timelines.iter().chain(self.histories.keys()).copied();
         known.chain(self.backups.iter().map(|backup| backup.timeline)).max().unwrap_or(1)
+    }
+
+    pub(super) fn knows(&self, timeline: u64) -> bool {
+        self.timelines.contains(&timeline) || self.backups.iter().any(|backup| backup.timeline == timeline)
+    }
+
+    /// Whether the repository has another timeline with this number than that of this history file.
+    pub(super) fn contradicts(&self, timeline: u64, text: &str) -> bool {
+        let theirs = history::forks(self.history(timeline));
+        !theirs.is_empty() && theirs != history::forks(text)
+    }
+
+    /// The last timeline to which only failovers lead from `own`. A restore or a promotion by hand leaves no mark.
+    fn present(&self) -> u64 {
+        let Some(own) = self.own else { return self.newest() };
+        let continues = |text: &str| {
+            let place = history::forks(text).iter().position(|(earlier, _)| *earlier == own);
+            place.is_some_and(|place| history::marks(text).iter().skip(place).all(|mark| *mark != 0))
+        };
+        self.histories.iter().rfind(|(_, text)| continues(text)).map_or(own, |(timeline, _)| *timeline)
     }
 
     fn departures(&self) -> impl Iterator<Item = (u64, Time)> {
@@ -209,12 +246,13 @@ impl Archive {
 
     /// When the database last left a history.
     pub(super) fn last_departure(&self) -> Option<Time> {
-        self.departures().map(|(_, at)| at).max()
+        history::departures(self.history(self.present())).map(|(_, at)| at).max()
     }
 
     /// A history file that `periods` needs.
     pub(super) fn unread_history(&self) -> Option<u64> {
-        let mut needed = self.departures().map(|(timeline, _)| timeline).chain([self.newest()]);
+        let latest = self.timelines.range(self.own.unwrap_or_else(|| self.newest())..).copied();
+        let mut needed = self.departures().map(|(timeline, _)| timeline).chain(latest);
         needed.find(|timeline| self.timelines.contains(timeline) && !self.histories.contains_key(timeline))
     }
 
@@ -228,11 +266,11 @@ impl Archive {
 
     /// The present history.
     pub(super) fn head(&self) -> Line<'_> {
-        self.line(self.newest())
+        self.line(self.present())
     }
 
     fn line_at(&self, time: Time) -> Line<'_> {
-        let mut timeline = self.newest();
+        let mut timeline = self.present();
         loop {
             let later = history::departures(self.history(timeline)).filter(|(left, at)| *at > time && *left < timeline);
             match later.min_by_key(|(_, at)| *at) {
@@ -242,25 +280,32 @@ impl Archive {
         }
     }
 
-    /// Whether a file in pg_wal of the primary on this timeline is from an earlier one, and is needed but missing.
+    /// Whether a file in pg_wal of the primary on this timeline is complete, and is needed but missing. PostgreSQL
+    /// archives a history file only once, so a new repository lacks even the present one.
     pub(super) fn lacks(&self, timeline: u64, name: &str) -> bool {
         let line = self.line(timeline);
-        let Some(first) = line.backups().next() else { return false };
+        let first = line.backups().next();
         if let Some(number) = history_number(name) {
             let is_own = number == timeline || line.forks.iter().any(|(earlier, _)| *earlier == number);
-            return is_own && number > first.timeline && !self.timelines.contains(&number);
+            return is_own
+                && number >= first.map_or(timeline, |it| it.timeline).max(2)
+                && !self.timelines.contains(&number);
         }
-        history::segment(name, self.segment_bytes).is_some_and(|(number, at)| {
+        history::segment(name, self.segment_bytes).zip(first).is_some_and(|((number, at), first)| {
             let is_needed = number == line.timeline_of(at) && at.saturating_add(self.segment_bytes) > first.start;
-            is_needed && number < timeline && !self.segments.contains_key(&(number, at))
+            let is_complete = number < timeline || Some(at) <= line.last_archived();
+            is_needed && is_complete && !self.segments.contains_key(&(number, at))
         })
     }
 
-    /// The history and the backup from which a time is restored; `None` stands for the end of the archive.
-    pub(super) fn choose(&self, target: Option<Time>) -> Option<(Line<'_>, Placed)> {
-        let line = target.map_or_else(|| self.head(), |time| self.line_at(time));
-        let backup = line.backups().filter(|it| target.is_none_or(|time| it.backup.finished <= time)).last()?.clone();
-        Some((line, backup))
+    /// The history from which a time is restored; `None` stands for the end of the archive.
+    pub(super) fn line_for(&self, target: Option<Time>) -> Line<'_> {
+        target.map_or_else(|| self.head(), |time| self.line_at(time))
+    }
+
+    /// The label of a differential backup begins with that of its full one.
+    pub(super) fn is_damaged(&self, placed: &Placed) -> bool {
+        self.verdict.damaged.iter().any(|label| placed.backup.label.starts_with(label))
     }
 
     /// A period ends when its last file was archived, which is a little after its last commit.
@@ -270,7 +315,8 @@ impl Archive {
         for (&begin, &end) in turns.iter().zip(turns.iter().skip(1)) {
             let (line, mut reached) = (self.line_at(begin), 0);
             for placed in line.backups().filter(|placed| placed.backup.finished < end) {
-                if placed.start >= reached {
+                let is_continuous = placed.start < reached;
+                if !is_continuous {
                     reached = line.first_missing(placed.start, &[]);
                 }
                 let last = reached.saturating_sub(self.segment_bytes);
@@ -278,7 +324,10 @@ impl Archive {
                 let Some(&archived) = archived.filter(|at| reached >= placed.stop && **at >= begin) else { continue };
                 let from = placed.backup.finished.max(begin);
                 let until = archived.min(end).max(from);
-                match periods.last_mut().filter(|period| from <= period.until) {
+                match periods
+                    .last_mut()
+                    .filter(|period| from <= period.until || (is_continuous && archived <= period.until))
+                {
                     Some(period) => period.until = period.until.max(until),
                     None => periods.push(RestorablePeriod { from, until }),
                 }
@@ -290,13 +339,48 @@ impl Archive {
 
 impl Line<'_> {
     /// The timeline of the file that begins at this offset. A file in which a timeline begins belongs to that one.
-    fn timeline_of(&self, offset: u64) -> u64 {
+    pub(super) fn timeline_of(&self, offset: u64) -> u64 {
         let end = offset.saturating_add(self.archive.segment_bytes);
         self.forks.iter().find(|(_, fork)| *fork >= end).map_or(self.timeline, |(timeline, _)| *timeline)
     }
 
-    /// Those that are a part of this history, oldest first.
+    /// The name of the WAL file with this offset.
+    pub(super) fn file_at(&self, offset: u64) -> String {
+        let bytes = self.archive.segment_bytes;
+        format!(
+            "{:08X}{:08X}{:08X}",
+            self.timeline_of(offset - offset % bytes),
+            offset >> 32,
+            offset % (1 << 32) / bytes
+        )
+    }
+
+    /// The start of the last file of this timeline that has reached the repository.
+    fn last_archived(&self) -> Option<u64> {
+        let Archive { segments, archived, segment_bytes, .. } = self.archive;
+        let listed = segments.range(..=(self.timeline, u64::MAX)).next_back().map(|(segment, _)| *segment);
+        let all = listed.into_iter().chain(history::segment(archived, *segment_bytes));
+        all.filter(|(timeline, _)| *timeline == self.timeline).map(|(_, at)| at).max()
+    }
+
+    /// The backups from which a time can be restored, best first. They all reach as far as the first one.
+    pub(super) fn candidates(&self, target: Option<Time>) -> Vec<Placed> {
+        let fits = |it: &&Placed| target.is_none_or(|time| it.backup.finished <= time) && self.end_after(it) >= it.stop;
+        let mut all: Vec<Placed> = self.all_backups().filter(fits).cloned().collect();
+        all.reverse();
+        // A damaged one may have been repaired.
+        all.sort_by_key(|placed| self.archive.is_damaged(placed));
+        let end = all.first().map(|best| self.end_after(best));
+        all.retain(|placed| Some(self.end_after(placed)) >= end);
+        all
+    }
+
+    /// The sound ones that are a part of this history, oldest first.
     pub(super) fn backups(&self) -> impl Iterator<Item = &Placed> {
+        self.all_backups().filter(|placed| !self.archive.is_damaged(placed))
+    }
+
+    fn all_backups(&self) -> impl Iterator<Item = &Placed> {
         self.archive.backups.iter().filter(|placed| {
             let is_before = |(timeline, fork): &(u64, u64)| *timeline == placed.timeline && placed.stop <= *fork;
             placed.timeline == self.timeline || self.forks.iter().any(is_before)
@@ -307,8 +391,11 @@ impl Line<'_> {
     fn first_missing(&self, offset: u64, coming: &[String]) -> u64 {
         let Archive { segments, segment_bytes, .. } = self.archive;
         let coming: BTreeSet<_> = coming.iter().filter_map(|name| history::segment(name, *segment_bytes)).collect();
+        let damaged: BTreeSet<_> =
+            self.archive.verdict.damaged.iter().filter_map(|name| history::segment(name, *segment_bytes)).collect();
         let is_there = |at: u64| {
-            segments.contains_key(&(self.timeline_of(at), at)) || coming.contains(&(self.timeline_of(at), at))
+            let segment = (self.timeline_of(at), at);
+            (segments.contains_key(&segment) || coming.contains(&segment)) && !damaged.contains(&segment)
         };
         let mut at = offset - offset % segment_bytes;
         while let Some(next) = at.checked_add(*segment_bytes).filter(|_| is_there(at)) {
@@ -326,8 +413,7 @@ impl Line<'_> {
     pub(super) fn has_hole(&self, coming: &[String]) -> bool {
         let Some(last) = self.backups().last() else { return false };
         let missing = self.first_missing(last.start, coming);
-        let is_later = |(timeline, at): &(u64, u64)| *at > missing && *timeline == self.timeline;
-        missing < last.stop || self.timeline_of(missing) != self.timeline || self.archive.segments.keys().any(is_later)
+        missing < last.stop || self.timeline_of(missing) != self.timeline || Some(missing) <= self.last_archived()
     }
 }
 
@@ -403,11 +489,42 @@ mod tests {
         let archive = archive(&[(1, 2, 100), (1, 4, 300)], &files, &[(2, &history)]);
         assert_eq!(periods(&archive), [(100, 400), (450, 500)]);
         let chosen = |second: Option<u64>| {
-            archive.choose(second.map(seconds)).map(|(line, placed)| (line.timeline, placed.backup.label))
+            let line = archive.line_for(second.map(seconds));
+            line.candidates(second.map(seconds)).first().map(|placed| (line.timeline, placed.backup.label.clone()))
         };
         let expected = [None, Some((1, "100F")), Some((1, "300F")), Some((2, "100F")), Some((2, "100F"))];
         let expected = expected.map(|it| it.map(|(timeline, label)| (timeline, label.to_owned())));
         assert_eq!([Some(99), Some(299), Some(350), Some(470), None].map(chosen), expected);
+    }
+
+    #[test]
+    fn failover_continues_our_history_and_the_restore_of_another_cluster_does_not() {
+        let failover = format!("{}1\t0/3000100\tx\n", history::new_mark());
+        let foreign = format!(
+            "{failover}2\t0/4000000\tx\n{}{}3\t0/4000100\tx\n",
+            history::departure(2, Time(250_000)),
+            history::new_mark()
+        );
+        let files = [(1, 2, 100), (2, 3, 200), (2, 4, 300), (4, 4, 400)];
+        let archive = Archive { own: Some(1), ..archive(&[(1, 2, 100)], &files, &[(2, &failover), (4, &foreign)]) };
+        assert_eq!((archive.line_for(Some(seconds(280))).timeline, periods(&archive)), (2, vec![(100, 300)]));
+    }
+
+    #[test]
+    fn damaged_and_lost_files_shorten_the_periods() {
+        let whole = archive(&[(1, 2, 100), (1, 4, 300)], &[(1, 2, 100), (1, 3, 200), (1, 4, 300), (1, 5, 400)], &[]);
+        for (damaged, expected, has_hole) in [
+            ("100F".to_owned(), vec![(300, 400)], false),
+            ("300F".to_owned(), vec![(100, 400)], false),
+            (name(1, 3), vec![(100, 100), (300, 400)], false),
+            (name(1, 5), vec![(100, 300)], true),
+        ] {
+            let mut archive = whole.clone();
+            archive.verdict.damaged.insert(damaged);
+            assert_eq!((periods(&archive), archive.head().has_hole(&[])), (expected, has_hole));
+        }
+        let shortened = Archive { archived: name(1, 6), ..whole };
+        assert!(shortened.head().has_hole(&[]) && shortened.lacks(1, &name(1, 6)) && !shortened.lacks(1, &name(1, 7)));
     }
 
     #[test]

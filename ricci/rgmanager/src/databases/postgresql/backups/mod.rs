@@ -2,24 +2,31 @@
 //! ricci does the `work` that procedures request. This file has what the driver does for them.
 
 mod archivist;
+mod backlog;
 mod catalog;
 mod deputy;
+mod housekeeping;
 mod pgbackrest;
+mod records;
 mod recovery;
+mod replay;
+mod scratch;
+mod verification;
 mod work;
 
+use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
 use engine::database::Role;
-use node::databases::{beside, entries};
+use node::databases::entries;
 use shared::conf::database::Database;
 use shared::ids::Time;
 use tokio::task::JoinHandle;
 
 pub(super) use self::archivist::Archivist;
 use self::pgbackrest::Pgbackrest;
-pub use self::work::BackupWork;
+pub use self::work::{BackupRequest, BackupWork};
 use super::files::{Files, word};
 use super::{Postgresql, history, settings};
 use crate::databases::server::{Context, Outcome};
@@ -27,8 +34,6 @@ use crate::databases::server::{Context, Outcome};
 /// In the folder of generated files: the configuration of pgBackRest, and the time of the last request for a backup.
 const CONFIG: &str = "pgbackrest.conf";
 const REQUEST: &str = "backup-request";
-/// Beside the data: the result of the last test restore.
-const TESTED: &str = "tested";
 /// The text of a history file that only keeps its number from being used.
 const TAKEN: &str = "# rgmanager: another history has this timeline\n";
 const TAKEN_MAX: u64 = 1000;
@@ -47,6 +52,7 @@ impl Drop for Task {
 /// Only for tests with damaged text.
 pub(super) fn read_output(text: &str) {
     catalog::read_output(text);
+    drop(verification::read_damage(text));
     let _ = text.lines().filter_map(pgbackrest::percent).max();
 }
 
@@ -56,14 +62,16 @@ fn now() -> Time {
 
 /// The lines of settings.conf that must override all others. A copy that was promoted by hand archives nothing, because
 /// its timeline would take the number of the next real one.
-pub(super) fn archive_settings(database: &Database, run: &Path) -> String {
+pub(super) fn archive_settings(database: &Database, run: &Path, data: &Path) -> String {
     if database.backup().is_none() {
         return String::new();
     }
     let (role, config) = (word(&run.join("role.conf")), word(&run.join(CONFIG)));
     let push = format!("pgbackrest --config={config} --stanza={} archive-push %p", database.name);
     let command = format!("grep -qE '^# (primary|promoting)' {role} && {push}");
-    format!("archive_mode = on\narchive_library = ''\n{}", settings::line("archive_command", command))
+    // A recycled file would overwrite its link in the backlog.
+    let recycling = if backlog::folder(data).exists() { "wal_recycle = off\n" } else { "" };
+    format!("{recycling}archive_mode = on\narchive_library = ''\n{}", settings::line("archive_command", command))
 }
 
 impl Files {
@@ -79,6 +87,21 @@ impl Files {
     fn unarchived(&self) -> Vec<String> {
         let notes = entries(&self.layout.data.join("pg_wal/archive_status"));
         notes.iter().filter_map(|path| Some(path.file_name()?.to_str()?.strip_suffix(".ready")?.to_owned())).collect()
+    }
+
+    /// The system identifier, with which pg_control begins.
+    fn system(&self) -> Option<String> {
+        let mut bytes = [0; 8];
+        std::fs::File::open(self.layout.data.join("global/pg_control")).ok()?.read_exact(&mut bytes).ok()?;
+        Some(u64::from_ne_bytes(bytes).to_string())
+    }
+
+    /// The last timeline that this copy knows, and its history file.
+    fn last_history(&self) -> (u64, String) {
+        let all = entries(&self.layout.data.join("pg_wal"));
+        let numbers = all.iter().rev().filter_map(|path| catalog::history_number(path.file_name()?.to_str()?));
+        let mut histories = numbers.filter_map(|number| Some((number, self.read(&history::file(number))?)));
+        histories.find(|(_, text)| !history::forks(text).is_empty()).unwrap_or((1, String::new()))
     }
 
     /// A promotion takes the first number after `own` that has no history file.
@@ -98,12 +121,22 @@ impl Files {
 }
 
 impl Postgresql {
+    /// Runs in every role, also while the server is down.
+    pub(super) fn keep_house(&mut self, ctx: &Context, files: &Files) {
+        self.housekeeping.take_if(|(job, _)| job.database != ctx.job.database);
+        self.housekeeping.get_or_insert_with(|| (ctx.job.clone(), housekeeping::start(ctx, files)));
+    }
+
     /// With backups, runs the archivist beside a primary, and the deputy beside a standby.
     pub(super) fn tend_backups(&mut self, ctx: &Context, files: &Files) {
         let (database, has_backups) = (&ctx.job.database, ctx.job.database.backup().is_some());
         let is_wanted = has_backups && matches!(ctx.job.role, Role::Primary { .. });
         self.archivist.take_if(|archivist| !is_wanted || !archivist.is_for(database));
         self.deputy.take_if(|(job, _)| is_wanted || (&job.database, job.term) != (database, ctx.job.term));
+        self.renewals.take_if(|(job, _)| !is_wanted || job.database != *database);
+        if is_wanted && self.renewals.is_none() {
+            self.renewals = Some((ctx.job.clone(), records::start_renewals(ctx, files)));
+        }
         if is_wanted && self.archivist.is_none() {
             self.archivist = Some(Archivist::start(ctx, files));
         }
@@ -114,10 +147,8 @@ impl Postgresql {
                 self.deputy = Some((ctx.job.clone(), deputy::start(ctx, files)));
             }
         }
-        let tested = has_backups.then(|| files.account.read(&beside(&files.layout.data, TESTED))).flatten();
-        ctx.reporter.note(|figures| {
-            figures.restore_test = tested.and_then(|text| serde_json::from_str(&text).ok());
-        });
+        let test = database.backup().and_then(|backup| files.last_test(&backup.repository));
+        ctx.reporter.note(|figures| figures.restore_test = test.map(Box::new));
     }
 
     /// A copy that has missed the last term may not know all timelines in the repository, as after an accepted loss. If
@@ -127,12 +158,19 @@ impl Postgresql {
         if database.backup().is_none() || self.known_term.is_some_and(|term| term + 1 >= ctx.job.term) {
             return Ok(());
         }
-        let newest =
-            async { Pgbackrest::new(files, database, &ctx.surroundings.secrets, CONFIG)?.newest_timeline().await };
+        let program = || Pgbackrest::new(files, database, &ctx.surroundings.secrets, CONFIG);
+        let newest = async { program()?.newest_timeline().await };
         match tokio::time::timeout(TIMELINES_WAIT, newest).await.unwrap_or_else(|_| Err("it does not respond".into())) {
             Ok(newest) if newest > own => {
                 files.skip_timelines(own, newest)?;
-                files.account.append(&files.layout.data.join(history::file(own)), &history::departure(newest, now()))
+                // The newest one may be that of another cluster.
+                let read = tokio::time::timeout(TIMELINES_WAIT, Box::pin(async { program()?.outline().await })).await;
+                match read.ok().and_then(Result::ok).flatten().map_or(newest, |archive| archive.head().timeline) {
+                    left if left <= own => Ok(()),
+                    left => files
+                        .account
+                        .append(&files.layout.data.join(history::file(own)), &history::departure(left, now())),
+                }
             }
             Ok(_) => Ok(()),
             Err(why) => {

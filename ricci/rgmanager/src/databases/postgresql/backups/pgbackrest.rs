@@ -22,15 +22,26 @@ const PROGRAM: &str = "pgbackrest";
 const REPOSITORY_WAIT: Duration = Duration::from_secs(600);
 /// Makes it write a line for each file.
 const VERBOSE: &str = "--log-level-stderr=detail";
+const CIPHER: &str = "aes-256-cbc";
+/// Gives the passphrase in the configuration `$0` to a command. As an argument, every user could see it.
+const SEND_PASSPHRASE: &str = "sed -n 's/^repo1-cipher-pass=//p' \"$0\" | \"$@\"";
+const RECEIVE_PASSPHRASE: &str =
+    "export PGBACKREST_REPO1_CIPHER_TYPE=\"$0\" PGBACKREST_REPO1_CIPHER_PASS=\"$(cat)\"; exec \"$@\"";
 
 #[derive(Clone)]
 pub(super) struct Pgbackrest {
     pub(super) files: Files,
-    /// With the value of its secret.
+    /// With the values of its secrets.
     pub(super) backup: Backup,
     stanza: String,
     port: u16,
     pub(super) config: PathBuf,
+    /// The number of the last restore.
+    pub(super) restored: u64,
+    /// cluster.conf names this repository.
+    pub(super) is_configured: bool,
+    /// Words that run a command with a low priority, if it should have one.
+    pub(super) priority: &'static [&'static str],
 }
 
 /// The progress in a line such as `DETAIL: backup file base/5/1259 (104KB, 12.34%) checksum 5c1…`.
@@ -68,8 +79,20 @@ impl Pgbackrest {
         {
             bucket.secret = secrets.read(name).map_err(text)?;
         }
+        if let Some(name) = backup.passphrase.as_deref().and_then(referred) {
+            backup.passphrase = Some(secrets.read(name).map_err(text)?);
+        }
         let (stanza, config) = (database.name.clone(), files.run.join(config));
-        Ok(Self { files: files.clone(), backup, stanza, port: database.port, config })
+        Ok(Self {
+            files: files.clone(),
+            backup,
+            stanza,
+            port: database.port,
+            config,
+            restored: database.restored(),
+            is_configured: true,
+            priority: &[],
+        })
     }
 
     /// What a repository host needs, too.
@@ -110,6 +133,9 @@ impl Pgbackrest {
             ]),
             Storage::S3(bucket) => options.extend(bucket_options(bucket)),
         }
+        if let Some(passphrase) = self.backup.passphrase.clone() {
+            options.extend([("repo1-cipher-type", CIPHER.to_owned()), ("repo1-cipher-pass", passphrase)]);
+        }
         let mut content = "[global]\n".to_owned();
         for (name, value) in options {
             let _ = writeln!(content, "{name}={value}");
@@ -132,12 +158,16 @@ impl Pgbackrest {
         self.files.account.run_unabridged(&command, REPOSITORY_WAIT).await
     }
 
-    async fn run_long(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<()> {
+    /// Returns the warnings.
+    async fn run_long(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<Vec<String>> {
+        let mut warnings = Vec::new();
         let each = |line: &str| {
             percent(line).map(&progress);
+            warnings.extend(line.split_once("WARN: ").map(|(_, warning)| warning.to_owned()));
             Ok(["INFO: ", "DETAIL: ", "WARN: "].iter().any(|level| line.contains(level)) || line.trim().is_empty())
         };
-        self.files.account.run_long(&command.iter().map(String::as_str).collect::<Vec<_>>(), each).await
+        let command: Vec<&str> = self.priority.iter().copied().chain(command.iter().map(String::as_str)).collect();
+        self.files.account.run_long(&command, each).await.map(|()| warnings)
     }
 
     /// `None`: it is not installed.
@@ -201,17 +231,41 @@ impl Pgbackrest {
 
     /// `None`: the repository has nothing of this database.
     pub(super) async fn archive(&self) -> Outcome<Option<Archive>> {
+        Box::pin(self.read(&["--recurse"])).await
+    }
+
+    /// Like `archive`, without the WAL files.
+    pub(super) async fn outline(&self) -> Outcome<Option<Archive>> {
+        Box::pin(self.read(&[])).await
+    }
+
+    async fn read(&self, options: &[&str]) -> Outcome<Option<Archive>> {
         let Some(mut archive) = self.info().await? else { return Ok(None) };
-        let files = self.list(&archive, &["--recurse"]).await?;
+        let (listed, files) = (super::now(), self.list(&archive, options).await?);
         let mut archive = node::files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
+        self.read_records(&mut archive, listed).await;
         while let Some(timeline) = archive.unread_history() {
-            let path = format!("archive/{}/{}/{timeline:08X}.history", self.stanza, archive.id);
-            archive.histories.insert(timeline, self.run(&self.command(&["repo-get", &path])).await?);
+            archive.histories.insert(timeline, self.get(&archive.id, &format!("{timeline:08X}.history")).await?);
         }
         Ok(Some(archive))
     }
 
-    /// Archives the files of earlier timelines that the history of `timeline` needs, as far as this copy has them and
+    /// A small file in the folder `Archive::id`.
+    pub(super) async fn get(&self, id: &str, name: &str) -> Outcome<String> {
+        self.run(&self.command(&["repo-get", &format!("archive/{}/{id}/{name}", self.stanza)])).await
+    }
+
+    pub(super) async fn push(&self, path: &Path) -> Outcome<()> {
+        self.run(&self.command(&["archive-push", &word(path)])).await.map(drop)
+    }
+
+    /// Two processes that archive one file would write the same temporary file.
+    pub(super) async fn lock_pushes(&self) -> Outcome<std::fs::File> {
+        let lock = std::fs::File::create(self.files.run.join("fill.lock")).map_err(text)?;
+        node::files::off_loop(move || lock.lock().map(|()| lock)).await.map_err(text)
+    }
+
+    /// Archives the missing files that the history of `timeline` needs, as far as this copy has them and
     /// `is_free` allows it. Adds them to `archive`.
     pub(super) async fn fill(
         &self,
@@ -219,18 +273,37 @@ impl Pgbackrest {
         timeline: u64,
         is_free: impl Fn(&String) -> bool,
     ) -> Outcome<()> {
-        // rgmanager and ricci would write the same temporary file.
-        let lock = std::fs::File::create(self.files.run.join("fill.lock")).map_err(text)?;
-        let _lock = node::files::off_loop(move || lock.lock().map(|()| lock)).await.map_err(text)?;
+        let _lock = self.lock_pushes().await?;
         for path in node::databases::entries(&self.files.layout.data.join("pg_wal")) {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             if archive.lacks(timeline, &name) && is_free(&name) {
-                tracing::info!("database {}: archiving {name}, which an earlier primary has left", self.stanza);
-                self.run(&self.command(&["archive-push", &word(&path)])).await?;
+                tracing::info!("database {}: archiving {name}, which the repository lacks", self.stanza);
+                self.push(&path).await?;
                 archive.add(&name, super::now());
             }
         }
         Ok(())
+    }
+
+    /// The command for these arguments. A repository host runs it itself, after the words `remote`.
+    fn where_stored(&self, remote: Vec<String>, arguments: &[String]) -> Vec<String> {
+        let script = |script: &str, first: &str| match self.backup.passphrase {
+            Some(_) => ["sh", "-c", script, first].map(str::to_owned).to_vec(),
+            None => Vec::new(),
+        };
+        match self.on_host(&[script(RECEIVE_PASSPHRASE, CIPHER), remote, arguments.to_vec()].concat()) {
+            Some(remote) => [script(SEND_PASSPHRASE, &word(&self.config)), remote].concat(),
+            None => [self.command(&[]), arguments.to_vec()].concat(),
+        }
+    }
+
+    /// It prints its log. Version 2.45 crashes if it verifies the repository of another host.
+    pub(super) fn verify_command(&self) -> Vec<String> {
+        let (path, stanza) =
+            (format!("--repo1-path={}", self.backup.repository.path), format!("--stanza={}", self.stanza));
+        let remote = [PROGRAM, "--no-config", "--log-level-file=off", "--no-log-timestamp", &path, &stanza];
+        let own = ["verify", "--log-level-console=info", "--log-level-stderr=error"];
+        self.where_stored(remote.map(str::to_owned).to_vec(), &own.map(str::to_owned))
     }
 
     /// Also deletes the backups that are no longer needed. pgBackRest makes a backup only where the repository is.
@@ -244,14 +317,27 @@ impl Pgbackrest {
         }));
         let places = [("stanza", self.stanza.clone()), ("pg1-host", hostname()), ("pg1-path", self.files.data())];
         remote.extend(places.iter().map(|(name, value)| format!("--{name}={value}")));
-        let remote = self.on_host(&[remote, own.map(str::to_owned).to_vec(), self.server_options()].concat());
-        self.run_long(&remote.unwrap_or_else(|| [self.command(&own), self.server_options()].concat()), progress).await
+        let command = self.where_stored(remote, &[own.map(str::to_owned).to_vec(), self.server_options()].concat());
+        for warning in self.run_long(&command, progress).await? {
+            tracing::warn!("database {}: pgBackRest: {warning}", self.stanza);
+        }
+        Ok(())
     }
 
-    /// Never writes to the paths that the tablespaces had.
-    pub(super) async fn restore(&self, label: &str, into: (&Path, &Path), progress: impl Fn(u8)) -> Outcome<()> {
-        let (set, data) = (format!("--set={label}"), format!("--pg1-path={}", word(into.0)));
-        let tablespaces = format!("--tablespace-map-all={}", word(into.1));
-        self.run_long(&self.command(&["restore", &set, &data, &tablespaces, VERBOSE]), progress).await
+    /// Never writes to the paths that the tablespaces had. Returns the warnings.
+    pub(super) async fn restore(
+        &self,
+        label: &str,
+        into: &Files,
+        tablespaces: &Path,
+        progress: impl Fn(u8),
+    ) -> Outcome<Vec<String>> {
+        let (set, data) = (format!("--set={label}"), format!("--pg1-path={}", into.data()));
+        let tablespaces = format!("--tablespace-map-all={}", word(tablespaces));
+        // From 2.55 on, it would refuse a backup that does not lead to the newest timeline.
+        let restore = self.command(&["restore", &set, &data, &tablespaces, "--target-timeline=current", VERBOSE]);
+        // A test must not lock out a restore.
+        let own_lock = vec!["env".to_owned(), format!("PGBACKREST_LOCK_PATH={}", word(&into.run))];
+        self.run_long(&[own_lock, restore].concat(), progress).await
     }
 }

@@ -1,53 +1,33 @@
-//! Restores a backup into a folder beside the data, and replays the log up to a time. The server that does this has no
-//! network, loads no extension in advance, starts no subscription and archives nothing. The data is never touched.
+//! Restores a backup into a folder beside the data, and has the WAL replayed up to a time. The data is never touched.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::PathBuf;
 
-use management::formats::commands;
-use management::setup::databases::backups::words;
-use node::databases::postgresql::Layout;
-use node::databases::{MARK, beside, entries};
-use postgres_protocol::escape::{escape_identifier, escape_literal};
+use management::setup::databases::backups::RestoreOptions;
+use node::databases::MARK;
 use serde::{Deserialize, Serialize};
+use shared::conf::backup::ARCHIVE_SETTINGS;
 use shared::conf::database::Database;
 use shared::ids::Time;
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use super::catalog::Archive;
+use super::catalog::{Archive, Line, Placed};
 use super::pgbackrest::Pgbackrest;
-use crate::databases::folder::{self, RELEASED, RESTORED_SUFFIX, text};
+use super::replay::Goal;
+use super::scratch::Purpose;
+use crate::databases::folder::{self, RELEASED, text};
 use crate::databases::postgresql::alter_system::AUTO_CONF;
-use crate::databases::postgresql::files::{Files, Postmaster, word};
-use crate::databases::postgresql::session::{Row, Session};
-use crate::databases::postgresql::settings::{self, line};
-use crate::databases::postgresql::source::WRITE_WAIT;
-use crate::databases::postgresql::{SLOW_POLL, history, verifier};
+use crate::databases::postgresql::files::{Files, word};
+use crate::databases::postgresql::{SLOW_POLL, history, settings};
 use crate::databases::server::Outcome;
 use crate::databases::unit::COMMAND_WAIT;
 
-/// In a complete folder: its `Recovered`.
+/// In a folder that is complete or paused: its `Recovered`.
 const RECORD: &str = "rgmanager.recovered";
-const QUERY_WAIT: Duration = Duration::from_secs(600);
 
-const FIXED: &str = "listen_addresses = ''\nhot_standby = off\nautovacuum = off\nmax_worker_processes = 0\n\
-    max_logical_replication_workers = 0\nmax_wal_senders = 0\nmax_connections = 10\nwal_log_hints = on\n\
-    restart_after_crash = off\nlc_messages = 'C'\nlog_line_prefix = ''\nlog_timezone = 'UTC'\n\
-    recovery_target_action = promote\n";
-
-/// Settings that the data depends on, with their names in `pg_controldata`.
-const OF_DATA: [(&str, &str); 3] = [
-    ("wal_level", "wal_level setting"),
-    ("track_commit_timestamp", "track_commit_timestamp setting"),
-    ("max_locks_per_transaction", "max_locks_per_xact setting"),
-];
-
-/// Mounts each folder over the path after it, then runs the words after `--`.
-const COVER: &str = "while [ \"$1\" != -- ]; do mount --bind \"$1\" \"$2\" || exit; shift 2; done; shift; exec \"$@\"";
-
-/// A complete restore.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// The state of a restore.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Recovered {
     number: u64,
     timeline: u64,
@@ -56,6 +36,14 @@ pub(super) struct Recovered {
     pub(super) last_commit: Option<Time>,
     pub(super) size_bytes: u64,
     pub(super) label: String,
+    /// The WAL file at which the replay waits for the release.
+    pub(super) paused_at: Option<String>,
+    /// Newer backups that could not be restored.
+    pub(super) damaged: Vec<String>,
+    pub(super) warnings: Vec<String>,
+    /// postgresql.auto.conf, which would override the settings of the scratch server.
+    altered: String,
+    half_dropped: Vec<String>,
 }
 
 /// One restore or test.
@@ -64,37 +52,39 @@ pub(super) struct Recovery<'a> {
     pub(super) database: &'a Database,
     pub(super) number: u64,
     pub(super) target_us: Option<u64>,
-    pub(super) is_test: bool,
+    pub(super) purpose: Purpose,
+    pub(super) options: RestoreOptions,
     /// The password that the user of the database must have afterwards.
     pub(super) password: Option<String>,
     pub(super) progress: &'a (dyn Fn(Sentence) + Sync),
 }
 
-/// A rename must move the data, not a link to it.
-fn real_data(files: &Files) -> PathBuf {
-    files.layout.data.canonicalize().unwrap_or_else(|_| files.layout.data.clone())
-}
-
-impl Recovery<'_> {
-    /// The files of the scratch server.
-    fn files(&self) -> Files {
-        let (own, suffix) = (&self.program.files, if self.is_test { "restore-test" } else { RESTORED_SUFFIX });
-        let layout = Layout { data: beside(&real_data(own), suffix), ..own.layout.clone() };
-        Files { layout, run: own.run.join(suffix), ..own.clone() }
-    }
-
-    fn tablespaces(&self) -> PathBuf {
-        let suffix = if self.is_test { "test".to_owned() } else { self.number.to_string() };
-        beside(&real_data(&self.program.files), &format!("tablespaces-{suffix}"))
-    }
-
-    /// The release goes first, so that rgmanager never takes a half-deleted folder.
-    pub(super) async fn remove(&self) -> Outcome<()> {
-        let files = self.files();
-        for path in [files.layout.data.join(RELEASED), files.layout.data, self.tablespaces(), files.run] {
-            folder::remove(path).await?;
+impl<'a> Recovery<'a> {
+    /// Up to the end of the archive.
+    pub(super) fn new(program: &'a Pgbackrest, database: &'a Database, purpose: Purpose, number: u64) -> Self {
+        Self {
+            program,
+            database,
+            number,
+            target_us: None,
+            purpose,
+            options: RestoreOptions::default(),
+            password: None,
+            progress: &|_| (),
         }
-        Ok(())
+    }
+
+    pub(super) fn files(&self) -> Files {
+        self.program.files.scratch(self.purpose)
+    }
+
+    pub(super) fn tablespaces(&self) -> PathBuf {
+        self.program.files.scratch_tablespaces(self.purpose, self.number)
+    }
+
+    pub(super) async fn remove(&self) -> Outcome<()> {
+        folder::remove(self.files().layout.data.join(RECORD)).await?;
+        self.program.files.remove_scratch(self.purpose, self.number).await
     }
 
     fn record(&self) -> Option<Recovered> {
@@ -106,174 +96,175 @@ impl Recovery<'_> {
         self.record().is_some_and(|recovered| recovered.number != self.number)
     }
 
-    /// Does the work again unless an earlier result is as good: the database may have taken its timeline meanwhile.
-    /// Also returns the newest timeline in the repository.
-    pub(super) async fn ensure(&self) -> Outcome<(Recovered, u64)> {
+    /// Reads the repository, and fails if another server interferes with this restore.
+    pub(super) async fn archive(&self) -> Outcome<Archive> {
         let archive = self.program.archive().await?.ok_or_else(|| self.program.missing())?;
-        let end = archive.choose(None).map(|(line, backup)| line.end_after(&backup));
-        let is_good = |it: &Recovered| {
-            it.number == self.number
-                && it.timeline > archive.newest()
-                && (self.target_us.is_some() || Some(it.end) == end)
+        let has_written = |lineage, at| self.options.former_writer.is_some_and(|it| it.0 == lineage && it.1 != at);
+        if let Some(rival) = archive.writers.iter().find(|writer| has_written(writer.lineage, writer.at)) {
+            return Err(format!("another cluster has written to the repository again, from {}", rival.node));
+        }
+        let used = archive.line_for(self.target()).timeline;
+        match self.program.local_history(&archive).filter(|(own, text)| *own == used && archive.contradicts(used, text))
+        {
+            Some(_) => Err(format!("another server has archived a timeline {used} of its own in the repository")),
+            None => Ok(archive),
+        }
+    }
+
+    fn target(&self) -> Option<Time> {
+        self.target_us.map(|at_us| Time(at_us / 1000))
+    }
+
+    /// Does what an earlier result lacks: the database may have taken its timeline, or archived more. With `may_pause`,
+    /// the end of the replay is left to a later call. A failure deletes the folder.
+    pub(super) async fn ensure(&self, archive: &Archive, may_pause: bool) -> Outcome<Recovered> {
+        let watch_room = async {
+            loop {
+                tokio::time::sleep(SLOW_POLL).await;
+                self.program.files.check_room(self.purpose, 0)?;
+            }
         };
-        if let Some(recovered) = self.record().filter(is_good) {
-            return Ok((recovered, archive.newest()));
+        let result = tokio::select! {
+            result = Box::pin(self.advance(archive, may_pause)) => result,
+            result = watch_room => result,
+        };
+        match &result {
+            Ok(recovered) => self.files().save(RECORD, &serde_json::to_string(recovered).map_err(text)?).await?,
+            Err(_) => self.remove().await?,
         }
-        self.remove().await?;
-        let result = Box::pin(self.recover(&archive)).await;
-        if result.is_err() || self.is_test {
-            self.remove().await?;
+        result
+    }
+
+    async fn advance(&self, archive: &Archive, may_pause: bool) -> Outcome<Recovered> {
+        let line = archive.line_for(self.target());
+        let candidates = line.candidates(self.target());
+        let end = line.end_after(candidates.first().ok_or("no backup was complete at that time")?);
+        let earlier = self.record().filter(|it| it.number == self.number);
+        if let Some(earlier) = earlier.filter(|it| candidates.iter().any(|placed| placed.backup.label == it.label)) {
+            let can_continue = earlier.paused_at == Some(line.file_at(earlier.end.saturating_sub(1)));
+            let is_complete = earlier.timeline > archive.newest() && (self.target_us.is_some() || earlier.end == end);
+            if is_complete || (can_continue && may_pause) {
+                return Ok(earlier);
+            } else if can_continue {
+                folder::remove(self.files().layout.data.join(RECORD)).await?;
+                return self.finish(archive, &line, Recovered { end, paused_at: None, ..earlier }, Goal::End).await;
+            }
         }
-        result.map(|recovered| (recovered, archive.newest()))
+        let (placed, copied) = self.copy_best(&candidates).await?;
+        let mut copied = Recovered { end, ..copied };
+        if may_pause {
+            let last_file = Some(end - archive.segment_bytes).filter(|start| *start > placed.stop);
+            self.aim(archive, &line, end, Goal::PauseBefore(last_file))?;
+            copied.warnings.extend(Box::pin(self.replay(&self.files(), true)).await?.warnings);
+            return Ok(Recovered { paused_at: Some(line.file_at(end - 1)), ..copied });
+        }
+        let first = self.finish(archive, &line, copied.clone(), self.target_us.map_or(Goal::End, Goal::Time)).await?;
+        if first.half_dropped.is_empty() || self.target_us.is_none() {
+            return Ok(first);
+        }
+        // PostgreSQL has replayed up to the first commit after the time, and a drop removes its files before that.
+        let last = self.last_commit(archive, &line, placed.stop).await?;
+        self.copy(placed).await?;
+        self.finish(archive, &line, copied, Goal::After(last)).await
     }
 
     /// From now on, rgmanager takes the folder as soon as cluster.conf has the number of this restore.
     pub(super) async fn release(&self) -> Outcome<Recovered> {
-        let ((recovered, left), files) = (self.ensure().await?, self.files());
+        let (archive, files) = (self.archive().await?, self.files());
+        let recovered = self.ensure(&archive, false).await?;
         let history = files.layout.data.join(history::file(recovered.timeline));
-        files.account.append(&history, &history::departure(left, super::now()))?;
+        files.account.append(&history, &history::departure(archive.head().timeline, super::now()))?;
         files.account.run(&["sync", &word(&history)], "", COMMAND_WAIT).await?;
         files.save(RELEASED, &self.number.to_string()).await?;
         files.account.run(&["sync", &files.data()], "", COMMAND_WAIT).await.map(|_| recovered)
     }
 
-    async fn recover(&self, archive: &Archive) -> Outcome<Recovered> {
-        let (files, target) = (self.files(), self.target_us.map(|at_us| Time(at_us / 1000)));
-        let (line, placed) = archive.choose(target).ok_or("no backup was complete at that time")?;
-        let (label, end) = (placed.backup.label.clone(), line.end_after(&placed));
+    /// Restores the first of the backups that is whole.
+    async fn copy_best<'p>(&self, candidates: &'p [Placed]) -> Outcome<(&'p Placed, Recovered)> {
+        let (mut damaged, mut failures) = (Vec::new(), Vec::new());
+        for placed in candidates {
+            match self.copy(placed).await {
+                Ok(copied) => {
+                    return Ok((
+                        placed,
+                        Recovered { damaged, warnings: [failures, copied.warnings].concat(), ..copied },
+                    ));
+                }
+                Err(why) => failures.push(format!("cannot restore the backup {}: {why}", placed.backup.label)),
+            }
+            // No other backup helps without room or without the repository.
+            self.program.files.check_room(self.purpose, 0)?;
+            self.program.info().await?;
+            damaged.push(placed.backup.label.clone());
+        }
+        Err(failures.into_iter().next().unwrap_or_default())
+    }
+
+    async fn copy(&self, placed: &Placed) -> Outcome<Recovered> {
+        let (files, label) = (self.files(), placed.backup.label.clone());
+        self.remove().await?;
         files.account.create_folder(&files.layout.data)?;
         files.account.create_folder(&files.run)?;
         let copied = |percent| (self.progress)(sentence!("{percent} % copied", percent));
-        self.program.restore(&label, (&files.layout.data, &self.tablespaces()), copied).await?;
+        let mut warnings = self.program.restore(&label, &files, &self.tablespaces(), copied).await?;
+        warnings.extend(placed.has_page_errors.then(|| format!("the backup {label} has pages with invalid checksums")));
         for name in [MARK, RELEASED, RECORD, "standby.signal"] {
             folder::remove(files.layout.data.join(name)).await?;
         }
         folder::Folder { path: files.layout.data.clone(), holds: folder::Holds::Foreign }.allow_writes().await?;
-        // It would override the settings of the scratch server.
-        let altered = files.auto_conf();
+        let (altered, size_bytes) = (files.auto_conf(), placed.backup.size_bytes);
         files.save(AUTO_CONF, "").await?;
+        Ok(Recovered { number: self.number, label, size_bytes, warnings, altered, ..Recovered::default() })
+    }
+
+    /// Replays up to the goal, and promotes the data.
+    async fn finish(&self, archive: &Archive, line: &Line<'_>, mut state: Recovered, goal: Goal) -> Outcome<Recovered> {
+        let files = self.files();
+        files.account.create_folder(&files.run)?;
         files.skip_timelines(line.timeline, archive.newest())?;
-        self.configure(&files, line.timeline).await?;
-        (self.progress)(sentence!("replaying the log"));
-        let row = self.replay(&files).await?;
-        files.save(AUTO_CONF, &settings::cleaned(&altered, self.database.mode).unwrap_or(altered)).await?;
+        self.aim(archive, line, state.end, goal)?;
+        let replayed = Box::pin(self.replay(&files, false)).await?;
+        if self.purpose == Purpose::Restore {
+            self.return_settings(&files, std::mem::take(&mut state.altered)).await?;
+        }
         let timeline = files.control().await?.checkpoint_timeline().unwrap_or_default();
         let forks = history::forks(&files.read(&history::file(timeline)).unwrap_or_default());
-        let has_all = forks.last().is_some_and(|(_, fork)| fork.saturating_add(archive.segment_bytes) >= end);
-        if timeline <= archive.newest() || (target.is_none() && !has_all) {
+        let has_all = forks.last().is_some_and(|(_, fork)| fork.saturating_add(archive.segment_bytes) >= state.end);
+        if timeline <= archive.newest() || (goal == Goal::End && !has_all) {
             return Err("the replay ended before the end of the archive; a file of the log may be damaged".into());
         }
-        let (last_commit, size_bytes) = (row.number(0).map(Time), row.number(1).unwrap_or_default());
-        let recovered = Recovered { number: self.number, timeline, end, last_commit, size_bytes, label };
-        files.save(RECORD, &serde_json::to_string(&recovered).map_err(text)?).await.map(|()| recovered)
+        let (last_commit, size_bytes, half_dropped) =
+            (replayed.last_commit, replayed.size_bytes, replayed.half_dropped);
+        state.warnings.extend(replayed.warnings);
+        state
+            .warnings
+            .extend(half_dropped.iter().map(|name| format!("{name} was being dropped at that time, and is unusable")));
+        state.warnings.extend(self.hole(archive));
+        Ok(Recovered { timeline, last_commit, size_bytes, half_dropped, ..state })
     }
 
-    async fn configure(&self, files: &Files, timeline: u64) -> Outcome<()> {
-        let control = files.control().await?;
-        let mut content = FIXED.to_owned();
-        content.extend(OF_DATA.map(|(name, recorded)| line(name, control.value(recorded))));
-        let prepared = self.database.settings.get("max_prepared_transactions").map(String::as_str);
-        let prepared = prepared.into_iter().chain([control.value("max_prepared_xacts setting")]);
-        content += &line("max_prepared_transactions", prepared.filter_map(|it| it.parse().ok()).fold(0, u32::max));
-        // PostgreSQL would take any failure for the end of the archive, unless the code is that of a signal.
-        let get = commands::line(self.program.command(&[&format!("--pg1-path={}", files.data()), "archive-get"]));
-        let get = format!("{} %f \"%p\" || {{ [ $? = 1 ] && exit 1; exit 200; }}", get.replace('%', "%%"));
-        content += &line("restore_command", get);
-        content += &line("recovery_target_timeline", timeline);
-        content.extend(
-            self.target_us.map(|at_us| line("recovery_target_time", words::exact_time(at_us).replace(" UTC", "+00"))),
-        );
-        // Without a command, the files of the new timeline wait for the archiver of the restored primary.
-        content += if self.is_test { "fsync = off\n" } else { "archive_mode = on\n" };
-        content += &line("data_directory", files.data());
-        content += &line("unix_socket_directories", word(&files.run));
-        content += &line("hba_file", word(&files.run.join("pg_hba.conf")));
-        content += &line("ident_file", word(&files.run.join("pg_ident.conf")));
-        files.generate("pg_hba.conf", &settings::own_rules().lines().take(1).collect::<String>())?;
-        files.generate("pg_ident.conf", settings::IDENT)?;
-        files.generate("postgresql.conf", &content).map(drop)
+    /// Why the end of the archive cannot be reached, if that is the target.
+    pub(super) fn hole(&self, archive: &Archive) -> Option<String> {
+        let line = Some(archive.head()).filter(|line| self.target_us.is_none() && line.has_hole(&[]))?;
+        let name = line.file_at(line.end_after(line.backups().last()?));
+        Some(format!("the archive has a hole: {name} is missing or damaged, so later commits are left out"))
     }
 
-    /// The replay of `CREATE TABLESPACE` uses the original path, where the present data or a kept folder has its files.
-    /// Returns each such path with an empty folder to use instead.
-    fn covers(&self, files: &Files) -> Outcome<Vec<(PathBuf, PathBuf)>> {
-        let (data, own) = (real_data(&self.program.files), self.tablespaces());
-        let folders =
-            entries(data.parent().unwrap_or(&data)).into_iter().filter(|it| word(it).starts_with(&word(&data)));
-        let links = folders.flat_map(|folder| entries(&folder.join("pg_tblspc")));
-        let used: std::collections::BTreeSet<PathBuf> =
-            links.filter(|link| link.is_symlink()).filter_map(|link| link.canonicalize().ok()).collect();
-        let cover = |(number, path): (usize, PathBuf)| {
-            let empty = own.join(format!("later-{number}"));
-            files.account.create_folder(&own)?;
-            files.account.create_folder(&empty).map(|()| (empty, path))
+    /// In place, the present values of `ALTER SYSTEM` stay. A clone must not use an archive that its original once had.
+    async fn return_settings(&self, files: &Files, restored: String) -> Outcome<()> {
+        let present = &self.program.files;
+        let altered = if self.program.is_configured && present.system() == files.system() {
+            present.auto_conf()
+        } else {
+            restored
         };
-        used.into_iter().filter(|path| !path.starts_with(&own)).enumerate().map(cover).collect()
-    }
-
-    /// Returns the time of the last commit and the size of the databases, when the server has stopped again.
-    async fn replay(&self, files: &Files) -> Outcome<Row> {
-        let covers = self.covers(files)?;
-        let mut before = ["unshare", "--mount", "sh", "-c", COVER, "sh"].map(str::to_owned).to_vec();
-        before.extend(covers.iter().flat_map(|(empty, path)| [word(empty), word(path)]).chain(["--".to_owned()]));
-        let before = if covers.is_empty() { &[] } else { &before[..] };
-        let (program, config) = (files.program("postgres"), word(&files.run.join("postgresql.conf")));
-        let command = [&program, "-D", &files.data(), "-c", &format!("config_file={config}")];
-        let mut last = None;
-        let each = |line: &str| {
-            last = line
-                .split_once("last completed transaction was at log time ")
-                .map(|it| it.1.to_owned())
-                .or(last.take());
-            if let Some((_, name)) = line.split_once("restored log file \"") {
-                (self.progress)(sentence!("replaying {file}", file = name.split('"').next().unwrap_or_default()));
-            }
-            Ok(!["FATAL: ", "PANIC: ", "ERROR: ", "mount: ", "unshare: "].iter().any(|word| line.contains(word)))
-        };
-        let row = tokio::try_join!(files.account.run_long_after(before, &command, each), self.query_and_stop(files));
-        let ((), row) = row.map_err(|why| match why.contains("recovery ended before configured recovery target") {
-            true => format!(
-                "the archive has no commit after that time, so it may lack some before it; its last one is from {}. \
-                Enter an earlier time, or latest",
-                last.as_deref().unwrap_or("before the end of the backup")
-            ),
-            false => why,
-        })?;
-        for link in entries(&files.layout.data.join("pg_tblspc")) {
-            if let Some((empty, _)) = covers.iter().find(|(_, path)| link.canonicalize().is_ok_and(|it| it == *path)) {
-                files.account.run(&["ln", "-sfT", &word(empty), &word(&link)], "", COMMAND_WAIT).await?;
-                files.account.run(&["sync", &word(link.parent().unwrap_or(Path::new("/")))], "", COMMAND_WAIT).await?;
-            }
+        let kept = altered.lines().filter(|line| !ARCHIVE_SETTINGS.iter().any(|name| line.starts_with(name)));
+        let altered: String = kept.flat_map(|line| [line, "\n"]).collect();
+        if self.options.is_clone {
+            let config = files.inherited().join("postgresql.conf");
+            files.account.append(&config, "\n# A clone\narchive_mode = off\n")?;
+            files.account.run(&["sync", &word(&config)], "", COMMAND_WAIT).await?;
         }
-        Ok(row)
-    }
-
-    /// Waits for as long as the server runs.
-    async fn query_and_stop(&self, files: &Files) -> Outcome<Row> {
-        let socket = loop {
-            let postmaster = files.read("postmaster.pid").and_then(|text| Postmaster::read(&text));
-            match postmaster.filter(|postmaster| postmaster.status == "ready") {
-                Some(postmaster) => break postmaster.socket,
-                None => tokio::time::sleep(SLOW_POLL).await,
-            }
-        };
-        let query = async {
-            let mut session = Session::open(&socket, false).await?;
-            if let Some((user, password)) = self.database.attribute("user").zip(self.password.clone()) {
-                let exists = format!("select from pg_roles where rolname = {}", escape_literal(user));
-                if !session.query(&exists).await?.is_empty() {
-                    let (user, password) = (escape_identifier(user), verifier(password).await);
-                    session.query(&format!("alter role {user} password {password}")).await?;
-                }
-            }
-            let facts = "select (extract(epoch from pg_last_xact_replay_timestamp()) * 1000)::bigint, \
-                sum(pg_database_size(oid)) from pg_database";
-            session.query(facts).await
-        };
-        let rows =
-            tokio::time::timeout(QUERY_WAIT, query).await.map_err(|_| "the restored server does not respond")??;
-        let (program, wait) = (files.program("pg_ctl"), format!("--timeout={}", WRITE_WAIT.as_secs()));
-        files.account.run(&[&program, "stop", "--mode=fast", &wait, "-D", &files.data()], "", WRITE_WAIT).await?;
-        Ok(rows.into_iter().next().unwrap_or_default())
+        files.save(AUTO_CONF, &settings::cleaned(&altered, self.database.mode).unwrap_or(altered)).await
     }
 }

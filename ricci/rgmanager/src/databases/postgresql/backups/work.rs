@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use management::setup::databases::backups::{Catalog, RepositoryFacts, WorkKind, WorkState, words};
+use management::setup::databases::backups::{Catalog, RepositoryFacts, RestoreOptions, WorkKind, WorkState, words};
 use management::setup::databases::words::bytes_text;
-use node::databases::beside;
 use node::databases::postgresql::Layout;
 use node::files::off_loop;
 use node::secrets::Secrets;
@@ -15,7 +14,6 @@ use shared::conf::sealed::referred;
 use shared::ids::Time;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::RestoreTest;
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -23,7 +21,8 @@ use tokio::time::{sleep, timeout};
 use super::archivist::{ask_archiver, survey};
 use super::pgbackrest::Pgbackrest;
 use super::recovery::{Recovered, Recovery};
-use super::{CONFIG, REQUEST, TESTED, now};
+use super::scratch::Purpose;
+use super::{CONFIG, REQUEST, now};
 use crate::databases::folder::{self, text};
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::session::Row;
@@ -44,6 +43,16 @@ const ARCHIVE_WAIT: Duration = Duration::from_secs(90);
 pub struct BackupWork {
     /// By the database and by what the work uses.
     running: Mutex<BTreeMap<(String, &'static str), Running>>,
+}
+
+/// What a call is about.
+pub struct BackupRequest {
+    /// With the attributes of the requested repository.
+    pub database: Database,
+    /// cluster.conf names that repository.
+    pub is_configured: bool,
+    pub only_reads: bool,
+    pub secrets: Secrets,
 }
 
 #[derive(Debug)]
@@ -76,9 +85,9 @@ impl Running {
 }
 
 impl BackupWork {
-    /// What this node finds. `database` has the attributes of the repository.
-    pub async fn inspect(database: Database, secrets: Secrets) -> Result<RepositoryFacts, String> {
-        let subject = Subject::new(database, secrets).await?;
+    /// What this node finds.
+    pub async fn inspect(request: BackupRequest) -> Result<RepositoryFacts, String> {
+        let (only_reads, subject) = (request.only_reads, Subject::new(request).await?);
         let (program, files) = (&subject.program, &subject.program.files);
         let others = format!(
             "select current_setting('archive_mode') <> 'off' and (current_setting('archive_library') <> '' \
@@ -92,11 +101,13 @@ impl BackupWork {
             directory: files.data(),
             free_bytes: files.layout.data.ancestors().find_map(folder::room).map_or(0, |room| room.free),
             has_other_archiver: subject.ask(&others).await.is_ok_and(|row| row.is_true(0)),
+            lineage: folder::lineage(&files.layout.data),
+            has_options: true,
             ..RepositoryFacts::default()
         };
         if facts.program.is_some() {
             let slow = |_| Err(format!("no answer within {} s", INSPECTION_WAIT.as_secs()));
-            match timeout(INSPECTION_WAIT, subject.catalog()).await.unwrap_or_else(slow) {
+            match timeout(INSPECTION_WAIT, subject.catalog(only_reads)).await.unwrap_or_else(slow) {
                 Ok(catalog) => facts.catalog = catalog,
                 Err(why) => facts.failure = Some(why),
             }
@@ -105,14 +116,22 @@ impl BackupWork {
     }
 
     /// Starts the work unless it is running, and waits a moment for its end.
-    pub async fn follow(&self, database: Database, secrets: Secrets, number: u64, kind: WorkKind) -> WorkState {
-        let (name, mut all) = (database.name.clone(), self.running.lock().await);
+    pub async fn follow(
+        &self,
+        request: BackupRequest,
+        number: u64,
+        kind: WorkKind,
+        options: RestoreOptions,
+    ) -> WorkState {
+        let (name, mut all) = (request.database.name.clone(), self.running.lock().await);
         let key = (name.clone(), place(kind));
         if kind == WorkKind::Discard {
             let test = (name, place(WorkKind::Test { target_us: None }));
             if all.get(&test).is_some_and(|running| running.number == number) {
                 all.remove(&test).expect("it was just found").end().await;
-                return finished(async { Subject::new(database, secrets).await?.discard(number, true).await }.await);
+                return finished(
+                    async { Subject::new(request).await?.discard(number, test_purpose(options)).await }.await,
+                );
             }
         }
         let is_stale =
@@ -129,7 +148,7 @@ impl BackupWork {
                 let (sender, state) = watch::channel(WorkState::Running { text: Text::default() });
                 let task = tokio::spawn(async move {
                     let progress = |text: Sentence| drop(sender.send_replace(WorkState::Running { text: text.into() }));
-                    let work = async { Subject::new(database, secrets).await?.work(number, kind, &progress).await };
+                    let work = async { Subject::new(request).await?.work(number, kind, options, &progress).await };
                     sender.send_replace(finished(Box::pin(work).await));
                 });
                 all.insert(key.clone(), Running { number, kind, state: state.clone(), task });
@@ -158,6 +177,10 @@ fn place(kind: WorkKind) -> &'static str {
     }
 }
 
+fn test_purpose(options: RestoreOptions) -> Purpose {
+    if options.stay_s.is_some() { Purpose::Open } else { Purpose::Test }
+}
+
 fn finished(result: Outcome<(Text, Time)>) -> WorkState {
     match result {
         Ok((text, at)) => WorkState::Done { text, at },
@@ -165,22 +188,28 @@ fn finished(result: Outcome<(Text, Time)>) -> WorkState {
     }
 }
 
-fn summary(Recovered { label, size_bytes, last_commit, .. }: &Recovered) -> Text {
+fn summary(Recovered { label, size_bytes, last_commit, paused_at, warnings, .. }: &Recovered) -> Text {
     let size = bytes_text(*size_bytes);
-    match last_commit {
+    let result = match last_commit {
+        _ if paused_at.is_some() => {
+            sentence!("{size} from the backup {label}; the last commits follow after the stop", size, label)
+        }
         Some(at) => {
             sentence!("{size} from the backup {label}; last commit: {time}", size, label, time = words::time(*at))
         }
         None => sentence!("{size} from the backup {label}; no commit followed it", size, label),
-    }
-    .into()
+    };
+    Text::clauses(
+        [result].into_iter().chain(warnings.iter().map(|text| sentence!("warning: {text}", text))).map(Text::from),
+    )
 }
 
 impl Subject {
-    async fn new(database: Database, secrets: Secrets) -> Outcome<Self> {
+    async fn new(BackupRequest { database, is_configured, secrets, .. }: BackupRequest) -> Outcome<Self> {
         let layout = Layout::of(&database).ok_or("PostgreSQL is not installed on this node, or not in this version")?;
         let config = format!("pgbackrest-{}.conf", uuid::Uuid::new_v4().simple());
-        let program = Pgbackrest::new(&Files::new(layout, &database).await?, &database, &secrets, &config)?;
+        let mut program = Pgbackrest::new(&Files::new(layout, &database).await?, &database, &secrets, &config)?;
+        program.is_configured = is_configured;
         program.configure()?;
         Ok(Self { database, secrets, program })
     }
@@ -190,21 +219,27 @@ impl Subject {
         Ok(timeout(ANSWER_WAIT, asked).await.map_err(|_| "PostgreSQL does not respond")??.pop().unwrap_or_default())
     }
 
-    async fn catalog(&self) -> Outcome<Option<Catalog>> {
-        self.program.check_access().await?;
+    async fn catalog(&self, only_reads: bool) -> Outcome<Option<Catalog>> {
+        if !only_reads {
+            self.program.check_access().await?;
+        }
         let archive = self.program.archive().await?;
         let catalog = |archive: super::catalog::Archive| Catalog {
             periods: archive.periods(),
+            has_hole: archive.head().has_hole(&[]),
+            foreign_timeline: Some(archive.newest()).filter(|newest| *newest > archive.head().timeline),
+            damaged: archive
+                .backups
+                .iter()
+                .filter(|it| archive.is_damaged(it))
+                .map(|it| it.backup.label.clone())
+                .collect(),
+            writers: archive.writers,
             backups: archive.backups.into_iter().map(|placed| placed.backup).collect(),
             system: archive.system,
             version: archive.version,
         };
         Ok(off_loop(move || archive.map(catalog)).await)
-    }
-
-    fn recovery<'a>(&'a self, number: u64, is_test: bool, progress: &'a (dyn Fn(Sentence) + Sync)) -> Recovery<'a> {
-        let (program, database) = (&self.program, &self.database);
-        Recovery { program, database, number, target_us: None, is_test, password: None, progress }
     }
 
     /// The password that clients and client checks use now.
@@ -214,13 +249,18 @@ impl Subject {
         self.database.attribute("user_password").map(read).transpose()
     }
 
-    async fn work(&self, number: u64, kind: WorkKind, progress: &(dyn Fn(Sentence) + Sync)) -> Outcome<(Text, Time)> {
-        let restore = |target_us| {
-            self.user_password().map(|password| Recovery {
-                target_us,
-                password,
-                ..self.recovery(number, false, progress)
-            })
+    async fn work(
+        &self,
+        number: u64,
+        kind: WorkKind,
+        options: RestoreOptions,
+        progress: &(dyn Fn(Sentence) + Sync),
+    ) -> Outcome<(Text, Time)> {
+        let recovery = |purpose, target_us| Recovery {
+            target_us,
+            options,
+            progress,
+            ..Recovery::new(&self.program, &self.database, purpose, number)
         };
         let text = match kind {
             WorkKind::Prepare => self.program.create_stanza().await.map(|()| Text::default())?,
@@ -228,54 +268,69 @@ impl Subject {
                 let at = Time(number).min(now());
                 return self.program.files.generate(REQUEST, &at.0.to_string()).map(|_| (Text::default(), at));
             }
-            WorkKind::Flush => self.flush(progress).await.map(|()| Text::default())?,
-            WorkKind::Test { target_us } => {
-                self.test(Recovery { target_us, ..self.recovery(number, true, progress) }).await?
-            }
+            WorkKind::Flush => self.flush(options.catches_up, progress).await.map(|()| Text::default())?,
+            WorkKind::Test { target_us } => match options.stay_s {
+                Some(stay_s) => self.open(&recovery(Purpose::Open, target_us), stay_s).await?,
+                None => summary(&recovery(Purpose::Test, target_us).test().await?),
+            },
             // Its tablespaces are in use.
             WorkKind::Restore { .. } | WorkKind::Release { .. } if self.database.restored() >= number => {
                 return Err("this restore or a later one has replaced the data already".into());
             }
-            WorkKind::Restore { target_us } => summary(&restore(target_us)?.ensure().await?.0),
-            WorkKind::Release { target_us } => summary(&restore(target_us)?.release().await?),
-            WorkKind::Discard => return self.discard(number, false).await,
+            WorkKind::Restore { target_us } | WorkKind::Release { target_us } => {
+                let restore = Recovery { password: self.user_password()?, ..recovery(Purpose::Restore, target_us) };
+                let _lock = self.program.files.lock_scratch(Purpose::Restore).await?;
+                summary(&match kind {
+                    WorkKind::Release { .. } => restore.release().await?,
+                    _ => restore.ensure(&restore.archive().await?, options.catches_up).await?,
+                })
+            }
+            WorkKind::Discard => return self.discard(number, Purpose::Restore).await,
         };
         Ok((text, now()))
     }
 
-    async fn discard(&self, number: u64, is_test: bool) -> Outcome<(Text, Time)> {
-        let recovery = self.recovery(number, is_test, &|_| ());
-        if is_test || (self.database.restored() < number && !recovery.has_other_result()) {
+    async fn discard(&self, number: u64, purpose: Purpose) -> Outcome<(Text, Time)> {
+        let recovery = Recovery::new(&self.program, &self.database, purpose, number);
+        if purpose != Purpose::Restore || (self.database.restored() < number && !recovery.has_other_result()) {
             recovery.remove().await?;
         }
         Ok((Text::default(), now()))
     }
 
-    async fn test(&self, recovery: Recovery<'_>) -> Outcome<Text> {
-        let (begun, files) = (Instant::now(), &self.program.files);
-        let result = recovery.ensure().await.map(|(recovered, _)| recovered);
-        let test = RestoreTest {
-            at: now(),
-            duration_ms: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
-            last_commit: result.as_ref().ok().and_then(|recovered| recovered.last_commit),
-            failure: result.as_ref().err().cloned(),
-        };
-        let record = serde_json::to_vec(&test).map_err(text)?;
-        let path = beside(&files.layout.data, TESTED);
-        off_loop(move || node::files::write_atomic(&path, &record, 0o644)).await.map_err(text)?;
-        result.map(|recovered| summary(&recovered))
+    /// The administrator waits for a table, so nothing is verified, and this does not count as a test.
+    async fn open(&self, recovery: &Recovery<'_>, stay_s: u64) -> Outcome<Text> {
+        let _lock = self.program.files.lock_scratch(Purpose::Open).await?;
+        recovery.remove().await?;
+        let recovered = recovery.ensure(&recovery.archive().await?, false).await?;
+        let open = self.program.files.open_scratch(stay_s).await?;
+        let usage = sentence!(
+            "readable until {until}, as root on this node: {command}",
+            until = words::time(open.until),
+            command = open.command
+        );
+        Ok(Text::clauses([summary(&recovered), usage.into()]))
     }
 
     /// PostgreSQL stops a replay only at a commit after the target, so this makes one.
-    async fn flush(&self, progress: &(dyn Fn(Sentence) + Sync)) -> Outcome<()> {
+    async fn flush(&self, catches_up: bool, progress: &(dyn Fn(Sentence) + Sync)) -> Outcome<()> {
         let files = &self.program.files;
+        if catches_up {
+            // A paused replay continues at its last checkpoint. A slow one only makes that longer.
+            drop(self.ask("checkpoint").await);
+            self.ask("select pg_switch_wal()").await?;
+        }
         self.ask("select pg_current_xact_id()").await?;
         let last = self.ask("select pg_walfile_name(pg_switch_wal())").await?;
         let (mut waiting, mut changed) = (0, Instant::now());
         loop {
             let count = files.unarchived().iter().filter(|name| name.as_str() <= last.text(0)).count();
             if count == 0 {
-                return survey(&self.program, &ask_archiver(&mut None, files).await?).await.map(drop);
+                // The restore reports a hole that stays, and ignores the timelines of other servers.
+                if let Err(why) = survey(&self.program, &ask_archiver(&mut None, files).await?).await {
+                    tracing::warn!("database {}: {why}", self.database.name);
+                }
+                return Ok(());
             }
             if count != std::mem::replace(&mut waiting, count) {
                 changed = Instant::now();

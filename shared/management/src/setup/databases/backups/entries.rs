@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::conf::backup::{ARCHIVE_SETTINGS, Backup, PREFIX, REPOSITORY, SECRET, Storage};
+use shared::conf::backup::{ARCHIVE_SETTINGS, Backup, PASSPHRASE, PREFIX, REPOSITORY, SECRET, Storage, TEST, switch};
 use shared::conf::database::{self, Database, DatabaseKind};
 use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
 use shared::conf::model::{Conf, Service};
@@ -12,8 +12,9 @@ use shared::conf::{Document, sealed};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 
-use super::RepositoryQuery;
-use crate::formats::period::Clock;
+use super::{Configuration, RepositoryQuery};
+use crate::formats::period::{Clock, DAY_US, SECOND_US, age_us};
+use crate::formats::point_in_time;
 use crate::setup::databases::edits;
 use crate::setup::databases::wanted::{Invalid, bare, invalid};
 use crate::wire::servers::plain_name;
@@ -29,6 +30,12 @@ pub struct BackupEntries {
     pub schedule: String,
     /// How far back a restore must be possible. Default: `14d`.
     pub keep: String,
+    /// `weekly`: a standby tests a restore; the default for new backups. `off` accepts untested backups.
+    pub test: String,
+    /// `yes` or `no`. A repository stays as it was created. A passphrase implies `yes`.
+    pub encrypt: String,
+    /// Of an encrypted repository. It is stored only on the nodes; keep a copy elsewhere.
+    pub passphrase: String,
     /// S3: the HTTPS server, optionally with a port.
     pub endpoint: String,
     /// S3. Default: `us-east-1`.
@@ -53,6 +60,10 @@ pub struct RestoreEntries {
     pub node: String,
     /// For fresh nodes: the repository of the lost database. It becomes the repository of this one.
     pub backup: BackupEntries,
+    /// Only read that repository, which belongs to another cluster.
+    pub clone: bool,
+    /// For a test: how long the restored data stays readable on its node, such as `2h`.
+    pub stay: String,
 }
 
 /// The valid entries of `BackupEntries`, without a secret key.
@@ -63,6 +74,9 @@ pub struct Setup {
     pub attributes: BTreeMap<String, String>,
     /// The name under which the entered secret key is to be stored.
     pub new_secret: Option<String>,
+    /// The same for the passphrase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_passphrase: Option<String>,
     pub replaces_archiver: bool,
 }
 
@@ -79,15 +93,38 @@ impl BackupEntries {
     /// The entries of a form for the present backups.
     pub fn of(database: &Database) -> Self {
         let present = database.backup().map(|backup| backup.attributes()).unwrap_or_default();
-        let [repository, schedule, keep, endpoint, region, key_id, ca_file] =
-            ["repository", "schedule", "keep", "endpoint", "region", "key_id", "ca_file"]
+        let [repository, schedule, keep, test, endpoint, region, key_id, ca_file] =
+            ["repository", "schedule", "keep", "test", "endpoint", "region", "key_id", "ca_file"]
                 .map(|field| present.get(&format!("{PREFIX}{field}")).cloned().unwrap_or_default());
-        Self { repository, schedule, keep, endpoint, region, key_id, ca_file, ..Self::default() }
+        let encrypt = if present.contains_key(PASSPHRASE) { "yes" } else { "" }.to_owned();
+        Self { repository, schedule, keep, test, encrypt, endpoint, region, key_id, ca_file, ..Self::default() }
     }
 
     /// The entered secret key, if there is one.
     pub fn secret_key(&self) -> Option<&str> {
         Some(bare(&self.secret)).filter(|secret| !secret.is_empty())
+    }
+
+    /// The entered secret key and passphrase, a line for each. A task has only one secret.
+    pub fn secrets(&self) -> Option<String> {
+        let entered: Vec<&str> = self.secret_key().into_iter().chain(self.entered_passphrase()).collect();
+        (!entered.is_empty()).then(|| entered.join("\n"))
+    }
+
+    fn entered_passphrase(&self) -> Option<&str> {
+        Some(bare(&self.passphrase)).filter(|passphrase| !passphrase.is_empty())
+    }
+
+    /// Whether the repository is to be encrypted.
+    fn encrypts(&self, database: &Database) -> Result<bool, Invalid> {
+        let (entered, wish) = (self.entered_passphrase(), bare(&self.encrypt));
+        let has_passphrase = entered.map_or(database.attribute(PASSPHRASE).is_some(), sealed::is_value);
+        match if wish.is_empty() { Some(has_passphrase || entered.is_some()) } else { switch(wish) } {
+            Some(true) if has_passphrase => Ok(true),
+            Some(true) => Err(invalid("passphrase", sentence!("enter the passphrase, on one line"))),
+            Some(false) if entered.is_none() => Ok(false),
+            _ => Err(invalid("encrypt", sentence!("enter yes with a passphrase, or no without one"))),
+        }
     }
 
     /// Validates the entries. `unique` becomes a part of the name of a new secret.
@@ -99,9 +136,20 @@ impl BackupEntries {
             ("secret", &self.secret),
             ("ca_file", &self.ca_file),
         ];
-        let general = [("repository", &self.repository), ("schedule", &self.schedule), ("keep", &self.keep)];
+        let general = [
+            ("repository", &self.repository),
+            ("schedule", &self.schedule),
+            ("keep", &self.keep),
+            ("test", &self.test),
+        ];
         let given = general.iter().chain(&for_bucket).filter(|(_, text)| !bare(text).is_empty());
         let mut attributes = database.attributes.clone();
+        if database.backup().is_none() {
+            attributes.insert(TEST.to_owned(), "weekly".to_owned());
+        }
+        if !self.encrypts(database)? {
+            attributes.remove(PASSPHRASE);
+        }
         attributes.extend(given.map(|(field, text)| (format!("{PREFIX}{field}"), bare(text).to_owned())));
         let backup = Backup::read(&attributes).map_err(|fault| invalid(fault.field, fault.hint))?;
         let backup = backup.ok_or_else(|| {
@@ -114,8 +162,11 @@ impl BackupEntries {
         let mut attributes = backup.attributes();
         let new_secret = self.secret_key().map(|_| format!("{}.backup.{unique:08x}", plain_name(&database.name)));
         attributes.extend(new_secret.iter().map(|name| (SECRET.to_owned(), sealed::reference(name))));
+        let new_passphrase =
+            self.entered_passphrase().map(|_| format!("{}.cipher.{unique:08x}", plain_name(&database.name)));
+        attributes.extend(new_passphrase.iter().map(|name| (PASSPHRASE.to_owned(), sealed::reference(name))));
         let replaces_archiver = self.replace_archive_command;
-        Ok(Setup { database: database.name.clone(), attributes, new_secret, replaces_archiver })
+        Ok(Setup { database: database.name.clone(), attributes, new_secret, new_passphrase, replaces_archiver })
     }
 }
 
@@ -126,12 +177,18 @@ impl RestoreEntries {
             "" if is_test => Ok(None),
             "" => Err(invalid("time", sentence!("{parameter} is required", parameter = "time"))),
             text if text.eq_ignore_ascii_case("latest") => Ok(None),
-            text => clock.read(text).map(Some).ok_or_else(|| {
-                invalid(
-                    "time",
-                    sentence!("{text} is not a valid time; enter 2026-11-21 03:00:15+01:00, or latest", text),
-                )
-            }),
+            text => point_in_time::read(text, clock).map(Some).map_err(|hint| invalid("time", hint)),
+        }
+    }
+
+    /// How long a test stays open.
+    pub fn stay_s(&self, is_test: bool) -> Result<Option<u64>, Invalid> {
+        let text = bare(&self.stay).to_ascii_lowercase();
+        match age_us(&text).filter(|us| (60 * SECOND_US..=7 * DAY_US).contains(us)) {
+            _ if text.is_empty() => Ok(None),
+            _ if !is_test => Err(invalid("stay", sentence!("this applies only to a test restore"))),
+            Some(us) => Ok(Some(us / SECOND_US)),
+            None => Err(invalid("stay", sentence!("enter a duration from 1m to 7d, such as 2h"))),
         }
     }
 
@@ -149,11 +206,25 @@ impl RestoreEntries {
 }
 
 impl Setup {
-    /// `secret`: the entered secret key, while the nodes do not have it.
-    pub fn query(&self, secret: Option<&str>) -> RepositoryQuery {
-        let mut attributes = self.attributes.clone();
-        attributes.extend(secret.map(|secret| (SECRET.to_owned(), secret.to_owned())));
-        RepositoryQuery { database: self.database.clone(), attributes }
+    /// The attribute and the name of each line of `BackupEntries::secrets`.
+    pub fn new_secrets(&self) -> Vec<(&'static str, &String)> {
+        let all = [(SECRET, &self.new_secret), (PASSPHRASE, &self.new_passphrase)];
+        all.into_iter().filter_map(|(attribute, name)| Some((attribute, name.as_ref()?))).collect()
+    }
+
+    /// `secrets`: the entered ones, while the nodes do not have them.
+    pub fn query(&self, secrets: Option<String>) -> RepositoryQuery {
+        let (mut attributes, secrets) = (self.attributes.clone(), secrets.unwrap_or_default());
+        let entered = self.new_secrets().into_iter().zip(secrets.lines());
+        attributes.extend(entered.map(|((attribute, _), value)| (attribute.to_owned(), value.to_owned())));
+        RepositoryQuery { database: self.database.clone(), attributes, only_reads: false }
+    }
+
+    fn apply(&self, own: &mut ResourceSpec) {
+        own.attributes.retain(|name, _| !name.starts_with(PREFIX) || self.attributes.contains_key(name));
+        own.attributes.extend(self.attributes.clone());
+        let is_taken = |name: &String| ARCHIVE_SETTINGS.iter().any(|taken| name.eq_ignore_ascii_case(taken));
+        own.children.retain(|setting| !setting.attributes.get("name").is_some_and(is_taken));
     }
 
     pub fn repository(&self) -> &str {
@@ -180,14 +251,25 @@ fn change(document: &Document, name: &ServiceName, change: impl FnOnce(&mut Reso
     vec![Edit::SetService { name: name.clone(), attributes: AttributeChanges::new(), resources: Some(resources) }]
 }
 
-/// The edits that set up backups, and set `more` attributes of the database.
-pub fn edit(document: &Document, name: &ServiceName, setup: &Setup, more: &[(&str, String)]) -> Vec<Edit> {
+/// The edits that set up backups.
+pub fn edit(document: &Document, name: &ServiceName, setup: &Setup) -> Vec<Edit> {
+    change(document, name, |own| setup.apply(own))
+}
+
+/// The edits of a restore, which also set `more` attributes of the database. A clone has no `setup`.
+pub fn restore_edit(
+    document: &Document,
+    name: &ServiceName,
+    setup: Option<&Setup>,
+    added: &Configuration,
+    more: &[(&str, String)],
+) -> Vec<Edit> {
     change(document, name, |own| {
-        own.attributes.retain(|name, _| !name.starts_with(PREFIX) || setup.attributes.contains_key(name));
-        own.attributes.extend(setup.attributes.clone());
+        own.children.extend(added.elements());
         own.attributes.extend(more.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
-        let is_taken = |name: &String| ARCHIVE_SETTINGS.iter().any(|taken| name.eq_ignore_ascii_case(taken));
-        own.children.retain(|setting| !setting.attributes.get("name").is_some_and(is_taken));
+        if let Some(setup) = setup {
+            setup.apply(own);
+        }
     })
 }
 

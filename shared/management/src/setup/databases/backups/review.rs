@@ -2,14 +2,14 @@
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use shared::conf::backup::{Backup, Storage};
+use shared::conf::backup::{Backup, PASSPHRASE, Storage};
 use shared::conf::database::Database;
 use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::RestorablePeriod;
 
-use super::{Catalog, RepositoryFacts, Setup, words};
+use super::{Catalog, Configuration, RepositoryFacts, RestoreOptions, Setup, Writer, words};
 use crate::setup::databases::Review;
 use crate::setup::databases::findings::{RESERVE_BYTES, error, grouped, warning};
 use crate::setup::storage::{Finding, size_text};
@@ -44,6 +44,42 @@ pub struct Restoring<'a> {
     pub is_archiving: bool,
     /// Nodes with a copy that are offline or in standby.
     pub absent: &'a [NodeName],
+    pub options: RestoreOptions,
+    /// Another cluster that still writes to the repository.
+    pub rival: Option<&'a Writer>,
+    /// The nodes do not have the database of the repository.
+    pub is_fresh: bool,
+}
+
+impl Restoring<'_> {
+    /// What the restore adds to cluster.conf. `None`: the repository has no record of it.
+    pub fn configuration(self, reports: &[RepositoryReport]) -> Option<Configuration> {
+        if !self.is_fresh || self.is_test {
+            return Some(Configuration::default());
+        }
+        Some(writers(reports).last()?.configuration.clone().missing_in(self.database))
+    }
+}
+
+fn writers(reports: &[RepositoryReport]) -> &[Writer] {
+    answers(reports).find_map(|(_, facts)| facts.catalog.as_ref()).map_or(&[], |catalog| &catalog.writers)
+}
+
+/// The last writer of the repository whose data none of these nodes has.
+pub fn other_writer(reports: &[RepositoryReport]) -> Option<&Writer> {
+    writers(reports).iter().rfind(|writer| answers(reports).all(|(_, facts)| facts.lineage != Some(writer.lineage)))
+}
+
+fn still_written(setup: &Setup, Writer { node, .. }: &Writer) -> Sentence {
+    sentence!("Another cluster still writes to {repository}, from {node}", repository = setup.repository(), node)
+}
+
+/// An older ricci would ignore the option.
+fn too_old(reports: &[RepositoryReport]) -> impl Iterator<Item = Finding> {
+    answers(reports).filter(|(_, facts)| !facts.has_options).map(|(node, _)| {
+        let text = sentence!("ricci on {node} is too old for these options", node);
+        error(text, sentence!("Start or update ricci on {node}, then try again.", node))
+    })
 }
 
 fn answers(reports: &[RepositoryReport]) -> impl Iterator<Item = (&NodeName, &RepositoryFacts)> {
@@ -79,8 +115,13 @@ fn of_nodes(setup: &Setup, reports: &[RepositoryReport]) -> Vec<Finding> {
     };
     for (why, nodes) in grouped(answers(reports).filter_map(|(node, it)| Some((node, it.failure.as_ref()?)))) {
         let text = sentence!("Cannot use {repository} on {nodes}: {why}", repository = setup.repository(), nodes, why);
-        findings.push(error(text, remedy.clone()));
+        let cipher = sentence!(
+            "Enter the passphrase with which the repository was created. To change the encryption, choose a new folder."
+        );
+        let is_cipher = ["CryptoError", "FormatError"].iter().any(|kind| why.contains(kind));
+        findings.push(error(text, if is_cipher { cipher } else { remedy.clone() }));
     }
+    findings.extend(too_old(reports).filter(|_| setup.attributes.contains_key(PASSPHRASE)));
     findings
 }
 
@@ -112,8 +153,14 @@ fn expiry(days: u32) -> Sentence {
     sentence!("Delete backups that a restore of the last {days} days does not need", days)
 }
 
-/// Checks new or changed backups. `reports` has all nodes with a copy, the primary first.
-pub fn review_setup(database: &Database, setup: &Setup, reports: &[RepositoryReport]) -> Review {
+/// Checks new or changed backups. `reports` has all nodes with a copy, the primary first. `rival`: another cluster
+/// that still writes to the repository.
+pub fn review_setup(
+    database: &Database,
+    setup: &Setup,
+    reports: &[RepositoryReport],
+    rival: Option<&Writer>,
+) -> Review {
     let (name, repository) = (&database.name, setup.repository());
     let mut findings = of_nodes(setup, reports);
     let (archiver, mut changes) = of_archive(database, setup, reports);
@@ -128,12 +175,21 @@ pub fn review_setup(database: &Database, setup: &Setup, reports: &[RepositoryRep
             sentence!("Choose another folder. To get that data instead, restore {name} from this repository.", name),
         ));
     }
+    findings.extend(rival.map(|rival| error(still_written(setup, rival), sentence!("Choose another folder."))));
+    if setup.new_passphrase.is_some() {
+        changes.push(sentence!(
+            "Encrypt the repository. Keep the passphrase outside of the cluster: no restore works without it"
+        ));
+    }
     if database.backup().is_none() {
         changes.push(sentence!("Restart the copies one by one if they do not archive yet; clients must connect again"));
     }
-    if let Ok(Some(Backup { schedule, keep_days: days, .. })) = Backup::read(&setup.attributes) {
+    if let Ok(Some(Backup { schedule, keep_days: days, tests_weekly, .. })) = Backup::read(&setup.attributes) {
         changes.push(sentence!("Make a backup on this schedule: {schedule}", schedule = schedule.to_string()));
         changes.push(expiry(days));
+        if tests_weekly == Some(true) {
+            changes.push(sentence!("Test a restore on a standby every week, which reads the whole repository"));
+        }
     }
     finished(findings, changes)
 }
@@ -155,13 +211,55 @@ fn of_target(restoring: Restoring<'_>, catalog: &Catalog, now: Time) -> Option<F
     }
 }
 
+/// What the repository has, but a restore does not reach.
+fn of_gaps(restoring: Restoring<'_>, catalog: &Catalog) -> impl Iterator<Item = Finding> {
+    let (name, periods) = (&restoring.database.name, words::periods(&catalog.periods));
+    let hole = (catalog.periods.is_empty() || (catalog.has_hole && restoring.target_us.is_none())).then(|| {
+        let remedy =
+            sentence!("The commits after the hole are left out. These times can be restored: {periods}.", periods);
+        warning(sentence!("The archive of {name} has a hole", name), remedy)
+    });
+    let foreign = catalog.foreign_timeline.map(|timeline| {
+        let text = sentence!("Another server has archived the timeline {timeline} in this repository", timeline);
+        warning(text, sentence!("The restore ignores its commits. Make sure that it no longer archives there."))
+    });
+    hole.into_iter().chain(foreign)
+}
+
+/// What a restore does to cluster.conf.
+fn of_configuration(restoring: Restoring<'_>, reports: &[RepositoryReport]) -> (Vec<Finding>, Vec<Sentence>) {
+    let Restoring { database, setup, .. } = restoring;
+    let (mut findings, mut changes): (Vec<_>, Vec<_>) = match restoring.configuration(reports) {
+        Some(added) => (added.findings().collect(), added.changes().collect()),
+        None if setup.is_repository_of(database) => Default::default(),
+        None => {
+            let text = sentence!("The repository lacks the settings and access rules of the former database");
+            (vec![warning(text, sentence!("If you need them, set them before the restore."))], Vec::new())
+        }
+    };
+    if restoring.options.is_clone {
+        changes.push(sentence!("Only read {repository}; the clone has no backups", repository = setup.repository()));
+        findings.extend(database.backup().map(|_| {
+            let text = sentence!("A clone cannot continue the backups of {name}", name = database.name);
+            error(text, sentence!("Turn them off first: ccs --rmbackup {name}", name = database.name))
+        }));
+    } else {
+        let (archiver, archive) = of_archive(database, setup, reports);
+        findings.extend(archiver);
+        let taken = Backup::read(&setup.attributes).ok().flatten().filter(|_| !archive.is_empty());
+        changes.extend(archive.into_iter().chain(taken.map(|backup| expiry(backup.keep_days))));
+    }
+    (findings, changes)
+}
+
 fn of_catalog(restoring: Restoring<'_>, reports: &[RepositoryReport], own: &RepositoryFacts) -> Vec<Finding> {
     let (name, repository) = (&restoring.database.name, restoring.setup.repository());
-    let Some(catalog) = own.catalog.as_ref().filter(|catalog| !catalog.periods.is_empty()) else {
+    let Some(catalog) = own.catalog.as_ref().filter(|catalog| !catalog.backups.is_empty()) else {
         let text = sentence!("{repository} has no backup of a database named {name}", repository, name);
         return vec![error(text, sentence!("Check the repository. The database needs the name that it had before."))];
     };
     let mut findings: Vec<Finding> = of_target(restoring, catalog, own.now).into_iter().collect();
+    findings.extend(of_gaps(restoring, catalog));
     if catalog.version != own.version {
         findings.push(error(
             sentence!("The backups are of PostgreSQL {version}", version = catalog.version),
@@ -175,12 +273,16 @@ fn of_catalog(restoring: Restoring<'_>, reports: &[RepositoryReport], own: &Repo
         let remedy = sentence!("Free space there. Without it, the node gets no restored copy.");
         findings.push(if place == 0 { error(text, remedy) } else { warning(text, remedy) });
     }
-    if !restoring.is_test && !restoring.setup.is_repository_of(restoring.database) {
+    if let Some(rival) = restoring.rival {
+        let remedy = sentence!(
+            "For a copy that only reads the repository, add clone=yes. To take it over, stop that database first."
+        );
+        findings.push(error(still_written(restoring.setup, rival), remedy));
+    } else if !restoring.is_test && !restoring.options.is_clone && !restoring.setup.is_repository_of(restoring.database)
+    {
         findings.push(warning(
             sentence!("{name} takes over {repository}, and deletes old backups there", name, repository),
-            sentence!(
-                "Make sure that the former database no longer runs. Otherwise restore from a copy of the repository."
-            ),
+            sentence!("Make sure that the former database no longer runs. Otherwise add clone=yes."),
         ));
     }
     findings
@@ -188,26 +290,29 @@ fn of_catalog(restoring: Restoring<'_>, reports: &[RepositoryReport], own: &Repo
 
 /// Checks a restore or its test. `reports` has the node that does the work first, then the others that get its data.
 pub fn review_restore(restoring: Restoring<'_>, reports: &[RepositoryReport]) -> RestoreReview {
-    let Restoring { database, setup, target_us, is_test, absent, .. } = restoring;
+    let Restoring { database, setup, target_us, is_test, absent, options, .. } = restoring;
     let (mut findings, mut changes, mut periods) = (of_nodes(setup, reports), Vec::new(), Vec::new());
+    findings.extend(too_old(reports).filter(|_| options.is_clone || options.stay_s.is_some()));
     let first = reports.first().and_then(|report| Some((&report.node, report.facts.as_ref().ok()?)));
     if let Some((node, own)) = first.filter(|(_, own)| own.program.is_some() && own.failure.is_none()) {
         findings.extend(of_catalog(restoring, reports, own));
         periods = own.catalog.as_ref().map(|catalog| catalog.periods.clone()).unwrap_or_default();
         let (name, target, directory) = (&database.name, words::target(target_us), &own.directory);
         changes.push(sentence!("Restore {name} up to {target} into a new folder on {node}", name, target, node));
-        if is_test {
+        if let Some(stay_s) = options.stay_s {
+            changes
+                .push(sentence!("Keep it readable on a local socket for {time}", time = words::minutes(stay_s / 60)));
+        } else if is_test {
             changes.push(sentence!("Start a server on it without a network, query it, and delete the folder"));
         } else {
-            let (archiver, archive) = of_archive(database, setup, reports);
-            findings.extend(archiver);
+            let (found, configured) = of_configuration(restoring, reports);
+            findings.extend(found);
             changes.extend([
                 sentence!("Stop {name} and start it with the restored data, which lacks all later commits", name),
                 sentence!("Keep the present data of each node in {directory}.before-restore", directory),
                 sentence!("Make new copies on the other nodes"),
             ]);
-            let taken = Backup::read(&setup.attributes).ok().flatten().filter(|_| !archive.is_empty());
-            changes.extend(archive.into_iter().chain(taken.map(|backup| expiry(backup.keep_days))));
+            changes.extend(configured);
         }
     }
     for (_, nodes) in grouped(absent.iter().filter(|_| !is_test).map(|node| (node, ()))) {

@@ -15,6 +15,9 @@ pub struct RepositoryQuery {
     pub database: String,
     /// The attributes of `<database>` that begin with `backup_`, as they are or will be.
     pub attributes: BTreeMap<String, String>,
+    /// The node needs no right to write there.
+    #[serde(default)]
+    pub only_reads: bool,
 }
 
 /// What a node found.
@@ -36,6 +39,10 @@ pub struct RepositoryFacts {
     /// Its server archives the log with a command of the administrator.
     pub has_other_archiver: bool,
     pub now: Time,
+    /// Identifies the cluster that its data belongs to.
+    pub lineage: Option<u64>,
+    /// Its ricci knows `RestoreOptions` and passphrases.
+    pub has_options: bool,
 }
 
 /// What a repository has of one database.
@@ -48,6 +55,61 @@ pub struct Catalog {
     /// Oldest first.
     pub backups: Vec<StoredBackup>,
     pub periods: Vec<RestorablePeriod>,
+    /// WAL is missing or damaged after the last backup.
+    pub has_hole: bool,
+    /// A later timeline that another server has archived. No restore follows it.
+    pub foreign_timeline: Option<u64>,
+    /// The labels of backups that a test has found damaged.
+    pub damaged: Vec<String>,
+    /// The latest last.
+    pub writers: Vec<Writer>,
+}
+
+/// A cluster that archives in a repository, or did so. Its primary stores this there, again and again.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+pub struct Writer {
+    pub lineage: u64,
+    pub node: String,
+    pub at: Time,
+    pub timeline: u64,
+    /// A WAL file that it has archived lately.
+    pub archived: String,
+    pub configuration: Configuration,
+}
+
+impl Writer {
+    pub const RENEWED_EVERY_MS: u64 = 20_000;
+    /// Without a renewal for this long, the cluster no longer writes.
+    pub const GONE_AFTER_MS: u64 = 50_000;
+}
+
+/// What cluster.conf has about a server, without passwords.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+pub struct Configuration {
+    pub settings: BTreeMap<String, String>,
+    /// The names of the settings that may contain a password.
+    pub omitted: Vec<String>,
+    pub access: Vec<String>,
+    pub clients: Vec<String>,
+}
+
+/// How a node restores.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+pub struct RestoreOptions {
+    /// The restored database archives nothing.
+    pub is_clone: bool,
+    /// The primary still archives, so the replay up to the end continues at the release.
+    pub catches_up: bool,
+    /// A test stays open for this long.
+    pub stay_s: Option<u64>,
+    /// The lineage and the last time of the cluster whose repository is taken over. It must not have written since.
+    pub former_writer: Option<(u64, Time)>,
 }
 
 /// Starts work on a node, or waits some seconds for the same work. The work continues without its caller.
@@ -58,6 +120,8 @@ pub struct Work {
     /// A restore or a test with a higher number ends an earlier one.
     pub number: u64,
     pub kind: WorkKind,
+    #[serde(default)]
+    pub options: RestoreOptions,
 }
 
 /// `target_us`: microseconds since 1970; `None` for the end of the archive.

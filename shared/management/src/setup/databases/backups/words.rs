@@ -1,9 +1,9 @@
 //! Backups in words, the same for luci, `ccs` and `clustat`.
 
-use shared::ids::Time;
+use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::RestorablePeriod;
+use shared::status::{DatabaseStatus, OpenRestore, RestorablePeriod};
 
 use crate::formats::period::time_text;
 
@@ -31,4 +31,25 @@ pub fn periods(periods: &[RestorablePeriod]) -> Text {
     } else {
         Text::list(periods.iter().map(|it| one(it).into()))
     }
+}
+
+/// The same for the status, once the primary has read the repository.
+pub fn restorable(database: &DatabaseStatus) -> Option<Text> {
+    let all = &database.backup().filter(|backup| backup.checked.is_some())?.periods;
+    let is_untested = database.tested().is_none() && !all.is_empty();
+    Some(if is_untested { sentence!("{periods} (untested)", periods = periods(all)).into() } else { periods(all) })
+}
+
+/// A rough duration.
+pub fn minutes(count: u64) -> String {
+    match count {
+        ..120 => format!("{count} min"),
+        120..2880 => format!("{} h", count / 60),
+        _ => format!("{} d", count / 1440),
+    }
+}
+
+/// How to use a test restore that stays.
+pub fn open_restore(node: &NodeName, OpenRestore { until, command }: &OpenRestore) -> Text {
+    sentence!("until {until}, as root on {node}: {command}", until = time(*until), node, command).into()
 }

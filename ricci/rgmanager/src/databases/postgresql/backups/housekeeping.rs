@@ -1,0 +1,66 @@
+//! Runs beside every copy, also while its server is down: archives the backlog, and watches the scratch folders.
+
+use std::time::{Duration, Instant};
+
+use node::secrets::Secrets;
+use shared::conf::database::Database;
+use tokio::time::sleep;
+
+use super::pgbackrest::Pgbackrest;
+use super::scratch::Purpose;
+use super::{CONFIG, Task, backlog};
+use crate::databases::folder;
+use crate::databases::postgresql::files::Files;
+use crate::databases::reporter::Reporter;
+use crate::databases::server::{Context, Outcome};
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+const ARCHIVE_EVERY: Duration = Duration::from_secs(5);
+/// A restore starts the stopped database sooner.
+const REPLACEMENT_USUALLY: Duration = Duration::from_secs(25);
+
+pub(super) fn start(ctx: &Context, files: &Files) -> Task {
+    let (database, secrets) = (ctx.job.database.clone(), ctx.surroundings.secrets.clone());
+    let (files, reporter) = (files.clone(), ctx.reporter.clone());
+    Task(tokio::spawn(async move {
+        let archiving = async {
+            loop {
+                sleep(ARCHIVE_EVERY).await;
+                // The archivist and the deputy report a repository that fails.
+                if let Err(why) = Box::pin(archive_backlog(&files, &database, &secrets)).await {
+                    tracing::debug!("database {}: cannot archive the backlog: {why}", database.name);
+                }
+            }
+        };
+        tokio::join!(archiving, watch_scratch_folders(&files, &reporter));
+    }))
+}
+
+async fn archive_backlog(files: &Files, database: &Database, secrets: &Secrets) -> Outcome<()> {
+    if database.backup().is_none() {
+        let backlog = backlog::folder(&files.layout.data);
+        return if backlog.exists() { folder::remove(backlog).await } else { Ok(()) };
+    }
+    if files.postmaster().is_none() {
+        files.hold_unarchived(database);
+        files.make_room().await?;
+    }
+    Pgbackrest::new(files, database, secrets, CONFIG)?.drain_backlog().await
+}
+
+async fn watch_scratch_folders(files: &Files, reporter: &Reporter) {
+    let mut waits_since = None;
+    loop {
+        let open = files.sweep_tests().await.unwrap_or_else(|why| {
+            tracing::warn!("cannot delete a test restore: {why}");
+            None
+        });
+        let waits = files.is_left(Purpose::Restore) && files.postmaster().is_none();
+        waits_since = waits.then(|| waits_since.unwrap_or_else(Instant::now));
+        reporter.note(|figures| {
+            figures.open_restore = open.map(Box::new);
+            figures.has_unfinished_restore = waits_since.is_some_and(|since| since.elapsed() >= REPLACEMENT_USUALLY);
+        });
+        sleep(LOOK_EVERY).await;
+    }
+}

@@ -1,0 +1,70 @@
+//! The settings and access rules that a repository keeps for a restore on fresh nodes.
+
+use shared::conf::access;
+use shared::conf::database::{Database, SETTING};
+use shared::conf::edit::ResourceSpec;
+use shared::conf::secret::is_secret_setting;
+use shared::sentence;
+use shared::sentence::Sentence;
+
+use super::Configuration;
+use crate::setup::databases::findings::warning;
+use crate::setup::storage::Finding;
+
+impl Configuration {
+    pub fn of(database: &Database) -> Self {
+        let is_plain = |(name, value): &(String, String)| {
+            let is_secret = is_secret_setting(name, value) || shared::conf::sealed::referred(value).is_some();
+            !is_secret || (name == "password_encryption" && ["md5", "scram-sha-256"].contains(&value.as_str()))
+        };
+        let (settings, omitted) = database.settings.clone().into_iter().partition(is_plain);
+        let (access, clients) = (database.access.clone(), database.clients.clone());
+        Self { settings, omitted: omitted.into_keys().collect(), access, clients }
+    }
+
+    /// What the database lacks. Its own values stay.
+    pub fn missing_in(mut self, database: &Database) -> Self {
+        let is_missing = |name: &String| !database.settings.keys().any(|own| own.eq_ignore_ascii_case(name));
+        self.settings.retain(|name, _| is_missing(name));
+        self.omitted.retain(is_missing);
+        self.access.retain(|rule| !database.access.contains(rule));
+        if self.clients == database.clients {
+            self.clients.clear();
+        }
+        self
+    }
+
+    pub(super) fn elements(&self) -> impl Iterator<Item = ResourceSpec> {
+        let element = |kind: &str, attributes: &[(&str, &String)]| ResourceSpec {
+            kind: kind.to_owned(),
+            reference: None,
+            attributes: attributes.iter().map(|(name, value)| ((*name).to_owned(), (*value).clone())).collect(),
+            actions: Vec::new(),
+            children: Vec::new(),
+        };
+        let settings =
+            self.settings.iter().map(move |(name, value)| element(SETTING, &[("name", name), ("value", value)]));
+        settings.chain(self.access.iter().map(move |rule| element(access::ELEMENT, &[("rule", rule)])))
+    }
+
+    pub(super) fn changes(&self) -> impl Iterator<Item = Sentence> {
+        let settings =
+            self.settings.iter().map(|(name, value)| sentence!("Restore the setting {name}={value}", name, value));
+        settings.chain(self.access.iter().map(|rule| sentence!("Restore the access rule {rule}", rule)))
+    }
+
+    /// What a restore does not bring back. Fresh nodes may be in another network.
+    pub(super) fn findings(&self) -> impl Iterator<Item = Finding> {
+        let (names, networks) = (self.omitted.join(", "), self.clients.join(", "));
+        let texts = [
+            (!names.is_empty())
+                .then(|| sentence!("The repository lacks settings that may contain a password: {names}", names)),
+            (!networks.is_empty())
+                .then(|| sentence!("The former database had other client networks: {networks}", networks)),
+        ];
+        texts
+            .into_iter()
+            .flatten()
+            .map(|text| warning(text, sentence!("If you need them, set them before the restore.")))
+    }
+}

@@ -1,0 +1,222 @@
+//! Restores of PostgreSQL when something is wrong: with the repository, its files, its other users, or the terminal.
+
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Result, ensure};
+use lab::database::{POSTGRESQL, Replicated, numbers};
+use lab::{Place, wait_for};
+
+use crate::backups::{
+    DATA, FOLDER, boot, boot_with_folder, ccs, client, command, refused, run_long, time, wait_backup, wait_problem,
+};
+
+/// Comes before the real program in the path, and counts the copies of backups.
+const COUNTER: &str =
+    "#!/bin/sh\ncase \"$*\" in *' restore '*) echo >> /tmp/restores;; esac\nexec /usr/bin/pgbackrest \"$@\"\n";
+
+/// Returns the option for a restore up to this commit.
+fn insert(db: &Replicated, number: u64) -> Result<String> {
+    client(db, &format!("{} insert into numbers values ({number}) on conflict do nothing;", POSTGRESQL.create))?;
+    time(SystemTime::now() + Duration::from_millis(1))
+}
+
+fn expect_rows(db: &Replicated, expected: &[u64]) -> Result<()> {
+    let rows = Vec::from_iter(numbers(&client(db, POSTGRESQL.list)?));
+    ensure!(rows == expected, "the rows are {rows:?} instead of {expected:?}");
+    Ok(())
+}
+
+fn wait_sh(db: &Replicated, host: usize, script: &str) -> Result<String> {
+    db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Place::Host(host), script).ok()))
+}
+
+/// Returns the name of the file that has reached the repository.
+fn archive(db: &Replicated, primary: usize) -> Result<String> {
+    let file = db.local(primary, "select pg_walfile_name(pg_switch_wal());")?;
+    wait_sh(db, primary, &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst")).map(|_| file)
+}
+
+/// The restorable period begins up to a second after the end of a backup.
+fn back_up(db: &Replicated, words: &str) -> Result<()> {
+    ccs(db, 1, words)?;
+    client(db, "select pg_sleep(1);").map(drop)
+}
+
+#[test]
+fn new_repository_is_tested_by_a_standby_and_gives_one_table_back() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    db.sh(1, &format!("install -d -o postgres {FOLDER}/old {FOLDER}/new"))?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER}/old"))?;
+    let standby = 3 - db.healthy()?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER}/new"))?;
+    db.sh(1, &format!("ls {FOLDER}/new/archive/db/*/*.history"))?;
+    wait_backup(&db, 1, "the test of the standby", |backup| backup.tested.is_some())?;
+    let shown = db.cluster.clustat(1);
+    ensure!(
+        shown.contains(&format!("passed on node{standby}"))
+            && !shown.contains("untested")
+            && !shown.contains("Warning"),
+        "{shown}"
+    );
+
+    let before = insert(&db, 1)?;
+    client(&db, "drop table numbers; create table later as select 7;")?;
+    let said = ccs(&db, 1, &format!("--testrestore db {before} stay=1h"))?;
+    let dump = said
+        .lines()
+        .find_map(|line| line.split_once("on this node: ")?.1.split_once(" -t TABLE"))
+        .context("no command")?
+        .0;
+    let write = format!("{} -c 'begin read write' -c 'drop table numbers' app", dump.replace("pg_dump", "psql"));
+    ensure!(db.cluster.lab.sh(Place::Host(standby), &write)?.stderr.contains("during recovery"));
+    db.local(3 - standby, &db.sh(standby, &format!("{dump} -t numbers app"))?)?;
+    expect_rows(&db, &[1])?;
+    ensure!(client(&db, "table later;")?.trim() == "7");
+    wait_sh(&db, 1, "clustat | grep 'Open restore.*pg_dump'")?;
+    db.switch_over(standby)?;
+    wait_sh(&db, standby, &format!("! ls -d {DATA}.restore-* && ! systemctl is-active cluster-restore-open-db"))
+        .map(drop)
+}
+
+#[test]
+fn dropped_database_is_restored_and_the_restore_is_undone() -> Result<()> {
+    let (_folder, db) = boot_with_folder(1)?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER}"))?;
+    db.local(1, "create database shop;\n\\c shop\ncreate table orders as select generate_series(1, 100);")?;
+    let before = insert(&db, 1)?;
+    db.local(1, "drop database shop;")?;
+    back_up(&db, "--runbackup db")?;
+    let after = insert(&db, 2)?;
+    ccs(&db, 1, &format!("--restoredatabase db {before}"))?;
+    ensure!(db.local(1, "\\c shop\nselect count(*) from orders;")? == "100");
+    expect_rows(&db, &[1])?;
+    ensure!(!ccs(&db, 1, &format!("--restoredatabase db {after}"))?.contains("cannot restore"));
+    expect_rows(&db, &[1, 2])?;
+
+    // The terminal is gone while the service stops, and a client commits until then.
+    wait_backup(&db, 1, "the backup after the restore", |it| it.next > it.checked)?;
+    db.cluster.lab.put(1, "/usr/local/bin/pgbackrest", COUNTER, 0o755)?;
+    client(&db, "delete from numbers;")?;
+    let writer = db.writer()?;
+    let restore = command(1, "--restoredatabase db time=latest");
+    let script = format!(
+        "mkfifo /tmp/terminal; {restore} > /tmp/terminal & \
+        grep -m 1 'from the backup' /tmp/terminal && kill -HUP $! && wait $!"
+    );
+    run_long(&db, 1, &script, true)?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    db.verify(writer)?;
+    db.sh(1, &format!("test -d {DATA}.before-restore-3 && test $(wc -l < /tmp/restores) = 1"))?;
+
+    // Only a task that is killed leaves the service stopped.
+    wait_backup(&db, 1, "the backup after the restore", |it| it.next > it.checked)?;
+    run_long(&db, 1, &script.replace("-HUP", "-KILL"), false)?;
+    wait_sh(&db, 1, "clusvcadm -d db")?;
+    wait_problem(&db, 1, "db is stopped for a restore that is not finished", true)?;
+    db.sh(1, "clusvcadm -e db")?;
+    insert(&db, 0).map(drop)
+}
+
+#[test]
+fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<()> {
+    let (_folder, db) = boot_with_folder(1)?;
+    let damage = |files: &str| {
+        db.sh(1, &format!("dd if=/dev/urandom of=$(ls {FOLDER}/{files} | tail -n 1) bs=64 seek=1 count=1 conv=notrunc"))
+    };
+    back_up(&db, &format!("--setbackup db repository={FOLDER}"))?;
+    back_up(&db, "--runbackup db")?;
+    let before = insert(&db, 1)?;
+    insert(&db, 2)?;
+    damage("backup/db/*F/bundle/1")?;
+    ensure!(ccs(&db, 1, &format!("--restoredatabase db {before}"))?.contains("cannot restore the backup"));
+    expect_rows(&db, &[1])?;
+    wait_backup(&db, 1, "the backup after the restore", |it| it.next > it.checked)?;
+
+    // Otherwise a new backup would follow the hole at once.
+    let no_backups = COUNTER.replace("' restore '*) echo >> /tmp/restores", "' backup '*) exit 1");
+    db.cluster.lab.put(1, "/usr/local/bin/pgbackrest", no_backups, 0o755)?;
+    let files = (3..=6).map(|number| insert(&db, number).and_then(|_| archive(&db, 1))).collect::<Result<Vec<_>>>()?;
+    db.sh(1, &format!("rm {FOLDER}/archive/db/*/*/{0}-* {DATA}/pg_wal/{0}", files[2]))?;
+    refused(&db, 1, "--testrestore db", &format!("hole: {}", files[2]))?;
+    ensure!(ccs(&db, 1, "--lsbackups db")?.matches("damaged").count() == 1);
+    damage(&format!("archive/db/*/*/{}-*", files[1]))?;
+    refused(&db, 1, "--testrestore db", &format!("hole: {}", files[1]))?;
+    wait_problem(&db, 1, "The archive of db has a hole", true)?;
+    ensure!(ccs(&db, 1, "--restoredatabase db time=latest")?.contains("The commits after the hole are left out"));
+    expect_rows(&db, &[1, 3])
+}
+
+#[test]
+fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
+    let (folder, live) = boot_with_folder(1)?;
+    ccs(&live, 1, "--setparameter db max_prepared_transactions=5 timezone=Asia/Tokyo")?;
+    live.wait_answer(1, "show max_prepared_transactions;", "5")?;
+    live.healthy()?;
+    ccs(&live, 1, "--setaccess db 'host all ann all reject'")?;
+    back_up(&live, &format!("--setbackup db repository={FOLDER}"))?;
+    insert(&live, 1)?;
+    live.local(
+        1,
+        "create role ann login password 'ann'; begin; insert into numbers values (9); prepare transaction 'x';",
+    )?;
+    archive(&live, 1)?;
+
+    let staging = boot(1, |lab| lab.share(folder.path(), FOLDER))?;
+    let restore = format!("--restoredatabase db time=latest repository={FOLDER}");
+    refused(&staging, 1, &restore, "only reads the repository, add clone=yes")?;
+    let list = || live.sh(1, &format!("ls {FOLDER}/archive/db/*/ {FOLDER}/backup/db | grep -v tmp"));
+    let listed = list()?;
+    ccs(&staging, 1, &format!("{restore} clone=yes"))?;
+    expect_rows(&staging, &[1])?;
+    ensure!(client(&staging, "show timezone;")?.trim() == "Asia/Tokyo");
+    let login = staging.cluster.lab.sh(Place::Host(1), "PGPASSWORD=ann psql -h 10.77.0.83 -U ann app -c select")?;
+    ensure!(login.stderr.contains("rejects connection"), "{}", login.stderr);
+    ensure!(list()? == listed, "the clone has written to the repository");
+
+    // The live cluster is cut off from its repository, so it seems to be gone.
+    live.cluster.lab.put(1, "/usr/local/bin/pgbackrest", "#!/bin/sh\nexit 1\n", 0o755)?;
+    wait_sh(&live, 1, "! pgrep -x pgbackrest")?;
+    ccs(&staging, 1, &restore)?;
+    insert(&staging, 70)?;
+    let moment = insert(&live, 2)?;
+    insert(&staging, 71)?;
+    archive(&staging, 1)?;
+    drop(staging);
+    live.sh(1, "rm /usr/local/bin/pgbackrest")?;
+    insert(&live, 3)?;
+    ensure!(ccs(&live, 1, &format!("--restoredatabase db {moment}"))?.contains("Another server has archived"));
+    expect_rows(&live, &[1, 2])
+}
+
+#[test]
+fn database_whose_wal_has_filled_all_disks_recovers_when_the_repository_is_back() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    [1, 2].into_iter().try_for_each(|host| db.use_small_disk(host))?;
+    ccs(&db, 1, "--setparameter db max_wal_size=64MB min_wal_size=32MB")?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
+    let first = db.healthy()?;
+    db.sh(1, &format!("chmod 0 {FOLDER}"))?;
+    insert(&db, 0)?;
+    let mut files = vec![db.local(first, "select pg_walfile_name(pg_switch_wal());")?];
+    wait_problem(&db, 1, &format!("the disk of node{first} is full in about"), true)?;
+    let mut rows = std::collections::BTreeSet::from([0]);
+    for (host, numbers) in [(first, 1..100), (3 - first, 100..200)] {
+        db.wait_answer(host, "select pg_is_in_recovery();", "f")?;
+        for number in numbers {
+            let fill =
+                format!("insert into numbers values ({number}); select pg_walfile_name(pg_switch_wal()); checkpoint;");
+            let Ok(file) = db.local(host, &fill) else { break };
+            rows.insert(number);
+            files.push(file);
+        }
+    }
+    ensure!(rows.contains(&100) && !rows.contains(&199), "the disks did not fill: {rows:?}");
+    db.sh(1, &format!("chmod 700 {FOLDER}"))?;
+    insert(&db, 200)?;
+    db.check_kept(&rows)?;
+    db.healthy()?;
+    for file in files {
+        wait_sh(&db, 1, &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst"))?;
+    }
+    Ok(())
+}
