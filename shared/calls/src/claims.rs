@@ -73,7 +73,7 @@ impl Lease {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Entry {
     lease: Lease,
     is_held: bool,
@@ -81,7 +81,7 @@ struct Entry {
 }
 
 /// The leases that one node knows.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Leases(Vec<Entry>);
 
 impl Leases {

@@ -74,14 +74,10 @@ pub(crate) fn shop() -> ServiceName {
     ServiceName::parse("shop")
 }
 
-/// Runs the task into its fault, and retries it an hour after the actions. The retry may be refused.
-pub(crate) fn interfere(fake: &Fake, job: &Job<'_>, actions: &[Action]) {
-    let case = format!("{:?}, then {actions:?}", fake.script().fault);
-    let runs = |world: &World| world.data.runs_by_hand || world.owners.contains_key(&shop());
-    let is_owed_a_start =
-        (job.plan.kind() == Kind::Folder || matches!(job.plan, Plan::RemoveApplication(_))) && runs(&fake.world());
-    drop(fake.block_on(job.run()));
-    fake.script().fault = None;
+/// Retries a task an hour after the actions. The retry may be refused.
+pub(crate) fn interfere(fake: &Fake, job: &Job<'_>, actions: &[Action], case: &str) {
+    let runs = |world: &World| world.owners.contains_key(&shop());
+    let is_owed_a_start = job.plan.kind() == procedures::Kind::Folder;
     for action in actions {
         action.on(&mut fake.world());
         if *action == Cancel {

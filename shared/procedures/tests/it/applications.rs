@@ -38,7 +38,7 @@ pub(crate) fn step(world: &mut World, step: &Value) -> Value {
         Some("resume" | "return") => world.data.runs_by_hand = true,
         _ => {}
     }
-    json!({ "text": "done", "images": { "web": NEW_IMAGE }, "tags": {} })
+    json!({ "text": shared::sentence::Text::from("done"), "images": { "web": NEW_IMAGE }, "tags": {} })
 }
 
 /// The containers restart with every version.

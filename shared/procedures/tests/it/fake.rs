@@ -142,7 +142,9 @@ impl Cluster for Fake {
                 let problem = Problem { code, text: "refused".into(), refusal: None, findings: Vec::new(), node: None };
                 Failure::from(RicciError::Problem { node: node.clone(), problem: Box::new(problem) })
             };
-            let name = format!("{} {} {node}", exchange.spec.verb.name(), exchange.spec.path);
+            let body: Value = serde_json::from_slice(exchange.body.as_deref().unwrap_or_default()).unwrap_or_default();
+            let step = body["step"].as_str().unwrap_or_default();
+            let name = format!("{} {} {node} {step}", exchange.spec.verb.name(), exchange.spec.path);
             let answer = || self.world().answer(node, &exchange).map(|it| it.to_string().into_bytes()).map_err(refusal);
             self.operate(&name, silent, answer).await
         })
@@ -194,7 +196,7 @@ pub(crate) struct Saved {
     pub(crate) steps: Vec<StepRecord>,
     /// Everything that its steps have said while they waited.
     pub(crate) said: Vec<String>,
-    notes: BTreeMap<String, Value>,
+    pub(crate) notes: BTreeMap<String, Value>,
     sent: Vec<String>,
 }
 

@@ -3,6 +3,7 @@
 //! If an administrator interferes before the retry, the newest data must still exist, and no older data be served.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 
 use management::setup::databases::NewDatabase;
 use procedures::drill::DrillTarget;
@@ -60,23 +61,43 @@ pub(crate) fn carry_through(fake: &Fake, job: &Job<'_>) -> bool {
     panic!("a retry does not complete the task after {fault:?}: {last:?}");
 }
 
-/// Where there are files, every habit follows every fault. Elsewhere the habits take turns.
+/// Where there are files, every habit follows each state that a fault can leave. Elsewhere the habits take turns.
 pub(crate) fn keeps_the_data(world: fn() -> World, plan: &Plan) {
+    let first = world();
+    let world = || first.clone();
     let clean = Fake::new(world());
     assert!(carry_through(&clean, &Job::new(&clean, "task", plan.clone())));
     assert_eq!(clean.world().data.violation(), None);
     let mut operations = std::mem::take(&mut clean.script().operations);
     operations.retain(|operation| !operation.contains(calls::CLAIM.spec.path));
     let has_files = operations.iter().any(|operation| operation.contains(calls::FOLDER_STEP.spec.path));
+    let mut states = BTreeSet::new();
     for (place, operation) in operations.iter().enumerate() {
-        let cases =
-            Vec::from_iter(HABITS.iter().flat_map(|habit| [Fault::Failure, Fault::Kill].map(|fault| (fault, *habit))));
-        for (fault, habit) in if has_files { &cases[..] } else { &cases[place % cases.len()..][..1] } {
-            let fake = Fake::new(world());
-            fake.script().fault = Some((operation.clone(), *fault));
-            interfere(&fake, &Job::new(&fake, "task", plan.clone()), habit);
+        for fault in [Fault::Failure, Fault::Kill].into_iter().filter(|fault| has_files || *fault == Fault::Kill) {
+            for (turn, habit) in
+                HABITS.iter().cycle().skip(place).take(if has_files { HABITS.len() } else { 1 }).enumerate()
+            {
+                let fake = Fake::new(world());
+                fake.script().fault = Some((operation.clone(), fault));
+                let job = Job::new(&fake, "task", plan.clone());
+                drop(fake.block_on(job.run()));
+                if turn == 0 && !states.insert(state(&fake.world(), &job)) {
+                    break;
+                }
+                interfere(&fake, &job, habit, &format!("{fault:?} at {operation}, then {habit:?}"));
+            }
         }
     }
+}
+
+/// What a fault has left, as far as it concerns the data.
+fn state(world: &World, job: &Job<'_>) -> String {
+    let (saved, data) = (job.saved(), &world.data);
+    let open = saved.steps.iter().find(|step| step.state != procedures::StepState::Done).map(|step| step.stage);
+    format!(
+        "{:?}",
+        (open, &saved.notes, world.conf.version, &world.owners, data.contents.state, &data.copies, data.runs_by_hand)
+    )
 }
 
 pub(crate) fn withstands(world: fn() -> World, plan: fn(&Fake) -> Plan, is_right: fn(&World) -> bool) {
@@ -93,9 +114,10 @@ pub(crate) fn withstands(world: fn() -> World, plan: fn(&Fake) -> Plan, is_right
         clean.world()
     );
     let (operations, clean) = (std::mem::take(&mut clean.script().operations), clean.world());
+    let first = world();
     for operation in operations {
         for fault in [Fault::Failure, Fault::LostReply, Fault::Kill] {
-            let fake = Fake::new(world());
+            let fake = Fake::new(first.clone());
             fake.script().fault = Some((operation.clone(), fault));
             let is_done = carry_through(&fake, &Job::new(&fake, "task", plan.clone()));
             let (world, case) = (fake.world(), format!("{fault:?} at {operation}"));

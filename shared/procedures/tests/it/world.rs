@@ -50,7 +50,7 @@ pub(crate) enum Keepalived {
     Paused,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Node {
     pub(crate) manager: Manager,
     /// The node is down until then.
@@ -70,7 +70,7 @@ pub(crate) struct Node {
 }
 
 /// The repository of the database, and what its restores have left on the nodes.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Backups {
     pub(crate) is_prepared: bool,
     pub(crate) last: Option<StoredBackup>,
@@ -85,7 +85,7 @@ pub(crate) struct Backups {
     pub(crate) promotions: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct World {
     pub(crate) backups: Backups,
     pub(crate) data: Data,
