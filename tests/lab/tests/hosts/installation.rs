@@ -184,11 +184,20 @@ fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
 
 #[test]
 fn apt_upgrade_from_release_0_3_0_fences_nobody_and_loses_no_commit() -> anyhow::Result<()> {
+    upgrade_with_apt("0402d2d9")
+}
+
+#[test]
+fn apt_upgrade_from_release_0_4_0_fences_nobody_and_loses_no_commit() -> anyhow::Result<()> {
+    upgrade_with_apt("535cb9a9")
+}
+
+fn upgrade_with_apt(commit: &str) -> anyhow::Result<()> {
     const HOLD: &str = "/etc/systemd/system/rgmanager.service.d/hold.conf";
     const RUNS_INSTALLED: &str = "cmp -s /proc/$(systemctl show --value -p MainPID rgmanager)/exe /usr/sbin/rgmanager";
     let publisher = Publisher::new();
     publisher.release_build(2);
-    let package = released_daemon("0402d2d9")?.with_file_name("ricci.deb");
+    let package = released_daemon(commit)?.with_file_name("ricci.deb");
     let mut options = ClusterOptions { fencing: Fencing::Both, ..POSTGRESQL.options(3) };
     // This build must not see the cluster before the release has created it.
     options.files.push((HOLD.into(), "[Unit]\nConditionPathExists=/nonexistent\n".into(), 0o644));
