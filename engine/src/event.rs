@@ -6,7 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use shared::attributes::Change;
 use shared::conf::finding::Finding;
-use shared::conf::model::{FenceMethod, Resource, Service};
+use shared::conf::model::{FenceInstance, FenceMethod, Resource, Service};
+use shared::conf::watchdog::CorosyncTimes;
 use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ResourceName, ServiceName, Time};
 use shared::sentence::Sentence;
 use shared::socket::PutConf;
@@ -14,7 +15,7 @@ use shared::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatu
 
 use crate::database::{Job, JobId, Observation, SavedRoster};
 use crate::message::Message;
-use crate::types::{ChangeId, ConfText, Incarnation, Intents, MethodFinding, MethodTried, WatchdogDevice};
+use crate::types::{ChangeId, ConfText, GuestPower, Incarnation, Intents, MethodFinding, MethodTried, WatchdogDevice};
 
 /// An event. Any event may occur at any time; none of them is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +59,12 @@ pub enum Event {
     /// The driver has armed a watchdog that is fit for fencing, or has none. `inherited`: an earlier daemon has promised
     /// to stop feeding it at this time. Sent directly after `Booted` if there is either, and after each change.
     WatchdogChanged { device: Option<WatchdogDevice>, inherited: Option<Time> },
+    /// The timeouts that corosync on this node runs with. An administrator may have edited corosync.conf.
+    CorosyncTimesSeen { times: CorosyncTimes },
+    /// The answer to `Action::QueryGuest`.
+    GuestQueried { victim: NodeId, power: GuestPower },
+    /// The host of each guest, as far as the hypervisors report it. Used only to find weak points.
+    GuestHostsSeen { hosts: BTreeMap<NodeId, String> },
     /// An operator runs `fence_node` on this node. Followed by `FencedByHand`.
     FencingByHand { victim: NodeId },
     /// The fence methods that were tried, in order. The last one determines the result.
@@ -198,6 +205,8 @@ pub enum Action {
     AbortRun { id: RunId },
     /// Run all devices of a fence method in order; answered by `FenceFinished`.
     RunFence { id: FenceId, victim: NodeName, method: FenceMethod },
+    /// Query the power of a lost guest from its hypervisors; answered by `GuestQueried`.
+    QueryGuest { victim: NodeId, devices: Vec<FenceInstance> },
     /// Feed the watchdog no longer than this, also in later daemons, and never disarm it: the other members rely on the
     /// reset. `None`: they no longer do.
     FeedWatchdog { until: Option<Time> },

@@ -128,6 +128,7 @@ fn lost_members_first(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -
             None => unlawful(2, format!("node ID {victim} is not being fenced by an armed watchdog")),
             // The node may already use the new version, with a longer lease or without its watchdog.
             Some(_) if state.offer.is_some() => unlawful(2, "a new configuration is being activated"),
+            Some(_) if state.awaits_hypervisor(conf, *victim) => unlawful(2, format!("node ID {victim} may be paused")),
             Some(wait_ms) if *waited_ms < wait_ms => unlawful(2, format!("node ID {victim} may not have reset yet")),
             Some(_) => Ok(()),
         };

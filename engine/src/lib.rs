@@ -35,8 +35,8 @@ pub use event::{
     Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, Operation, RebootReason, Run, RunId,
 };
 pub use message::{
-    DatabaseNews, Decide, Decision, DecodeError, FenceReport, Hello, MESSAGE_MAX_BYTES, Message, PartRemedy,
-    ReplicaNews, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
+    DatabaseNews, Decide, Decision, DecodeError, FenceReport, GuestReport, Hello, MESSAGE_MAX_BYTES, Message,
+    PartRemedy, ReplicaNews, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
 };
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
 pub use report::adoption::forecast_adoption;
@@ -46,6 +46,7 @@ pub use runner::checks::CHECK_INTERVAL_MS;
 pub use shared::feature::PROTOCOL;
 pub use state::copies::{Copies, CopyState, Preparation, PreparationStep};
 pub use state::doubts::Distrust;
+pub use state::guests::GuestAnswers;
 pub use state::losses::{Fenced, Lost};
 pub use state::placement;
 pub use state::record::{Order, Record};
@@ -54,6 +55,6 @@ pub use state::replication::{CopyReport, Promotion, Purpose, Replication, Vacanc
 pub use state::services::Services;
 pub use state::watchdogs::Promise;
 pub use types::{
-    AfterStop, Branch, ChangeId, Claim, ConfText, Doubt, DoubtCause, Doubts, Incarnation, Intent, Intents,
+    AfterStop, Branch, ChangeId, Claim, ConfText, Doubt, DoubtCause, Doubts, GuestPower, Incarnation, Intent, Intents,
     MethodFinding, MethodTried, Proof, Proofs, ViewTag, WatchdogDevice,
 };

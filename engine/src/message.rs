@@ -19,7 +19,7 @@ use crate::state::replicated::Replicated;
 use crate::state::replication::CopyReport;
 use crate::state::watchdogs::Promise;
 use crate::types::{
-    AfterStop, Branch, ChangeId, Claim, ConfText, Incarnation, Intents, MethodFinding, MethodTried, ViewTag,
+    AfterStop, Branch, ChangeId, Claim, ConfText, GuestPower, Incarnation, Intents, MethodFinding, MethodTried, ViewTag,
 };
 
 /// The version of the format, which does not change with the protocol: JSON after this byte. A member ignores unknown
@@ -82,6 +82,12 @@ pub enum Message {
     Beat { incarnation: Incarnation, number: u64, promise: Option<Promise> },
     /// The sender has the promise with which this daemon announced its restart.
     RestartSeen { node: NodeId, incarnation: Incarnation },
+    /// The sender has promised a longer lease than cluster.conf gives, and uses it when all members have confirmed that.
+    LongLease { incarnation: Incarnation, request: u64 },
+    /// The answer: the lease that the sender would wait for.
+    LongLeaseSeen { node: NodeId, incarnation: Incarnation, request: u64, lease_ms: u64 },
+    /// The sender has queried the hypervisor of a lost guest.
+    GuestReport(Box<GuestReport>),
     /// About the replicated database with this name.
     Database { at: Time, incarnation: Incarnation, database: String, news: Box<DatabaseNews> },
     /// An agent on the sender sets an attribute. `id`: it waits for the delivery.
@@ -321,6 +327,17 @@ pub struct FenceReport {
     pub witnessed_gone: bool,
 }
 
+/// The answer of a hypervisor during a fencing attempt.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GuestReport {
+    pub at: Time,
+    pub victim: NodeId,
+    /// The boot that was lost.
+    pub boot: Option<BootId>,
+    pub attempt: u32,
+    pub power: GuestPower,
+}
+
 /// Why a message cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
@@ -368,6 +385,8 @@ impl Message {
             Self::Copy { copy: CopyState::Stopping | CopyState::Stopped, .. } => Feature::Copies,
             Self::Copy { .. } => Feature::ReadyCopies,
             Self::Beat { .. } | Self::RestartSeen { .. } => Feature::Watchdog,
+            Self::LongLease { .. } | Self::LongLeaseSeen { .. } => Feature::RunningTimes,
+            Self::GuestReport(_) => Feature::GuestFencing,
             Self::Database { .. } => Feature::Databases,
             Self::Attribute { .. } | Self::Replica(_) => Feature::Promotion,
             Self::Sees { .. } => Feature::Connectivity,

@@ -188,3 +188,15 @@ pub struct MethodTried {
     pub method: String,
     pub succeeded: bool,
 }
+
+/// What the hypervisor of a lost guest answers to a query of its power. Of several answers, the greatest counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum GuestPower {
+    /// The guest is off, or its host does not respond.
+    Gone,
+    /// The hypervisor may be running, but gives no answer, for example because it refuses the login.
+    Refused,
+    /// The guest runs or is paused.
+    On,
+}

@@ -65,6 +65,10 @@ pub enum Feature {
     Watchdog,
     /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
     FenceDoubts,
+    /// The watchdog of a guest counts only after its hypervisor was queried.
+    GuestFencing,
+    /// Leases and waits of watchdogs follow the timeouts that corosync runs with.
+    RunningTimes,
     /// A service leaves a node on which it fails at once, which its domain no longer has, or on which a `<together>`
     /// partner cannot start.
     RecoveryMoves,
@@ -112,7 +116,7 @@ impl Feature {
             | Self::RecoveryMoves
             | Self::WeightedTargets
             | Self::Prerequisites => 9,
-            Self::KeptTimeline | Self::SkippedContainers => 10,
+            Self::KeptTimeline | Self::SkippedContainers | Self::GuestFencing | Self::RunningTimes => 10,
         }
     }
 

@@ -57,6 +57,9 @@ pub enum Fault {
     FenceDevice {
         device: String,
         with: Option<NodeName>,
+        /// Set if the failure is that of a hypervisor's host: the nodes that are its guests, beginning with `with`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        guests: Vec<NodeName>,
     },
     /// The quorum device stops voting.
     Witness {
@@ -180,8 +183,12 @@ impl Fault {
             Self::Node { node } => sentence!("{node} fails", node),
             Self::PlugPulled { node } => sentence!("the plug of {node} is pulled", node),
             Self::SbdDisk { device } => sentence!("a disk of fence device {device} fails", device),
-            Self::FenceDevice { device, with: None } => sentence!("fence device {device} fails", device),
-            Self::FenceDevice { device, with: Some(node) } => {
+            Self::FenceDevice { guests, .. } if !guests.is_empty() => {
+                let nodes: Vec<&str> = guests.iter().map(NodeName::as_str).collect();
+                sentence!("the host of {nodes} fails", nodes = nodes.join(", "))
+            }
+            Self::FenceDevice { device, with: None, .. } => sentence!("fence device {device} fails", device),
+            Self::FenceDevice { device, with: Some(node), .. } => {
                 sentence!("{node} fails together with its fence device {device}", node, device)
             }
             Self::Witness { host } => sentence!("the quorum device on {host} fails", host),
@@ -222,6 +229,14 @@ impl WeakPoint {
     /// What removes the weak point.
     pub fn remedy(&self) -> Sentence {
         match (&self.cause, &self.failure) {
+            (Weakness::NoQuorum { .. } | Weakness::NoOtherNode { .. }, Fault::FenceDevice { guests, .. })
+                if guests.len() > 1 =>
+            {
+                sentence!("Move these guests to separate hosts.")
+            }
+            (Weakness::FencingFails { .. }, Fault::FenceDevice { guests, .. }) if !guests.is_empty() => sentence!(
+                "Add the watchdog, and a witness for two nodes. With VMware, use SBD, or let vSphere HA restart the guest."
+            ),
             (Weakness::NoQuorum { .. }, Fault::Link { .. }) => {
                 sentence!("Add a second link, unless this network is already redundant (bonding over two switches).")
             }

@@ -67,10 +67,10 @@ impl Engine {
         }
     }
 
-    /// When the countdown for a lost node began, and its length.
+    /// When the countdown for a lost node began, and its length. `None` while it does not count.
     pub(crate) fn count_of(&self, node: NodeId) -> Option<(Time, u64)> {
         let since = (*self.countdown.counts.get(&node)?).max(self.countdown.steady.as_ref()?.since);
-        let joined = self.joined.as_ref()?;
+        let joined = self.joined.as_ref().filter(|joined| !joined.state.awaits_hypervisor(&joined.conf, node))?;
         Some((since, joined.state.watchdog_wait_ms(&joined.conf, node)?))
     }
 

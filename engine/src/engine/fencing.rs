@@ -9,6 +9,8 @@ use crate::event::{Action, FenceId, LeftReason};
 use crate::message::{FenceReport, Message};
 use crate::policy::plan::LossSeen;
 use crate::runner::assignment::QuorumHere;
+use crate::state::guests::may_be_paused;
+use crate::types::GuestPower;
 
 impl Engine {
     /// A loss is remembered for as long as it is in the shared state, so that a later membership change does not
@@ -54,8 +56,11 @@ impl Engine {
                 self.fences.insert(id, true);
                 out.actions.push(Action::RunFence { id, victim: victim.clone(), method: method.clone() });
             } else {
-                // The method is disproved, the watchdog is not armed, or cluster.conf no longer has the method.
-                let unarmed = |(name, method)| not_run(method, &format!("{name} has not reported an armed watchdog"));
+                // The method is disproved, the watchdog does not count, or cluster.conf no longer has the method.
+                let unarmed = |(name, method)| match lost.guest.was_on {
+                    true => not_run(method, &may_be_paused(name, GuestPower::On)),
+                    false => not_run(method, &format!("{name} has not reported an armed watchdog")),
+                };
                 self.fences.insert(id, false);
                 out.multicast(Message::FenceReport(Box::new(FenceReport {
                     at: now,

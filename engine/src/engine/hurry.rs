@@ -22,7 +22,12 @@ pub(super) struct Hurry {
 impl Engine {
     pub(super) fn handle_hurried(&mut self, now: Time, node: NodeId) {
         let Some(joined) = &self.joined else { return };
-        let usual_ms = joined.conf.totem.token_ms.saturating_add(consensus_ms(&joined.conf));
+        let usual_ms = joined
+            .conf
+            .totem
+            .token_ms
+            .saturating_add(consensus_ms(&joined.conf))
+            .max(self.lease.running.membership_ms());
         self.hurry = Some(Hurry { node, at: now, until: now.plus_ms(usual_ms).plus_ms(MERGE_MS) });
     }
 

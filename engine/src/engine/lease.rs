@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::watchdog::lease_ms;
+use shared::conf::watchdog::{CorosyncTimes, lease_ms};
 use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
 
@@ -30,7 +30,7 @@ impl Engine {
 
     /// Whether the quorum report belongs to the current ring, and no member can be counting down for this node in
     /// another partition.
-    fn may_renew(&self) -> bool {
+    pub(super) fn may_renew(&self) -> bool {
         let is_settled = !self.ring.stale && self.quorum.is_some_and(|report| report.ring_seq == self.ring.seq);
         let is_member = self.is_current_member(self.me, self.incarnation);
         is_settled && is_member && (self.has_sole_quorum() || !self.lease.is_parted)
@@ -57,7 +57,13 @@ impl Engine {
         let is_needed =
             self.is_quorate() || (self.lease.until.is_some() && (!self.runner.is_idle() || self.databases.may_write()));
         let restarting = matches!(self.departure, Departure::Restarting { .. });
-        is_needed.then(|| Promise { device: device.clone(), lease_ms: lease_ms(conf), restarting })
+        let (configured, running) = (CorosyncTimes::configured(conf), self.lease.running);
+        is_needed.then(|| Promise {
+            device: device.clone(),
+            lease_ms: configured.lease_ms().max(running.lease_ms()),
+            stale_vote_ms: Some(configured.stale_vote_ms().max(running.stale_vote_ms())).filter(|ms| *ms > 0),
+            restarting,
+        })
     }
 
     /// Begins a round when one is due, and passes the end of the lease to the driver.
@@ -65,6 +71,7 @@ impl Engine {
         self.lease.next_round = None;
         let Some(joined) = &self.joined else {
             (self.lease.round, self.lease.restart_seen_by) = (None, BTreeSet::new());
+            self.lease.long.want(0);
             return;
         };
         let is_away = joined.state.lost.iter().any(|(id, lost)| lost.boot.is_some() && !self.ring.members.contains(id));
@@ -75,7 +82,8 @@ impl Engine {
             self.lease.round = None;
             return;
         }
-        let length_ms = lease_ms(&joined.conf);
+        self.lease.long.want(promise.as_ref().map_or(0, |promise| promise.lease_ms));
+        let length_ms = lease_ms(&joined.conf).max(self.lease.long.granted_ms);
         let due = match self.lease.round.as_ref().filter(|(round, _)| round.ring_seq == self.ring.seq) {
             Some((round, _)) if round.promise != promise => now,
             // A beat is lost only if the daemon could not pass it to corosync.
@@ -103,6 +111,7 @@ impl Engine {
             self.lease.round =
                 Some((Round { began: now, ring_seq: self.ring.seq, promise, is_first_beat: true }, true));
             self.send_beat(out);
+            self.request_long_lease(length_ms, out);
         }
     }
 
@@ -155,6 +164,7 @@ impl Engine {
         let mut promise = promise.filter(|_| watchdog_method(&joined.conf, from).is_some());
         if let Some(promise) = &mut promise {
             promise.device.needs_test &= joined.state.supports(Feature::FenceDoubts);
+            promise.stale_vote_ms.take_if(|_| !joined.state.supports(Feature::RunningTimes));
         }
         if from != self.me && promise.as_ref().is_some_and(|promise| promise.restarting) {
             out.multicast(Message::RestartSeen { node: from, incarnation });

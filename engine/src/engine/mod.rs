@@ -13,10 +13,12 @@ mod databases;
 mod decisions;
 mod doubts;
 mod fencing;
+mod guests;
 mod hurry;
 mod joining;
 mod lease;
 mod leaving;
+mod long_lease;
 pub(crate) mod progress;
 mod quorum;
 mod releases;
@@ -40,7 +42,7 @@ use shared::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
 use crate::engine::conditions::Conditions;
 use crate::engine::progress::{Departure, Joining, Stage};
 use crate::engine::ring::{QuorumRecord, QuorumReport, Ring};
-use crate::engine::timers::{Countdown, Lease};
+use crate::engine::timers::{Countdown, GuestQuery, Lease};
 use crate::event::{Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, RebootReason};
 use crate::fold::step::Folded;
 use crate::hash::Fnv;
@@ -121,6 +123,8 @@ pub struct Engine {
     findings_sent: Vec<MethodFinding>,
     lease: Lease,
     countdown: Countdown,
+    guest_queries: BTreeMap<NodeId, GuestQuery>,
+    pub(crate) guest_hosts: BTreeMap<NodeId, String>,
     offers: BTreeMap<OfferId, ConfText>,
     storing: Option<ConfText>,
     /// The protocol of this member. Lower than `PROTOCOL` only in tests.
@@ -186,6 +190,8 @@ impl Engine {
             findings_sent: Vec::new(),
             lease: Lease::default(),
             countdown: Countdown::default(),
+            guest_queries: BTreeMap::new(),
+            guest_hosts: BTreeMap::new(),
             offers: BTreeMap::new(),
             storing: None,
             protocol: PROTOCOL,
@@ -247,6 +253,7 @@ impl Engine {
             self.by_hand_latest(),
             self.databases.next_timeout(),
             self.lease.next_round,
+            self.guest_queries.values().filter_map(|query| query.next_at).min(),
         ]
         .into_iter()
         .flatten()
@@ -315,6 +322,9 @@ impl Engine {
             Event::MethodFinding { finding } => self.handle_finding(now, finding),
             Event::Hurried { node } => self.handle_hurried(now, node),
             Event::WatchdogChanged { device, inherited } => self.handle_watchdog_changed(device, inherited),
+            Event::CorosyncTimesSeen { times } => self.lease.running = times,
+            Event::GuestQueried { victim, power } => self.handle_guest_queried(now, victim, power, out),
+            Event::GuestHostsSeen { hosts } => self.guest_hosts = hosts,
             Event::FencingByHand { victim } => self.handle_fencing_by_hand(victim, out),
             Event::FencedByHand { victim, tried } => self.handle_fenced_by_hand(now, victim, tried),
             Event::RequestReceived { request } => self.handle_request(now, request, out),
@@ -567,6 +577,13 @@ impl Engine {
                 self.handle_beat(now, from, (incarnation, number), promise, out)
             }
             Message::RestartSeen { node, incarnation } => self.handle_restart_seen(from, node, incarnation),
+            Message::LongLease { incarnation, request } => self.confirm_long_lease(from, incarnation, request, out),
+            Message::LongLeaseSeen { node, incarnation, request, lease_ms } => {
+                self.handle_long_lease_seen(from, (node, incarnation, request), lease_ms)
+            }
+            Message::GuestReport(report) => {
+                self.fold(out, |state, conf, folded| state.fold_guest_report(conf, from, &report, folded))
+            }
             Message::LinkRestored { at } => self.fold(out, |state, _, _| {
                 if state.members.contains_key(&from) {
                     state.retry_now(at);
@@ -615,6 +632,7 @@ impl Engine {
         self.follow_databases(now, out);
         self.follow_state(now, out);
         self.remember_losses(now);
+        self.query_guests(now, out);
         self.follow_countdown(now);
         self.follow_lease(now, out);
         self.tell_fenced_by_hand(now, out);

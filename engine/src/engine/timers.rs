@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::ids::{NodeId, Time};
+use shared::conf::watchdog::CorosyncTimes;
+use shared::ids::{BootId, NodeId, Time};
 
 use crate::state::watchdogs::Promise;
 use crate::types::WatchdogDevice;
@@ -26,6 +27,30 @@ pub(super) struct Lease {
     /// Members that have confirmed the longer lease for a restart.
     pub(super) restart_seen_by: BTreeSet<NodeId>,
     pub(super) is_extended: bool,
+    /// What corosync runs with.
+    pub(super) running: CorosyncTimes,
+    pub(super) long: LongLease,
+}
+
+/// A lease that is longer than cluster.conf says.
+#[derive(Debug, Clone, Default)]
+pub(super) struct LongLease {
+    /// The length in the current promise; 0 without one.
+    pub(super) wanted_ms: u64,
+    /// Changes with `wanted_ms`, so that a late confirmation does not count.
+    pub(super) request: u64,
+    pub(super) seen_by: BTreeSet<NodeId>,
+    /// The length that all members wait for.
+    pub(super) granted_ms: u64,
+}
+
+/// A query of the hypervisor of a lost guest.
+#[derive(Debug, Clone)]
+pub(super) struct GuestQuery {
+    pub(super) boot: Option<BootId>,
+    pub(super) attempt: u32,
+    /// When it is repeated; `None` while it runs.
+    pub(super) next_at: Option<Time>,
 }
 
 #[derive(Debug, Clone)]

@@ -1,6 +1,7 @@
 //! Fencing in the shared state: attempts, their results, and nodes that are known to be down.
 
 use shared::conf::model::Conf;
+use shared::feature::Feature;
 use shared::ids::{NodeId, NodeName, Time};
 use shared::sentence;
 use shared::status::{Command, FactKind, FactSeverity, FenceAttempt, FenceDeviceRun, FencedHow, Reason, Subject};
@@ -32,6 +33,7 @@ impl Replicated {
         lost.unwitnessed = false;
         lost.since = lost.since.or(Some(at));
         lost.attempt = attempt;
+        lost.guest.gone_for.clear();
         lost.running = Some((by, method));
         lost.conf_version = version;
         if !is_told(attempt) {
@@ -44,6 +46,7 @@ impl Replicated {
 
     /// A fencing attempt has ended.
     pub(crate) fn fold_fence_report(&mut self, conf: &Conf, from: NodeId, report: &FenceReport, folded: &mut Folded) {
+        let is_on = self.supports(Feature::GuestFencing) && report.devices.iter().any(FenceDeviceRun::left_guest_on);
         let Some(lost) = self.lost.get_mut(&report.victim) else {
             return self.credit_reboot(conf, from, report, folded);
         };
@@ -60,6 +63,7 @@ impl Replicated {
         let method = configured.map_or_else(|| format!("number {}", u64::from(method) + 1), |it| it.name.clone());
         let victim = node_name(conf, report.victim);
         lost.running = None;
+        lost.guest.was_on |= is_on;
         lost.last = Some(FenceAttempt {
             at: report.at,
             by: node_name(conf, from),

@@ -301,6 +301,9 @@ impl Replicated {
         if !self.supports(Feature::FenceDoubts) {
             self.forget_doubts();
         }
+        if !self.supports(Feature::GuestFencing) {
+            self.forget_guests_and_votes();
+        }
         if !self.supports(Feature::Renaming) {
             self.renamed.clear();
         }

@@ -3,14 +3,16 @@
 use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
-use shared::status::{FenceAttempt, FencedHow};
+use shared::status::{FenceAttempt, FenceDeviceRun, FencedHow};
 
 use crate::fold::proof::tell_unwitnessed;
 use crate::fold::step::Folded;
-use crate::message::FenceReport;
+use crate::message::{FenceReport, GuestReport};
+use crate::state::guests::{GuestAnswers, may_be_paused};
 use crate::state::losses::Lost;
 use crate::state::replicated::{Replicated, node_name};
 use crate::state::watchdogs::{Promise, watchdog_method};
+use crate::types::GuestPower;
 
 impl Replicated {
     pub(crate) fn fold_promise(&mut self, node: NodeId, promise: Option<Promise>) {
@@ -26,8 +28,36 @@ impl Replicated {
         if !self.supports(Feature::FenceDoubts) {
             return;
         }
+        let keeps_vote = self.supports(Feature::RunningTimes);
         for (node, promise) in self.watchdogs.iter_mut().filter(|(node, _)| self.lost.contains_key(node)) {
             (promise.lease_ms, promise.device.timeout_ms) = promise.longest_times_ms(conf, *node);
+            promise.stale_vote_ms = promise.longest_stale_vote_ms(conf).filter(|_| keeps_vote);
+        }
+    }
+
+    /// For a joining member of an older release.
+    pub(crate) fn forget_guests_and_votes(&mut self) {
+        self.lost.values_mut().for_each(|lost| lost.guest = GuestAnswers::default());
+        self.watchdogs.values_mut().for_each(|promise| promise.stale_vote_ms = None);
+    }
+
+    /// A member has queried the hypervisor of a lost guest. Unless the guest is gone, the attempt with its watchdog fails,
+    /// so that its fence devices are tried again.
+    pub(crate) fn fold_guest_report(&mut self, conf: &Conf, from: NodeId, report: &GuestReport, folded: &mut Folded) {
+        let GuestReport { at, victim, attempt, power, .. } = *report;
+        let is_asked = self.guest_queriers(conf, victim).contains(&from);
+        let Some(lost) = self.lost.get_mut(&victim).filter(|lost| is_asked && lost.boot == report.boot) else { return };
+        if power == GuestPower::Gone {
+            return lost.guest.gone_for.extend((lost.attempt == attempt).then_some(from));
+        }
+        lost.guest.was_on |= power == GuestPower::On;
+        lost.guest.gone_for.clear();
+        let Some(((by, index), node)) = lost.running.zip(conf.node_by_id(victim)) else { return };
+        if let Some(method) = node.methods.get(index as usize).filter(|method| method.is_watchdog()) {
+            let why = may_be_paused(&node.name, power);
+            let devices = method.devices.iter().map(|one| FenceDeviceRun::refused(one, &why)).collect();
+            let failure = FenceReport { at, victim, attempt, succeeded: false, devices, witnessed_gone: false };
+            self.fold_fence_report(conf, by, &failure, folded);
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::agents::fence_targets::{FenceTarget, fence_target};
+use shared::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use shared::agents::sbd::{self, SbdUse};
 use shared::conf::model::{Conf, FenceDevice, FenceMethod, Node};
 use shared::conf::watchdog;
@@ -23,9 +23,9 @@ use crate::state::replicated::node_name;
 /// Limit for the number of pairs multiplied by the number of services; it stands for a few seconds of work.
 const PAIRS_WORK_MAX: usize = 250_000;
 
-/// Agents whose device does not supply the node's power: storage fencing, and the interfaces of clouds and
-/// virtualization managers. Any other device can fail together with a node.
-const SEPARATE_AGENTS: [&str; 17] = [
+/// Agents whose device does not supply the node's power: storage fencing, and the interfaces of clouds. Any other
+/// device can fail together with a node.
+const SEPARATE_AGENTS: [&str; 12] = [
     "fence_aliyun",
     "fence_aws",
     "fence_azure_arm",
@@ -35,14 +35,9 @@ const SEPARATE_AGENTS: [&str; 17] = [
     "fence_ibm_vpc",
     "fence_ifmib",
     "fence_kdump",
-    "fence_kubevirt",
     "fence_mpath",
-    "fence_openstack",
-    "fence_rhevm",
     "fence_sanbox2",
     "fence_scsi",
-    "fence_vmware_rest",
-    "fence_vmware_soap",
 ];
 
 /// A failure and what it takes away.
@@ -147,14 +142,17 @@ impl Engine {
         let unplugged =
             |node: &&Node| Trial { fault: Fault::PlugPulled { node: node.name.clone() }, lost: vec![node.id] };
         trials.extend(members.iter().map(unplugged));
+        trials.extend(self.losses_of_hosts(members));
         // A management board fails with the plug of its node, and a watchdog with the node itself.
         let is_own = |agent: &str| agent == watchdog::AGENT || fence_target(agent) == Some(FenceTarget::Board);
-        for device in conf.fence_devices.iter().filter(|device| !is_own(&device.agent)) {
+        for device in
+            conf.fence_devices.iter().filter(|device| !is_own(&device.agent) && !switches_guests(&device.agent))
+        {
             if device.agent == sbd::AGENT {
                 trials.push(loss_of_sbd_disk(device, members));
                 continue;
             }
-            let fault = |with| Fault::FenceDevice { device: device.name.clone(), with };
+            let fault = |with| Fault::FenceDevice { device: device.name.clone(), with, guests: Vec::new() };
             // With two power supplies, a method has two devices, and the node survives the failure of one.
             let is_only = |method: &FenceMethod| method.devices.iter().all(|one| one.device == device.name);
             let powers = |node: &&&Node| {
@@ -178,6 +176,29 @@ impl Engine {
             trials.push(Trial { fault: Fault::Link { number: 0 }, lost: self.losers_of_split(before, members) });
         }
         trials
+    }
+
+    /// A guest whose host is unknown counts as alone on it.
+    fn losses_of_hosts(&self, members: &[&Node]) -> Vec<Trial> {
+        let mut hosts: Vec<(Option<&str>, &str, Vec<&Node>)> = Vec::new();
+        for &node in members {
+            let Some(&device) = node.hypervisors().first() else { continue };
+            let configured = match device.agent.as_str() {
+                "fence_virsh" | "fence_vbox" => device.argument("ip"),
+                _ => device.argument("pve_node"),
+            };
+            let host = self.guest_hosts.get(&node.id).map(String::as_str).or(configured);
+            match hosts.iter_mut().find(|(known, ..)| host.is_some() && *known == host) {
+                Some((.., guests)) => guests.push(node),
+                None => hosts.push((host, &device.device, vec![node])),
+            }
+        }
+        let trials = hosts.into_iter().map(|(_, device, nodes)| {
+            let guests: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
+            let fault = Fault::FenceDevice { device: device.to_owned(), with: guests.first().cloned(), guests };
+            Trial { fault, lost: nodes.iter().map(|node| node.id).collect() }
+        });
+        trials.collect()
     }
 
     /// Without a link, every node is alone. Of those that keep quorum, the one with the most services fences the others
@@ -289,11 +310,18 @@ fn failing_methods(conf: &Conf, trial: &Trial, armed: &Armed) -> FailingMethods 
     let is_broken = |name: &str| matches!(&trial.fault, Fault::FenceDevice { device, .. } if device == name);
     let failure =
         if matches!(trial.fault, Fault::PlugPulled { .. }) { NodeFailure::PlugPulled } else { NodeFailure::PowerOff };
+    let is_host = matches!(&trial.fault, Fault::FenceDevice { guests, .. } if !guests.is_empty());
     let mut failing = FailingMethods::new();
     for node in trial.lost.iter().filter_map(|id| conf.node_by_id(*id)) {
+        // vCenter can keep reporting the last state of a guest whose host is gone, and "on" suspends the watchdog.
+        let stays_on = is_host && node.hypervisors().iter().any(|one| one.agent.starts_with("fence_vmware"));
         let fails = |method: &FenceMethod| {
-            let is_disarmed = method.is_watchdog() && !armed.contains_key(&node.id);
-            is_disarmed || failure.defeats(method) || method.devices.iter().any(|one| is_broken(&one.device))
+            let is_disarmed = method.is_watchdog() && (stays_on || !armed.contains_key(&node.id));
+            let needs_host = is_host && method.devices.iter().any(|one| switches_guests(&one.agent));
+            is_disarmed
+                || needs_host
+                || failure.defeats(method)
+                || method.devices.iter().any(|one| is_broken(&one.device))
         };
         failing.extend((0..).zip(&node.methods).filter(|(_, method)| fails(method)).map(|(at, _)| (node.id, at)));
     }

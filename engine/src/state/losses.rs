@@ -5,6 +5,8 @@ use shared::conf::model::FenceMethod;
 use shared::ids::{BootId, ConfVersion, NodeId, Time};
 use shared::status::{FenceAttempt, FenceOutcome, FencedHow};
 
+use crate::state::guests::GuestAnswers;
+
 /// A node that left without a goodbye, or has not joined since the cluster was formed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Lost {
@@ -34,6 +36,8 @@ pub struct Lost {
     /// An operator had it fenced while it was a member. Disproved methods then get one attempt, which can prove them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ordered: bool,
+    #[serde(default, skip_serializing_if = "GuestAnswers::is_empty")]
+    pub guest: GuestAnswers,
     /// The active configuration version at the last attempt.
     pub conf_version: ConfVersion,
 }
@@ -63,6 +67,7 @@ impl Lost {
             unwitnessed: false,
             tested: false,
             ordered: false,
+            guest: GuestAnswers::default(),
             conf_version,
         }
     }

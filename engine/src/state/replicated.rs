@@ -234,8 +234,23 @@ impl Replicated {
 
     /// How long the members must count before a lost node has reset. `None`: they cannot rely on its watchdog.
     pub(crate) fn watchdog_wait_ms(&self, conf: &Conf, node: NodeId) -> Option<u64> {
-        let wait_ms = self.armed_wait_ms(conf, node)?;
+        let was_on = self.lost.get(&node).is_some_and(|lost| lost.guest.was_on);
+        let wait_ms = self.armed_wait_ms(conf, node).filter(|_| !was_on)?;
         self.may_use(conf, node, conf.node_by_id(node)?.watchdog_method()?).then_some(wait_ms)
+    }
+
+    /// The members that query the hypervisor of a lost node: up to three, because one alone may be cut off from it. Empty
+    /// if the node is no guest.
+    pub(crate) fn guest_queriers(&self, conf: &Conf, node: NodeId) -> Vec<NodeId> {
+        let is_guest = self.supports(Feature::GuestFencing)
+            && conf.node_by_id(node).is_some_and(|node| !node.hypervisors().is_empty());
+        self.members_with_state().filter(|id| is_guest && *id != node).take(3).collect()
+    }
+
+    /// Whether the watchdog of a lost node does not count yet, because answers of its hypervisor are missing.
+    pub(crate) fn awaits_hypervisor(&self, conf: &Conf, node: NodeId) -> bool {
+        let lacks = |lost: &Lost| self.guest_queriers(conf, node).iter().any(|id| !lost.guest.gone_for.contains(id));
+        self.lost.get(&node).is_some_and(lacks)
     }
 
     /// Like `watchdog_wait_ms`, also for a watchdog that is in doubt.

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
-use shared::conf::watchdog;
+use shared::conf::watchdog::{self, CorosyncTimes};
 use shared::ids::NodeId;
 
 use crate::types::WatchdogDevice;
@@ -16,6 +16,9 @@ pub(crate) const RESTART_LEASE_MS: u64 = 30_000;
 pub struct Promise {
     pub device: WatchdogDevice,
     pub lease_ms: u64,
+    /// How long the node may count an outdated vote of the quorum device.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale_vote_ms: Option<u64>,
     /// The daemon is about to restart, so the lease is longer.
     pub restarting: bool,
 }
@@ -29,11 +32,20 @@ impl Promise {
         (self.lease_ms.max(watchdog::lease_ms(conf)), timeout_ms)
     }
 
+    /// The same for the outdated vote; `None` without a quorum device.
+    pub(crate) fn longest_stale_vote_ms(&self, conf: &Conf) -> Option<u64> {
+        self.stale_vote_ms.max(Some(CorosyncTimes::configured(conf).stale_vote_ms())).filter(|ms| *ms > 0)
+    }
+
     /// How long the others wait.
     pub(crate) fn wait_ms(&self, conf: &Conf, node: NodeId) -> u64 {
         let extra_ms = if self.restarting { RESTART_LEASE_MS } else { 0 };
         let (lease_ms, timeout_ms) = self.longest_times_ms(conf, node);
-        watchdog::wait_for_ms(conf, lease_ms.saturating_add(extra_ms), timeout_ms)
+        watchdog::wait_for_ms(
+            self.longest_stale_vote_ms(conf).unwrap_or(0),
+            lease_ms.saturating_add(extra_ms),
+            timeout_ms,
+        )
     }
 }
 

@@ -100,6 +100,7 @@ fn lost() -> Lost {
         unwitnessed: false,
         tested: false,
         ordered: false,
+        guest: engine::GuestAnswers::default(),
         conf_version: ConfVersion(1),
     }
 }
@@ -322,6 +323,7 @@ fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
             needs_test: false,
         },
         lease_ms,
+        stale_vote_ms: None,
         restarting,
     };
     let mut state = cluster(ServiceState::Stopped, None);
@@ -338,6 +340,14 @@ fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
     ] {
         state.watchdogs.insert(N3, promise);
         assert_eq!((rule(&state, text, wait_ms - 1), rule(&state, text, wait_ms)), (2, 0), "{wait_ms}");
+    }
+    let guests = include_str!("../../../tests/scenarios/conf/guests.conf");
+    for (was_on, gone_for, broken) in [(false, vec![N1], 2), (true, vec![N1, N2], 2), (false, vec![N1, N2], 0)] {
+        let (mut state, guest) =
+            (state.clone(), engine::GuestAnswers { was_on, gone_for: BTreeSet::from_iter(gone_for) });
+        state.members.values_mut().for_each(|member| member.protocol = engine::PROTOCOL);
+        state.lost.insert(N3, Lost { guest, ..lost() });
+        assert_eq!(rule(&state, guests, u64::MAX), broken, "{:?}", state.lost);
     }
     let two_node = text.replace("<fence_daemon/>", "<cman two_node=\"1\" expected_votes=\"1\"/>");
     assert_eq!(rule(&state, &two_node, u64::MAX), 2, "two quorums");

@@ -19,19 +19,21 @@ const BOARDS: &str = "
 ";
 
 const OUTLETS: &str = "
-    apc apc_snmp cdu cyberpower_ssh eaton_snmp emerson eps ipdu lindypdu netio raritan raritan_px3 tripplite_snmp wti
+    apc apc_snmp cdu cyberpower_ssh eaton_snmp eaton_ssh emerson eps epsr2 ipdu lindypdu netio raritan raritan_px3
+    shelly_gen2 tripplite_snmp wti
 ";
 
 const PLUGS: &str = "
     aliyun aws azure_arm bladecenter brocade cisco_mds cisco_ucs docker ecloud gce hds_cb hpblade ibm_powervs ibm_vpc
     ibmblade ibmz ifmib ilo_moonshot intelmodular ironic kubevirt ldom lpar ovh pve rhevm sanbox2 skalar vbox virsh
-    virt vmware_rest vmware_soap vmware_vcloud xenapi xvm zvmip
+    virt vmware_rest vmware_soap vmware_vcloud xenapi xvm zvmip hetzner_cloud nutanix_ahv openstack ovm
 ";
 
 const REGISTRATIONS: &str = "mpath scsi";
 
 /// Agents in `PLUGS` that do not need a device address.
-const WITHOUT_ADDRESS: &str = "aliyun aws azure_arm ecloud gce ibm_powervs ibm_vpc ironic kubevirt ovh virt xenapi xvm";
+const WITHOUT_ADDRESS: &str =
+    "aliyun aws azure_arm ecloud gce hetzner_cloud ibm_powervs ibm_vpc ironic kubevirt openstack ovh virt xenapi xvm";
 
 /// Whether an agent requires a device address.
 pub fn needs_address(agent: &str) -> bool {
@@ -61,6 +63,15 @@ const HYPERVISORS: &str = "pve rhevm vbox virsh vmware_rest vmware_soap vmware_v
 /// Whether an agent may report a suspended virtual machine as off.
 pub fn may_resume_guest(agent: &str) -> bool {
     agent.strip_prefix("fence_").is_some_and(|name| HYPERVISORS.split_whitespace().any(|known| known == name))
+}
+
+/// Further agents whose machines can be paused together with their watchdogs.
+const OTHER_HYPERVISORS: &str = "kubevirt nutanix_ahv openstack ovm virt vmware xenapi xvm";
+
+/// Whether an agent switches the guests of a hypervisor.
+pub fn switches_guests(agent: &str) -> bool {
+    let name = agent.strip_prefix("fence_").unwrap_or_default();
+    may_resume_guest(agent) || OTHER_HYPERVISORS.split_whitespace().any(|known| known == name)
 }
 
 /// `None` for third-party agents and agents that switch nothing.
@@ -96,7 +107,8 @@ mod tests {
         let tables = [BOARDS, OUTLETS, PLUGS, REGISTRATIONS];
         let names: Vec<&str> = tables.iter().flat_map(|names| names.split_whitespace()).collect();
         for name in &names {
-            assert!(Distribution::has_fence_agent(&format!("fence_{name}")), "{name}");
+            let is_recent = ["epsr2", "hetzner_cloud", "shelly_gen2"].contains(name);
+            assert!(is_recent || Distribution::has_fence_agent(&format!("fence_{name}")), "{name}");
             assert_eq!(names.iter().filter(|other| *other == name).count(), 1, "{name}");
         }
     }

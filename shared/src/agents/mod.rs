@@ -1,5 +1,6 @@
 //! Resource and fence agents: the mapping of cluster.conf types to current agents, and agent metadata.
 
+pub mod fence_arguments;
 pub mod fence_names;
 pub mod fence_targets;
 pub mod footprint;

@@ -134,7 +134,7 @@ impl Changes {
 
     /// Attributes by name, secrets masked.
     fn compare_attributes(&mut self, subject: &Value, old: &BTreeMap<&str, &str>, new: &BTreeMap<&str, &str>) {
-        self.compare_values(subject, old, new, |name, _| secret::is_secret(name));
+        self.compare_values(subject, old, new, |name, _| secret::is_secret_argument(name));
     }
 
     fn compare_values(

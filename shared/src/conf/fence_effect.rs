@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::model::{FenceInstance, FenceMethod};
-use super::secret::is_secret;
+use super::model::{FenceInstance, FenceMethod, Node};
+use super::secret::{is_access_token, is_secret};
 use super::watchdog::parse_switch;
 use crate::agents::fence_names::name_of_today;
-use crate::agents::fence_targets::{chooses_machine, cuts_access, switches_power};
+use crate::agents::fence_targets::{chooses_machine, cuts_access, switches_guests, switches_power};
 use crate::agents::sbd;
 
 impl FenceInstance {
@@ -28,7 +28,17 @@ impl FenceInstance {
     /// The agent and the arguments that select the machine.
     fn machine(&self) -> (&str, BTreeSet<(String, &str)>) {
         let arguments = self.arguments.iter().map(|(name, value)| (name_of_today(name), value.trim()));
-        (&self.agent, arguments.filter(|(name, _)| chooses_machine(name) && !is_secret(name)).collect())
+        // Targets are saved and shared with members of other releases, so they must not change.
+        let is_part = |name: &str| !is_secret(name) || is_access_token(name);
+        (&self.agent, arguments.filter(|(name, _)| chooses_machine(name) && is_part(name)).collect())
+    }
+}
+
+impl Node {
+    /// The fence devices that are hypervisors, each once. Empty unless the node is known to be a guest.
+    pub fn hypervisors(&self) -> Vec<&FenceInstance> {
+        let (mut seen, devices) = (BTreeSet::new(), self.methods.iter().flat_map(|method| &method.devices));
+        devices.filter(|device| switches_guests(&device.agent) && seen.insert(device.machine())).collect()
     }
 }
 

@@ -85,7 +85,10 @@ pub fn references(document: &Document) -> Vec<Found> {
 /// All plain-text secrets in the document. `also` identifies secrets that cannot be recognised by name.
 pub fn plain(document: &Document, also: impl Fn(&Document, ElementId, &str) -> bool) -> Vec<Found> {
     attributes(document, |element, attribute, value| {
-        !value.is_empty() && referred(value).is_none() && (is_secret(attribute) || also(document, element, attribute))
+        let is_token = attribute == super::secret::TOKEN && matches!(document.name(element), "fencedevice" | "device");
+        !value.is_empty()
+            && referred(value).is_none()
+            && (is_secret(attribute) || is_token || also(document, element, attribute))
     })
 }
 
@@ -94,9 +97,23 @@ pub fn replace(document: &mut Document, found: &Found, name: &str) {
     document.set_attribute(found.element, &found.attribute, &reference(name));
 }
 
+/// Replaces a plain-text secret with the mask.
+pub fn mask(document: &mut Document, found: &Found) {
+    document.set_attribute(found.element, &found.attribute, super::secret::MASK);
+}
+
 /// Replaces all secrets that their names reveal. Returns the new names with their values. `random` ends each name.
-pub fn extract(document: &mut Document, mut random: impl FnMut() -> u32) -> Vec<(String, String)> {
+pub fn extract(document: &mut Document, random: impl FnMut() -> u32) -> Vec<(String, String)> {
     let all = plain(document, |_, _, _| false);
+    extract_these(document, all, random)
+}
+
+/// Like `extract`, for a result of `plain`.
+pub fn extract_these(
+    document: &mut Document,
+    all: Vec<Found>,
+    mut random: impl FnMut() -> u32,
+) -> Vec<(String, String)> {
     let one = |found: Found| {
         let name = format!("{}.{:08x}", stem(document, &found), random());
         replace(document, &found, &name);

@@ -15,12 +15,30 @@ const MASK_CHANGED: &str = "(secret, changed)";
 /// Names of secret attributes that substring matching does not catch.
 const SECRETS: [&str; 8] = ["community", "pass", "key", "apikey", "api_key", "access_key", "token_value", "psk"];
 
+/// A secret in a fence device, and a timeout in `<totem>`.
+pub(super) const TOKEN: &str = "token";
+
 /// Whether an attribute with this name holds a secret. Paths of password files and scripts do not, nor does a switch
 /// that allows an empty password (galera's `check_passwd_use_empty`).
 pub fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let no_value = ["_script", "_file", "_path", "_use_empty"].iter().any(|end| name.ends_with(end));
-    !no_value && (name.contains("passw") || name.contains("secret") || SECRETS.contains(&name.as_str()))
+    !no_value
+        && (name.contains("passw")
+            || name.contains("secret")
+            || SECRETS.contains(&name.as_str())
+            || is_access_token(&name))
+}
+
+/// Like `is_secret`, for an argument of an agent.
+pub fn is_secret_argument(name: &str) -> bool {
+    is_secret(name) || name == TOKEN
+}
+
+/// The secrets that 0.4.0 and earlier take for plain values.
+pub(super) fn is_access_token(name: &str) -> bool {
+    let name = name.replace('-', "_");
+    ["_token", "apitoken", "_api_key", "_apikey", "passphrase", "hexadecimal_kg"].iter().any(|end| name.ends_with(end))
 }
 
 /// Whether a `<setting>` of a database holds a secret: by its name, or inside a command or a connection string. In doubt
@@ -109,7 +127,7 @@ fn find_in_settings(text: &str) -> impl Iterator<Item = (&str, Range<usize>)> {
 
 fn find_by_name(text: &str) -> Vec<(&str, Range<usize>)> {
     let limits = if Document::parse(text).0.is_well_formed() { limits(text) } else { Vec::new() };
-    let (mut found, mut at) = (Vec::new(), 0);
+    let (mut found, mut at, mut is_in_device) = (Vec::new(), 0, false);
     for limit in limits.into_iter().chain([text.len()]) {
         let part = &text[..limit];
         while let Some((before, after)) = part[at..].split_once('=') {
@@ -118,7 +136,11 @@ fn find_by_name(text: &str) -> Vec<(&str, Range<usize>)> {
             // The hyphens of a comment or an option.
             let name = name.trim_start_matches('-');
             let value = after.trim_start();
-            let Some(quote) = value.chars().next().filter(|c| matches!(c, '"' | '\'') && is_secret(name)) else {
+            if let Some((_, tag)) = before.rsplit_once('<') {
+                is_in_device = tag.starts_with("fencedevice") || tag.starts_with("device");
+            }
+            let is_hidden = is_secret(name) || (name == TOKEN && is_in_device);
+            let Some(quote) = value.chars().next().filter(|c| matches!(c, '"' | '\'') && is_hidden) else {
                 continue;
             };
             let start = limit - value.len() + 1;

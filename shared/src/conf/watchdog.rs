@@ -37,6 +37,8 @@ pub const ITCO: &str = "iTCO_wdt";
 
 /// The default `timeout` of corosync-qdevice(8).
 pub const QDEVICE_TIMEOUT_MS: u64 = 10_000;
+/// Its default `sync_timeout`.
+const QDEVICE_SYNC_TIMEOUT_MS: u64 = 30_000;
 /// corosync-qdevice fails on a busy node with shorter timeouts.
 const QDEVICE_TIMEOUT_MS_MIN: u64 = 3_000;
 
@@ -146,30 +148,67 @@ pub fn quorum_device(conf: &Conf) -> Option<Qdevice> {
     Some(device)
 }
 
-/// How long a node feeds its watchdog after it last confirmed its membership. The members that survive a failure
-/// confirm nothing until corosync has formed their new membership, and must not reset meanwhile.
+/// The timeouts of corosync on which watchdog fencing depends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct CorosyncTimes {
+    pub token_ms: u64,
+    pub consensus_ms: u64,
+    /// `timeout` of the quorum device; 0 without one.
+    pub device_ms: u64,
+    /// Its `sync_timeout`.
+    pub device_sync_ms: u64,
+}
+
+impl CorosyncTimes {
+    /// What cluster.conf gives to corosync.
+    pub fn configured(conf: &Conf) -> Self {
+        let device = quorum_device(conf).map(|device| (device.timeout_ms, device.sync_timeout_ms));
+        Self::new(conf.totem.token_ms, consensus_ms(conf), device)
+    }
+
+    /// `device`: the two timeouts of a quorum device, where they are set.
+    pub fn new(token_ms: u64, consensus_ms: u64, device: Option<(Option<u64>, Option<u64>)>) -> Self {
+        let (device_ms, device_sync_ms) = device.map_or((0, 0), |(usual, sync)| {
+            (usual.unwrap_or(QDEVICE_TIMEOUT_MS), sync.unwrap_or(QDEVICE_SYNC_TIMEOUT_MS))
+        });
+        Self { token_ms, consensus_ms, device_ms, device_sync_ms }
+    }
+
+    /// How long corosync needs to drop a silent node.
+    pub fn membership_ms(self) -> u64 {
+        self.token_ms.saturating_add(self.consensus_ms)
+    }
+
+    /// How long a node feeds its watchdog after it last confirmed its membership. The members that survive a failure
+    /// confirm nothing until corosync has formed their new membership, and must not reset meanwhile.
+    pub fn lease_ms(self) -> u64 {
+        self.membership_ms().saturating_add(self.device_sync_ms)
+    }
+
+    /// How long a node may count a vote that the quorum device has given to another partition: corosync-qdevice misses
+    /// two heartbeats of 0.8 times the timeout, and corosync waits another timeout if corosync-qdevice hangs.
+    pub fn stale_vote_ms(self) -> u64 {
+        self.device_ms.saturating_mul(13) / 5
+    }
+}
+
+/// The lease that follows from cluster.conf.
 pub fn lease_ms(conf: &Conf) -> u64 {
-    let vote_ms = quorum_device(conf).and_then(|device| device.sync_timeout_ms).unwrap_or(0);
-    conf.totem.token_ms.saturating_add(consensus_ms(conf)).saturating_add(vote_ms)
+    CorosyncTimes::configured(conf).lease_ms()
 }
 
-/// How long a node may count a vote that the quorum device has given to another partition: corosync-qdevice misses two
-/// heartbeats of 0.8 times the timeout, and corosync waits another timeout if corosync-qdevice hangs.
-fn stale_vote_ms(conf: &Conf) -> u64 {
-    quorum_device(conf).map_or(0, |device| device.timeout_ms.unwrap_or(QDEVICE_TIMEOUT_MS).saturating_mul(13) / 5)
-}
-
-/// How long the others wait for a node with this lease and device timeout. The timeout counts twice, because the kernel
+/// How long the others wait for a node with these times. The timeout of the device counts twice, because the kernel
 /// feeds the device once more when rgmanager exits or is killed.
-pub fn wait_for_ms(conf: &Conf, lease_ms: u64, timeout_ms: u64) -> u64 {
-    let exact_ms = stale_vote_ms(conf).saturating_add(lease_ms).saturating_add(timeout_ms.saturating_mul(2));
+pub fn wait_for_ms(stale_vote_ms: u64, lease_ms: u64, timeout_ms: u64) -> u64 {
+    let exact_ms = stale_vote_ms.saturating_add(lease_ms).saturating_add(timeout_ms.saturating_mul(2));
     exact_ms.saturating_add(exact_ms.saturating_mul(DRIFT_PERCENT).div_ceil(100))
 }
 
 /// The time from the detected loss of a node until it counts as reset, if its device accepts the configured timeout.
 /// `None`: the watchdog is not a fence method of this node.
 pub fn wait_ms(conf: &Conf, node: &Node) -> Option<u64> {
-    Some(wait_for_ms(conf, lease_ms(conf), node.watchdog()?.timeout_s * 1000))
+    let times = CorosyncTimes::configured(conf);
+    Some(wait_for_ms(times.stale_vote_ms(), times.lease_ms(), node.watchdog()?.timeout_s * 1000))
 }
 
 #[cfg(test)]

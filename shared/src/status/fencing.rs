@@ -178,6 +178,12 @@ impl FenceDeviceRun {
         self.output.contains("Success: Already OFF")
     }
 
+    /// Whether a hypervisor has reported its guest as on, and has not switched it off.
+    pub fn left_guest_on(&self) -> bool {
+        self.output.contains("Timed out waiting to power OFF")
+            && crate::agents::fence_targets::switches_guests(&self.agent)
+    }
+
     /// Whether the device may have found a suspended virtual machine. Switching it on would resume it beside the new
     /// owner of its services.
     pub fn may_be_suspended(&self) -> bool {

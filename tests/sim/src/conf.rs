@@ -35,6 +35,8 @@ pub struct Spec {
     pub require_witness: bool,
     /// The last fence method of every node is its watchdog.
     pub watchdogs: bool,
+    /// Every node has a fence device, and that is its hypervisor.
+    pub guests: bool,
     /// Exclusive services evict each other by their numbers.
     pub central_processing: bool,
     /// Seconds after which a node without quorum that still runs something reboots itself; 0: never.
@@ -212,6 +214,7 @@ impl Spec {
             delay: if rng.chance(200) { 2 } else { 0 },
             require_witness: false,
             watchdogs: false,
+            guests: false,
             central_processing: rng.chance(300),
             quorum_loss_reboot: if rng.chance(250) { 15 } else { 0 },
             targets: false,
@@ -403,14 +406,15 @@ impl Spec {
         for node in 1..=self.nodes {
             let _ = write!(text, "<clusternode name=\"n{node}\" nodeid=\"{node}\"><fence>");
             let methods = self.methods.get(node as usize - 1).copied().unwrap_or(1);
-            for method in 1..=methods {
+            let agent = if self.guests { "\"fence_pve\" plug=\"1\"" } else { "\"fence_ipmilan\"" };
+            for method in 1..=methods.max(self.guests.into()) {
                 let delay =
                     if node == 1 && self.delay > 0 { format!(" delay=\"{}\"", self.delay) } else { String::new() };
                 let _ = write!(text, "<method name=\"m{method}\"><device name=\"d{node}-{method}\"{delay}/></method>");
                 let password = if wrong_password { "wrong" } else { "right" };
                 let _ = writeln!(
                     devices,
-                    "<fencedevice name=\"d{node}-{method}\" agent=\"fence_ipmilan\" ip=\"10.9.{method}.{node}\" username=\"a\" password=\"{password}\"/>"
+                    "<fencedevice name=\"d{node}-{method}\" agent={agent} ip=\"10.9.{method}.{node}\" username=\"a\" password=\"{password}\"/>"
                 );
             }
             if self.watchdogs {

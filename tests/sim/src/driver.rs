@@ -76,6 +76,10 @@ impl Sim {
             Action::RunAgent { id: run, run: what } => self.run_agent(id, run, *what),
             Action::AbortRun { id: run } => self.abort_run(id, run),
             Action::RunFence { id: fence, victim, method } => self.run_fence(id, fence, &victim, &method),
+            Action::QueryGuest { victim, .. } => {
+                let delay = self.rng.between(self.params.fence_ms);
+                self.later(delay, Task::GuestAnswer { by: id, pid, victim });
+            }
             Action::StoreConf { conf } => {
                 let stored = !self.full_disks.contains(&id) && !self.suffers("failed-saves");
                 let task =

@@ -144,6 +144,9 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
     for (index, node) in sim.nodes.values_mut().enumerate() {
         node.speaks = spec.protocols.get(index).copied().unwrap_or(engine::PROTOCOL);
         node.drift_permille = if spec.watchdogs && sim.rng.chance(500) { DRIFT_PERMILLE_MAX } else { 0 };
+        // Older members rely on the watchdog of a paused guest.
+        node.watchdog.pauses =
+            spec.guests && spec.protocols.iter().all(|it| shared::feature::Feature::GuestFencing.is_in(*it));
         if let Some(Defect::LateWatchdogs(late_ms)) = options.defect {
             node.watchdog.late_ms = late_ms;
         }

@@ -398,6 +398,21 @@ impl Stage<'_> {
             ["watchdog", node, "untested"] => {
                 sim.nodes.get_mut(&parse_node(node)?).context("there is no such node")?.watchdog.needs_test = true;
             }
+            ["watchdogs", "pause"] => sim.nodes.values_mut().for_each(|node| node.watchdog.pauses = true),
+            ["hypervisor", word @ ("refuses" | "ignores"), node] => {
+                sim.tell(|| format!("world: the hypervisor {word} {node}"));
+                let power = if word == "refuses" { engine::GuestPower::Refused } else { engine::GuestPower::Gone };
+                sim.guest_answers.insert(parse_node(node)?, power);
+            }
+            ["token", time, "by", "hand", "on", ref nodes @ ..] => {
+                let token_ms = time.parse()?;
+                for node in nodes {
+                    sim.edit_token(parse_node(node)?, token_ms);
+                }
+                if nodes.len() == sim.nodes.len() {
+                    sim.params.token_loss_ms = (2 * token_ms, 2 * token_ms);
+                }
+            }
             ["kernel", "silent"] => sim.params.notices = false,
             ["kernel", "certain"] => sim.params.notices_certain = true,
             ["at", moment, blow] => sim.ambush = Some(parse_ambush(moment, blow, None)?),

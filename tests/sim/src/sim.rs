@@ -67,6 +67,12 @@ pub enum Task {
     },
     /// The only other node queries the fence devices of a node that is not responding.
     QueryPower(NodeId),
+    /// The hypervisor of a lost guest answers a daemon.
+    GuestAnswer {
+        by: NodeId,
+        pid: u32,
+        victim: NodeId,
+    },
     /// `fence_node` on a node exits.
     ByHandEnd {
         by: NodeId,
@@ -248,6 +254,8 @@ pub struct Sim {
     pub lying_fences: BTreeSet<Option<NodeId>>,
     /// Fence devices that do nothing, for one node or for all.
     pub broken_devices: BTreeSet<(Option<NodeId>, String)>,
+    /// What hypervisors answer to a member, whatever their guests do.
+    pub(crate) guest_answers: BTreeMap<NodeId, engine::GuestPower>,
     /// Nodes that are fenced do not boot again.
     pub fences_leave_off: bool,
     /// Nodes that cannot store a configuration.
@@ -345,6 +353,7 @@ impl Sim {
             broken_fences: BTreeSet::new(),
             lying_fences: BTreeSet::new(),
             broken_devices: BTreeSet::new(),
+            guest_answers: BTreeMap::new(),
             fences_leave_off: false,
             full_disks: BTreeSet::new(),
             slow_disks: BTreeSet::new(),
@@ -459,6 +468,7 @@ impl Sim {
             Task::RunEffect(node, key) => self.run_effect(node, key),
             Task::RunEnd(node, key) => self.run_end(node, key),
             Task::FenceEffect { victim, boots, waited_on } => self.fence_effect(victim, boots, waited_on),
+            Task::GuestAnswer { by, pid, victim } => self.answer_for_guest(by, pid, victim),
             Task::QueryPower(node) => self.query_power(node),
             Task::ByHandEnd { by, pid, victim, tried } => self.by_hand_end(by, pid, victim, tried),
             Task::FenceEnd { by, pid, id, succeeded, devices } => self.fence_end(by, pid, id, succeeded, devices),
@@ -969,6 +979,7 @@ impl Task {
             | Self::RunEnd(node, _)
             | Self::FenceEnd { by: node, .. }
             | Self::ByHandEnd { by: node, .. }
+            | Self::GuestAnswer { by: node, .. }
             | Self::ConfStored { node, .. }
             | Self::TellCorosyncLost(node, _)
             | Self::Notice { node, .. }

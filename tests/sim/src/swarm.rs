@@ -63,6 +63,7 @@ pub const FEATURES: &[Row] = &[
     row("quorum-device", 120, &[], Feature(Spec::add_quorum_device, fences_alone)),
     row("databases", 300, &[], Feature(|spec, rng| spec.add_database(rng, spec.shortcut), changes_primary)),
     row("watchdogs", 200, &[], Feature(Spec::add_watchdogs, counts_on_reset)),
+    row("guests", 300, &["watchdogs"], Feature(|spec, _| spec.guests = true, waits_for_guest)),
     row("require-witness", 200, &[], Feature(|spec, _| spec.require_witness = true, runs_fence_agent)),
     row("rules", 300, &[], Feature(Spec::add_rules, places_by_rules)),
     row("targets", 300, &[], Feature(|spec, _| spec.targets = true, follows_targets)),
@@ -106,6 +107,9 @@ pub const FAULTS: &[Row] = &[
     row("lying-fences", 600, &["require-witness"], Rate(500)),
     row("false-off", 100, &[], Every((5_000, 65_000), Sim::report_false_off)),
     row("stays-off", 400, &[], Rate(300)),
+    row("paused-and-locked", 900, &["guests"], Major(12, Sim::pause_and_lock)),
+    row("refused-queries", 500, &["guests"], Rate(400)),
+    row("edited-token", 300, &["watchdogs"], Every((1_000, 20_000), Sim::draw_token)),
     // Databases.
     row("database-trouble", 850, &["databases"], Series(Sim::trouble_database)),
     row("promoted-by-hand", 200, &["databases"], Every((5_000, 60_000), Sim::stray)),
@@ -261,6 +265,11 @@ fn changes_primary(_: &Sim, _: NodeId, action: &Action) -> bool {
 
 fn counts_on_reset(_: &Sim, _: NodeId, action: &Action) -> bool {
     matches!(decision(action), Some(Decision::Reset { .. }))
+}
+
+/// Older members query no hypervisor.
+fn waits_for_guest(sim: &Sim, id: NodeId, action: &Action) -> bool {
+    matches!(action, Action::QueryGuest { .. }) || (sim.had_older_member && counts_on_reset(sim, id, action))
 }
 
 fn runs_fence_agent(_: &Sim, _: NodeId, action: &Action) -> bool {

@@ -1,9 +1,10 @@
 //! The watchdog of each node and the driver that feeds it, and clocks that run at different speeds.
 //!
-//! The device keeps running while its node stands still. As in Linux, a daemon that ends without disarming it feeds it
-//! once more.
+//! The device keeps running while its node stands still, except in a guest. As in Linux, a daemon that ends without
+//! disarming it feeds it once more.
 
-use engine::{Event, Replicated, WatchdogDevice};
+use engine::{Event, GuestPower, Replicated, WatchdogDevice};
+use shared::conf::watchdog::CorosyncTimes;
 use shared::ids::{NodeId, Time};
 
 use crate::sim::{Sim, Task};
@@ -22,6 +23,8 @@ pub struct Watchdog {
     pub needs_test: bool,
     /// The device expires this much later than it reports.
     pub late_ms: u64,
+    /// The device stands still with its node.
+    pub pauses: bool,
     timeout_ms: u64,
     /// The last keepalive; `None` while the device is stopped.
     fed: Option<u64>,
@@ -86,6 +89,9 @@ impl Sim {
         if node.daemon.is_some() && !node.frozen && left_ms > 0 {
             (watchdog.fed, watchdog.is_open) = (Some(now), true);
         }
+        if node.frozen && watchdog.pauses {
+            watchdog.fed = watchdog.fed.map(|_| now);
+        }
         let Some(fed) = watchdog.fed else { return };
         let expires = fed + watchdog.timeout_ms + watchdog.late_ms;
         // The last keepalive comes just before the lease ends.
@@ -107,6 +113,38 @@ impl Sim {
         self.power_off(id);
         let delay = self.rng.between(self.params.reboot_ms);
         self.later(delay, Task::Boot(id));
+    }
+
+    /// A guest is paused for a backup, whose lock keeps the fence devices from stopping it.
+    pub(crate) fn pause_and_lock(&mut self, id: NodeId) {
+        let for_ms = self.rng.between((20_000, 90_000));
+        self.broken_fences.insert(Some(id));
+        self.freeze(id, for_ms);
+    }
+
+    pub(crate) fn answer_for_guest(&mut self, by: NodeId, pid: u32, victim: NodeId) {
+        let power = match self.guest_answers.get(&by).copied() {
+            Some(power) => power,
+            None if self.suffers("refused-queries") => GuestPower::Refused,
+            None if self.nodes.get(&victim).is_some_and(|node| node.power) => GuestPower::On,
+            None => GuestPower::Gone,
+        };
+        if self.lives(by, pid) {
+            self.happen(by, Event::GuestQueried { victim, power });
+        }
+    }
+
+    /// An administrator edits the token timeout in corosync.conf of a node.
+    pub(crate) fn edit_token(&mut self, id: NodeId, token_ms: u64) {
+        if self.nodes.get(&id).is_some_and(|node| !node.frozen) {
+            self.tell(|| format!("world: corosync of n{id} runs with a token timeout of {token_ms} ms"));
+            self.happen(id, Event::CorosyncTimesSeen { times: CorosyncTimes::new(token_ms, token_ms * 6 / 5, None) });
+        }
+    }
+
+    pub(crate) fn draw_token(&mut self, id: NodeId) {
+        let token_ms = self.rng.between((1_000, 12_000));
+        self.edit_token(id, token_ms);
     }
 
     /// Why a lost node must not count as reset now. A node that has ended its promise is not reset, but runs nothing.

@@ -139,7 +139,7 @@ impl Reader<'_> {
                 AgentClass::Resource => self.attribute(id, "unique-group").or(unique),
                 AgentClass::Fence => None,
             },
-            secret: kind == ParameterType::String && names_a_secret(&name),
+            secret: kind == ParameterType::String && (names_a_secret(&name) || self.is_declared_secret(id, &name)),
             reloadable: self.truth(id, "reloadable"),
             deprecated: deprecation.is_some() || self.truth(id, "deprecated"),
             replaced_by,
@@ -250,6 +250,25 @@ impl Reader<'_> {
 
     fn attribute(&self, id: ElementId, name: &str) -> Option<String> {
         self.document.attribute(id, name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+    }
+
+    /// Fence agents have no mark for secrets, so the description of an unknown parameter decides.
+    fn is_declared_secret(&self, id: ElementId, name: &str) -> bool {
+        let short = self.texts(id, "shortdesc", one_line).into_values().collect::<String>().to_lowercase();
+        let has = |words: &[&str]| words.iter().any(|word| short.contains(word) || name.contains(word));
+        self.class == AgentClass::Fence
+            && !crate::agents::fence_names::is_known_argument(name)
+            && has(&[
+                "password",
+                "passphrase",
+                "secret",
+                "token",
+                "api key",
+                "access key",
+                "auth key",
+                "authentication key",
+            ])
+            && !has(&["file", "path", "script", "url", "timeout"])
     }
 
     fn truth(&self, id: ElementId, name: &str) -> bool {

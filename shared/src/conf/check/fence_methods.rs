@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Context, Rule};
 use crate::agents::fence_names::name_of_today;
-use crate::agents::fence_targets::{FenceTarget, chooses_machine, fence_target, needs_address};
+use crate::agents::fence_targets::{FenceTarget, chooses_machine, fence_target, needs_address, switches_guests};
 use crate::agents::footprint::parse_address;
 use crate::conf::document::ElementId;
 use crate::sentence;
@@ -12,6 +12,7 @@ use crate::sentence;
 pub(super) const RULES: &[Rule] = &[
     check_methods_switch_off,
     check_power_supplies,
+    check_resets,
     check_plugs,
     check_addresses,
     check_numbers,
@@ -145,6 +146,25 @@ fn check_power_supplies(ctx: &mut Context<'_>) {
             let text = sentence!("{node} never loses power: its outlets are rebooted one after the other", node);
             let hint = "list every outlet with action=\"off\", then every outlet with action=\"on\"";
             ctx.error("fence-without-effect", ctx.document.place(reboot.element), text, hint);
+        }
+    }
+}
+
+/// With `method="cycle"`, an agent reports success when the device has accepted the command. Guests are switched off and
+/// on regardless, sbd waits for its watchdog, and a heuristic fences nothing.
+fn check_resets(ctx: &mut Context<'_>) {
+    let devices = devices(ctx);
+    for (node, method) in methods(ctx) {
+        for one in uses(ctx, &devices, method) {
+            let agent = one.agent;
+            let is_cycle =
+                one.argument("method").map_or(agent == "fence_rcd_serial", |it| it.eq_ignore_ascii_case("cycle"));
+            let is_safe = switches_guests(agent) || matches!(agent, "fence_sbd" | "fence_heuristics_ping");
+            if is_cycle && !is_safe && one.action().is_none_or(|action| action == "reboot") {
+                let text = sentence!("{agent} does not verify that method cycle has reset {node}", agent, node);
+                let hint = "use method=\"onoff\"; otherwise services can run on two nodes";
+                ctx.warning("fence-reset-unverified", ctx.document.place(one.element), text, hint);
+            }
         }
     }
 }

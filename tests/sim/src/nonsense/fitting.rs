@@ -79,6 +79,19 @@ impl Fitting<'_> {
                 (report.victim, report.attempt) = (victim, self.nearly(attempt));
                 one(from, Message::FenceReport(report))
             }
+            Message::GuestReport(mut report) => {
+                report.victim = self.node();
+                if let Some(lost) = self.state.lost.get(&report.victim) {
+                    (report.boot, report.attempt) = (lost.boot.clone(), self.nearly(lost.attempt));
+                }
+                one(from, Message::GuestReport(report))
+            }
+            Message::LongLease { request, .. } => {
+                one(from, Message::LongLease { incarnation: self.incarnation_of(from), request })
+            }
+            Message::LongLeaseSeen { request, lease_ms, .. } => {
+                one(from, Message::LongLeaseSeen { node: self.me, incarnation: self.incarnation, request, lease_ms })
+            }
             Message::FencingByHand { .. } => {
                 let victim = self.node();
                 one(from, Message::FencingByHand { incarnation: self.incarnation_of(from), victim })
@@ -307,6 +320,7 @@ impl Fitting<'_> {
             // Fencing of a node that is not in cluster.conf.
             4 => {
                 let lost = Lost {
+                    guest: engine::GuestAnswers::default(),
                     boot: None,
                     victim: true,
                     startup: false,

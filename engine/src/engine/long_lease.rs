@@ -1,0 +1,48 @@
+//! A lease that is longer than cluster.conf says, because corosync runs with longer timeouts. The other members know
+//! its length only from the promise, so the node uses it when all of them have confirmed it.
+
+use shared::feature::Feature;
+use shared::ids::NodeId;
+
+use crate::engine::timers::LongLease;
+use crate::engine::{Engine, Out};
+use crate::message::Message;
+use crate::types::Incarnation;
+
+impl LongLease {
+    /// A shorter lease applies at once.
+    pub(super) fn want(&mut self, length_ms: u64) {
+        if std::mem::replace(&mut self.wanted_ms, length_ms) != length_ms {
+            self.request += 1;
+            self.seen_by.clear();
+            self.granted_ms = self.granted_ms.min(length_ms);
+        }
+    }
+}
+
+impl Engine {
+    /// Called after the beat with the promise. `length_ms`: the lease that is in use.
+    pub(super) fn request_long_lease(&self, length_ms: u64, out: &mut Out) {
+        let long = &self.lease.long;
+        if long.wanted_ms > length_ms && self.replicated().is_some_and(|state| state.supports(Feature::RunningTimes)) {
+            out.multicast(Message::LongLease { incarnation: self.incarnation, request: long.request });
+        }
+    }
+
+    pub(super) fn confirm_long_lease(&self, node: NodeId, incarnation: Incarnation, request: u64, out: &mut Out) {
+        if let Some(promise) = self.replicated().and_then(|state| state.watchdogs.get(&node)) {
+            out.multicast(Message::LongLeaseSeen { node, incarnation, request, lease_ms: promise.lease_ms });
+        }
+    }
+
+    pub(super) fn handle_long_lease_seen(&mut self, from: NodeId, request: (NodeId, Incarnation, u64), lease_ms: u64) {
+        let is_settled = self.may_renew() && !self.joining.histories_open;
+        let (long, Some(joined)) = (&mut self.lease.long, &self.joined) else { return };
+        if is_settled && request == (self.me, self.incarnation, long.request) && lease_ms >= long.wanted_ms {
+            long.seen_by.insert(from);
+            if joined.state.members_with_state().all(|node| long.seen_by.contains(&node)) {
+                long.granted_ms = long.wanted_ms;
+            }
+        }
+    }
+}
