@@ -213,7 +213,10 @@ fn cargo_test(debian: Suite, profile: Profile, package: &str, arguments: &[Strin
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("take") || name.contains("pacemaker")) {
         image::build_with_rivals(debian, profile)?;
     }
-    if package == "lab" && (arguments.is_empty() || arguments.iter().any(|name| name.contains("guest"))) {
+    if package == "lab"
+        && (arguments.is_empty()
+            || arguments.iter().any(|name| ["guest", "platform", "libvirt"].iter().any(|it| name.contains(it))))
+    {
         image::install_with_libvirt(debian, &deb::build(profile)?)?;
     }
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("compose") || name.contains("quadlet")) {

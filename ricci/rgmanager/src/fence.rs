@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use shared::agents::fence_arguments;
 use shared::agents::fence_targets::switches_power;
-use shared::agents::metadata::{self, AgentClass};
+use shared::agents::metadata::{self, AgentClass, AgentSchema};
 use shared::conf::model::FenceInstance;
-pub use shared::conf::secret::is_secret;
+pub use shared::conf::secret::is_secret_argument;
 use shared::status::FenceDeviceRun;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -68,6 +69,8 @@ pub enum FenceAction {
     Unfence,
     /// Check the status only, whatever the device is configured to do.
     Status,
+    /// List the machines of the device.
+    List,
 }
 
 /// Finds and runs fence agents.
@@ -175,19 +178,24 @@ impl FenceAgents {
         runs
     }
 
+    /// The arguments with their secrets, and with an address for a name that does not resolve.
+    pub(crate) async fn resolve(&self, mut arguments: Vec<(String, String)>) -> Result<Resolved, String> {
+        if let Some(addresses) = &self.addresses {
+            addresses.replace_unresolved(&mut arguments).await;
+        }
+        self.secrets.resolve(&arguments).map_err(|error| shared::chain(&error))
+    }
+
     async fn run_device(
         &self,
         device: &FenceInstance,
         action: FenceAction,
         abort: &CancellationToken,
     ) -> FenceDeviceRun {
-        let mut configured = arguments(device, action);
-        if let Some(addresses) = &self.addresses {
-            abort.run_until_cancelled(addresses.replace_unresolved(&mut configured)).await;
-        }
-        let (Resolved { arguments, secrets }, lacking) = match self.secrets.resolve(&configured) {
+        let resolved = abort.run_until_cancelled(self.resolve(arguments(device, action))).await;
+        let (Resolved { arguments, secrets }, lacking) = match resolved.unwrap_or_else(|| Err("canceled".to_owned())) {
             Ok(resolved) => (resolved, None),
-            Err(error) => (Resolved::default(), Some(shared::chain(&error))),
+            Err(why) => (Resolved::default(), Some(why)),
         };
         let told = |code, output: String, duration| FenceDeviceRun {
             device: device.device.clone(),
@@ -210,7 +218,8 @@ impl FenceAgents {
             }
             return told(None, output, Duration::ZERO);
         };
-        let AgentInput { arguments: passed, variable } = ipmi_password::hide(&path, &arguments);
+        let AgentInput { arguments: passed, variable } =
+            ipmi_password::hide(&path, &corrected(&device.agent, &path, &arguments).await);
         let Some(stdin) = render_stdin(&passed, reads_quotes(&path)) else {
             return told(None, "an argument contains a line break".to_owned(), Duration::ZERO);
         };
@@ -287,13 +296,22 @@ fn arguments(device: &FenceInstance, action: FenceAction) -> Vec<(String, String
         FenceAction::Fence => own,
         FenceAction::Unfence => Some(own.unwrap_or_else(|| "on".to_owned())),
         FenceAction::Status => Some("status".to_owned()),
+        FenceAction::List => Some("list".to_owned()),
     };
     let rest = device.arguments.iter().filter(|(name, _)| !is_action(name)).cloned();
     wanted.map(|value| ("action".to_owned(), value)).into_iter().chain(rest).collect()
 }
 
-/// The default values in an agent's metadata; empty if it has none.
-async fn defaults(agent: PathBuf, deadline: Duration) -> BTreeMap<String, String> {
+/// The arguments as the agent at `path` must get them.
+pub async fn corrected(agent: &str, path: &Path, arguments: &[(String, String)]) -> Vec<(String, String)> {
+    let needs_schema = arguments.iter().any(fence_arguments::may_be_false_switch);
+    let schema = if needs_schema { schema(path.to_owned(), METADATA_DEADLINE).await } else { None };
+    let mut arguments = arguments.to_vec();
+    fence_arguments::correct(agent, &mut arguments, schema.as_ref());
+    arguments
+}
+
+async fn schema(agent: PathBuf, deadline: Duration) -> Option<AgentSchema> {
     let program = Program {
         path: agent,
         arguments: vec!["-o".into(), "metadata".into()],
@@ -302,8 +320,12 @@ async fn defaults(agent: PathBuf, deadline: Duration) -> BTreeMap<String, String
         timeout: Some(deadline),
     };
     let ended = process::run(program, CancellationToken::new()).await;
-    let schema = metadata::parse(AgentClass::Fence, &ended.output).ok();
-    let parameters = schema.into_iter().flat_map(|schema| schema.parameters);
+    metadata::parse(AgentClass::Fence, &ended.output).ok()
+}
+
+/// The default values in an agent's metadata; empty if it has none.
+async fn defaults(agent: PathBuf, deadline: Duration) -> BTreeMap<String, String> {
+    let parameters = schema(agent, deadline).await.into_iter().flat_map(|schema| schema.parameters);
     parameters.filter_map(|parameter| Some((parameter.name, parameter.default?))).collect()
 }
 

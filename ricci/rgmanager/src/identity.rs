@@ -8,8 +8,9 @@ use std::path::Path;
 
 use node::corosync::{Listed, Running};
 use node::corosync_conf::is_host;
-use shared::conf::corosync::MADE;
+use shared::conf::corosync::{DIGEST_KEY, MADE};
 use shared::conf::model::{Conf, Node};
+use shared::conf::watchdog::{self, CorosyncTimes};
 use shared::ids::{NodeId, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -124,6 +125,33 @@ pub(super) fn remedy(node: &str, corosync_conf: &Path) -> Sentence {
     let file = corosync_conf.display();
     let aside = if is_handwritten(corosync_conf) { format!("mv {file} {file}.old && ") } else { String::new() };
     Alarm::remedy_with(sentence!("If cluster.conf is right, run on {host}:", host = node), format!("{aside}{RESTART}"))
+}
+
+/// The alarm for a timeout that differs from cluster.conf. Without watchdogs, only the token timeout in a generated file
+/// counts: a corosync that was taken over keeps its own file.
+pub(super) fn other_times(node: &str, conf: &Conf, running: &Running, at: Time) -> Option<Alarm> {
+    let (wanted, found) = (CorosyncTimes::configured(conf), running.times());
+    let all = [
+        ("token", found.token_ms, wanted.token_ms),
+        ("consensus", found.consensus_ms, wanted.consensus_ms),
+        ("device.timeout", found.device_ms, wanted.device_ms),
+        ("device.sync_timeout", found.device_sync_ms, wanted.device_sync_ms),
+    ];
+    let count = if watchdog::is_used(conf) { all.len() } else { usize::from(running.text(DIGEST_KEY).is_some()) };
+    let (setting, found, wanted) = all.into_iter().take(count).find(|(_, found, wanted)| found != wanted)?;
+    let cause = sentence!(
+        "corosync on {node} runs with {setting} {found} ms, but cluster.conf gives {wanted} ms",
+        node,
+        setting,
+        found,
+        wanted
+    );
+    let advice = sentence!(
+        "Set timeouts in cluster.conf, not in corosync.conf. To discard the edit, run on {host}:",
+        host = node
+    );
+    let remedy = Alarm::remedy_with(advice, "ccs --incversion && corosync-cfgtool -R".to_owned());
+    Some(Alarm::new(AlarmKind::CorosyncDiffers, cause, remedy, at))
 }
 
 /// Whether corosync reads its key from `authkey` beside corosync.conf.

@@ -36,6 +36,7 @@ mod file_system_check;
 pub mod files;
 mod group;
 mod hurry;
+pub mod hypervisor;
 mod identity;
 mod leaving;
 pub mod leftover;
@@ -75,7 +76,7 @@ mod watchdog;
 mod withdrawal;
 
 pub use databases::{BackupRequest, BackupWork};
-pub use watchdog::has_watchdog;
+pub use watchdog::watchdog_problem;
 
 /// Reads a text as what systemctl prints and as what the kernel reports. Only for tests with damaged text.
 #[doc(hidden)]

@@ -4,7 +4,7 @@
 //! are secrets.
 
 use node::masking::Mask;
-use shared::conf::secret::is_secret;
+use shared::conf::secret::is_secret_argument;
 
 /// Masks the secret arguments in the text, even if the agent quoted them. `referred`: secrets from files, which are
 /// masked regardless of the argument name.
@@ -13,7 +13,7 @@ pub(crate) fn mask<'a>(
     arguments: impl Iterator<Item = (&'a str, &'a str)>,
     referred: &'a [String],
 ) -> String {
-    let named = arguments.filter(|(name, _)| is_secret(name)).map(|(_, value)| value);
+    let named = arguments.filter(|(name, _)| is_secret_argument(name)).map(|(_, value)| value);
     Mask::of(named.chain(referred.iter().map(String::as_str))).hide_known(text)
 }
 

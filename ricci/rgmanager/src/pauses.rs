@@ -1,11 +1,12 @@
 //! Records the pauses of the cluster's token, so that luci can advise a token timeout (`shared::pauses`). A separate
-//! thread measures ten times a second; without it, only fast failure detection is missing.
+//! thread measures ten times a second. It also serves fast failure detection, and reads the timeouts of corosync.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use shared::conf::watchdog::CorosyncTimes;
 use shared::delays::Delays;
 use shared::pauses::Pauses;
 
@@ -15,6 +16,7 @@ use node::corosync::{CallError, Steady, TokenSeen, TokenWatch};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const LOOKS_A_MINUTE: u32 = 600;
+const LOOKS_PER_TIMES: u32 = 5;
 const OVERDUE_MS: u64 = 50;
 /// Delay between attempts to reach corosync.
 const RETRY: Duration = Duration::from_secs(5);
@@ -22,10 +24,17 @@ const RETRY: Duration = Duration::from_secs(5);
 const WRITE_MINUTES: u32 = 10;
 const FILE_MODE: u32 = 0o644;
 
-/// Records to `path` until the process ends. Calls `on_late` with the delay at every sample while the token is overdue.
-/// Keeps `steady` up to date.
-pub(super) fn record(path: PathBuf, steady: Arc<Mutex<Option<Steady>>>, on_late: impl Fn(u64) + Send + 'static) {
-    let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(path, steady, &on_late));
+/// What the thread reports.
+pub(super) enum Seen {
+    /// The delay in milliseconds, at every sample while the token is overdue.
+    Late(u64),
+    /// The timeouts of corosync, at first and after each change.
+    Times(CorosyncTimes),
+}
+
+/// Records to `path` until the process ends. Keeps `steady` up to date.
+pub(super) fn record(path: PathBuf, steady: Arc<Mutex<Option<Steady>>>, report: impl Fn(Seen) + Send + 'static) {
+    let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(path, steady, &report));
     if let Err(error) = thread {
         tracing::warn!("cannot measure pauses: {error}");
     }
@@ -36,7 +45,7 @@ pub fn read(path: &std::path::Path) -> Option<Pauses> {
     serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
 
-fn run(path: PathBuf, steady: Arc<Mutex<Option<Steady>>>, on_late: &dyn Fn(u64)) {
+fn run(path: PathBuf, steady: Arc<Mutex<Option<Steady>>>, report: &dyn Fn(Seen)) {
     let mut recorder = Recorder { pauses: read(&path).unwrap_or_default(), path, steady, ..Recorder::default() };
     recorder.pauses.virtual_machine = is_virtual_machine();
     loop {
@@ -45,13 +54,13 @@ fn run(path: PathBuf, steady: Arc<Mutex<Option<Steady>>>, on_late: &dyn Fn(u64))
             continue;
         };
         recorder.before = None;
-        while sample(&mut watch, &mut recorder, on_late).is_ok() {}
+        while sample(&mut watch, &mut recorder, report).is_ok() {}
         std::thread::sleep(LOOK_EVERY);
     }
 }
 
 /// Takes one sample of each delay and waits until the next is due.
-fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, on_late: &dyn Fn(u64)) -> Result<(), CallError> {
+fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, report: &dyn Fn(Seen)) -> Result<(), CallError> {
     if watch.is_membership_changing()? {
         recorder.before = None;
         std::thread::sleep(LOOK_EVERY);
@@ -62,7 +71,13 @@ fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, on_late: &dyn Fn(u64)
     recorder.delays.corosync.add(millis(asked.elapsed()));
     *recorder.steady.lock().unwrap_or_else(PoisonError::into_inner) = watch.steady();
     if seen.late_ms >= OVERDUE_MS {
-        on_late(seen.late_ms);
+        report(Seen::Late(seen.late_ms));
+    }
+    if recorder.looks.is_multiple_of(LOOKS_PER_TIMES) {
+        let times = watch.times()?;
+        if std::mem::replace(&mut recorder.times, times) != times {
+            report(Seen::Times(times));
+        }
     }
     if recorder.looks == 0
         && let Ok(latency_ms) = watch.link_latency_ms()
@@ -94,6 +109,7 @@ struct Recorder {
     /// The samples of the current minute.
     delays: Delays,
     before: Option<TokenSeen>,
+    times: CorosyncTimes,
     looks: u32,
     minutes: u32,
     has_news: bool,

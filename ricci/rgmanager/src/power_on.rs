@@ -1,11 +1,11 @@
 //! Separates switching a fenced node on again from fencing it, so that recovery does not wait for it.
 //!
 //! The library of fence-agents carries out `reboot` as `off` and `on`, and reports success even if `on` fails. The same
-//! two steps are run here as two calls. Other agents, and `method="cycle"`, run as configured.
+//! two steps are run here as two calls. Other agents, and `method="cycle"` except for guests, run as configured.
 
 use std::time::Duration;
 
-use shared::agents::fence_targets::{FenceTarget, fence_target, switches_power};
+use shared::agents::fence_targets::{FenceTarget, fence_target, switches_guests, switches_power};
 use shared::conf::model::FenceInstance;
 
 /// Agents that have a reboot of their own.
@@ -69,7 +69,8 @@ fn is_off_and_on(device: &FenceInstance) -> bool {
     switches_power(&device.agent)
         && !OWN_REBOOT.contains(&device.agent.as_str())
         && matches!(action(device).as_deref(), None | Some("reboot"))
-        && device.arguments.iter().all(|(name, value)| name != "method" || value.trim().eq_ignore_ascii_case("onoff"))
+        && (switches_guests(&device.agent)
+            || device.argument("method").is_none_or(|it| it.eq_ignore_ascii_case("onoff")))
 }
 
 fn is_action(name: &str) -> bool {

@@ -1,6 +1,7 @@
 //! Tests a fence device from this node. The agent gets its arguments on standard input, as in real fencing, but only
 //! with an action that changes nothing. Returns its output with secrets masked. "Off" for a running node is a failure.
-//! Also reports the hardware that can fence this node, and has rgmanager test the watchdog of another one.
+//! Also reports the hardware that can fence this node and the guests of a hypervisor, and has rgmanager test the
+//! watchdog of another node.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,8 +9,14 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Extension, State};
+use management::judgement::health::telling_line;
+use management::setup::guests::{Guest, GuestList, GuestQuery};
+use management::setup::platforms;
 use management::wire::api::{FenceHardware, FenceTest, FenceTestAction, FenceTested, ProblemCode, WatchdogTest};
+use rgmanager::hypervisor;
 use shared::agents::metadata::AgentClass;
+use shared::conf::model::FenceInstance;
+use shared::sentence;
 use shared::socket::{Ask, FenceOperation, Reply};
 
 use super::app::App;
@@ -40,7 +47,7 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     render_arguments(test)?;
     let (secrets, arguments) = (app.secrets.clone(), test.arguments.clone());
     let Resolved { arguments, secrets } = off_loop(move || secrets.resolve(&arguments)).await?;
-    let (agent, given) = (program.clone(), arguments.clone());
+    let (agent, given) = (program.clone(), rgmanager::fence::corrected(&test.agent, &program, &arguments).await);
     let hidden = off_loop(move || node::ipmi_password::hide(&agent, &given)).await;
     let input = render_arguments(&FenceTest { arguments: hidden.arguments, ..test.clone() })?;
     let environment = Vec::from_iter(hidden.variable.map(|(name, value)| (name, value.into())));
@@ -57,6 +64,12 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
             (ended.code, output) = (Some(1), format!("ERROR: {text}\n{output}"));
         }
     }
+    if test.action != FenceTestAction::ValidateAll
+        && !matches!(ended.code, Some(0 | STATUS_OFF))
+        && let Some(advice) = hypervisor::untrusted_certificate(&device(&test.agent, arguments)).await
+    {
+        output = format!("ERROR: {advice}\n{output}");
+    }
     let action = word(test.action);
     tracing::info!(who, agent = test.agent, action, code = ?ended.code, "fence device tested");
     Ok(FenceTested {
@@ -69,7 +82,53 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
 
 pub(super) async fn hardware() -> Json<FenceHardware> {
     let board = rgmanager::own_board::address(Path::new("/")).await.map(|address| address.to_string());
-    Json(FenceHardware { board, has_watchdog: off_loop(|| rgmanager::has_watchdog(Path::new("/"))).await })
+    let (program, wait) = (Path::new("systemd-detect-virt"), Duration::from_secs(3));
+    let virtualization = Run { program, arguments: &[], environment: &[], stdin: b"", wait }.end().await;
+    let virtualization = virtualization.map(|ended| ended.stdout).unwrap_or_default();
+    let report = off_loop(move || {
+        let read = |name| std::fs::read_to_string(format!("/sys/class/dmi/id/{name}")).unwrap_or_default();
+        let firmware = ["sys_vendor", "bios_vendor", "bios_version"].map(read).concat();
+        let platform =
+            platforms::detect(&virtualization, &firmware, board.is_some() || Path::new("/dev/ipmi0").exists());
+        let watchdog_problem = rgmanager::watchdog_problem(Path::new("/"), &node::corosync_conf::hostname());
+        FenceHardware { board, has_watchdog: watchdog_problem.is_none(), watchdog_problem, platform }
+    });
+    Json(report.await)
+}
+
+fn device(agent: &str, arguments: Vec<(String, String)>) -> FenceInstance {
+    FenceInstance { device: String::new(), agent: agent.to_owned(), arguments }
+}
+
+pub(super) async fn guests(
+    State(app): State<Arc<App>>,
+    Extension(manager): Extension<Manager>,
+    JsonBody(GuestQuery { agent, attributes }): JsonBody<GuestQuery>,
+) -> Result<Json<GuestList>, ApiError> {
+    let arguments = device(&agent, attributes.into_iter().collect()).query_arguments();
+    let test = FenceTest { agent, arguments, action: FenceTestAction::List };
+    render_arguments(&test)?;
+    let (secrets, arguments) = (app.secrets.clone(), test.arguments.clone());
+    let resolved = off_loop(move || secrets.resolve(&arguments)).await?;
+    let found = match hypervisor::guests(&device(&test.agent, resolved.arguments)).await {
+        Some(found) => found,
+        None => match run(&app, &manager.to_string(), &test).await? {
+            FenceTested { succeeded: true, output, .. } => {
+                // The lines of the agent's log begin with a date and a time.
+                let lines =
+                    output.lines().filter_map(|line| line.split_once(',')).filter(|(plug, _)| !plug.contains(':'));
+                Ok(lines
+                    .map(|(plug, name)| Guest { plug: plug.into(), name: name.into(), ..Guest::default() })
+                    .collect())
+            }
+            failed => Err(sentence!(
+                "{agent} cannot list the guests: {said}",
+                agent = test.agent,
+                said = telling_line(&failed.output)
+            )),
+        },
+    };
+    Ok(Json(GuestList { problem: found.as_ref().err().cloned(), guests: found.unwrap_or_default() }))
 }
 
 pub(super) async fn test_watchdog(

@@ -240,6 +240,7 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::UPDATE_PACKAGES, "Update all packages of this node.", packages::update).status(202),
         route(calls::TEST_FENCE, "Run a fence agent without switching power.", handlers::test_fence),
         route(calls::FENCE_HARDWARE, "The management board and the watchdog of this node.", fence_test::hardware),
+        route(calls::FENCE_GUESTS, "The guests that a fence device can switch.", fence_test::guests),
         route(calls::TEST_WATCHDOG, "Reset another node with its watchdog.", fence_test::test_watchdog),
         route(calls::RESOURCE_AGENTS, "Resource agents installed on this node.", handlers::resource_agents)
             .named("AgentSummaries"),

@@ -254,6 +254,7 @@ async fn the_openapi_document_has_every_path() {
         path::BACKUP_INSPECTION,
         path::BACKUP_WORK,
         path::FENCE_HARDWARE,
+        path::FENCE_GUESTS,
         path::WATCHDOG_TEST,
         path::FOLDER_INSPECTION,
         path::FOLDER_DATA,

@@ -187,3 +187,48 @@ async fn the_packaged_fence_dummy_speaks_our_protocol() {
     assert!(succeeded(&off, &runs), "{runs:?}");
     assert_eq!(std::fs::read_to_string(file).unwrap().trim(), "off");
 }
+
+#[tokio::test]
+async fn switch_that_is_off_is_left_out_unless_its_default_is_on() {
+    let stage = Stage::new(Duration::from_secs(60));
+    let parameter = |(name, content)| format!("<parameter name='{name}'><content type={content}/></parameter>");
+    let parameters =
+        [("own", "'boolean'"), ("missing_as_off", "'boolean' default='1'"), ("slot", "'integer'")].map(parameter);
+    let metadata =
+        format!("<resource-agent name='a'><parameters>{}</parameters></resource-agent>", parameters.concat());
+    stage.agent("fence_a", &format!("[ $# = 0 ] && exec cat > DIR/journal; echo \"{metadata}\""));
+    stage.agent("fence_b", "[ $# = 0 ] && cat > DIR/journal");
+    let arguments = [("ssl-insecure", "No"), ("own", "off"), ("missing_as_off", "0"), ("slot", "0"), ("plug", "0")];
+    for (agent, passed) in [("fence_a", "missing_as_off=0\nslot=0\nplug=0\n"), ("fence_b", "own=off\nslot=0\nplug=0\n")]
+    {
+        stage.agents.run(&[device("d", agent, &arguments)], FenceAction::Fence, CancellationToken::new()).await;
+        assert_eq!(stage.journal(), passed, "{agent}");
+    }
+}
+
+#[test]
+fn watchdog_that_is_busy_or_lacks_its_driver_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path().canonicalize().unwrap();
+    let put = |path: &str, text: &str| {
+        std::fs::create_dir_all(root.join(path).parent().unwrap()).unwrap();
+        std::fs::write(root.join(path), text).unwrap();
+    };
+    let problem = || rgmanager::watchdog_problem(&root, "n1").map(|[cause, remedy]| format!("{cause}. {remedy}"));
+    put("proc/cpuinfo", "flags : fpu hypervisor");
+    put("proc/sys/kernel/osrelease", "6.1\n");
+    put("sys/bus/pci/devices/0000:00:04.0/modalias", "pci:v00008086d000025ABsv00001AF4sd00001100bc08sc80i00\n");
+    assert!(problem().unwrap().contains("its kernel lacks the driver i6300esb. Boot the standard kernel"));
+    put("lib/modules/6.1/modules.dep", "kernel/drivers/watchdog/i6300esb.ko.zst:\n");
+    assert_eq!(problem(), None, "rgmanager loads it");
+    put("dev/watchdog0", "");
+    put("sys/class/watchdog/watchdog0/state", "active\n");
+    assert!(problem().unwrap().contains("WATCHDOG_SYSFS"));
+    put("sys/class/watchdog/watchdog0/identity", "i6300ESB timer\n");
+    put("proc/1/fd/0", "");
+    std::os::unix::fs::symlink(root.join("dev/watchdog"), root.join("proc/1/fd/9")).unwrap();
+    put("proc/1/comm", "systemd\n");
+    assert!(problem().unwrap().contains("RuntimeWatchdogSec=0"));
+    put("proc/1/comm", "rgmanager\n");
+    assert_eq!(problem(), None);
+}

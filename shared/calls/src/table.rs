@@ -14,6 +14,7 @@ use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer};
 use management::setup::databases::backups::{RepositoryFacts, RepositoryQuery, Work, WorkState};
 use management::setup::databases::{CopyFacts, CopyQuery};
 use management::setup::folders::{FolderData, FolderFacts, FolderQuery, FolderStep};
+use management::setup::guests::{GuestList, GuestQuery};
 use management::setup::storage::{Inspect, Inspection, NodeStorage, StepRequest};
 use management::setup::witness::{ProbeWitness, WitnessCertificate, WitnessProbe, WitnessVote};
 use management::wire::api::{self, StepDone, path};
@@ -144,6 +145,7 @@ pub const UPDATE_PACKAGES: Call<UpdatePackages, ()> =
 pub const TEST_FENCE: Call<api::FenceTest, api::FenceTested> = Call::new(Post, path::FENCE_TEST).within(70);
 pub const FENCE_HARDWARE: Call<(), api::FenceHardware> =
     Call::new(Get, path::FENCE_HARDWARE).within(30).to("report its management board");
+pub const FENCE_GUESTS: Call<GuestQuery, GuestList> = Call::new(Post, path::FENCE_GUESTS).within(70).to("list guests");
 pub const TEST_WATCHDOG: Call<api::WatchdogTest, api::FenceTested> =
     Call::new(Post, path::WATCHDOG_TEST).within(1800).patient().to("test a watchdog");
 pub const RESOURCE_AGENTS: Call<(), Vec<api::AgentSummary>> = Call::new(Get, path::RESOURCE_AGENTS).within(25);

@@ -226,7 +226,12 @@ impl Lab {
         self.act(&Request::Hang { host })
     }
 
-    /// Resumes a hung host.
+    /// Pauses the host as a hypervisor does: it hangs, and its watchdog stands still.
+    pub fn pause(&self, host: usize) -> Result<SystemTime> {
+        self.act(&Request::Pause { host })
+    }
+
+    /// Resumes a hung or paused host.
     pub fn unhang(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::Unhang { host })
     }

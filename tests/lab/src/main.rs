@@ -66,7 +66,9 @@ enum Verb {
     Thaw { host: String },
     /// Simulate a kernel hang: the host neither runs nor responds.
     Hang { host: String },
-    /// End a hang.
+    /// Pause a guest: a hang that also stops its watchdog.
+    Pause { host: String },
+    /// End a hang or a pause.
     Unhang { host: String },
     /// Cut a host from the network: all interfaces, or those named (eth0 eth1 eth2).
     Cut {
@@ -138,6 +140,7 @@ fn run(arguments: Arguments) -> Result<i32> {
         Verb::Freeze { host } => drop(attach()?.freeze(host_of(&host)?)?),
         Verb::Thaw { host } => drop(attach()?.thaw(host_of(&host)?)?),
         Verb::Hang { host } => drop(attach()?.hang(host_of(&host)?)?),
+        Verb::Pause { host } => drop(attach()?.pause(host_of(&host)?)?),
         Verb::Unhang { host } => drop(attach()?.unhang(host_of(&host)?)?),
         Verb::Cut { host, nics, silent } => {
             let nics = nics.iter().map(|nic| nic_of(nic)).collect::<Result<Vec<_>>>()?;

@@ -73,6 +73,7 @@ pub(crate) enum Request {
     Freeze { host: usize },
     Thaw { host: usize },
     Hang { host: usize },
+    Pause { host: usize },
     Unhang { host: usize },
     Cut { host: usize, nics: Vec<Nic>, how: Option<Cut> },
     Partition { groups: Vec<Vec<usize>>, nics: Vec<Nic> },

@@ -84,7 +84,7 @@ pub(super) fn in_words(before: &str, after: &str) -> String {
 /// A password that was moved out of cluster.conf stays there, if the file has the same one.
 pub(super) fn keep_references(target: &Target, present: &Document, next: &mut Document) {
     let references = sealed::references(present);
-    for plain in sealed::plain(next, |_, _, _| false) {
+    for plain in super::fence_secrets::plain(target.host(), next) {
         let stem = sealed::stem(next, &plain);
         let candidates = references.iter().filter(|found| sealed::stem(present, found) == stem);
         let mut names = candidates.filter_map(|found| sealed::referred(&found.value));
@@ -95,7 +95,9 @@ pub(super) fn keep_references(target: &Target, present: &Document, next: &mut Do
 }
 
 pub(super) fn export(options: &Options) -> Result<String, Fault> {
-    let document = Document::parse(&super::target(options)?.read()?.text).0;
+    let mut target = super::target(options)?;
+    let document = Document::parse(&target.read()?.text).0;
+    let document = super::fence_secrets::masked(target.host(), &document);
     let script = management::formats::commands::of_cluster(&document, "cluster.conf")?.join("\n");
     if script.contains(MASK) {
         complain(&format!("ccs: passwords are shown as {MASK}; replace them before you run the commands"));

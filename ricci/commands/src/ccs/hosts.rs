@@ -69,7 +69,7 @@ impl<'a> Hosts<'a> {
     pub(super) fn move_secrets(&self, from: &Remote) -> Result<usize, Fault> {
         let conf = host_conf(from)?.ok_or_else(|| Fault::new(format!("{} has no cluster.conf", from.host)))?;
         let mut document = Document::parse(&conf.text).0;
-        let secrets = extract_secrets(&mut document);
+        let secrets = extract_secrets(from, &mut document);
         if secrets.is_empty() {
             return Ok(0);
         }
@@ -154,8 +154,9 @@ impl<'a> Hosts<'a> {
 }
 
 /// Replaces the passwords with references. Returns their names and values.
-pub(super) fn extract_secrets(document: &mut Document) -> Vec<(String, String)> {
-    sealed::extract(document, || uuid::Uuid::new_v4().as_fields().0)
+pub(super) fn extract_secrets(host: &Remote, document: &mut Document) -> Vec<(String, String)> {
+    let all = super::fence_secrets::plain(Some(host), document);
+    sealed::extract_these(document, all, || uuid::Uuid::new_v4().as_fields().0)
 }
 
 pub(super) fn store_secrets(remote: &Remote, secrets: &[(String, String)]) -> Result<(), Fault> {

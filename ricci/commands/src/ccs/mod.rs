@@ -11,6 +11,7 @@ mod databases;
 mod declared;
 mod edit;
 mod fault;
+mod fence_secrets;
 mod home;
 mod hosts;
 mod import;
@@ -198,7 +199,8 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
     if command == "getversion" {
         return Ok(format!("{}\n", edit::version(&document)?));
     }
-    if let Some(listed) = list::render(command, &options.words, &document) {
+    let masked = command.starts_with("lsfence").then(|| fence_secrets::masked(target.host(), &document));
+    if let Some(listed) = list::render(command, &options.words, masked.as_ref().unwrap_or(&document)) {
         return listed;
     }
     let Some(edited) = edit::edit(command, options, &document) else {

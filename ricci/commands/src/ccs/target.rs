@@ -119,6 +119,10 @@ impl Terms {
 }
 
 impl Target {
+    pub(super) fn host(&self) -> Option<&Remote> {
+        if let Self::Host(remote) = self { Some(remote) } else { None }
+    }
+
     /// This node: through rgmanager if it runs, else its file.
     pub(super) fn local() -> Result<Self, Fault> {
         match Client::connect(&socket_path(), QUICK) {

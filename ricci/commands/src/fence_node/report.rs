@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use shared::conf::model::{FenceInstance, Node};
-use shared::conf::secret::{MASK, is_secret};
+use shared::conf::secret::{MASK, is_secret_argument};
 use shared::ids::NodeName;
 use shared::socket::FenceOperation;
 use shared::status::{FenceAttempt, FenceDeviceRun};
@@ -114,7 +114,7 @@ fn failure_code(run: &FenceDeviceRun) -> Option<i32> {
 
 fn arguments_text(instance: &FenceInstance) -> String {
     let shown = |(name, value): &(String, String)| {
-        if is_secret(name) { format!("{name}={MASK}") } else { format!("{name}={value}") }
+        if is_secret_argument(name) { format!("{name}={MASK}") } else { format!("{name}={value}") }
     };
     instance.arguments.iter().map(shown).collect::<Vec<_>>().join(" ")
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use management::formats::masking::Mask;
 use management::wire::api::AgentSaid;
 use shared::agents::metadata::AgentClass;
-use shared::conf::secret::is_secret;
+use shared::conf::secret::is_secret_argument;
 
 use super::installed::provider_and_agent;
 use super::kept::Told;
@@ -96,6 +96,6 @@ pub(super) async fn validate(
 
 /// Masks values whose name suggests a secret and values from secret files.
 pub fn mask(output: &str, arguments: &[(String, String)], referred: &[String]) -> String {
-    let named = arguments.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value);
+    let named = arguments.iter().filter(|(name, _)| is_secret_argument(name)).map(|(_, value)| value);
     Mask::of(named.chain(referred).map(String::as_str)).hide_known(output)
 }

@@ -5,17 +5,29 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use shared::conf::corosync::DIGEST_KEY;
+use shared::conf::watchdog::CorosyncTimes;
 use shared::ids::NodeId;
 
 use super::Value;
 use super::query::{self, QueryError};
 
 /// The keys that describe the cluster.
-const PREFIXES: [&str; 4] = ["totem.", "nodelist.node.", "quorum.", "runtime.members."];
+const PREFIXES: [&str; 7] =
+    ["totem.", "nodelist.node.", "quorum.", "runtime.members.", DIGEST_KEY, TIME_KEYS[0], TIME_KEYS[1]];
+
+/// The keys of [`Running::times`].
+pub(super) const TIME_KEYS: [&str; 5] = [
+    "runtime.config.totem.token",
+    "runtime.config.totem.consensus",
+    "quorum.device.model",
+    "quorum.device.timeout",
+    "quorum.device.sync_timeout",
+];
 
 /// corosync's keys and values.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Running(Vec<(String, Value)>);
+pub struct Running(pub(super) Vec<(String, Value)>);
 
 /// One entry of corosync's node list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,6 +76,13 @@ impl Running {
     /// The value of a key that holds a number.
     pub fn number(&self, key: &str) -> Option<u64> {
         self.value(key)?.as_u64().or_else(|| self.text(key)?.parse().ok())
+    }
+
+    /// The timeouts in effect.
+    pub fn times(&self) -> CorosyncTimes {
+        let [token, consensus, _, timeout, sync_timeout] = TIME_KEYS.map(|key| self.number(key));
+        let device = self.text(TIME_KEYS[2]).map(|_| (timeout, sync_timeout));
+        CorosyncTimes::new(token.unwrap_or(0), consensus.unwrap_or(0), device)
     }
 
     /// The name of the cluster; empty if it has none.

@@ -7,7 +7,10 @@
 
 use std::time::{Duration, Instant};
 
+use shared::conf::watchdog::CorosyncTimes;
+
 use super::ffi::{CallError, Cmap, Map, STALL_LIMIT, Synchronization, Value, VoteQuorum, is_readable, on_stall};
+use super::running::{Running, TIME_KEYS};
 
 /// Sampling resumes after this time even if no end of the change was reported.
 const CHANGE_MAX: Duration = Duration::from_secs(120);
@@ -93,6 +96,15 @@ impl TokenWatch {
         // How long an idle member holds the token. It changes with the token timeout while corosync runs.
         let hold_ms = number(&self.conf, "runtime.config.totem.hold")?;
         Ok(TokenSeen { late_ms: away_ms.saturating_sub(hold_ms), rings: begun })
+    }
+
+    /// The timeouts in effect.
+    pub fn times(&self) -> Result<CorosyncTimes, CallError> {
+        let mut values = Vec::new();
+        for key in TIME_KEYS {
+            values.extend(self.conf.value(key)?.map(|value| (key.to_owned(), value)));
+        }
+        Ok(Running(values).times())
     }
 
     /// As of the last sample.

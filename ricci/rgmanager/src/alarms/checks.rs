@@ -39,11 +39,11 @@ pub(super) async fn run(context: Context, paths: Paths, conf: watch::Receiver<Op
         let of_sbd = check_sbd(node, active.as_deref(), now).await;
         // While corosync does not respond, the last result counts.
         if let (Some(conf), Ok((local, running))) = (active, admission::ask().await) {
-            let difference = identity::difference(&conf, &running, local);
+            let difference = identity::difference(&conf, &running, local)
+                .map(|it| it.alarm(node, (&conf, &running), &paths.corosync_conf, now))
+                .or_else(|| identity::other_times(node, &conf, &running, now));
             different_checks = if difference.is_some() { DIFFERENT_CHECKS.min(different_checks + 1) } else { 0 };
-            let lasting = difference.filter(|_| different_checks == DIFFERENT_CHECKS);
-            of_corosync =
-                Vec::from_iter(lasting.map(|it| it.alarm(node, (&conf, &running), &paths.corosync_conf, now)));
+            of_corosync = Vec::from_iter(difference.filter(|_| different_checks == DIFFERENT_CHECKS));
             of_corosync.extend(match read(&key).await {
                 _ if !identity::uses_key_file(&running) => None,
                 None => Some(identity::missing_key(node, &key, now)),

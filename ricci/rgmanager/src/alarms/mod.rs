@@ -41,6 +41,7 @@ pub(super) enum Source {
     Disks,
     Duplicates,
     Folders,
+    FenceSwitches,
     Links,
     Watchdog,
 }

@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 pub(super) use self::exchange::Update;
-pub(super) use self::protocols::{MysqlSession, read_answer};
+pub(super) use self::protocols::{MysqlSession, http, read_answer, tls};
 use self::tracker::{Duty, Phase, Report, Role};
 use self::verdict::{NodeReport, Situation};
 use crate::clock::Clock;

@@ -29,6 +29,15 @@ pub(super) struct ActiveConf {
     qdevice_postponed: Arc<AtomicBool>,
 }
 
+impl ActiveConf {
+    /// Whether corosync-qdevice may still run with earlier settings. Each task that replaces it holds the flag.
+    pub(super) fn may_have_old_qdevice(&self) -> bool {
+        self.qdevice_outdated
+            || Arc::strong_count(&self.qdevice_postponed) > 1
+            || self.qdevice_postponed.load(Ordering::Relaxed)
+    }
+}
+
 /// The result of validating a new configuration with the agents.
 pub(super) struct Validated {
     text: String,

@@ -7,15 +7,17 @@ use std::time::{Duration, Instant};
 
 use engine::{DoubtCause, Event, MethodFinding};
 use node::silent_devices::{self, SilentDevice};
+use shared::agents::fence_arguments::may_be_false_switch;
 use shared::conf::model::{Conf, FenceInstance, FenceMethod, Node};
 use shared::ids::{NodeId, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::status::{FenceEvidence, FenceState, FenceVerdict};
+use shared::status::{Alarm, AlarmKind, FenceEvidence, FenceState, FenceVerdict};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::{Beside, Driver};
+use crate::alarms::{Report, Source};
 use crate::fence_note::Note;
 use crate::hurry::Power;
 use crate::presence::AFTER_OFF;
@@ -164,12 +166,34 @@ impl Driver {
         if self.fence_checks.silent.replace(silent.clone()).as_ref() == Some(&silent) {
             return;
         }
+        self.report_false_switches();
         let socket = self.options.socket.clone();
         self.tasks.spawn(async move {
             if let Err(error) = node::files::off_loop(move || silent_devices::write(&socket, &silent)).await {
                 tracing::debug!("{}", shared::chain(&error));
             }
         });
+    }
+
+    /// Up to 0.4.0, agents took a switch with the value 0 for on. A device may have worked only because of that.
+    fn report_false_switches(&mut self) {
+        let alarms = self.fence_checks.watched.iter().filter(|watched| watched.is_silent).filter_map(|watched| {
+            let switches = watched.method.devices.iter().flat_map(|device| &device.arguments);
+            let switches = Vec::from_iter(switches.filter(|it| may_be_false_switch(it)).map(|(name, _)| name.as_str()));
+            let (device, node, switches) =
+                (watched.method.device_list(), self.name_of(watched.node), switches.join(", "));
+            let cause =
+                sentence!("Fence device {device} of {node} fails with {switches} turned off", device, node, switches);
+            let remedy = sentence!(
+                "Earlier releases turned such options on. Set those that the device needs to 1, then test it with: \
+                 fence_node -S -v {node}",
+                node
+            );
+            (!switches.is_empty()).then(|| Alarm::new(AlarmKind::Other, cause, remedy, self.clock.now()))
+        });
+        if self.alarms.take(Report::Found(Source::FenceSwitches, alarms.collect()), &self.clients.feed.status()) {
+            self.status_changes();
+        }
     }
 
     /// Queries the power of a node, passes it to `on_power` and cancels `abort`. Returns whether the node kept running

@@ -16,9 +16,9 @@ use super::{Beside, Driver};
 use crate::fence::{self, FenceAction, FenceAgents};
 use crate::fence_attempt::{Attempt, Outcome};
 use crate::fence_note::Note;
-use crate::power_on;
 use crate::presence::Ring;
 use crate::warm_up::{self, Silence, WarmUp};
+use crate::{hypervisor, power_on};
 
 /// The runs of fence agents.
 pub(super) struct Fencing {
@@ -103,6 +103,20 @@ impl Driver {
             let _ = ended.send(FenceEnded { id, outcome: outcome.clone() }).await;
             attempt.switch_on(&outcome).await;
         });
+    }
+
+    pub(super) fn query_guest(&mut self, victim: NodeId, devices: Vec<FenceInstance>) {
+        let (agents, done) = (self.options.fence_agents.clone(), self.beside.clone());
+        self.tasks.spawn(async move {
+            let power = hypervisor::guest_power(&agents, &devices).await;
+            let _ = done.send(Beside::Hypervisor(Box::new(Event::GuestQueried { victim, power }))).await;
+        });
+    }
+
+    pub(super) fn watch_guest_hosts(&mut self) {
+        let ((confs, _), done) = (self.alarms.connect(), self.beside.clone());
+        let report = move |hosts| drop(done.try_send(Beside::Hypervisor(Box::new(Event::GuestHostsSeen { hosts }))));
+        self.tasks.spawn(hypervisor::watch_hosts(self.options.fence_agents.clone(), confs, report));
     }
 
     /// Called before fencing begins, because some devices accept only one session.

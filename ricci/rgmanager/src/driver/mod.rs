@@ -141,6 +141,10 @@ enum Beside {
     },
     Found(MethodFinding),
     Evidence(evidence::News),
+    /// The answer of a hypervisor.
+    Hypervisor(Box<Event>),
+    /// corosync runs with other timeouts.
+    CorosyncTimes(shared::conf::watchdog::CorosyncTimes),
     Links(Vec<corosync::query::NodeLinks>),
     Hurry(crate::hurry::Output),
     /// A watchdog that could not be armed is tried again.
@@ -310,9 +314,11 @@ impl Driver {
         let late = self.beside.clone();
         self.restore_consensus();
         self.ask_links();
-        pauses::record(self.options.paths.pauses.clone(), self.hurry.steady.clone(), move |late_ms| {
-            drop(late.try_send(Beside::TokenLate { late_ms }))
+        pauses::record(self.options.paths.pauses.clone(), self.hurry.steady.clone(), move |seen| match seen {
+            pauses::Seen::Late(late_ms) => drop(late.try_send(Beside::TokenLate { late_ms })),
+            pauses::Seen::Times(times) => drop(late.blocking_send(Beside::CorosyncTimes(times))),
         });
+        self.watch_guest_hosts();
         // If a watchdog is configured, no service may run without it.
         self.arm_watchdog()?;
         if let Err(error) = node::refusal::clear(&self.options.socket) {
@@ -339,6 +345,7 @@ impl Driver {
         let reason = loop {
             self.settle();
             self.report_watchdog();
+            self.report_times();
             self.settle();
             self.follow_view();
             self.cancel_overtaken_fencing();
@@ -463,6 +470,8 @@ impl Driver {
             Woken::Beside(Beside::Evidence(news)) => self.take_evidence(news),
             Woken::EvidenceDue => self.collect_evidence(),
             Woken::Beside(Beside::Found(finding)) => self.happen(Event::MethodFinding { finding }),
+            Woken::Beside(Beside::Hypervisor(event)) => self.happen(*event),
+            Woken::Beside(Beside::CorosyncTimes(times)) => self.reported.times_seen = times,
             Woken::LinksDue => self.ask_links(),
             Woken::Beside(Beside::Links(nodes)) => self.take_links(&nodes),
             Woken::FenceChecksDue => self.check_fence_methods(),
@@ -523,6 +532,7 @@ impl Driver {
             Action::RunAgent { id, run } => self.run_agent(id, run),
             Action::AbortRun { id } => self.abort_run(id),
             Action::RunFence { id, victim, method } => self.run_fence(id, &victim, method),
+            Action::QueryGuest { victim, devices } => self.query_guest(victim, devices),
             Action::FeedWatchdog { until } => self.lease_watchdog(until),
             Action::Reboot { services, reason } => {
                 // If the reboot fails, the watchdog resets the node.

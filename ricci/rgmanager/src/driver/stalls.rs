@@ -89,8 +89,9 @@ impl Driver {
 
     fn stuck_alarm(&mut self, conf: &Conf, node: &NodeName, (nodes, ring): (&[NodeLinks], &[NodeId])) -> Option<Alarm> {
         let vote_ms = if conf.qdevice.is_some() { QDEVICE_MS } else { 0 };
+        let usual_ms = conf.totem.token_ms.saturating_add(consensus_ms(conf));
         let limit =
-            Duration::from_millis(conf.totem.token_ms.saturating_add(consensus_ms(conf)).saturating_add(vote_ms));
+            Duration::from_millis(usual_ms.max(self.reported.times_seen.membership_ms()).saturating_add(vote_ms));
         let last = self.last_token().zip(self.stalls.ring).map(|(token_at, (ring_at, _))| token_at.max(ring_at));
         let is_overdue = self.connection.handle.is_some() && last.is_some_and(|last| last.elapsed() > limit);
         // The first look may follow a pause of this node, or come just before the end of a usual change.

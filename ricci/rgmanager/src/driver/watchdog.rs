@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use engine::{Event, WatchdogDevice};
-use node::process::Run;
 use shared::conf::model::{FenceMethod, Node};
+use shared::conf::watchdog::CorosyncTimes;
 use shared::ids::{NodeId, NodeName, RequestId, Time};
 use shared::status::{Answer, Command, FenceDeviceRun, Request, WatchdogStatus};
 use shared::text::ResultCode;
@@ -19,7 +19,6 @@ use crate::watchdog::{Unfit, WatchdogError};
 
 /// Pause before a watchdog that could not be armed is tried again.
 const RETRY: Duration = Duration::from_secs(10);
-const MODPROBE_WAIT: Duration = Duration::from_secs(20);
 /// A countdown begins again when another member fails, so a test gets this many times its wait.
 const TEST_WAITS: u32 = 3;
 
@@ -30,7 +29,10 @@ pub(super) struct Reported {
     device: Option<WatchdogDevice>,
     unfit: Option<Unfit>,
     retry: Retry,
-    has_tried_softdog: bool,
+    has_tried_drivers: bool,
+    /// What corosync runs with, and what the engine has of it.
+    pub(super) times_seen: CorosyncTimes,
+    times: CorosyncTimes,
 }
 
 /// What happens before the next attempt to arm the watchdog.
@@ -39,7 +41,7 @@ enum Retry {
     #[default]
     None,
     Waiting,
-    LoadingSoftdog,
+    LoadingDrivers,
 }
 
 impl Driver {
@@ -87,14 +89,25 @@ impl Driver {
         }
         let unfit = self.watchdog.unfit().cloned();
         if unfit.is_some() && self.reported.retry == Retry::None {
-            let loads = unfit == Some(Unfit::NoDevice)
+            let loads = matches!(unfit, Some(Unfit::NoDevice | Unfit::NoDriver(_)))
                 && self.options.root == Path::new("/")
-                && !std::mem::replace(&mut self.reported.has_tried_softdog, true);
-            self.reported.retry = if loads { Retry::LoadingSoftdog } else { Retry::Waiting };
+                && !std::mem::replace(&mut self.reported.has_tried_drivers, true);
+            self.reported.retry = if loads { Retry::LoadingDrivers } else { Retry::Waiting };
             self.tasks.spawn(retry(loads, self.beside.clone()));
         }
-        if self.reported.unfit != unfit && self.reported.retry != Retry::LoadingSoftdog {
+        if self.reported.unfit != unfit && self.reported.retry != Retry::LoadingDrivers {
             self.raise_watchdog_alarm(unfit);
+        }
+    }
+
+    /// Passes the timeouts of corosync to the engine. corosync-qdevice reads its own only when it starts.
+    pub(super) fn report_times(&mut self) {
+        let mut times = self.reported.times_seen;
+        if self.conf.may_have_old_qdevice() {
+            times.device_ms = times.device_ms.max(self.reported.times.device_ms);
+        }
+        if std::mem::replace(&mut self.reported.times, times) != times {
+            self.happen(Event::CorosyncTimesSeen { times });
         }
     }
 
@@ -109,7 +122,11 @@ impl Driver {
 
     /// The watchdog of a node, for `fence_node`.
     pub(super) fn watchdog_of(&self, node: &Node) -> WatchdogTest {
-        let needs_reboot = node.watchdog_method().is_some_and(|method| self.engine.distrust(node.id, method).is_some());
+        // The hypervisor reports a guest as on while it resets.
+        let is_running_guest = !node.hypervisors().is_empty()
+            && self.engine.replicated().is_some_and(|state| state.members.contains_key(&node.id));
+        let needs_reboot = is_running_guest
+            || node.watchdog_method().is_some_and(|method| self.engine.distrust(node.id, method).is_some());
         let reboot_s =
             self.conf.model.as_ref().filter(|_| needs_reboot).map(|conf| conf.fence_daemon.witness_timeout_s);
         let (armed, reboot) = (self.engine.armed_watchdog(node.id), Duration::from_secs(reboot_s.unwrap_or(0)));
@@ -117,11 +134,9 @@ impl Driver {
     }
 }
 
-async fn retry(loads_softdog: bool, done: mpsc::Sender<Beside>) {
-    if loads_softdog {
-        let (program, arguments) = (Path::new("modprobe"), &["softdog"]);
-        // The alarm reports a failure.
-        let _ = Run { program, arguments, environment: &[], stdin: b"", wait: MODPROBE_WAIT }.end().await;
+async fn retry(loads_drivers: bool, done: mpsc::Sender<Beside>) {
+    if loads_drivers {
+        crate::watchdog::drivers::load().await;
     } else {
         tokio::time::sleep(RETRY).await;
     }

@@ -7,7 +7,10 @@ use std::path::{Path, PathBuf};
 use shared::conf::watchdog::{ITCO, Settings, TIMEOUT_S};
 use shared::ids::Time;
 use shared::sentence;
+use shared::sentence::Sentence;
 use shared::status::{Alarm, AlarmKind};
+
+use super::drivers::{self, Module};
 
 const CLASS: &str = "sys/class/watchdog";
 /// The identity of softdog.
@@ -23,6 +26,11 @@ const FIRST_WATCHDOG: (u32, u32) = (10, 130);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Unfit {
     NoDevice,
+    NoDriver(Module),
+    /// The kernel does not describe its watchdogs.
+    NoSysfs,
+    /// Another program has it open.
+    Busy(PathBuf, String),
     NotWatchdog(PathBuf),
     SoftdogInVm,
     NoWayOut(PathBuf),
@@ -37,12 +45,41 @@ impl Unfit {
     }
 
     pub(crate) fn alarm(&self, node: &str, now: Time) -> Alarm {
+        let [cause, remedy] = self.explain(node);
+        Alarm::new(AlarmKind::Other, cause, remedy, now)
+    }
+
+    fn explain(&self, node: &str) -> [Sentence; 2] {
         let shown = |path: &PathBuf| path.display().to_string();
         let other = sentence!("Select another watchdog with the attribute device of the fence device.");
         let (why, remedy) = match self {
             Self::NoDevice => (
                 sentence!("it has no watchdog"),
                 sentence!("Load the driver of its watchdog, or run on {node}: modprobe softdog", node),
+            ),
+            Self::NoDriver(Module { name, is_installed: true }) => (
+                sentence!("its driver {name} is blacklisted or not loaded", name),
+                sentence!("Remove it from /etc/modprobe.d, and run on {node}: modprobe {name}", node, name),
+            ),
+            Self::NoDriver(Module { name, is_installed: false }) => (
+                sentence!("its kernel lacks the driver {name}", name),
+                sentence!(
+                    "Boot the standard kernel instead of a cloud kernel. On Ubuntu, install linux-modules-extra."
+                ),
+            ),
+            Self::NoSysfs => {
+                (sentence!("its kernel was built without WATCHDOG_SYSFS"), sentence!("Upgrade the kernel."))
+            }
+            Self::Busy(path, program) => (
+                sentence!("{program} uses {path}", program, path = shown(path)),
+                match program.as_str() {
+                    "systemd" => sentence!(
+                        "Set RuntimeWatchdogSec=0 below [Manager] in /etc/systemd/system.conf.d/99-cluster.conf, and run \
+                         on {node}: systemctl daemon-reexec",
+                        node
+                    ),
+                    _ => sentence!("Stop and disable {program}, or select another watchdog.", program),
+                },
             ),
             Self::NotWatchdog(path) => (sentence!("{path} is not a watchdog", path = shown(path)), other),
             Self::SoftdogInVm => (
@@ -61,8 +98,7 @@ impl Unfit {
                 ),
             ),
         };
-        let cause = sentence!("The watchdog cannot fence {node}: {why}", node, why);
-        Alarm::new(AlarmKind::Other, cause, remedy, now)
+        [sentence!("The watchdog cannot fence {node}: {why}", node, why), remedy]
     }
 }
 
@@ -89,16 +125,24 @@ impl Found {
                 all.min_by_key(|one| {
                     (one.driver == SOFTDOG && !accepts_softdog, one.needs_test, one.driver == SOFTDOG, one.path.clone())
                 })
-                .ok_or(Unfit::NoDevice)?
+                .ok_or_else(|| match root.join(CLASS).join("watchdog0") {
+                    first if first.exists() && attribute(&first, "identity").is_none() => Unfit::NoSysfs,
+                    _ => drivers::unloaded(root).map_or(Unfit::NoDevice, Unfit::NoDriver),
+                })?
             }
         };
         if found.driver == SOFTDOG && !accepts_softdog {
-            return Err(Unfit::SoftdogInVm);
+            return Err(drivers::unloaded(root).map_or(Unfit::SoftdogInVm, Unfit::NoDriver));
         }
         if read_without_end(&found.folder).is_some() {
             return Err(Unfit::NoWayOut(found.path));
         }
         Ok(found)
+    }
+
+    pub(super) fn busy(&self, root: &Path) -> Option<Unfit> {
+        attribute(&self.folder, "state").filter(|state| state == "active")?;
+        Some(Unfit::Busy(self.path.clone(), drivers::holder(root, &self.path)?))
     }
 
     fn at(root: &Path, path: &Path) -> Option<Self> {
@@ -126,12 +170,16 @@ impl Found {
     }
 }
 
-/// Whether the default settings would find a watchdog, if necessary by loading softdog.
-pub fn has_watchdog(root: &Path) -> bool {
-    match Found::find(root, None, &Settings { device: None, timeout_s: TIMEOUT_S, softdog_in_vm: false }) {
-        Ok(_) => true,
-        Err(unfit) => unfit == Unfit::NoDevice && !may_be_virtual(root),
-    }
+/// Why the default settings would find no watchdog, even by loading a driver, and what to do.
+pub fn watchdog_problem(root: &Path, node: &str) -> Option<[Sentence; 2]> {
+    let unfit = match Found::find(root, None, &Settings { device: None, timeout_s: TIMEOUT_S, softdog_in_vm: false }) {
+        Ok(found) => found.busy(root)?,
+        Err(Unfit::NoDriver(Module { is_installed: true, .. })) => return None,
+        Err(Unfit::NoDevice | Unfit::NoDriver(_)) if !may_be_virtual(root) => return None,
+        Err(Unfit::NoDevice) => Unfit::SoftdogInVm,
+        Err(unfit) => unfit,
+    };
+    Some(unfit.explain(node))
 }
 
 /// Only x86 processors report a hypervisor; any other machine may be virtual.

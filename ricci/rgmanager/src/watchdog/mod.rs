@@ -8,6 +8,7 @@
 //! ended, nothing here touches the device: opening it or setting its timeout would feed it, too.
 
 mod devices;
+pub(crate) mod drivers;
 mod record;
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,7 @@ use engine::WatchdogDevice;
 use shared::conf::watchdog::Settings;
 
 use self::devices::Found;
-pub use self::devices::has_watchdog;
+pub use self::devices::watchdog_problem;
 pub(crate) use self::devices::{Unfit, without_end};
 
 /// How often the device is fed. The shortest timeout that drivers offer in practice is a few seconds.
@@ -142,7 +143,11 @@ impl Watchdog {
         let found = Found::find(&self.root, of_rm.or(settings.device.as_deref().map(Path::new)), settings)?;
         let (armed, is_new) = match self.armed.take_if(|armed| armed.path == found.path) {
             Some(armed) => (armed, false),
-            None => (Armed::open(&found.path, now).map_err(|error| Unfit::failed(&found.path, &error))?, true),
+            None => (
+                Armed::open(&found.path, now)
+                    .map_err(|error| found.busy(&self.root).unwrap_or_else(|| Unfit::failed(&found.path, &error)))?,
+                true,
+            ),
         };
         let prepared = found.prepare(&armed.device, settings.timeout_s).and_then(|timeout_s| {
             let (path, driver) = (found.path.display().to_string(), found.driver.clone());

@@ -118,7 +118,10 @@ fn hardware_is_preferred_and_softdog_in_a_virtual_machine_needs_acceptance() {
 #[test]
 fn watchdog_is_proposed_unless_a_virtual_machine_would_need_softdog() {
     let machines = [machine(false, &[]), machine(true, &[HARD]), machine(true, &[SOFT]), machine(true, &[])];
-    assert_eq!(machines.map(|root| has_watchdog(&root.path().canonicalize().unwrap())), [true, true, false, false]);
+    assert_eq!(
+        machines.map(|root| watchdog_problem(&root.path().canonicalize().unwrap(), "n1").is_none()),
+        [true, true, false, false]
+    );
 }
 
 #[test]

@@ -25,6 +25,29 @@ impl PowerDevice {
         let nodes = vec![(node.clone(), Attributes::new())];
         Self { name: format!("bmc-{node}"), agent: agent.to_owned(), attributes, nodes }
     }
+
+    /// The devices for nodes with a plug each: one for all, or one per node if there are several addresses.
+    pub fn with_plugs(
+        agent: &str,
+        login: &Attributes,
+        nodes: &[NodeName],
+        addresses: &[&str],
+        plugs: &[&str],
+    ) -> Vec<Self> {
+        let pair = |key: &str, value: Option<&&str>| value.map(|value| (key.to_owned(), (*value).to_owned()));
+        let own = nodes
+            .iter()
+            .enumerate()
+            .map(|(at, node)| (node.clone(), Attributes::from_iter(pair("plug", plugs.get(at)))));
+        let device = |name, at: usize, nodes| {
+            let attributes = login.clone().into_iter().chain(pair("ip", addresses.get(at))).collect();
+            Self { name, agent: agent.to_owned(), attributes, nodes }
+        };
+        if addresses.len() <= 1 {
+            return vec![device(METHOD.to_owned(), 0, own.collect())];
+        }
+        own.enumerate().map(|(at, own)| device(format!("{METHOD}-{}", own.0), at, vec![own])).collect()
+    }
 }
 
 /// The names of the fence devices that are watchdogs.

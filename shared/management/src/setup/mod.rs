@@ -5,5 +5,7 @@ pub mod balancer;
 pub mod databases;
 pub mod fencing;
 pub mod folders;
+pub mod guests;
+pub mod platforms;
 pub mod storage;
 pub mod witness;

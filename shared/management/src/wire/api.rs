@@ -152,6 +152,8 @@ pub mod path {
     pub const FENCE_TEST: &str = "/v1/fence/test";
     /// GET → `FenceHardware`.
     pub const FENCE_HARDWARE: &str = "/v1/fence/hardware";
+    /// POST `GuestQuery` → `GuestList`.
+    pub const FENCE_GUESTS: &str = "/v1/fence/guests";
     /// POST `WatchdogTest` → `FenceTested`, when the node has reset.
     pub const WATCHDOG_TEST: &str = "/v1/fence/watchdog-test";
     /// GET → `Vec<AgentSummary>`: resource agents installed on this node.
@@ -483,6 +485,12 @@ pub struct FenceHardware {
     pub board: Option<String>,
     /// Whether it has a watchdog that rgmanager accepts with the default settings.
     pub has_watchdog: bool,
+    /// Why it has none, and what to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watchdog_problem: Option<[shared::sentence::Sentence; 2]>,
+    /// What kind of machine it seems to be.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub platform: Option<crate::setup::platforms::NodePlatform>,
 }
 
 /// Fences another node with its watchdog only, as `fence_node -w` does.

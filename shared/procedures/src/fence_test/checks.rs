@@ -231,6 +231,8 @@ pub fn rung_verdict(rung: Rung, tested: &FenceTested, plug: Option<&str>) -> Run
                 // List formats vary, so the plug may exist even if its name is not found.
                 if tested.output.lines().any(words) { RungVerdict::Passed } else { RungVerdict::Doubtful }
             }
+            // fence_pve 4.12 crashes on the numbers of guests. Fencing does not use the list.
+            _ if tested.output.contains("TypeError") => RungVerdict::Doubtful,
             _ => RungVerdict::Failed,
         },
         Rung::WrongPlug => match tested.code {

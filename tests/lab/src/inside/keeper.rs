@@ -195,6 +195,10 @@ impl Keeper {
                 self.host(*host)?.freeze(true)?;
                 shared.switch.hang(*host, true)?;
             }
+            Request::Pause { host } => {
+                self.host(*host)?.pause()?;
+                shared.switch.hang(*host, true)?;
+            }
             Request::Unhang { host } => {
                 shared.switch.hang(*host, false)?;
                 self.host(*host)?.freeze(false)?;
@@ -349,6 +353,7 @@ fn describe(request: &Request) -> String {
         Request::Freeze { host } => format!("{} frozen", name(host)),
         Request::Thaw { host } => format!("{} thawed", name(host)),
         Request::Hang { host } => format!("{} hung", name(host)),
+        Request::Pause { host } => format!("{} paused", name(host)),
         Request::Unhang { host } => format!("{} no longer hung", name(host)),
         Request::Cut { host, nics, how: Some(Cut::Carrier) } => {
             format!("{} cable pulled: {}", name(host), devices(nics))

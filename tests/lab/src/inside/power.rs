@@ -57,6 +57,8 @@ struct State {
     /// systemd has finished booting.
     booted: bool,
     frozen: bool,
+    /// The last freeze includes the watchdog.
+    paused: bool,
     boots: u32,
     /// Why the last boot failed.
     failure: Option<String>,
@@ -162,8 +164,17 @@ impl Power {
             bail!("{} has no power", plan::host_name(self.host));
         }
         cgroup::freeze(&self.group, frozen)?;
-        state.frozen = frozen;
+        (state.frozen, state.paused) = (frozen, false);
         Ok(())
+    }
+
+    pub(super) fn pause(&self) -> Result<()> {
+        self.freeze(true).map(|()| self.state().paused = true)
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        let state = self.state();
+        state.frozen && state.paused
     }
 
     /// The host's thread: boots, waits, cleans up, and boots again if the host asked for it.

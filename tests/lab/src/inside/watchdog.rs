@@ -2,7 +2,7 @@
 //! never the machine's own device.
 //!
 //! It behaves like a device with a fixed timeout: a write feeds it, a close after `V` stops it, and any other close
-//! feeds it once more. It keeps running while the host is frozen or hangs.
+//! feeds it once more. It keeps running while the host is frozen or hangs, but not while it is paused.
 
 use std::fs::{self, File};
 use std::io::Read as _;
@@ -60,6 +60,9 @@ fn run(mut fifo: File, path: &Path, power: &Arc<Power>, lab: &Arc<Shared>) -> Re
             Some(Err(_)) | None => {}
         }
         fed = fed.filter(|(_, boot)| power.init().is_some() && *boot == power.boots());
+        if power.is_paused() {
+            fed = fed.map(|(_, boot)| (Instant::now(), boot));
+        }
         if fed.take_if(|(at, _)| at.elapsed() >= Duration::from_secs(TIMEOUT_S)).is_some() {
             lab.event(&format!("{} watchdog: reset", plan::host_name(power.host)));
             power.off(lab)?;

@@ -24,7 +24,7 @@ const GUEST: &str = "<domain type='qemu'>
 ";
 
 /// Hosts are containers: they cannot confine a guest.
-const QEMU_CONF: &str = "security_driver = \"none\"\nnamespaces = []\ncgroup_controllers = []\nremember_owner = 0\n\
+pub(crate) const QEMU_CONF: &str = "security_driver = \"none\"\nnamespaces = []\ncgroup_controllers = []\nremember_owner = 0\n\
     user = \"root\"\ngroup = \"root\"\n";
 
 #[test]

@@ -1,6 +1,7 @@
 //! `ccs --setup`: from installed packages to a running cluster with fencing. It does only what the nodes lack, so it
 //! can be repeated.
 
+mod guests;
 mod review;
 mod wanted;
 
@@ -12,11 +13,10 @@ use shared::ids::ConfVersion;
 
 use self::review::{Review, with_fencing};
 use self::wanted::Wanted;
-use super::cluster::Nodes;
 use super::fault::Fault;
 use super::hosts::{extract_secrets, store_secrets};
 use super::options::Options;
-use super::remote::ask_password;
+use super::remote::{Remote, ask_password};
 use super::run::{block_on, start};
 use super::target::{Target, Terms, put_to_host};
 use super::{edit, witness, wording};
@@ -26,7 +26,13 @@ pub(super) fn run(options: &Options) -> Result<String, Fault> {
     if options.host.is_some() || options.file.is_some() || options.sync || options.activate || options.backup {
         return Err(Fault::usage("--setup connects to nodes=; leave out -h, -f, -b, --sync and --activate"));
     }
-    let mut wanted = Wanted::parse(&options.words)?;
+    let schema = match wanted::unlisted_agent(&options.words) {
+        Some((node, agent)) => {
+            Remote::of(options, &node).ok().and_then(|host| super::fence_secrets::schema(Some(&host), &agent))
+        }
+        None => None,
+    };
+    let mut wanted = Wanted::parse(&options.words, schema.as_ref())?;
     if let Some(user) = wanted.user_without_password() {
         let password = ask_password(&format!("Fence device: {user}'s"));
         let password = password.map_err(|_| Fault::new(format!("enter the password of {user}, or add password=")))?;
@@ -43,7 +49,7 @@ pub(super) fn run(options: &Options) -> Result<String, Fault> {
     }
     carry_out(options, &wanted, &review)
         .map_err(|fault| Fault::new(format!("{}\nTo finish the setup, repeat this command.", fault.text)))?;
-    summary(&review.nodes)
+    summary(&review)
 }
 
 /// Fencing comes last, so that a node that fails to start is not switched off.
@@ -67,7 +73,7 @@ fn carry_out(options: &Options, wanted: &Wanted, review: &Review) -> Result<(), 
     let source = target.read_without_draft()?;
     let present = Document::parse(&source.text).0;
     let Some(mut next) = with_fencing(wanted, &target, &present)? else { return Ok(()) };
-    let secrets = extract_secrets(&mut next);
+    let secrets = extract_secrets(&nodes.host, &mut next);
     review.remotes.iter().try_for_each(|remote| store_secrets(remote, &secrets))?;
     let version = ConfVersion(edit::version(&present)?.0.saturating_add(1));
     apply(&mut next, &Edit::SetVersion { version })?;
@@ -77,7 +83,7 @@ fn carry_out(options: &Options, wanted: &Wanted, review: &Review) -> Result<(), 
 }
 
 /// The state of the cluster, and each thing that a failover still needs with its command.
-fn summary(nodes: &Nodes) -> Result<String, Fault> {
+fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, Fault> {
     let conf = check_edits(&block_on(nodes.conf())?, &[])?;
     let view = block_on(async { Ok(nodes.view().await) })?;
     let (ccs, mut missing) = (format!("ccs -h {}", nodes.host.host), Vec::new());
@@ -86,14 +92,15 @@ fn summary(nodes: &Nodes) -> Result<String, Fault> {
         missing.push(format!("A second node. Add it with: {ccs} --addnode NODE"));
     } else if !unfenced.is_empty() {
         missing.push(format!(
-            "Fencing of {}: the services of a failed node stay down. Repeat this command with agent= or watchdog=1",
-            wording::list(unfenced)
+            "Fencing of {}: the services of a failed node stay down. Repeat this command with {}",
+            wording::list(unfenced),
+            proposal.map_or("agent= or watchdog=1".to_owned(), |row| format!("{} ({})", row.options, row.title))
         ));
     } else if conf.nodes.iter().any(|node| node.watchdog_method().is_none() && node.methods.len() == 1) {
         let witness = if shared::conf::watchdog::allows_two_quorums(&conf) { " witness=HOST" } else { "" };
-        missing.push(format!(
-            "A second fence method, in case the device fails with its node. Repeat this command with watchdog=1{witness}"
-        ));
+        let has_guests = conf.nodes.iter().any(|node| !node.hypervisors().is_empty());
+        let failure = if has_guests { "the host of a guest fails" } else { "the device fails with its node" };
+        missing.push(format!("A second fence method, in case {failure}. Repeat this command with watchdog=1{witness}"));
     }
     let problems = view.problems.iter().filter(|problem| problem.kind != Kind::NoFenceMethod);
     missing.extend(problems.map(|problem| match (problem.kind, &problem.advice) {

@@ -1,5 +1,6 @@
 //! What `ccs --setup` finds on the nodes, and what it would change. Changes nothing but the pairing.
 
+use management::setup::platforms::{self, PlatformRow};
 use management::setup::{fencing, witness};
 use management::wire::api::NodeReport;
 use procedures::join::CreateCluster;
@@ -9,6 +10,7 @@ use shared::conf::model::{Conf, Node};
 use shared::conf::{Document, Edit, Severity, declared, new_document, watchdog};
 use shared::ids::NodeName;
 
+use super::guests::Guests;
 use super::wanted::Wanted;
 use crate::ccs::cluster::Nodes;
 use crate::ccs::declared::keep_references;
@@ -29,6 +31,8 @@ pub(super) struct Review {
     pub(super) stopped: Vec<NodeName>,
     /// The witness, if the cluster lacks it.
     pub(super) witness: Option<String>,
+    /// What the nodes seem to be.
+    pub(super) proposal: Option<&'static PlatformRow>,
     changes_fencing: bool,
 }
 
@@ -54,16 +58,20 @@ impl Review {
         let document = Document::parse(text).0;
         let edits: Vec<Edit> = witness_edit.into_iter().chain(fencing_edits(wanted, &document)).collect();
         let planned = checked(text, &edits)?;
-        for remote in remotes.iter().filter(|_| wanted.watchdog || !wanted.devices.is_empty()) {
+        let mut machines = Vec::new();
+        for remote in &remotes {
             // The ricci of earlier releases does not report its hardware.
             if let Ok(hardware) = remote.call(calls::FENCE_HARDWARE, &()) {
                 refuse(wanted.misfits(&remote.host.as_str().into(), &hardware, watchdog::is_used(&conf)))?;
+                machines.push(hardware);
             }
         }
         if !wanted.devices.is_empty() {
+            let guests = Guests::list(&nodes.host, &wanted.devices);
+            guests.require_plugs()?;
             let creation = CreateCluster { nodes: wanted.nodes.clone() };
             let problems = block_on(async { Ok(creation.fencing_problems(&nodes, &planned).await) })?;
-            refuse(problems.iter().map(ToString::to_string).collect())?;
+            refuse(guests.explain(problems.iter().map(ToString::to_string).collect()))?;
         }
         let changes_fencing = with_fencing(wanted, &Target::Host(nodes.host.clone()), &document)?.is_some();
         Ok(Self {
@@ -72,6 +80,7 @@ impl Review {
             first_version: present.is_none().then_some(empty),
             stopped,
             witness,
+            proposal: platforms::proposal(machines.iter()),
             changes_fencing,
         })
     }

@@ -1,9 +1,11 @@
 //! The words of `ccs --setup`. Pure: words in, the wanted cluster out.
 
-use management::setup::fencing::{METHOD, PowerDevice};
+use management::setup::fencing::PowerDevice;
+use management::setup::platforms::{PowerAgent, add_defaults};
 use management::wire::api::FenceHardware;
 use shared::agents::fence_names::{is_known_argument, name_of_today};
-use shared::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
+use shared::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
+use shared::agents::metadata::AgentSchema;
 use shared::conf::edit::Attributes;
 use shared::conf::watchdog::parse_switch;
 use shared::ids::NodeName;
@@ -24,14 +26,19 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
-    pub(super) fn parse(words: &[String]) -> Result<Self, Fault> {
+    /// `schema`: that of the [`unlisted_agent`].
+    pub(super) fn parse(words: &[String], schema: Option<&AgentSchema>) -> Result<Self, Fault> {
         let Some((name, rest)) = words.split_first().filter(|(name, _)| !name.contains('=')) else {
             return Err(Fault::usage("--setup requires the name of the cluster, then nodes=NODE,NODE"));
         };
         let mut given = Attributes::new();
         for (key, value) in attributes(rest)? {
             let names = [name_of_today(&key), name_of_today(&key.to_ascii_lowercase())];
-            let known = names.into_iter().find(|name| OWN_OPTIONS.contains(&name.as_str()) || is_known_argument(name));
+            let known = names.into_iter().find(|name| {
+                OWN_OPTIONS.contains(&name.as_str())
+                    || is_known_argument(name)
+                    || schema.is_some_and(|it| it.parameter(name).is_some())
+            });
             let unknown = || Fault::usage(format!("{key}= is not an option of --setup or of a fence agent"));
             if given.insert(known.ok_or_else(unknown)?, value).is_some() {
                 return Err(Fault::usage(format!("{key}= is given twice")));
@@ -49,7 +56,7 @@ impl Wanted {
             return Err(Fault::usage("certificate= requires witness=HOST"));
         }
         let devices = match (agent, given.keys().next()) {
-            (Some(agent), _) => devices(&agent, &nodes, given)?,
+            (Some(agent), _) => devices(&agent, schema, &nodes, given)?,
             (None, Some(key)) => return Err(Fault::usage(format!("{key}= requires agent=, such as fence_ipmilan"))),
             (None, None) => Vec::new(),
         };
@@ -65,7 +72,14 @@ impl Wanted {
             format!("the address for {other} is that of the board in {node}; ip= has the order of nodes=")
         });
         let lacking = (self.watchdog && !has_watchdogs && !hardware.has_watchdog).then(|| {
-            format!("{node} has no usable watchdog; add one, or leave watchdog= out and see --addwatchdog in ccs(8)")
+            let why = hardware
+                .watchdog_problem
+                .iter()
+                .map(|[cause, remedy]| format!(". {cause}. {remedy}"))
+                .collect::<String>();
+            format!(
+                "{node} has no usable watchdog; add one, or leave watchdog= out and see --addwatchdog in ccs(8){why}"
+            )
         });
         swapped.chain(lacking).collect()
     }
@@ -95,42 +109,55 @@ fn per_node<'a>(key: &str, text: Option<&'a str>, nodes: &[NodeName]) -> Result<
     Err(Fault::usage(format!("{key}= needs one value for each of the {} nodes, in their order", nodes.len())))
 }
 
-fn devices(agent: &str, nodes: &[NodeName], mut login: Attributes) -> Result<Vec<PowerDevice>, Fault> {
-    let agent = format!("fence_{}", agent.trim().to_ascii_lowercase().trim_start_matches("fence_"));
-    if !switches_power(&agent) {
+fn agent_name(typed: &str) -> String {
+    format!("fence_{}", typed.trim().to_ascii_lowercase().trim_start_matches("fence_"))
+}
+
+/// The first node and the agent, if the tables lack that agent or one of the options.
+pub(super) fn unlisted_agent(words: &[String]) -> Option<(String, String)> {
+    let pairs = words.iter().filter_map(|word| word.split_once('='));
+    let given = Attributes::from_iter(pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.to_owned())));
+    let (node, agent) = (*list("nodes", given.get("nodes")?).ok()?.first()?, agent_name(given.get("agent")?));
+    let is_listed = |key: &String| OWN_OPTIONS.contains(&key.as_str()) || is_known_argument(key);
+    (fence_target(&agent).is_none() || !given.keys().all(is_listed)).then(|| (node.to_owned(), agent))
+}
+
+fn devices(
+    agent: &str,
+    schema: Option<&AgentSchema>,
+    nodes: &[NodeName],
+    mut login: Attributes,
+) -> Result<Vec<PowerDevice>, Fault> {
+    let agent = agent_name(agent);
+    let Some(PowerAgent { has_plugs, needs_address }) = PowerAgent::of(&agent, schema) else {
+        let is_missing = schema.is_none() && fence_target(&agent).is_none();
+        let install = if is_missing { "install it on the nodes, or " } else { "" };
         return Err(Fault::usage(format!(
-            "{agent} is not known to switch power; leave agent= out, and add the device later with --addfencedev"
+            "{agent} is not known to switch power; {install}leave agent= out, and add the device later with --addfencedev"
         )));
-    }
-    // Current boards accept only IPMI 2.0, which the other IPMI agents use by default.
-    if agent == "fence_ipmilan" {
-        login.entry("lanplus".to_owned()).or_insert_with(|| "1".to_owned());
-    }
-    let with = |attributes: &Attributes, key: &str, value: &str| -> Attributes {
-        attributes.clone().into_iter().chain([(key.to_owned(), value.to_owned())]).collect()
     };
+    add_defaults(&agent, &mut login);
     let (addresses, plugs) = (login.remove("ip"), login.remove("plug"));
-    if fence_target(&agent) == Some(FenceTarget::Board) {
+    if !has_plugs {
         if plugs.is_some() {
             return Err(Fault::usage(format!("{agent} has no plug=; each node has a board with its own ip=")));
         }
+        let with = |ip: &str| login.clone().into_iter().chain([("ip".to_owned(), ip.to_owned())]).collect();
         let boards = nodes.iter().zip(per_node("ip", addresses.as_deref(), nodes)?);
-        return Ok(boards.map(|(node, ip)| PowerDevice::board(node, &agent, with(&login, "ip", ip))).collect());
+        return Ok(boards.map(|(node, ip)| PowerDevice::board(node, &agent, with(ip))).collect());
     }
-    let plugs = nodes.iter().cloned().zip(per_node("plug", plugs.as_deref(), nodes)?);
-    let plugs: Vec<_> = plugs.map(|(node, plug)| (node, with(&Attributes::new(), "plug", plug))).collect();
-    let device = |name, attributes, nodes| PowerDevice { name, agent: agent.clone(), attributes, nodes };
-    match addresses.as_deref().map(|text| list("ip", text)).transpose()?.as_deref() {
-        None if needs_address(&agent) => Err(Fault::usage(format!("{agent} requires ip=ADDRESS"))),
-        None => Ok(vec![device(METHOD.to_owned(), login, plugs)]),
-        Some([ip]) => Ok(vec![device(METHOD.to_owned(), with(&login, "ip", ip), plugs)]),
-        Some(_) => {
-            let own = plugs.into_iter().zip(per_node("ip", addresses.as_deref(), nodes)?);
-            Ok(own
-                .map(|(plug, ip)| device(format!("{METHOD}-{}", plug.0), with(&login, "ip", ip), vec![plug]))
-                .collect())
-        }
-    }
+    // The review lists the guests to choose from.
+    let plugs = if plugs.is_none() && switches_guests(&agent) {
+        Vec::new()
+    } else {
+        per_node("plug", plugs.as_deref(), nodes)?
+    };
+    let addresses = match addresses.as_deref().map(|text| list("ip", text)).transpose()? {
+        None if needs_address => return Err(Fault::usage(format!("{agent} requires ip=ADDRESS"))),
+        Some(several) if several.len() > 1 => per_node("ip", addresses.as_deref(), nodes)?,
+        one => one.unwrap_or_default(),
+    };
+    Ok(PowerDevice::with_plugs(&agent, &login, nodes, &addresses, &plugs))
 }
 
 #[cfg(test)]
@@ -142,7 +169,7 @@ mod tests {
     use super::*;
 
     fn parse(line: &str) -> Result<Wanted, Fault> {
-        Wanted::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>())
+        Wanted::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>(), None)
     }
 
     /// Each device of each node with its arguments, after the edits have run twice.
@@ -195,7 +222,11 @@ mod tests {
         let wanted = parse("c nodes=a,b agent=fence_ipmilan ip=x,y watchdog=1").unwrap();
         let misfits = |board: Option<&str>, has_watchdog| {
             wanted
-                .misfits(&"a".into(), &FenceHardware { board: board.map(str::to_owned), has_watchdog }, false)
+                .misfits(
+                    &"a".into(),
+                    &FenceHardware { board: board.map(str::to_owned), has_watchdog, ..FenceHardware::default() },
+                    false,
+                )
                 .concat()
         };
         assert_eq!(misfits(Some("x"), true) + &misfits(None, true), "");

@@ -1,10 +1,13 @@
-//! One GET request of HTTP/1.1 (RFC 9112). Redirects are not followed.
+//! One request of HTTP/1.1 (RFC 9112). Redirects are not followed.
 
 use std::net::IpAddr;
 
 use shared::conf::client_check::{ClientCheck, parse_statuses};
 use shared::sentence;
+use shared::sentence::Sentence;
 use tokio::io::{AsyncReadExt as _, BufReader};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
 
 use super::{Fault, Wire, quote, read_line, send};
 
@@ -43,11 +46,24 @@ pub(super) async fn get(check: &ClientCheck, mut wire: Wire) -> Result<(), Fault
         return Err(Fault::error(sentence!("HTTP status {status}", status = quote(head.line.as_bytes()))));
     }
     let Some(text) = check.attribute("text") else { return Ok(()) };
-    if String::from_utf8_lossy(&read_body(&mut wire, &head).await?).contains(text) {
+    if String::from_utf8_lossy(&read_body(&mut wire, &head, BODY_BYTES_MAX).await?).contains(text) {
         Ok(())
     } else {
         Err(Fault::error(sentence!("the page does not contain “{text}”", text = quote(text.as_bytes()))))
     }
+}
+
+/// Sends a complete request to an API. Returns the status and the body.
+pub(crate) async fn call(
+    stream: TlsStream<TcpStream>,
+    request: &str,
+    bytes_max: u64,
+) -> Result<(u16, Vec<u8>), Sentence> {
+    let mut wire: Wire = Box::new(stream);
+    send(&mut wire, request.as_bytes()).await.map_err(|error| Fault::from(error).text)?;
+    let mut wire = BufReader::new(wire);
+    let head = read_head(&mut wire).await.map_err(|fault| fault.text)?;
+    Ok((head.status, read_body(&mut wire, &head, bytes_max).await.map_err(|fault| fault.text)?))
 }
 
 fn host(check: &ClientCheck) -> String {
@@ -77,17 +93,17 @@ async fn read_head(wire: &mut BufReader<Wire>) -> Result<Head, Fault> {
     Err(Fault::other_protocol("HTTP"))
 }
 
-async fn read_body(wire: &mut BufReader<Wire>, head: &Head) -> Result<Vec<u8>, Fault> {
+async fn read_body(wire: &mut BufReader<Wire>, head: &Head, bytes_max: u64) -> Result<Vec<u8>, Fault> {
     let mut body = Vec::new();
     if matches!(head.status, 204 | 304) {
         return Ok(body);
     }
     if !head.is_chunked {
-        let read = wire.take(head.length.unwrap_or(u64::MAX).min(BODY_BYTES_MAX)).read_to_end(&mut body).await;
+        let read = wire.take(head.length.unwrap_or(u64::MAX).min(bytes_max)).read_to_end(&mut body).await;
         // Many servers end a page by closing the connection without the last message of TLS.
         return if body.is_empty() { Ok(read.map(|_| body)?) } else { Ok(body) };
     }
-    let mut left = BODY_BYTES_MAX;
+    let mut left = bytes_max;
     loop {
         let line = read_line(wire).await?;
         let size = u64::from_str_radix(line.split(';').next().unwrap_or_default().trim(), 16);

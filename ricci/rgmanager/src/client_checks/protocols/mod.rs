@@ -3,11 +3,11 @@
 mod database_login;
 mod dns;
 mod greetings;
-mod http;
+pub(crate) mod http;
 mod mysql;
 mod postgresql;
 mod program;
-mod tls;
+pub(crate) mod tls;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

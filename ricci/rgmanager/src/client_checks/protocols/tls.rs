@@ -26,12 +26,12 @@ fn failed(error: impl std::fmt::Display) -> Fault {
 }
 
 /// Accepts any certificate, as database clients do by default.
-fn unverified() -> Result<ClientConfig, rustls::Error> {
+pub(crate) fn unverified() -> Result<ClientConfig, rustls::Error> {
     Ok(pinning::client(Trust::Any(Arc::default()))?.with_no_client_auth())
 }
 
 /// Blocks while it reads the system's certificate authorities.
-fn verified() -> Result<ClientConfig, rustls::Error> {
+pub(crate) fn verified() -> Result<ClientConfig, rustls::Error> {
     static KEPT: Mutex<Option<(Instant, Arc<Verifier>)>> = Mutex::new(None);
     let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
     let verifier = match kept.clone().filter(|(read, _)| read.elapsed() < AUTHORITIES_LIFE) {

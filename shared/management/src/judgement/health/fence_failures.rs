@@ -26,6 +26,11 @@ pub(super) fn explain(run: &FenceDeviceRun, address: Option<&String>) -> AgentFa
         sentence!("{device} was not used: {line}.", device, line)
     } else if has(&["connect/login"]) || (is_board && has(&["plug status"])) {
         sentence!("{device} does not answer, or rejects the login.", device)
+    } else if run.left_guest_on() {
+        sentence!(
+            "{device} did not stop the guest. It may be locked, or the user may lack the right to stop it.",
+            device
+        )
     } else if has(&["waiting to power"]) {
         sentence!("{device} did not switch the node in time.", device)
     } else if has(&SILENT) {

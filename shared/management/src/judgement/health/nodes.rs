@@ -160,7 +160,10 @@ fn remaining_method(node: &NodeStatus, fencing: &FencingStatus) -> Option<Senten
     let method = fencing.method.as_ref().filter(|method| **method != failed.method)?;
     let proof = node.fence_proofs.iter().find(|proof| proof.method == *method)?;
     let is_untried = proof.verdict != FenceVerdict::Disproved && proof.at.is_none_or(|at| at < fencing.since);
-    is_untried.then(|| sentence!("No action needed yet: the cluster tries the fence method {method}.", method))
+    // A watchdog leaves no record of a failed attempt.
+    let is_first_round = fencing.attempt as usize <= node.fence_proofs.len();
+    (is_untried && is_first_round)
+        .then(|| sentence!("No action needed yet: the cluster tries the fence method {method}.", method))
 }
 
 /// Only the quorum device can have the missing votes if all nodes are online.

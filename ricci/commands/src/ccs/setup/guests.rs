@@ -1,0 +1,49 @@
+//! What the hypervisors of `ccs --setup` report about their guests.
+
+use management::setup::fencing::PowerDevice;
+use management::setup::guests::{Guest, GuestList, GuestQuery};
+use shared::agents::fence_targets::switches_guests;
+
+use crate::ccs::fault::Fault;
+use crate::ccs::remote::Remote;
+
+pub(super) struct Guests<'a>(Vec<(&'a PowerDevice, GuestList)>);
+
+impl<'a> Guests<'a> {
+    /// The ricci of earlier releases has no list.
+    pub(super) fn list(host: &Remote, devices: &'a [PowerDevice]) -> Self {
+        let lists = devices.iter().filter(|device| switches_guests(&device.agent)).map(|device| {
+            let query = GuestQuery { agent: device.agent.clone(), attributes: device.attributes.clone() };
+            (device, host.call(calls::FENCE_GUESTS, &query).unwrap_or_default())
+        });
+        Self(lists.collect())
+    }
+
+    /// Without `plug=`, lists the guests to choose from.
+    pub(super) fn require_plugs(&self) -> Result<(), Fault> {
+        let nodes = || self.0.iter().flat_map(|(device, list)| device.nodes.iter().map(move |node| (node, list)));
+        if nodes().all(|((_, own), _)| own.contains_key("plug")) {
+            return Ok(());
+        }
+        let named: Option<Vec<&str>> = nodes().map(|((node, _), list)| Some(list.named(node)?.plug.as_str())).collect();
+        let proposal = named.map(|plugs| format!("; by their names: plug={}", plugs.join(","))).unwrap_or_default();
+        let first = format!("plug= needs the guest of each node, in their order{proposal}");
+        Err(Fault::usage(self.explain(vec![first]).join("\n")))
+    }
+
+    /// Adds the causes of failed queries, and the missing rights, which no query reveals.
+    pub(super) fn explain(&self, mut problems: Vec<String>) -> Vec<String> {
+        let has_failed = !problems.is_empty();
+        for (device, list) in &self.0 {
+            let cause = list.problem.as_ref().filter(|_| has_failed).map(ToString::to_string);
+            problems.extend(cause.filter(|cause| !problems.iter().any(|known| known.contains(cause))));
+            if has_failed && !list.guests.is_empty() {
+                let labels = Vec::from_iter(list.guests.iter().map(Guest::label)).join(", ");
+                problems.push(format!("the login of {} sees these guests: {labels}", device.name));
+            }
+            let plugs = device.nodes.iter().filter_map(|(_, own)| own.get("plug"));
+            problems.extend(plugs.filter_map(|plug| list.missing_right(plug)).map(|it| it.text()));
+        }
+        problems
+    }
+}

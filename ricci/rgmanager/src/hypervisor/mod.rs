@@ -1,0 +1,76 @@
+//! What a hypervisor reports about its guests: the power of a lost one, their hosts, and a list to choose from. Nothing
+//! here switches power; that is left to the fence agents.
+
+mod inventory;
+mod power;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use shared::agents::fence_arguments::PROXMOX;
+use shared::conf::model::{Conf, FenceInstance};
+use shared::conf::watchdog::parse_switch;
+use shared::ids::NodeId;
+use tokio::sync::watch;
+
+pub use self::inventory::{guests, untrusted_certificate};
+pub(crate) use self::power::guest_power;
+use crate::fence::FenceAgents;
+
+/// Guests migrate.
+const HOSTS_EVERY: Duration = Duration::from_secs(5 * 60);
+/// Failed logins can lock an account.
+const AFTER_FAILURE: Duration = Duration::from_secs(3600);
+
+fn is_on(device: &FenceInstance, switch: &str) -> bool {
+    device.argument(switch).and_then(parse_switch) == Some(true)
+}
+
+fn uses_tls(device: &FenceInstance) -> bool {
+    matches!(device.agent.as_str(), PROXMOX | "fence_redfish")
+        || ["ssl", "ssl_secure", "ssl_insecure"].iter().any(|switch| is_on(device, switch))
+}
+
+/// The host and the port to which the agent connects.
+fn endpoint(device: &FenceInstance) -> Option<(&str, u16)> {
+    let port = device.argument("ipport").and_then(|port| port.parse().ok()).unwrap_or(match device.agent.as_str() {
+        "fence_virt" | "fence_xvm" => return None,
+        PROXMOX => 8006,
+        "fence_virsh" | "fence_vbox" | "fence_vmware" => 22,
+        "fence_nutanix_ahv" => 9440,
+        _ if uses_tls(device) => 443,
+        _ => 80,
+    });
+    Some((device.argument("ip")?.trim_matches(['[', ']']), port))
+}
+
+/// Reports the host of each guest until the driver ends.
+pub(crate) async fn watch_hosts(
+    agents: FenceAgents,
+    mut confs: watch::Receiver<Option<Arc<Conf>>>,
+    report: impl Fn(BTreeMap<NodeId, String>),
+) {
+    let devices_of = |conf: &Option<Arc<Conf>>| -> Vec<(NodeId, FenceInstance)> {
+        let nodes = conf.iter().flat_map(|conf| &conf.nodes);
+        nodes.filter_map(|node| Some((node.id, (*node.hypervisors().first()?).clone()))).collect()
+    };
+    loop {
+        let devices = devices_of(&confs.borrow());
+        let (mut lists, mut hosts) = (BTreeMap::new(), BTreeMap::new());
+        for (node, device) in &devices {
+            if !lists.contains_key(&device.device) {
+                let arguments = agents.resolve(device.arguments.clone()).await.unwrap_or_default().arguments;
+                let list = guests(&FenceInstance { arguments, ..device.clone() }).await;
+                lists.insert(device.device.clone(), list.and_then(Result::ok).unwrap_or_default());
+            }
+            let own = lists[&device.device].iter().find(|guest| Some(guest.plug.as_str()) == device.argument("plug"));
+            hosts.extend(own.and_then(|guest| Some((*node, guest.host.clone()?))));
+        }
+        let pause = if lists.values().any(Vec::is_empty) { AFTER_FAILURE } else { HOSTS_EVERY };
+        report(hosts);
+        if let Ok(Err(_)) = tokio::time::timeout(pause, confs.wait_for(|conf| devices_of(conf) != devices)).await {
+            return;
+        }
+    }
+}

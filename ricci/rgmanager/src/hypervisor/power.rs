@@ -1,0 +1,58 @@
+//! Tells a dead hypervisor from one that gives no answer. Fence agents report both with the same message.
+
+use std::time::Duration;
+
+use engine::GuestPower;
+use shared::agents::fence_arguments::PROXMOX;
+use shared::conf::model::FenceInstance;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use crate::fence::{FenceAction, FenceAgents};
+
+const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+/// How agents without an address report that nothing responds.
+const SILENCE: [&str; 4] = ["timed out", "no route to host", "unreachable", "connection refused"];
+
+/// The answer of the hypervisors of one guest.
+pub(crate) async fn guest_power(agents: &FenceAgents, devices: &[FenceInstance]) -> GuestPower {
+    let answers = futures_util::future::join_all(devices.iter().map(|device| query(agents, device))).await;
+    answers.into_iter().max().unwrap_or(GuestPower::Refused)
+}
+
+async fn query(agents: &FenceAgents, device: &FenceInstance) -> GuestPower {
+    let (code, output) = run(agents, device, FenceAction::Status).await;
+    let is_gone = match code {
+        Some(0) => return GuestPower::On,
+        Some(2) => true,
+        // The login has worked. The agent has no list exactly if a host of the Proxmox cluster does not respond;
+        // otherwise a right is missing, or the guest is not where cluster.conf says.
+        Some(_) if device.agent == PROXMOX && output.contains("plug status") => {
+            run(agents, device, FenceAction::List).await.1.contains("list option is not working")
+        }
+        _ if super::endpoint(device).is_none() => SILENCE.iter().any(|words| output.contains(words)),
+        _ => is_unreachable(agents, device).await.unwrap_or(false),
+    };
+    if is_gone { GuestPower::Gone } else { GuestPower::Refused }
+}
+
+async fn run(agents: &FenceAgents, device: &FenceInstance, action: FenceAction) -> (Option<i32>, String) {
+    let mut device = device.clone();
+    device.arguments.retain(|(name, _)| !matches!(name.as_str(), "quiet" | "verbose" | "verbose_level"));
+    let run = agents.run(&[device], action, CancellationToken::new()).await.pop();
+    run.map(|run| (run.code, run.output.to_lowercase())).unwrap_or_default()
+}
+
+/// `None` if the address of the device is unknown.
+async fn is_unreachable(agents: &FenceAgents, device: &FenceInstance) -> Option<bool> {
+    let arguments = agents.resolve(device.arguments.clone()).await.ok()?.arguments;
+    let device = FenceInstance { arguments, ..device.clone() };
+    let addresses: Vec<_> = timeout(CONNECT_LIMIT, lookup_host(super::endpoint(&device)?)).await.ok()?.ok()?.collect();
+    for address in addresses {
+        if let Ok(Ok(_)) = timeout(CONNECT_LIMIT, TcpStream::connect(address)).await {
+            return Some(false);
+        }
+    }
+    Some(true)
+}

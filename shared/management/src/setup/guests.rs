@@ -1,0 +1,59 @@
+//! The guests of a hypervisor, and whether its login can fence them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use shared::conf::edit::Attributes;
+use shared::conf::qdevice::is_same_host;
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::Sentence;
+
+/// A fence device whose guests a node is to list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GuestQuery {
+    pub agent: String,
+    pub attributes: Attributes,
+}
+
+/// What the login of a fence device can see.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GuestList {
+    pub guests: Vec<Guest>,
+    /// Why there is no list.
+    pub problem: Option<Sentence>,
+}
+
+/// A virtual machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct Guest {
+    /// What the fence agent calls it.
+    pub plug: String,
+    pub name: String,
+    pub host: Option<String>,
+    /// The right that the login is known to lack for switching it.
+    pub missing_right: Option<String>,
+}
+
+impl Guest {
+    /// `101 (db1, pve1)`.
+    pub fn label(&self) -> String {
+        let details = [&self.name].into_iter().chain(&self.host).filter(|it| !it.is_empty() && **it != self.plug);
+        let details: Vec<&str> = details.map(String::as_str).collect();
+        if details.is_empty() { self.plug.clone() } else { format!("{} ({})", self.plug, details.join(", ")) }
+    }
+}
+
+impl GuestList {
+    /// The only guest with the name of a node.
+    pub fn named(&self, node: &NodeName) -> Option<&Guest> {
+        let is_named = |guest: &&Guest| [&guest.name, &guest.plug].iter().any(|it| is_same_host(it, node.as_str()));
+        let mut found = self.guests.iter().filter(is_named);
+        found.next().filter(|_| found.next().is_none())
+    }
+
+    /// Why the login could query a guest, but not fence it.
+    pub fn missing_right(&self, plug: &str) -> Option<Sentence> {
+        let right = self.guests.iter().find(|guest| guest.plug == plug)?.missing_right.as_ref()?;
+        Some(sentence!("the user of the fence device cannot stop guest {plug}; give it the right {right}", plug, right))
+    }
+}

@@ -1,0 +1,240 @@
+//! From fresh hosts to a failover, as the page of each platform says. The agents are the distribution's; the hypervisor
+//! is on one more host: a mock, sushy-tools or libvirt.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+
+use std::time::Duration;
+
+use lab::{BMC_PASSWORD, BMC_USER, LabOptions, Nic, wait_for};
+
+use crate::fresh::Fresh;
+
+const PASSWORD: &str = "first-pw-7Kq";
+/// The agents give up after 3 s, which a busy machine exceeds.
+const PATIENCE: &str = "shell_timeout=20 login_timeout=20";
+const CERTIFICATE: &str = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mock \
+    -keyout key.pem -out cert.pem";
+
+fn on_hypervisor(fresh: &Fresh, line: &str) -> String {
+    fresh.sh(fresh.nodes + 1, &format!("cd /srv && {line}"))
+}
+
+/// Also returns the options for the address and the login.
+fn guests(nodes: usize) -> (Fresh, String) {
+    let fresh = Fresh::boot(
+        nodes,
+        LabOptions::hosts(nodes + 1).file("/srv/mock.py", include_str!("hypervisor_mock.py"), 0o644),
+    );
+    let ip = Nic::Management.address(nodes + 1);
+    let mock = format!("systemd-run -d -u mock python3 mock.py {ip} {nodes} {BMC_USER} {BMC_PASSWORD}");
+    on_hypervisor(
+        &fresh,
+        &format!("systemctl stop corosync ricci && echo {PASSWORD} > password && {CERTIFICATE} && {mock}"),
+    );
+    fresh.shows(nodes + 1, "ss -ltn", ":8006");
+    (fresh, format!("ip={ip} username=fence@pve password={PASSWORD} {PATIENCE}"))
+}
+
+/// Three guests of Proxmox with watchdogs, and a service on node1.
+fn guests_with_watchdogs(options: &str) -> Fresh {
+    let (fresh, login) = guests(3);
+    let device = format!("agent=fence_pve {login} plug=101,102,103 ssl_insecure=1 pve_node_auto=1 power_timeout=5");
+    fresh.sh(1, &fresh.setup(&format!("{device} watchdog=1 {options}")));
+    fresh.sh(1, "ccs --settotem token=5000");
+    fresh.add_web();
+    fresh.wait_armed();
+    fresh
+}
+
+/// Pauses node1 for longer than the wait for its watchdog, 22 s.
+fn pause_owner(fresh: &Fresh, reason: &str) {
+    fresh.lab.pause(1).unwrap();
+    fresh.shows(2, "journalctl -u rgmanager", "Fencing node1");
+    let second = wait_for("a second owner", Duration::from_secs(35), || fresh.served_by());
+    assert!(second.is_err(), "the service runs beside the paused node1\n{}", fresh.logs());
+    fresh.shows(2, "journalctl -u rgmanager", reason);
+    fresh.shows(2, "clustat --problems", "fence_ack_manual node1");
+}
+
+#[test]
+fn paused_and_locked_guest_is_fenced_neither_by_its_watchdog_nor_by_a_reset() {
+    let fresh = guests_with_watchdogs("method=cycle");
+    on_hypervisor(&fresh, "touch locked-1");
+    pause_owner(&fresh, "its hypervisor reported it as on");
+    on_hypervisor(&fresh, "rm locked-1");
+    fresh.wait_served(|host| host != 1);
+    let requests = on_hypervisor(&fresh, "journalctl -u mock");
+    assert!(requests.contains("101/status/stop") && !requests.contains("status/reset"), "{requests}");
+
+    // Only the reboot of a guest proves its watchdog.
+    fresh.lab.power_on(1).unwrap();
+    fresh.wait_armed();
+    let boot = fresh.lab.boot_id(1).unwrap();
+    fresh.sh(2, "fence_node -w node1");
+    assert_ne!(fresh.lab.boot_id(1).unwrap(), boot);
+}
+
+#[test]
+fn watchdog_counts_for_a_dead_host_and_not_after_a_refused_login() {
+    let fresh = guests_with_watchdogs("");
+    assert!(!fresh.run(2, "clustat --survival").1.contains("If the host of"));
+    on_hypervisor(&fresh, "echo changed > password");
+    pause_owner(&fresh, "its hypervisor refused the query");
+    fresh.lab.power_off(1).unwrap();
+    on_hypervisor(&fresh, &format!("touch dead-host1 && echo {PASSWORD} > password"));
+    let owner = fresh.wait_served(|host| host != 1);
+
+    // The dead host is the one that the device names.
+    fresh.lab.power_on(1).unwrap();
+    fresh.wait_armed();
+    fresh.lab.power_off(4).unwrap();
+    fresh.lab.power_off(owner).unwrap();
+    fresh.wait_served(|host| host != owner);
+}
+
+#[test]
+fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
+    let (fresh, login) = guests(2);
+    let setup = |options: &str| fresh.setup(&format!("agent=fence_pve {login} {options}"));
+    fresh.refuses(1, &setup("plug=101,102 pve_node_auto=1 ssl_insecure=0"), "set ssl_insecure=1");
+    fresh.refuses(1, &setup("ssl_insecure=1").replace(PASSWORD, "wrong"), "rejects the login");
+    fresh.refuses(1, &setup("ssl_insecure=1"), "by their names: plug=101,102");
+    fresh.refuses(1, &setup("ssl_insecure=1 plug=101,109"), "101 (node1, host1), 102 (node2, host2)");
+    on_hypervisor(&fresh, "touch audit-only one-host");
+    fresh.refuses(1, &setup("ssl_insecure=1 plug=101,102"), "VM.PowerMgmt");
+    on_hypervisor(&fresh, "rm audit-only");
+    let said = fresh.sh(1, &setup("ssl_insecure=1 plug=101,102"));
+    assert!(said.contains("the host of a guest fails. Repeat this command with watchdog=1 witness="), "{said}");
+    fresh.add_web();
+    fresh.shows(2, "clustat --survival", "If the host of node1, node2 fails, web stays down");
+    fresh.sh(1, "ccs -h node1 --runfencetest node2");
+
+    // As an earlier release may have left it.
+    let edit = |script: &str| {
+        fresh.sh(1, &format!("ccs --getconf | sed '{script}' > /tmp/c && ccs -f /tmp/c --incversion && ccs -h node1 -f /tmp/c --setconf"))
+    };
+    edit(r#"s/ssl_insecure="1"/ssl_insecure="0"/; s/pve_node_auto="1"//"#);
+    fresh.shows(1, "clustat --problems", "fails with ssl_insecure turned off");
+    edit(r#"s/ssl_insecure="0"/ssl_insecure="1"/"#);
+    fresh.shows(1, "clustat --problems | grep -q ssl_insecure || echo solved", "solved");
+
+    fresh.lab.power_off(1).unwrap();
+    fresh.wait_served(|host| host == 2);
+}
+
+#[test]
+fn vmware_is_set_up_and_survives_a_power_cut() {
+    let (fresh, login) = guests(2);
+    let setup = |options: &str| fresh.setup(&format!("agent=fence_vmware_rest {login} {options}"));
+    fresh.refuses(1, &setup(""), "set ssl_insecure=1");
+    fresh.refuses(1, &setup("ssl_insecure=1"), "node1 (esx1), node2 (esx2)");
+    fresh.sh(1, &setup("ssl_insecure=1 plug=node1,node2"));
+    fresh.add_web();
+    fresh.shows(2, "clustat --survival", "If the host of node1 fails, web stays down");
+    fresh.lab.power_off(1).unwrap();
+    fresh.wait_served(|host| host == 2);
+}
+
+#[test]
+fn agent_that_no_table_lists_is_set_up_and_its_secret_is_kept() {
+    let fresh = Fresh::boot(2, LabOptions::hosts(2));
+    // fence_ipmilan under another name, with one more option.
+    let option = r#"all_opt["pin"] = dict(getopt=":", longopt="pin", help="--pin=[pin]", shortdesc="Password of the plug", required="0", order=1)"#;
+    let script = format!(r#"s/^\tdefine_new_opts()/&; device_opt.append("pin"); {option}/"#);
+    for host in [1, 2] {
+        fresh.sh(host, &format!("cd /usr/sbin && sed '{script}' fence_ipmilan > fence_plug && chmod +x fence_plug"));
+    }
+    let login =
+        format!("ip={},{} username={BMC_USER} password={BMC_PASSWORD}", lab::bmc_address(1), lab::bmc_address(2));
+    let setup = fresh.setup(&format!("agent=fence_plug {login} lanplus=1 cipher=3 pin=canary-1"));
+    fresh.refuses(1, &format!("{setup} pinn=1"), "pinn= is not an option");
+    fresh.sh(1, &setup);
+    assert!(
+        fresh.sh(1, &setup).contains("No change.") && !fresh.sh(1, "cat /etc/cluster/cluster.conf").contains("canary")
+    );
+    fresh.sh(1, "ccs --getconf | sed 's/lanplus=/method=\"cycle\" &/' > /tmp/cycle");
+    fresh.shows(1, "ccs_config_validate -f /tmp/cycle", "fence_plug does not verify that method cycle has reset node1");
+    let devices = ["plug pin", "absent api_token", "gone token", "ipmilan hexadecimal_kg"];
+    fresh.sh(1, "ccs -f /tmp/c --createcluster c");
+    for (number, device) in devices.iter().enumerate() {
+        fresh.sh(1, &format!("ccs -f /tmp/c --addfencedev d{number} agent=fence_{device}=canary-2"));
+    }
+    let listed = fresh.sh(1, "ccs -f /tmp/c --lsfencedev && ccs -f /tmp/c --export");
+    assert!(listed.contains("pin=(secret)") && !listed.contains("canary"), "{listed}");
+    fresh.add_web();
+    fresh.lab.hang(1).unwrap();
+    fresh.wait_served(|host| host == 2);
+}
+
+/// The command that switches the lab's host behind a board; the address and `chassis power VERB` follow.
+fn ipmitool() -> String {
+    format!("ipmitool -I lanplus -C 3 -U {BMC_USER} -P {BMC_PASSWORD} -H")
+}
+
+/// Installs sushy-tools once, and returns its folder.
+fn sushy_tools() -> std::path::PathBuf {
+    let script = "test -d sushy/sushy_tools || { /usr/bin/python3 -m venv sushy-pip && \
+        sushy-pip/bin/pip install --quiet --target sushy sushy-tools==2.2.0; }";
+    let folder = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
+    std::fs::create_dir_all(folder).unwrap();
+    assert!(std::process::Command::new("sh").args(["-c", script]).current_dir(folder).status().unwrap().success());
+    folder.join("sushy")
+}
+
+#[test]
+fn redfish_is_set_up_and_survives_a_power_cut() {
+    let fresh = Fresh::boot(2, LabOptions::hosts(3).bind(sushy_tools(), "/opt/sushy"));
+    on_hypervisor(&fresh, CERTIFICATE);
+    for node in [1, 2] {
+        let conf = format!(
+            "import os\nfrom sushy_tools.emulator.resources.systems.fakedriver import FakeDriver\n\
+             FakeDriver._send_external_notification = lambda _, it: \
+             it['pending_power'] or os.system('{} {} chassis power ' + it['power_state'].lower())\n\
+             SUSHY_EMULATOR_STATE_DIR = '/srv/state{node}'\nSUSHY_EMULATOR_FAKE_SYSTEMS = [dict(name='node', nics=[], \
+             uuid='27946b59-9e44-4fa7-8e91-f3527a1ef094', power_state='On', external_notifier=True)]\n",
+            ipmitool(),
+            lab::bmc_address(node)
+        );
+        fresh.lab.put(3, format!("/srv/{node}.conf"), conf, 0o644).unwrap();
+        let emulator = "systemd-run -d -E PYTHONPATH=/opt/sushy python3 /opt/sushy/bin/sushy-emulator --fake -p 443";
+        let own = format!("-i 10.78.0.5{node} --config /srv/{node}.conf --ssl-certificate cert.pem --ssl-key key.pem");
+        on_hypervisor(&fresh, &format!("ip addr add 10.78.0.5{node}/24 dev eth2 && {emulator} {own}"));
+        fresh.shows(3, "ss -ltn; journalctl -n 20 -u 'run-*'", &format!("10.78.0.5{node}:443 "));
+    }
+    let setup = fresh.setup("agent=fence_redfish ip=10.78.0.51,10.78.0.52 username=admin password=any");
+    fresh.refuses(1, &format!("{setup} ssl_insecure=0"), "set ssl_insecure=1");
+    fresh.sh(1, &format!("{setup} ssl_insecure=1"));
+    fresh.add_web();
+    fresh.lab.power_off(1).unwrap();
+    fresh.wait_served(|host| host == 2);
+    fresh.shows(1, "systemctl is-active -q rgmanager && echo back", "back");
+}
+
+/// Each node has a domain of its name, which stays paused, and whose end cuts the power of the node.
+#[test]
+fn libvirt_is_set_up_and_survives_a_power_cut() {
+    let hook = format!("#!/bin/sh\n[ \"$2\" != stopped ] || {} 10.78.0.10${{1#node}} chassis power off\n", ipmitool());
+    let options = LabOptions::hosts(3).with_libvirt().unwrap().file("/etc/libvirt/hooks/qemu", hook, 0o755);
+    let fresh = Fresh::boot(2, options.file("/etc/libvirt/qemu.conf", crate::guests::QEMU_CONF, 0o600));
+    on_hypervisor(&fresh, "systemctl start ssh && mkdir -p /root/.ssh");
+    for node in [1, 2] {
+        let domain = format!(
+            "<domain type='qemu'><name>node{node}</name><memory>16384</memory><os><type>hvm</type></os></domain>"
+        );
+        on_hypervisor(
+            &fresh,
+            &format!("echo \"{domain}\" > d.xml && virsh define d.xml && virsh start --paused node{node}"),
+        );
+        let key = fresh.sh(node, "ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/fence && cat /root/.ssh/fence.pub");
+        on_hypervisor(&fresh, &format!("echo '{key}' >> /root/.ssh/authorized_keys"));
+    }
+    let setup =
+        fresh.setup(&format!("agent=fence_virsh ip=node3 username=root identity_file=/root/.ssh/fence {PATIENCE}"));
+    fresh.refuses(1, &setup, "by their names: plug=node1,node2");
+    fresh.refuses(1, &format!("{setup} plug=node1,gone missing_as_off=0"), "existing name");
+    fresh.sh(1, &format!("{setup} plug=node1,node2"));
+    fresh.add_web();
+    fresh.shows(2, "clustat --survival", "If the host of node1, node2 fails, web stays down");
+    on_hypervisor(&fresh, "virsh destroy node1");
+    fresh.wait_served(|host| host == 2);
+}
