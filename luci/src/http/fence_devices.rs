@@ -127,9 +127,8 @@ pub(super) async fn create_form(
         let installed = app.agent_choices(&known.cluster, AgentClass::Fence).await?;
         return render(&FenceAgentsPage { shell, head, agents: FENCE_AGENTS, installed });
     }
-    // The agent's default is IPMI 1.5, which current boards reject.
-    let lanplus = (agent == "fence_ipmilan").then(|| ("lanplus".to_owned(), "1".to_owned()));
-    let proposed = Attributes::from_iter(lanplus);
+    let mut proposed = Attributes::new();
+    management::setup::platforms::add_defaults(&agent, &mut proposed);
     render(&device_page(&app, who, known, (None, &agent), (String::new(), &proposed), Default::default()).await?)
 }
 

@@ -1,20 +1,23 @@
-//! One form for the fencing of all nodes: their management boards with one login, the watchdog behind them, and a test.
+//! One form for the fencing of all nodes: what they are, their devices with one login,
+//! the watchdog behind them, and a test.
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
+use axum::extract::{Query, State};
 use backend::app::conf::Current;
 use backend::app::setup::check_host_name;
 use backend::app::{App, AppError, FieldError, Who};
 use backend::repo::clusters::Cluster;
 use management::setup::fencing::{self, PowerDevice};
+use management::setup::platforms::{NodePlatform, PLATFORMS, PlatformRow, add_defaults, proposal};
 use procedures::fence_test::Depth;
+use serde::Deserialize;
 use shared::agents::sbd;
 use shared::conf::edit::{Attributes, Edit};
 use shared::conf::model::{Conf, Node};
 use shared::conf::watchdog;
 use shared::sentence;
-use views::fence_devices::setup::{AGENTS, BoardRow, FenceSetupPage, IPMI, login_fields, options_of};
+use views::fence_devices::setup::{BoardRow, FenceSetupPage, login_fields, options_of};
 use views::form_errors::FormErrors;
 
 use super::conf::{frame, known};
@@ -22,6 +25,7 @@ use super::error::PageError;
 use super::fenced_nodes::{self, has_no_device};
 use super::forms::Fields;
 use super::pages::{Page, at, render};
+use super::parts::fence_plugs::{PlugForm, power_agents};
 use super::session::Posted;
 use super::submit::respond;
 
@@ -38,11 +42,29 @@ fn address_field(node: &Node) -> String {
     format!("address-{}", node.name)
 }
 
+/// The answer to "What are your nodes?".
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Choice {
+    nodes: String,
+    agent: String,
+}
+
+impl Choice {
+    fn row(&self) -> Option<&'static PlatformRow> {
+        PLATFORMS.iter().find(|row| row.key == self.nodes)
+    }
+}
+
+fn names(conf: &Conf) -> Vec<shared::ids::NodeName> {
+    unfenced(conf).map(|node| node.name.clone()).collect()
+}
+
 async fn page(
     app: &App,
     who: Who,
     cluster: &Cluster,
-    sent: Option<&Fields>,
+    (choice, sent, plugs): (&Choice, Option<&Fields>, Option<PlugForm>),
     errors: FormErrors,
 ) -> Result<FenceSetupPage, PageError> {
     let known = known(app, &who, &cluster.name).await?;
@@ -56,12 +78,30 @@ async fn page(
     let without_watchdog = Vec::from_iter(lacking).join(", ");
     let has_watchdogs = without_watchdog.is_empty() && hardware.len() == conf.nodes.len();
     let text = |name: &str| sent.map(|fields| fields.text(name).to_owned()).unwrap_or_default();
-    let [login, options] = login_fields(text);
+    let proposed = proposal(hardware.values());
+    let platform = choice.row().or(proposed.filter(|_| sent.is_none())).unwrap_or(&PLATFORMS[0]);
+    let plugs = match plugs {
+        None => PlugForm::new(app, cluster, (platform, &choice.agent), names(conf)).await?,
+        read => read,
+    };
+    let (places, lists_guests) = plugs.as_ref().map(|it| (it.places(), it.lists_guests())).unwrap_or_default();
+    let (agent, [login, options]) =
+        plugs.map_or_else(|| (text("agent"), login_fields(text)), |it| (it.agent, [it.login, it.options]));
+    let problems = hardware.values().filter_map(|it| it.watchdog_problem.clone());
+    let watchdog_problems = problems.map(|[cause, remedy]| (cause.into(), remedy.into())).collect();
+    let installed =
+        if platform.platform == NodePlatform::Switch { power_agents(app, cluster).await? } else { Vec::new() };
     let (shell, head) = frame(app, who, cluster, "fence-devices").await?;
     Ok(FenceSetupPage {
         root: at(cluster, ""),
         base: known.base(),
-        agent: text("agent"),
+        platform,
+        proposed: proposed.map_or("", |row| row.key),
+        installed,
+        places,
+        lists_guests,
+        watchdog_problems,
+        agent,
         login,
         options,
         boards: unfenced(conf).map(row).collect(),
@@ -75,8 +115,8 @@ async fn page(
     })
 }
 
-pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
-    render(&page(&app, who, &cluster, None, FormErrors::default()).await?)
+pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster, Query(choice): Query<Choice>) -> Page {
+    render(&page(&app, who, &cluster, (&choice, None, None), FormErrors::default()).await?)
 }
 
 /// The attributes that all devices share.
@@ -95,8 +135,7 @@ fn read_login(fields: &Fields, agent: &str, wrong: &mut Vec<FieldError>) -> Attr
     }
     attributes.insert("username".into(), fields.text("a-username").into());
     attributes.insert("password".into(), fields.raw("a-password").into());
-    // The other IPMI agents use IPMI 2.0 by default.
-    attributes.extend((agent == IPMI).then(|| ("lanplus".to_owned(), "1".to_owned())));
+    add_defaults(agent, &mut attributes);
     attributes
 }
 
@@ -114,11 +153,9 @@ fn check_addresses(fields: &Fields, conf: &Conf, wrong: &mut Vec<FieldError>) {
     }
 }
 
-/// A device for each node that has none, as its first method, and the watchdog as the last method of every node.
-fn edits(current: &Current, fields: &Fields) -> Result<Vec<Edit>, AppError> {
-    let conf = current.loaded.conf.as_ref();
-    let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
-    let agent = AGENTS.into_iter().find(|agent| *agent == fields.text("agent"));
+/// A board for each node that has no device.
+fn boards(conf: &Conf, fields: &Fields) -> Result<Vec<PowerDevice>, AppError> {
+    let agent = PLATFORMS[0].agents.iter().copied().find(|agent| *agent == fields.text("agent"));
     let agent = agent.ok_or_else(|| AppError::field("agent", "choose the type of the boards"))?;
     let mut wrong = Vec::new();
     let login = read_login(fields, agent, &mut wrong);
@@ -131,21 +168,42 @@ fn edits(current: &Current, fields: &Fields) -> Result<Vec<Edit>, AppError> {
         attributes.insert("ip".into(), fields.text(&address_field(node)).into());
         PowerDevice::board(&node.name, agent, attributes)
     };
+    Ok(unfenced(conf).map(board).collect())
+}
+
+/// The devices become the first method of their nodes, and the watchdog the last method of every node.
+fn edits(current: &Current, fields: &Fields, devices: &[PowerDevice]) -> Result<Vec<Edit>, AppError> {
+    let conf = current.loaded.conf.as_ref();
+    let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
     let watchdog = (fields.checked("watchdog") && is_watchdog_free(conf)).then(Attributes::new);
-    Ok(fencing::edits(&current.loaded.document, &Vec::from_iter(unfenced(conf).map(board)), watchdog.as_ref()))
+    Ok(fencing::edits(&current.loaded.document, devices, watchdog.as_ref()))
 }
 
 pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let conf = known(&app, &who, &cluster.name).await?.conf;
+    let choice = Choice { nodes: fields.text("nodes").to_owned(), agent: fields.text("agent").to_owned() };
+    let mut plugs =
+        PlugForm::new(&app, &cluster, (choice.row().unwrap_or(&PLATFORMS[0]), &choice.agent), names(&conf)).await?;
+    let devices = match &mut plugs {
+        Some(form) => Box::pin(form.read(&app, &cluster, &fields)).await.transpose(),
+        None => Some(boards(&conf, &fields)),
+    };
+    let shown = (&choice, Some(&fields), plugs);
+    let Some(devices) = devices else {
+        return render(&Box::pin(page(&app, who, &cluster, shown, FormErrors::default())).await?);
+    };
     let result = async {
-        let conf = known(&app, &who, &cluster.name).await?.conf;
+        let devices = devices?;
         let nodes: Vec<String> = unfenced(&conf).map(|node| node.name.to_string()).collect();
         let message = sentence!("fencing of {nodes} set up", nodes = nodes.join(", "));
-        let done = app.change_conf(&who, &cluster, fields.base()?, &message, |current| edits(current, &fields)).await?;
+        let done = app
+            .change_conf(&who, &cluster, fields.base()?, &message, |current| edits(current, &fields, &devices))
+            .await?;
         // With services, a power cycle needs its own confirmation.
         let depth =
             if fields.checked("power") && conf.services.is_empty() { Depth::EveryMethod } else { Depth::Checks };
         Ok(fenced_nodes::test(&app, &who, &cluster, (&nodes, depth), (sentence!("Fencing set up"), done)).await)
     };
     let next = Box::pin(result).await;
-    respond(&app, who, next, |who, errors| page(&app, who, &cluster, Some(&fields), errors)).await
+    respond(&app, who, next, |who, errors| page(&app, who, &cluster, shown, errors)).await
 }

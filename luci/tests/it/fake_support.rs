@@ -7,6 +7,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use management::formats::masking::Mask;
 use management::formats::period::Period;
+use management::setup::guests::{Guest, GuestList, GuestQuery};
 use management::wire::api::{FenceHardware, FileSystem, path};
 use management::wire::bundle::{BundleFile, BundlePart};
 use management::wire::logs::{LINES_MAX, LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
@@ -19,6 +20,7 @@ use super::{NodeState, Server, World, no_path};
 pub(super) fn routes() -> Router<Server> {
     Router::new()
         .route(path::FENCE_HARDWARE, get(fence_hardware))
+        .route(path::FENCE_GUESTS, post(guests))
         .route(path::USAGE, get(usage))
         .route(path::LOGS, post(logs))
         .route(path::BUNDLE, post(bundle))
@@ -27,7 +29,28 @@ pub(super) fn routes() -> Router<Server> {
 /// node3 has no watchdog, and cannot read its board.
 async fn fence_hardware(State(server): State<Server>) -> Json<FenceHardware> {
     let has_both = server.name != "node3";
-    Json(FenceHardware { board: has_both.then(|| server.name.replace("node", "192.0.2.")), has_watchdog: has_both })
+    Json(FenceHardware {
+        board: has_both.then(|| server.name.replace("node", "192.0.2.")),
+        has_watchdog: has_both,
+        ..FenceHardware::default()
+    })
+}
+
+/// A hypervisor with a self-signed certificate, whose login cannot stop the fourth guest.
+async fn guests(Json(query): Json<GuestQuery>) -> Json<GuestList> {
+    if !query.attributes.contains_key("ssl_insecure") {
+        return Json(GuestList {
+            guests: Vec::new(),
+            problem: Some(shared::sentence!("the certificate is not trusted")),
+        });
+    }
+    let guest = |n| Guest {
+        plug: format!("10{n}"),
+        name: format!("node{n}"),
+        host: Some("pve1".into()),
+        missing_right: (n == 4).then(|| "VM.PowerMgmt".into()),
+    };
+    Json(GuestList { guests: (1..=4).map(guest).collect(), problem: None })
 }
 
 /// A line of a unit in the journal.

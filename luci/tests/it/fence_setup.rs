@@ -62,3 +62,54 @@ async fn watchdog_comes_behind_the_boards() {
     let is_behind = |node: &shared::conf::model::Node| node.methods.len() == 2 && node.methods[1].is_watchdog();
     assert!(conf.nodes.iter().all(is_behind), "{}", stage.conf("node1"));
 }
+
+#[tokio::test]
+async fn guests_are_listed_proposed_by_name_and_need_the_right_to_be_stopped() {
+    let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
+    for (key, words) in [("plain", "Add watchdog"), ("libvirt", "Address of its host"), ("vmware", "List guests")] {
+        let page = stage.browser.get(&format!("{FORM}?nodes={key}")).await.text();
+        assert!(page.contains("What are your nodes?") && page.contains(words), "{page}");
+    }
+    let mut fields =
+        vec![("nodes", "proxmox"), ("a-ip", "pve1"), ("a-username", "fence@pve"), ("a-password", "sesame")];
+    assert!(stage.browser.submit(FORM, FORM, &fields).await.text().contains("certificate is not trusted"));
+    fields.push(("a-ssl_insecure", "1"));
+    let listed = stage.browser.submit(FORM, FORM, &fields).await;
+    assert!(
+        listed.text().contains("104 (node4, pve1)") && listed.body.contains("value=\"102\" selected"),
+        "{}",
+        listed.body
+    );
+    assert!(!listed.body.contains("sesame") && !stage.conf("node1").contains("fence_pve"));
+    fields.extend([("a-plug-node1", "101"), ("a-plug-node2", "102")]);
+    let with = |third| [&fields[..], &[("a-plug-node3", third)]].concat();
+    assert!(stage.browser.submit(FORM, FORM, &with("104")).await.text().contains("VM.PowerMgmt"));
+    stage.done(FORM, FORM, &with("103")).await;
+    let conf = shared::conf::load_view(&stage.conf("node1")).expect("valid");
+    let device = &conf.nodes[2].methods[0].devices[0];
+    assert_eq!(["ip", "plug", "pve_node_auto"].map(|it| device.argument(it)), ["pve1", "103", "1"].map(Some));
+}
+
+#[tokio::test]
+async fn smart_plugs_of_an_unknown_agent_are_set_up_from_its_metadata() {
+    let parameters = [("ip", "Address"), ("plug", "Outlet"), ("pin", "Password of the plug")].map(|(name, text)| {
+        format!("<parameter name='{name}' required='1'><content type='string'/><shortdesc lang='en'>{text}</shortdesc></parameter>")
+    });
+    let actions = ["on", "off", "reboot", "status"].map(|name| format!("<action name='{name}'/>")).concat();
+    let metadata = format!(
+        "<resource-agent name='fence_plug'><parameters>{}</parameters><actions>{actions}</actions></resource-agent>",
+        parameters.concat()
+    );
+    let fake = Fake::new();
+    fake.change(|world| world.fence_agents.insert("fence_plug".into(), metadata));
+    let mut stage = stage(fake, &["node1", "node2"]).await;
+    stage.fake.change(|world| world.nodes.values_mut().for_each(|node| node.secrets = Some([].into())));
+    let form = format!("{FORM}?nodes=switch&agent=fence_plug");
+    stage.browser.wait_for(&form, "selected>fence_plug").await;
+    let login = [("nodes", "switch"), ("agent", "fence_plug"), ("a-pin", "sesame")];
+    let places = [("a-ip-node1", "plug1"), ("a-plug-node1", "0"), ("a-ip-node2", "plug2"), ("a-plug-node2", "0")];
+    assert_eq!(stage.browser.submit(&form, FORM, &login).await.status, StatusCode::UNPROCESSABLE_ENTITY);
+    stage.done(&form, FORM, &[&login[..], &places].concat()).await;
+    let text = stage.conf("node1");
+    assert!(text.contains("ip=\"plug2\"") && text.contains("pin=\"secret:") && !text.contains("sesame"), "{text}");
+}

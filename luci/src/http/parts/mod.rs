@@ -6,6 +6,7 @@ pub(super) mod drills;
 pub(super) mod events;
 pub(super) mod fence_key;
 pub(super) mod fence_methods;
+pub(super) mod fence_plugs;
 pub(super) mod fence_tests;
 pub(super) mod guide;
 pub(super) mod logs;

@@ -2,18 +2,19 @@
 
 use askama::Template;
 use backend::language::filters;
+use management::setup::platforms::{NodePlatform, PLATFORMS, PlatformRow};
+use shared::agents::metadata::{AgentSchema, Given, Parameter};
 use shared::conf::edit::Attributes;
+use shared::sentence::Text;
 
 use super::agents::{FENCE_FIELDS, fence_agent};
 use crate::Shell;
 use crate::fields::{Field, field};
 use crate::form_errors::FormErrors;
 use crate::head::HeadPanel;
+use crate::schema_form::{Drawing, language_of_agents};
 
-pub const IPMI: &str = "fence_ipmilan";
 const REDFISH: &str = "fence_redfish";
-/// The agents of management boards that need only an address and a login.
-pub const AGENTS: [&str; 6] = [IPMI, "fence_idrac", "fence_ilo4", "fence_ilo5", "fence_imm", REDFISH];
 
 const IPMI_OPTIONS: &[&str] = &["cipher", "privlvl"];
 const REDFISH_OPTIONS: &[&str] = &["ssl_insecure"];
@@ -34,6 +35,35 @@ pub fn login_fields(value: impl Fn(&str) -> String) -> [Vec<Field>; 2] {
     [vec![named("login", "username"), named("passwd", "password")], options.collect()]
 }
 
+/// The same for a hypervisor, without values.
+pub fn hypervisor_fields(platform: NodePlatform) -> [Vec<Field>; 2] {
+    let named = |(label, name, required): (&str, &str, bool)| Field {
+        name: name.to_owned(),
+        hides_name: label != name,
+        ..field(FENCE_FIELDS, label, &Attributes::new(), required)
+    };
+    let user = ("login", "username", true);
+    let login = match platform {
+        NodePlatform::Libvirt => vec![user, ("passwd", "password", false), ("identity_file", "identity_file", false)],
+        _ => vec![("ipaddr", "ip", true), user, ("passwd", "password", true), ("ssl_insecure", "ssl_insecure", false)],
+    };
+    let options = ["ipport", "login_timeout", "shell_timeout", "power_timeout"].map(|name| named((name, name, false)));
+    [login.into_iter().map(named).collect(), options.into()]
+}
+
+/// The same for any agent, from its metadata. Each node has its own fields for the address and the plug.
+pub fn agent_fields(schema: &AgentSchema) -> [Vec<Field>; 2] {
+    let attributes = &Attributes::new();
+    let drawing = Drawing { schema, attributes, elsewhere: &[], language: language_of_agents(), kind: None };
+    let shared = schema
+        .parameters
+        .iter()
+        .filter(|it| it.given == Given::Once && !it.deprecated && !matches!(it.name.as_str(), "ip" | "ipaddr"));
+    let (login, options): (Vec<&Parameter>, _) =
+        shared.partition(|it| it.required || it.secret || it.name == "username");
+    [login, options].map(|list| list.into_iter().map(|it| drawing.field(it, &it.name)).collect())
+}
+
 /// A node without a fence device.
 #[derive(Debug)]
 pub struct BoardRow {
@@ -51,6 +81,17 @@ pub struct FenceSetupPage {
     pub head: HeadPanel,
     pub root: String,
     pub base: String,
+    pub platform: &'static PlatformRow,
+    /// The key of the platform that the nodes detect.
+    pub proposed: &'static str,
+    /// The installed agents that switch power, if the platform has none of its own.
+    pub installed: Vec<String>,
+    /// The address and the plug of each node, unless it has a board.
+    pub places: Vec<(String, Vec<Field>)>,
+    /// The next step lists the guests.
+    pub lists_guests: bool,
+    /// Cause and remedy for each node without a watchdog.
+    pub watchdog_problems: Vec<(Text, Text)>,
     pub agent: String,
     pub login: Vec<Field>,
     pub options: Vec<Field>,
@@ -66,15 +107,34 @@ pub struct FenceSetupPage {
 }
 
 impl FenceSetupPage {
+    fn platforms(&self) -> &'static [PlatformRow] {
+        &PLATFORMS
+    }
+
+    fn has_guests(&self) -> bool {
+        matches!(self.platform.platform, NodePlatform::Proxmox | NodePlatform::Vmware | NodePlatform::Libvirt)
+    }
+
     fn agents(&self) -> Vec<(&'static str, &'static str, bool)> {
-        AGENTS.into_iter().filter_map(fence_agent).map(|it| (it.agent, it.title, it.agent == self.agent)).collect()
+        self.platform
+            .agents
+            .iter()
+            .copied()
+            .filter_map(fence_agent)
+            .map(|it| (it.agent, it.title, it.agent == self.agent))
+            .collect()
     }
 
     /// The errors that no field of the form shows.
     fn other_errors(&self) -> FormErrors {
         let has_field = |name: &str| {
             self.boards.iter().any(|board| board.field == name)
-                || self.login.iter().chain(&self.options).any(|field| field.id() == name)
+                || self
+                    .login
+                    .iter()
+                    .chain(&self.options)
+                    .chain(self.places.iter().flat_map(|(_, fields)| fields))
+                    .any(|field| field.id() == name)
         };
         FormErrors(self.errors.0.iter().filter(|(name, _)| !has_field(name)).cloned().collect())
     }
