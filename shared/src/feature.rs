@@ -69,6 +69,8 @@ pub enum Feature {
     GuestFencing,
     /// Leases and waits of watchdogs follow the timeouts that corosync runs with.
     RunningTimes,
+    /// `work_interruption` of `<totem>`.
+    NetworkWork,
     /// A service leaves a node on which it fails at once, which its domain no longer has, or on which a `<together>`
     /// partner cannot start.
     RecoveryMoves,
@@ -116,7 +118,7 @@ impl Feature {
             | Self::RecoveryMoves
             | Self::WeightedTargets
             | Self::Prerequisites => 9,
-            Self::KeptTimeline | Self::SkippedContainers | Self::GuestFencing | Self::RunningTimes => 10,
+            Self::KeptTimeline | Self::SkippedContainers | Self::GuestFencing | Self::RunningTimes | Self::NetworkWork => 10,
         }
     }
 
@@ -150,6 +152,9 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     }
     if !Feature::Watchdog.is_in(protocol) && crate::conf::watchdog::is_used(conf) {
         return Some(Requirement { attribute: crate::conf::watchdog::AGENT, feature: Feature::Watchdog });
+    }
+    if !Feature::NetworkWork.is_in(protocol) && conf.totem.work.is_some() {
+        return Some(Requirement { attribute: crate::conf::network_work::INTERRUPTION, feature: Feature::NetworkWork });
     }
     if !Feature::WeightedTargets.is_in(protocol) && conf.connectivity.targets.iter().any(|it| it.weight.is_some()) {
         return Some(Requirement { attribute: "weight", feature: Feature::WeightedTargets });

@@ -171,7 +171,7 @@ pub struct Detection {
 
 impl Detection {
     pub fn new(conf: &Conf, nodes: &[(NodeName, Option<&Pauses>)]) -> Self {
-        let Advice { longest, days, verdict } = advise(conf.totem.token_ms, nodes);
+        let Advice { longest, days, verdict } = advise(conf.totem.usual_token_ms(), nodes);
         let detection_ms = detection_ms(conf);
         let noticed = sentence!("A failed node is noticed after about {time} s.", time = seconds(detection_ms));
         let pause = longest.as_ref().map(|(longest, node)| match days {

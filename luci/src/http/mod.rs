@@ -37,6 +37,7 @@ mod login;
 mod logs;
 mod maintenance;
 mod metrics;
+mod network_work;
 mod nodes;
 mod notifications;
 mod overview;
@@ -352,6 +353,8 @@ fn configuration_pages() -> Vec<Route> {
         get("/clusters/{cluster}/fence-devices/{name}", Rule::Cluster(VIEWER), fence_devices::show_device),
         post("/clusters/{cluster}/fence-devices/{name}", Rule::Cluster(ADMINISTRATOR), fence_devices::edit),
         post("/clusters/{cluster}/fence-devices/{name}/delete", Rule::Cluster(ADMINISTRATOR), fence_devices::delete),
+        get("/clusters/{cluster}/network-work", Rule::Cluster(ADMINISTRATOR), network_work::form),
+        post("/clusters/{cluster}/network-work", Rule::Cluster(ADMINISTRATOR), network_work::set),
         get("/clusters/{cluster}/witness", Rule::Cluster(ADMINISTRATOR), witness::form),
         post("/clusters/{cluster}/witness", Rule::Cluster(ADMINISTRATOR), witness::set),
         get("/clusters/{cluster}/witness/remove", Rule::Cluster(ADMINISTRATOR), witness::remove_form),

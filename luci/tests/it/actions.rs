@@ -1292,6 +1292,8 @@ const ELSEWHERE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/back-up",
     "/clusters/{cluster}/services/{service}/restore",
     "/clusters/{cluster}/services/{service}/test-restore",
+    // `network_work`.
+    "/clusters/{cluster}/network-work",
     // `witness` here, and `quorum_device` on hosts.
     "/clusters/{cluster}/witness",
     "/clusters/{cluster}/witness/remove",

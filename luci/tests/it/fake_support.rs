@@ -8,7 +8,7 @@ use axum::{Json, Router};
 use management::formats::masking::Mask;
 use management::formats::period::Period;
 use management::setup::guests::{Guest, GuestList, GuestQuery};
-use management::wire::api::{FenceHardware, FileSystem, path};
+use management::wire::api::{FenceHardware, FileSystem, RunningTimes, path};
 use management::wire::bundle::{BundleFile, BundlePart};
 use management::wire::logs::{LINES_MAX, LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
 use management::wire::usage::{LinkLatency, Load, NodeUsage};
@@ -21,6 +21,7 @@ pub(super) fn routes() -> Router<Server> {
     Router::new()
         .route(path::FENCE_HARDWARE, get(fence_hardware))
         .route(path::FENCE_GUESTS, post(guests))
+        .route(path::COROSYNC_TIMES, get(times))
         .route(path::USAGE, get(usage))
         .route(path::LOGS, post(logs))
         .route(path::BUNDLE, post(bundle))
@@ -51,6 +52,11 @@ async fn guests(Json(query): Json<GuestQuery>) -> Json<GuestList> {
         missing_right: (n == 4).then(|| "VM.PowerMgmt".into()),
     };
     Json(GuestList { guests: (1..=4).map(guest).collect(), problem: None })
+}
+
+async fn times(State(server): State<Server>) -> Json<RunningTimes> {
+    let text = server.fake.change(|world| world.nodes[&server.name].conf.clone()).expect("a configuration");
+    Json(RunningTimes { token_ms: load_view(&text).expect("valid").totem.token_ms })
 }
 
 /// A line of a unit in the journal.

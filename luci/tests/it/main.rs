@@ -41,6 +41,7 @@ mod logs;
 mod maintenance;
 mod manual;
 mod metrics;
+mod network_work;
 mod notifications;
 mod offers;
 mod overview;

@@ -39,6 +39,7 @@ pub mod maintenance;
 pub mod matrix;
 pub mod moves;
 pub mod named;
+pub mod network_work;
 pub mod node_row;
 pub mod nodes;
 pub mod notifications;

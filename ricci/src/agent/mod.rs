@@ -15,6 +15,7 @@ mod clock;
 pub mod commands;
 mod conf;
 mod corosync_key;
+mod corosync_times;
 mod detach;
 mod diagnosis;
 mod fence_key;

@@ -239,6 +239,7 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::PACKAGES, "Whether package updates are allowed, and the latest one.", packages::state),
         route(calls::UPDATE_PACKAGES, "Update all packages of this node.", packages::update).status(202),
         route(calls::TEST_FENCE, "Run a fence agent without switching power.", handlers::test_fence),
+        route(calls::COROSYNC_TIMES, "The timeouts that corosync runs with.", super::corosync_times::show),
         route(calls::FENCE_HARDWARE, "The management board and the watchdog of this node.", fence_test::hardware),
         route(calls::FENCE_GUESTS, "The guests that a fence device can switch.", fence_test::guests),
         route(calls::TEST_WATCHDOG, "Reset another node with its watchdog.", fence_test::test_watchdog),

@@ -253,6 +253,7 @@ async fn the_openapi_document_has_every_path() {
         path::OPENAPI,
         path::BACKUP_INSPECTION,
         path::BACKUP_WORK,
+        path::COROSYNC_TIMES,
         path::FENCE_HARDWARE,
         path::FENCE_GUESTS,
         path::WATCHDOG_TEST,

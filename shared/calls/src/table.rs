@@ -131,6 +131,8 @@ pub const SECRET_NAMES: Call<(), api::SecretNames> = Call::new(Get, path::SECRET
 pub const SECRET: Call<(), api::Secret> = Call::new(Get, path::SECRET).to("store passwords");
 pub const PUT_SECRET: Call<api::Secret, ()> = Call::new(Put, path::SECRET).to("store passwords");
 pub const DELETE_SECRET: Call<(), ()> = Call::new(Delete, path::SECRET).to("store passwords");
+pub const COROSYNC_TIMES: Call<(), api::RunningTimes> =
+    Call::new(Get, path::COROSYNC_TIMES).to("prepare for work on the network");
 pub const COROSYNC_KEY: Call<(), api::CorosyncKey> = Call::new(Get, path::COROSYNC_KEY);
 pub const PUT_COROSYNC_KEY: Call<api::CorosyncKey, ()> =
     Call::new(Put, path::COROSYNC_KEY).within(WITH_SYSTEMD_S).patient();

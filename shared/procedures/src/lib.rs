@@ -32,6 +32,7 @@ pub mod join;
 pub mod keepalived;
 pub mod leave;
 pub mod maintenance;
+pub mod network_work;
 pub mod rehearsal;
 pub mod restore;
 pub mod rolling_restart;
@@ -70,6 +71,7 @@ plans! {
     Restore(restore::Restore) is Restore,
     Rehearsal(rehearsal::Rehearsal) is Rehearse,
     Drill(drill::Drill) is Drill,
+    NetworkWork(network_work::NetworkWork) is NetworkWork,
     Witness(witness::Witness) is Witness,
     TakeOver(take_over::TakeOver) is TakeOver,
     HandBack(hand_back::HandBack) is HandBack,
@@ -99,6 +101,7 @@ named! {
         Restore = "restore",
         Rehearse = "rehearse",
         Drill = "drill",
+        NetworkWork = "network-work",
         Witness = "witness",
         TakeOver = "take-over",
         HandBack = "hand-back",

@@ -147,7 +147,7 @@ fn render_totem(text: &mut String, conf: &Conf, options: &RenderOptions) {
     if let Some(join) = conf.totem.join_ms {
         let _ = writeln!(text, "    join: {join}");
     }
-    if let Some(retransmits) = conf.totem.token_retransmits_before_loss
+    if let Some(retransmits) = conf.totem.retransmits()
         && conf.totem.token_ms / (u64::from(retransmits) + 1) >= TOKEN_RETRANSMIT_MS_MIN
     {
         let _ = writeln!(text, "    token_retransmits_before_loss_const: {retransmits}");
@@ -175,7 +175,7 @@ fn render_link(text: &mut String, conf: &Conf, number: u32) {
     let pongs = pong_count.map(u64::from).filter(|count| *count > 0).unwrap_or(PONG_COUNT);
     let (interval, timeout) = match (ping_interval_ms, ping_timeout_ms) {
         (Some(interval), Some(timeout)) => (interval, timeout),
-        _ => (conf.totem.token_ms / (pongs * 2), conf.totem.token_ms / pongs),
+        _ => (conf.totem.usual_token_ms() / (pongs * 2), conf.totem.usual_token_ms() / pongs),
     };
     let interval = interval.clamp(PING_INTERVAL_MS_MIN, TIME_MS_LARGEST);
     let timeout = timeout.clamp(2 * PING_INTERVAL_MS_MIN, TIME_MS_LARGEST);

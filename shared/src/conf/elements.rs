@@ -477,6 +477,8 @@ pub const ELEMENTS: &[Element] = &[
                 "Passive: use the working link with the highest priority. Active: use both links at once.",
             )
             .default("passive"),
+            number("work_interruption", "Planned work on the network: the longest interruption, in seconds."),
+            number("work_until", "The planned end of that work, in seconds since 1970."),
             unused("secauth", Values::OnOff("on", "off"), ENCRYPTED),
             unused("keyfile", Values::Path, ENCRYPTED),
             unused("fail_recv_const", Values::Text, TUNED),

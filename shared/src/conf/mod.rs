@@ -30,6 +30,7 @@ pub mod ldirectord;
 pub mod links;
 pub mod logging;
 pub mod model;
+pub mod network_work;
 pub mod overlap;
 mod parse;
 pub mod placement;

@@ -73,8 +73,10 @@ pub struct Cman {
 /// `<totem>`. Times in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totem {
-    /// Default 10000 as in RHEL 6 (rhel6.md#configuration-defaults).
+    /// Default 10000 as in RHEL 6 (rhel6.md#configuration-defaults). Includes the time for `work`.
     pub token_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub work: Option<super::network_work::Work>,
     /// As written; `corosync::consensus_ms` returns the value that applies.
     pub consensus_ms: Option<u64>,
     pub join_ms: Option<u64>,

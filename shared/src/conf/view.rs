@@ -18,6 +18,7 @@ use super::model::{
     ActionOverride, Cman, Conf, Domain, FenceDaemon, FenceDevice, FenceInstance, FenceMethod, GlobalResource,
     Isolation, LinkMode, LinkSettings, Node, Recovery, Resource, Rm, Service, Totem,
 };
+use super::network_work::{self, Work};
 use super::placement::{self, APART, PREFER, REQUIRE, ServiceRules, Size, TOGETHER};
 use super::replicated;
 use crate::agents::fence_names::{is_same_argument, translated};
@@ -176,6 +177,7 @@ impl Reader<'_> {
         let Some(totem) = self.document.select("/cluster/totem").first().copied() else {
             return Totem {
                 token_ms: 10_000,
+                work: None,
                 consensus_ms: None,
                 join_ms: None,
                 token_retransmits_before_loss: None,
@@ -183,7 +185,10 @@ impl Reader<'_> {
                 links: Vec::new(),
             };
         };
+        let until = crate::ids::Time(self.number(totem, network_work::UNTIL).unwrap_or(0_u64).saturating_mul(1000));
+        let work = self.number(totem, network_work::INTERRUPTION).map(|interruption_s| Work { interruption_s, until });
         Totem {
+            work: None,
             token_ms: self.number(totem, "token").unwrap_or(10_000),
             consensus_ms: self.number(totem, "consensus"),
             join_ms: self.number(totem, "join"),
@@ -195,6 +200,7 @@ impl Reader<'_> {
             },
             links: self.read_links(totem),
         }
+        .with_work(work)
     }
 
     fn read_links(&mut self, totem: ElementId) -> Vec<LinkSettings> {

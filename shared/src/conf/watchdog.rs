@@ -141,7 +141,7 @@ pub fn keeps_lost_vote(conf: &Conf) -> bool {
 pub fn quorum_device(conf: &Conf) -> Option<Qdevice> {
     let mut device = conf.qdevice.clone()?;
     if is_used(conf) {
-        let timeout_ms = *device.timeout_ms.get_or_insert(conf.totem.token_ms.max(QDEVICE_TIMEOUT_MS_MIN));
+        let timeout_ms = *device.timeout_ms.get_or_insert(conf.totem.usual_token_ms().max(QDEVICE_TIMEOUT_MS_MIN));
         // corosync-qnetd drops a silent node after 1.2 times the timeout, and votes only then.
         device.sync_timeout_ms.get_or_insert(timeout_ms.saturating_mul(2));
     }

@@ -35,6 +35,7 @@ pub mod login;
 pub mod logs;
 pub mod maintenance;
 pub mod memory;
+mod network_work;
 pub mod nodes;
 pub mod notifications;
 mod operators;

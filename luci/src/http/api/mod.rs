@@ -18,6 +18,7 @@ mod heartbeat;
 mod incidents;
 mod logs;
 mod maintenance;
+mod network_work;
 mod nodes;
 mod notifications;
 pub(super) mod once;
@@ -74,6 +75,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(nodes::routes());
     routes.extend(maintenance::routes());
     routes.extend(witness::routes());
+    routes.extend(network_work::routes());
     routes.extend(survival::routes());
     routes.extend(placement::routes());
     routes.extend(versions::routes());

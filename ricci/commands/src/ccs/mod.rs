@@ -17,6 +17,7 @@ mod hosts;
 mod import;
 mod journal;
 mod list;
+mod network_work;
 mod options;
 mod placement;
 mod plans;

@@ -172,6 +172,7 @@ Templates, tests and maintenance (require -h):
   --rundrill node=NODE|service=SERVICE [--dry-run]
   --rollingmaintenance [update] [reboot] [nodes=NODE,...]
   --lstasks (the tasks of luci and ccs that run, wait or were interrupted)
+  --networkwork [interruption=TIME [duration=TIME] | end] [--dry-run]
   --retry TASK (continue a task that has failed or was interrupted)
 Witness (requires -h):
   --setwitness HOST [certificate=FILE]  --rmwitness
@@ -334,6 +335,7 @@ const OPTIONS: &[OptionDefinition] = &[
     long("rundrill", "make a node or a service fail, and compare the result with the prediction").then("OPTIONS"),
     long("rollingmaintenance", "update or reboot one node after the other").then("[update] [reboot] [OPTIONS]"),
     long("lstasks", "list the tasks of luci and ccs that run, wait or were interrupted"),
+    long("networkwork", "ride out planned interruptions of the network, or end that").then("[end] [OPTIONS]"),
     long_value("retry", "TASK", NOTHING, "continue a task that has failed or was interrupted"),
     long_value("setwitness", "HOST", NOTHING, "make a machine outside the cluster its quorum device").then("[OPTIONS]"),
     long("rmwitness", "remove the quorum device"),

@@ -38,6 +38,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("hand-back", take_over::hand_back, false),
     ("lsbackups", backups::list, false),
     ("lstasks", tasks::list, false),
+    ("networkwork", super::network_work::run, true),
     ("rehearse", rehearse, false),
     ("restartdatabase", restart_database, false),
     ("restoredatabase", backups::restore, true),

@@ -2,6 +2,7 @@
 //! actions, and the expert options. Pure, like `edit`, which calls it.
 
 use shared::conf::edit::AttributeChanges;
+use shared::conf::network_work;
 use shared::conf::{Document, Edit, ElementId, apply};
 
 use super::edit::pairs;
@@ -65,6 +66,8 @@ fn set_known(
     let section = document.child(root(document)?, name);
     let present = section.map(|id| document.attributes(id)).unwrap_or_default();
     let mut changes: AttributeChanges = present.iter().map(|(name, _)| (name.clone(), None)).collect();
+    // Only --networkwork ends planned work.
+    changes.retain(|name, _| ![network_work::INTERRUPTION, network_work::UNTIL].contains(&name.as_str()));
     changes.extend(pairs(words)?.into_iter().map(|(name, value)| (name, Some(value))));
     let mut changed = document.clone();
     apply(&mut changed, &edit(changes))?;

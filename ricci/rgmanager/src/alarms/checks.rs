@@ -44,6 +44,8 @@ pub(super) async fn run(context: Context, paths: Paths, conf: watch::Receiver<Op
                 .or_else(|| identity::other_times(node, &conf, &running, now));
             different_checks = if difference.is_some() { DIFFERENT_CHECKS.min(different_checks + 1) } else { 0 };
             of_corosync = Vec::from_iter(difference.filter(|_| different_checks == DIFFERENT_CHECKS));
+            let first = conf.nodes.iter().map(|node| node.id).find(|id| running.has_member(*id));
+            of_corosync.extend(overdue_work(node, &conf, now).filter(|_| first == Some(local)));
             of_corosync.extend(match read(&key).await {
                 _ if !identity::uses_key_file(&running) => None,
                 None => Some(identity::missing_key(node, &key, now)),
@@ -59,6 +61,17 @@ pub(super) async fn run(context: Context, paths: Paths, conf: watch::Receiver<Op
         }
         tokio::time::sleep(EVERY).await;
     }
+}
+
+/// Planned work on the network does not end by itself, because the network may still be down.
+fn overdue_work(node: &str, conf: &Conf, now: Time) -> Option<Alarm> {
+    let until = conf.totem.work.map(|work| work.until).filter(|until| *until < now)?;
+    let failover = shared::conf::network_work::slowest_failover_ms(conf).div_ceil(1000);
+    let cause =
+        sentence!("The time for the work on the network is over, and a failover can still take {failover} s", failover);
+    let advice = sentence!("If the work is done, run on {host}:", host = node);
+    let command = format!("ccs -h {} --networkwork end", shared::text::shell_word(node));
+    Some(Alarm::new(AlarmKind::Other, cause, Alarm::remedy_with(advice, command), until))
 }
 
 /// `fence_sbd` reports success even if no daemon reads the message.

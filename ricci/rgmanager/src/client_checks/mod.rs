@@ -109,7 +109,11 @@ impl ClientChecks {
             let mut known = before.remove(&service.name).unwrap_or_default();
             let entry = |check: &ClientCheck| {
                 let duty = known.iter_mut().find(|it| it.check.name == check.name).and_then(|it| it.duty.take());
-                let (key, check) = ((service.name.clone(), check.name.clone()), Arc::new(check.clone()));
+                let recover_after_ms = check.recover_after_ms.saturating_add(conf.totem.work_ms());
+                let (key, check) = (
+                    (service.name.clone(), check.name.clone()),
+                    Arc::new(ClientCheck { recover_after_ms, ..check.clone() }),
+                );
                 Entry { key, check, duty, logged: ClientCheckState::Idle, requested: None }
             };
             self.entries.insert(service.name.clone(), service.checks.iter().map(entry).collect());

@@ -65,7 +65,11 @@ impl Driver {
     pub(super) fn start_run(&mut self, id: RunId, run: &Run) -> Result<(), RunFinished> {
         let is_probe = !self.agents.probed;
         if replicated::part(&run.resource).is_none() {
-            return plan::plan(id, run, is_probe, &self.agents.times).map(|spec| self.agents.runs.start(spec));
+            return plan::plan(id, run, is_probe, &self.agents.times).map(|mut spec| {
+                // A switch that reboots takes the carrier with it.
+                spec.link_of.take_if(|_| self.conf.model.as_ref().is_some_and(|conf| conf.totem.work.is_some()));
+                self.agents.runs.start(spec);
+            });
         }
         self.replication.is_used = true;
         self.show_replicas();

@@ -57,7 +57,9 @@ impl Driver {
         self.alarms.follow(&conf);
         self.evidence.follow(&conf);
         self.client_checks.follow(&conf);
-        self.targets.follow(&conf.connectivity);
+        let mut connectivity = conf.connectivity.clone();
+        connectivity.lost_after_ms = connectivity.lost_after_ms.saturating_add(conf.totem.work_ms());
+        self.targets.follow(&connectivity);
         if let Ok(cgroups) = &self.options.cgroups {
             cgroups.tidy(conf.services.iter().map(|service| service.instance()));
         }

@@ -150,6 +150,8 @@ pub mod path {
     pub const PACKAGE_UPDATE: &str = "/v1/packages/update";
     /// POST `FenceTest` → `FenceTested`.
     pub const FENCE_TEST: &str = "/v1/fence/test";
+    /// GET → `RunningTimes`.
+    pub const COROSYNC_TIMES: &str = "/v1/corosync/times";
     /// GET → `FenceHardware`.
     pub const FENCE_HARDWARE: &str = "/v1/fence/hardware";
     /// POST `GuestQuery` → `GuestList`.
@@ -476,6 +478,12 @@ pub struct StopCluster {
     /// Also no longer start at boot.
     #[serde(default)]
     pub disable: bool,
+}
+
+/// The timeouts that corosync on a node runs with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RunningTimes {
+    pub token_ms: u64,
 }
 
 /// What a node has that can fence it.

@@ -164,6 +164,7 @@ fn every_procedure_has_a_fault_test() {
     applications::application_is_adopted();
     applications::application_is_updated();
     applications::application_is_handed_back();
+    crate::network_work::timeouts_are_raised();
     let seen = SEEN.take().expect("a list");
     for name in Plan::NAMES {
         let is_seen = seen.iter().any(|plan| plan.starts_with(&format!("{name}(")));

@@ -8,4 +8,5 @@ mod data;
 mod fake;
 mod faults;
 mod folders;
+mod network_work;
 mod world;

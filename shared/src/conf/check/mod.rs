@@ -16,6 +16,7 @@ mod fence_methods;
 mod fencing;
 mod logging;
 mod mounts;
+mod network_work;
 mod overlap;
 mod placement;
 mod quorum;
@@ -62,6 +63,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         fencing::RULES,
         fence_methods::RULES,
         watchdog::RULES,
+        network_work::RULES,
         services::RULES,
         connectivity::RULES,
         client_checks::RULES,

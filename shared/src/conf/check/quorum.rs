@@ -206,7 +206,7 @@ fn check_times(ctx: &mut Context<'_>) {
         return check_join(ctx, totem);
     };
     let place = ctx.document.attribute_place(totem, "token");
-    let token = times.token_ms;
+    let token = times.usual_token_ms();
     if !(TOKEN_MS_MIN..=TIME_MS_MAX).contains(&token) {
         let text = sentence!(
             "token=\"{token}\" means {token} ms; corosync accepts {min} to {max} ms",

@@ -181,6 +181,7 @@ mod tests {
         ("Restore", Ok("restore")),
         ("Rehearsal", Ok("rehearse")),
         ("Drill", Ok("drill-node")),
+        ("NetworkWork", Err("it delays failovers for longer than the audits wait")),
         ("Witness", Ok("set-witness")),
         ("TakeOver", Err("the hosts have no Pacemaker")),
         ("HandBack", Err("the hosts have no Pacemaker")),

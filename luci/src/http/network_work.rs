@@ -1,0 +1,48 @@
+//! Planned work on the network: its state, and the form that begins or ends it.
+
+use axum::extract::State;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use procedures::network_work::effect;
+use views::form_errors::FormErrors;
+use views::network_work::NetworkWorkPage;
+
+use super::conf::frame;
+use super::error::PageError;
+use super::pages::{Page, at, known_conf, render};
+use super::session::Posted;
+use super::submit::{Next, respond};
+
+async fn page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    sent: Option<(&str, &str)>,
+    errors: FormErrors,
+) -> Result<NetworkWorkPage, PageError> {
+    let conf = known_conf(app, cluster).await?;
+    let work = conf.as_ref().and_then(|conf| conf.totem.work);
+    let present = work.map_or("2m".to_owned(), |work| format!("{}s", work.interruption_s));
+    let (interruption, duration) = sent.unwrap_or((&present, "1h"));
+    let (shell, head) = frame(app, who, cluster, "nodes").await?;
+    Ok(NetworkWorkPage {
+        shell,
+        head,
+        action: at(cluster, "/network-work"),
+        effect: conf.map(|conf| effect(&conf).into()).unwrap_or_default(),
+        has_begun: work.is_some(),
+        interruption: interruption.to_owned(),
+        duration: duration.to_owned(),
+        errors,
+    })
+}
+
+pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    render(&page(&app, who, &cluster, None, FormErrors::default()).await?)
+}
+
+pub(super) async fn set(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let times = (!fields.checked("end")).then(|| (fields.text("interruption"), fields.text("duration")));
+    let next = Box::pin(app.set_network_work(&who, &cluster, times)).await.map(|task| Next::task(&task));
+    respond(&app, who, next, |who, errors| page(&app, who, &cluster, times, errors)).await
+}
