@@ -69,6 +69,8 @@ pub enum Feature {
     GuestFencing,
     /// Leases and waits of watchdogs follow the timeouts that corosync runs with.
     RunningTimes,
+    /// `<probe>`, and client checks without an address.
+    ProbePort,
     /// `work_interruption` of `<totem>`.
     NetworkWork,
     /// A service leaves a node on which it fails at once, which its domain no longer has, or on which a `<together>`
@@ -118,7 +120,12 @@ impl Feature {
             | Self::RecoveryMoves
             | Self::WeightedTargets
             | Self::Prerequisites => 9,
-            Self::KeptTimeline | Self::SkippedContainers | Self::GuestFencing | Self::RunningTimes | Self::NetworkWork => 10,
+            Self::KeptTimeline
+            | Self::SkippedContainers
+            | Self::GuestFencing
+            | Self::RunningTimes
+            | Self::NetworkWork
+            | Self::ProbePort => 10,
         }
     }
 
@@ -155,6 +162,11 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     }
     if !Feature::NetworkWork.is_in(protocol) && conf.totem.work.is_some() {
         return Some(Requirement { attribute: crate::conf::network_work::INTERRUPTION, feature: Feature::NetworkWork });
+    }
+    if !Feature::ProbePort.is_in(protocol)
+        && conf.services.iter().any(|it| crate::conf::probe::port(&it.tree).is_some())
+    {
+        return Some(Requirement { attribute: crate::conf::probe::ELEMENT, feature: Feature::ProbePort });
     }
     if !Feature::WeightedTargets.is_in(protocol) && conf.connectivity.targets.iter().any(|it| it.weight.is_some()) {
         return Some(Requirement { attribute: "weight", feature: Feature::WeightedTargets });

@@ -3,6 +3,7 @@
 //! Used to start and stop services, and for previews. Determines only the order.
 
 use crate::conf::model::{Resource, Service};
+use crate::conf::probe;
 
 /// Start and stop level of a child type under a parent type; `None`: the type is untyped there and comes after (start)
 /// or before (stop) everything that has a level.
@@ -32,6 +33,11 @@ pub fn start_level(parent_kind: &str, kind: &str) -> u8 {
     levels(parent_kind, kind).map_or(u8::MAX, |(start, _)| start)
 }
 
+/// A probe port starts last and stops first, wherever it stands among its siblings.
+fn announces(resource: &Resource) -> bool {
+    resource.kind == probe::ELEMENT
+}
+
 /// Whether RHEL 6 forbids a type as a direct child of another.
 pub fn is_forbidden_child(parent_kind: &str, kind: &str) -> bool {
     match parent_kind {
@@ -47,7 +53,7 @@ pub fn is_forbidden_child(parent_kind: &str, kind: &str) -> bool {
 pub fn child_start_order<'a>(parent_kind: &str, children: &'a [Resource]) -> Vec<&'a Resource> {
     let mut order: Vec<&Resource> = children.iter().collect();
     // The sort is stable: within a level, and among untyped resources, document order is preserved.
-    order.sort_by_key(|child| start_level(parent_kind, &child.kind));
+    order.sort_by_key(|child| (start_level(parent_kind, &child.kind), announces(child)));
     order
 }
 
@@ -55,7 +61,7 @@ pub fn child_start_order<'a>(parent_kind: &str, children: &'a [Resource]) -> Vec
 /// Not the reverse of the start order, because types have a stop level of their own.
 pub fn child_stop_order<'a>(parent_kind: &str, children: &'a [Resource]) -> Vec<&'a Resource> {
     let mut order: Vec<&Resource> = children.iter().rev().collect();
-    order.sort_by_key(|child| levels(parent_kind, &child.kind).map_or(0, |(_, stop)| stop));
+    order.sort_by_key(|child| (!announces(child), levels(parent_kind, &child.kind).map_or(0, |(_, stop)| stop)));
     order
 }
 
@@ -103,6 +109,12 @@ mod tests {
     fn names(resources: &[&Resource]) -> String {
         let names: Vec<_> = resources.iter().map(|resource| resource.name.0.split(':').next_back().unwrap()).collect();
         names.join(" ")
+    }
+
+    #[test]
+    fn probe_port_starts_last_and_stops_first() {
+        let service = service("<probe port='8008'/><systemd name='a'/><script name='b'/>");
+        assert_eq!([names(&start_order(&service)), names(&stop_order(&service))], ["b a 8008", "8008 a b"]);
     }
 
     #[test]

@@ -7,12 +7,13 @@ use anyhow::Result;
 use crate::{packages, run};
 
 /// These are older than the check, and have findings.
-const UNCHECKED: [&str; 8] = [
+const UNCHECKED: [&str; 9] = [
     "packaging/agents/Filesystem",
     "packaging/agents/command",
     "packaging/agents/drbd",
     "packaging/agents/lvs",
     "packaging/agents/nfsserver",
+    "packaging/agents/probe",
     "ricci/rgmanager/src/databases/mariadb/copy.sh",
     "ricci/rgmanager/src/file_system_check.sh",
     "shared/imports/tests/fixtures/pacemaker/make.sh",

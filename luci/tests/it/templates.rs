@@ -247,7 +247,7 @@ async fn address_in_a_cloud_gets_its_agent() {
         let lacking = stage.review(&[&REDIS[..], &entries[..1]].concat()).await.text();
         assert!(lacking.contains("is required"), "{lacking}");
         let surplus = stage.review(&[&REDIS[..], &entries[1..]].concat()).await.text();
-        assert!(surplus.contains("does not apply to the selected cloud"), "{surplus}");
+        assert_eq!(surplus.contains("does not apply to the selected cloud"), entries != azure, "{surplus}");
         let task = stage.create_from_template(&[&REDIS[..], entries].concat()).await;
         let done = stage.browser.wait_for(&task, "data-test=\"task-done\"").await.text();
         assert!(done.contains("A client got an answer from 10.0.0.6:6379"), "{done}");

@@ -6,7 +6,7 @@ use shared::conf::model::{Resource, Service};
 use super::resources::kinds::kind_title;
 
 /// Resources that only support a program.
-const BASE: [&str; 8] = ["ip", "fs", "lvm", "netfs", "nfsclient", "drbd", "bind-mount", "clusterfs"];
+const BASE: [&str; 9] = ["ip", "probe", "fs", "lvm", "netfs", "nfsclient", "drbd", "bind-mount", "clusterfs"];
 
 /// The names of units, init scripts, agents and resource types, with their product.
 const PRODUCTS: [(&[&str], &str); 15] = [

@@ -38,6 +38,14 @@ pub enum Command {
         /// File with the text of the page.
         text: PathBuf,
     },
+    /// Answer the health checks of a load balancer (used by the resource agent of a probe port).
+    #[command(hide = true)]
+    ProbePort {
+        /// The TCP port.
+        port: u16,
+        /// Written once the port is open.
+        pid_file: PathBuf,
+    },
     /// Wait until rgmanager has fenced the node that is named on stdin (used by dlm).
     #[command(hide = true)]
     FenceDlm,

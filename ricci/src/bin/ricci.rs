@@ -54,6 +54,7 @@ fn run(Arguments { options, command }: Arguments) -> anyhow::Result<ExitCode> {
             runtime(1)?.block_on(balancer::serve_page(&config, &text))
         }
         Command::CopyFiles(copy) => copy.run(),
+        Command::ProbePort { port, pid_file } => runtime(1)?.block_on(balancer::serve_probe(port, &pid_file)),
         Command::FenceDlm => commands::fence_dlm::run(&options.socket),
         Command::FenceDrbd { peer, minors, states } => {
             commands::fence_drbd::run(&options.socket, &peer, &states, &minors)

@@ -31,6 +31,9 @@ pub struct ClientCheck {
     pub kind: CheckKind,
     /// `None` only for a program.
     pub address: Option<IpAddr>,
+    /// The service has a probe port and no address, so the requests go to the address of its owner.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_owner: bool,
     pub port: Option<u16>,
     pub interval_ms: u64,
     pub timeout_ms: u64,
@@ -240,6 +243,9 @@ impl Reader<'_> {
                 name: unique_name(self.text(element, "name").unwrap_or(kind.name()).to_owned(), &mut names),
                 kind,
                 address: self.text(element, "address").map_or(address, parse_address),
+                follows_owner: address.is_none()
+                    && self.text(element, "address").is_none()
+                    && super::probe::port(tree).is_some(),
                 port,
                 interval_ms: time("interval", 10_000),
                 timeout_ms: time("timeout", 5_000),

@@ -35,6 +35,7 @@ pub mod overlap;
 mod parse;
 pub mod placement;
 pub mod prerequisite;
+pub mod probe;
 pub mod qdevice;
 pub mod renames;
 pub mod replicated;

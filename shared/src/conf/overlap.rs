@@ -55,7 +55,7 @@ pub fn has_overlap(service: &Service) -> bool {
 
 /// Whether resources of this type can run on two nodes at all.
 pub fn can_kind_overlap(kind: &str) -> bool {
-    !matches!(kind, "ip" | "lvm" | "drbd" | "compose" | "vm")
+    !matches!(kind, "ip" | "lvm" | "drbd" | "compose" | "probe" | "vm")
 }
 
 /// Whether the resource is safe to run on two nodes: it has no address, volume or virtual machine, and no disk that it

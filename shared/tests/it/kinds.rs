@@ -86,6 +86,7 @@ const ROWS: &[(&str, &str, &str)] = &[
         "ocf:heartbeat:tomcat",
     ),
     ("tomcat-6", "name*! config_file shutdown_wait service_name<service%name", "ocf:heartbeat:tomcat"),
+    ("probe", "port*!", "ocf:ricci:probe"),
     ("drbd", "name*! resource!+", "ocf:ricci:drbd"),
     (
         "compose",

@@ -73,6 +73,7 @@ fn change(Subject { form, service, folder }: &Subject, fields: &Fields) -> Resul
                 name,
                 directory,
                 address,
+                probe_port: text("probe_port"),
                 data,
                 size,
                 nodes,

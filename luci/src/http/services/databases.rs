@@ -93,6 +93,7 @@ fn entries(fields: &Fields) -> Result<NewDatabase, AppError> {
         name: text("a-name"),
         kind: text("type"),
         address: text("a-address"),
+        probe_port: text("a-probe_port"),
         clients: text("a-clients"),
         nodes: fields.all("node").join(","),
         source: text("a-source"),

@@ -162,6 +162,7 @@ pub fn form_fields(kind: CheckKind, attributes: &Attributes, tree: &[Resource]) 
         };
         let is_required = match kind {
             CheckKind::Program => row.name == "program",
+            _ if row.name == "address" && shared::conf::probe::port(tree).is_some() => false,
             _ => matches!(row.name, "address" | "port") && placeholder.is_empty(),
         };
         let mut field = field(LABELS, row.name, attributes, is_required);

@@ -17,7 +17,8 @@ use shared::tree::start_order;
 #[derive(Debug, Template)]
 #[template(path = "services/database_connect.html")]
 pub struct ConnectCard {
-    pub address: IpAddr,
+    pub address: Option<IpAddr>,
+    pub probe_port: Option<u16>,
     pub read_address: Option<IpAddr>,
     pub port: u16,
     /// Also the name of its database.
@@ -35,7 +36,7 @@ fn address(service: &Service) -> Option<IpAddr> {
 }
 
 /// Each client asks for the password.
-fn command(database: &Database, address: IpAddr, user: Option<&str>) -> String {
+fn command(database: &Database, address: Option<IpAddr>, user: Option<&str>) -> String {
     let (program, port_option, login) = match (database.kind, user) {
         (DatabaseKind::Postgresql, Some(user)) => ("psql", "-p", vec!["-U", user, user]),
         (DatabaseKind::Postgresql, None) => ("psql", "-p", vec![]),
@@ -44,17 +45,19 @@ fn command(database: &Database, address: IpAddr, user: Option<&str>) -> String {
         (DatabaseKind::Redis, _) => ("redis-cli", "-p", vec!["--askpass"]),
         (DatabaseKind::Valkey, _) => ("valkey-cli", "-p", vec!["--askpass"]),
     };
-    let (address, port) = (address.to_string(), database.port.to_string());
+    let (address, port) = (address.map_or("BALANCER".to_owned(), |it| it.to_string()), database.port.to_string());
     commands::line([program, "-h", &address, port_option, &port].into_iter().chain(login))
 }
 
 impl ConnectCard {
-    /// `None` if the service has no database or no address.
+    /// `None` if the service has no database, or neither an address nor a probe port.
     pub fn new(conf: &Conf, name: &ServiceName) -> Option<Self> {
         let (service, database, offer) = edits::find(conf, name).ok()?;
-        let (own, user) = (address(service)?, database.attribute("user").filter(|_| offer.has_user));
+        let (own, user) = (address(service), database.attribute("user").filter(|_| offer.has_user));
         let secret = database.attribute("user_password").and_then(referred);
-        Some(Self {
+        let probe_port = shared::conf::probe::port(&service.tree);
+        (own.is_some() || probe_port.is_some()).then(|| Self {
+            probe_port,
             address: own,
             read_address: edits::read_services(conf, name).find_map(address),
             port: database.port,

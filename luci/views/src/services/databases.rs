@@ -210,13 +210,16 @@ fn mode_field(offer: &Offer, value: String) -> Field {
     }
 }
 
+pub(super) const PROBE_HELP: &str =
+    "For a load balancer, where no address can move. It answers HTTP 200 only on the active node.";
+
 /// The fields of a new database. `value` reads a field of the submitted form.
 pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) -> Vec<Field> {
     let text = |name: &str, label: &str, words| field(name, label, words, value(name));
     let nodes = conf.nodes.iter().map(|node| (node.name.to_string(), node.name.as_str().into()));
     let fields = vec![
         Field { required: true, ..text("name", "Service name", ("", "")) },
-        Field { required: true, ..text("address", "IP address", ("It follows the primary.", "192.0.2.83/24")) },
+        text("address", "IP address", ("It follows the primary.", "192.0.2.83/24")),
         clients_field("They log in with a password. Default: the network of the address.", value("clients")),
         mode_field(offer, value("mode")),
         Field {
@@ -225,6 +228,7 @@ pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) ->
             ..text("source", "Use the data of", ("Default: the only node that has data, or an empty server.", ""))
         },
         text("read_address", "Address for reading", ("Optional. It follows an up-to-date standby.", "")),
+        text("probe_port", "Probe port", (PROBE_HELP, "8008")),
     ];
     offered(offer, fields)
 }

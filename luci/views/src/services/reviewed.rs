@@ -82,7 +82,7 @@ impl Form {
         match self {
             Self::AddApplication => [
                 &["name", "directory", "address", "data", "size"],
-                &["source", "port", "needed", "local", "space", "erase"],
+                &["probe_port", "source", "port", "needed", "local", "space", "erase"],
             ],
             Self::UpdateApplication => [&["project", "images"], &[]],
             Self::RemoveApplication => [&[], &[]],
@@ -145,6 +145,7 @@ impl Subject {
                 needed("Directory", "The folder with the Compose file, or with several running projects.", "/srv/shop")
             }
             "mountpoint" => needed("Mount point", "The files that are there now are copied.", "/srv/shop"),
+            "probe_port" => text("Probe port", super::databases::PROBE_HELP, "8008"),
             "address" => text(
                 "IP address",
                 "It follows the application. A project that joins another needs none.",

@@ -63,7 +63,6 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
     let is_server = template.server().is_some();
     let required = match key {
         "unit" | "file" => !is_server,
-        "address" => template == ServiceTemplate::Nfs,
         _ => false,
     };
     let mut field = match mapping::kind(kind).and_then(|kind| kind.attribute(key)) {
@@ -96,9 +95,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         "route_table" => {
             ("AWS only: the route table of the overlay address. The nodes need /usr/bin/aws.", "rtb-0123456789abcdef0")
         }
-        "probe_port" => {
-            ("Azure and Google Cloud only: the port of the load balancer's health probe. The nodes need nc.", "61000")
-        }
+        "probe_port" => (super::databases::PROBE_HELP, "8008"),
         "target" => ("Default: all machines in the network of the address.", "10.0.0.0/24"),
         _ => return Field { name: name.into(), hides_name: true, value, ..field },
     };

@@ -79,15 +79,28 @@ pub(super) fn remove_folder(options: &Options, host: Remote, words: &[String]) -
 
 pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let names =
-        ["directory", "address", "size", "data", "nodes", "source", "port", "local", "needed", "space", "erase"];
-    let [directory, address, size, data, chosen, source, port, local, needed, space, erase] =
+    let names = [
+        "directory",
+        "address",
+        "probe_port",
+        "size",
+        "data",
+        "nodes",
+        "source",
+        "port",
+        "local",
+        "needed",
+        "space",
+        "erase",
+    ];
+    let [directory, address, probe_port, size, data, chosen, source, port, local, needed, space, erase] =
         take("addapp", rest, names)?.map(Option::unwrap_or_default);
     require(&[("directory", &directory)])?;
     let entries = NewApplication {
         name: name.clone(),
         directory,
         address,
+        probe_port,
         data,
         size,
         nodes: chosen,
@@ -101,8 +114,11 @@ pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<S
     };
     let nodes = nodes(options, host)?;
     if shared::conf::load_view(&block_on(nodes.conf())?).is_none_or(|conf| entries.joined(&conf).is_none()) {
-        let NewApplication { address, size, data, .. } = &entries;
-        require(&[("address", address), ("size", if data.is_empty() { size } else { data })])?;
+        let NewApplication { address, probe_port, size, data, .. } = &entries;
+        require(&[
+            ("address", if probe_port.is_empty() { address } else { probe_port }),
+            ("size", if data.is_empty() { size } else { data }),
+        ])?;
     }
     let done = carry_out(options, &nodes, block_on(AddApplication::plan(&nodes, &entries))?)?;
     let host = options.host.as_deref().unwrap_or_default();

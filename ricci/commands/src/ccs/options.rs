@@ -135,7 +135,7 @@ Placement rules:
   --setnode NODE [memory=SIZE] [cpus=N]  --setnodeattr NODE OPTIONS
 Replicated databases (--adddatabase and --addcopy require -h):
   --adddatabase NAME type=postgresql|mariadb|redis|valkey
-                address=ADDRESS [clients=NETWORK,...]
+                address=ADDRESS|probe_port=PORT [clients=NETWORK,...]
                 [nodes=NODE,...] [source=NODE] [read_address=ADDRESS]
                 [mode=sync|strict|async] [replace=NODE,...]
   --setdatabase NAME [clients=NETWORK,...] [mode=MODE]  --rmdatabase NAME

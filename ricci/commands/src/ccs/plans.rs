@@ -110,15 +110,26 @@ pub(super) fn announce(review: &Review) -> Result<(), Fault> {
 
 fn add_database(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let names = ["type", "address", "clients", "nodes", "source", "read_address", "mode", "replace"];
-    let [kind, address, clients, nodes, source, read_address, mode, replace] =
+    let names = ["type", "address", "probe_port", "clients", "nodes", "source", "read_address", "mode", "replace"];
+    let [kind, address, probe_port, clients, nodes, source, read_address, mode, replace] =
         take("adddatabase", rest, names)?.map(Option::unwrap_or_default);
     if kind.is_empty() {
         return Err(Fault::usage("type= is missing"));
     }
     let name = name.clone();
-    let entries =
-        NewDatabase { name, kind, address, clients, nodes, source, read_address, mode, replace, accept: true };
+    let entries = NewDatabase {
+        name,
+        kind,
+        address,
+        probe_port,
+        clients,
+        nodes,
+        source,
+        read_address,
+        mode,
+        replace,
+        accept: true,
+    };
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, database) = block_on(AddDatabase::plan(&nodes, &entries))?;
     announce(&review)?;

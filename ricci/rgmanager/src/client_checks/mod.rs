@@ -12,9 +12,11 @@ mod tracker;
 mod verdict;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use engine::Event;
+use node::corosync::query::NodeLinks;
 use node::secrets::Secrets;
 use shared::conf::client_check::{ClientCheck, check_of};
 use shared::conf::model::Conf;
@@ -70,6 +72,8 @@ pub(super) struct ClientChecks {
     context: Arc<prober::Context>,
     conf: Option<Arc<Conf>>,
     entries: BTreeMap<ServiceName, Vec<Entry>>,
+    /// The address of each node on the first link.
+    addresses: BTreeMap<NodeId, IpAddr>,
     own: BTreeMap<Key, Report>,
     others: BTreeMap<NodeId, BTreeMap<Key, Report>>,
     /// When client checks caused recoveries, on any member.
@@ -92,6 +96,7 @@ impl ClientChecks {
             context: Arc::new(prober::Context::new(clock, secrets, note)),
             conf: None,
             entries: BTreeMap::new(),
+            addresses: BTreeMap::new(),
             own: BTreeMap::new(),
             others: BTreeMap::new(),
             recoveries: BTreeMap::new(),
@@ -139,6 +144,18 @@ impl ClientChecks {
             };
         }
         true
+    }
+
+    /// Takes the addresses of the nodes from corosync. Returns whether the status must be published again.
+    pub(super) fn take_links(&mut self, nodes: &[NodeLinks]) -> bool {
+        let before = self.addresses.clone();
+        let local = nodes.iter().find(|node| node.is_local);
+        for node in nodes.iter().filter(|node| !node.is_local || nodes.len() == 1) {
+            let Some((link, local)) = node.links.first().zip(local) else { continue };
+            let ends = [(node.node, &link.to_address), (local.node, &link.from_address)];
+            self.addresses.extend(ends.into_iter().filter_map(|(id, text)| Some((id, text.parse::<IpAddr>().ok()?))));
+        }
+        before != self.addresses && self.entries.values().flatten().any(|entry| entry.check.follows_owner)
     }
 
     /// Counts the recoveries. Every member gets the same facts, so the count follows a service that relocates.
@@ -191,7 +208,11 @@ impl ClientChecks {
                 (false, false) => Role::Former,
             };
             let mut checks = Vec::new();
+            let owner = service.owner.as_ref().and_then(|owner| self.addresses.get(&conf.node(owner)?.id)).copied();
             for entry in entries {
+                if entry.check.follows_owner && owner.is_some() && entry.check.address != owner {
+                    Arc::make_mut(&mut entry.check).address = owner;
+                }
                 let reports = known.iter().filter_map(|(node, reports)| Some((*node, reports.get(&entry.key)?)));
                 let reports: Vec<NodeReport<'_>> = reports.collect();
                 let (mut check, mut must_recover) = verdict::judge(&entry.check, situation, &reports);

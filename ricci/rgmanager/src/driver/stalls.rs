@@ -69,6 +69,9 @@ impl Driver {
 
     pub(super) fn take_links(&mut self, nodes: &[NodeLinks]) {
         self.stalls.due = Some(Instant::now() + LOOK_EVERY);
+        if self.client_checks.take_links(nodes) {
+            self.status_changes();
+        }
         let (Some(conf), Some((_, ring))) = (self.conf.model.clone(), self.hurry.ring.clone()) else { return };
         let (now, local) = (self.clock.now(), self.name_of(self.replication.me));
         let alarms = self.stalls.dead_links.alarms(now, &local, nodes);

@@ -4,6 +4,7 @@
 mod connections;
 mod network;
 mod page;
+mod probe;
 mod trial;
 
 use std::path::Path;
@@ -16,6 +17,7 @@ use node::files::{self, off_loop};
 pub(super) use connections::synchronize;
 pub(super) use network::network;
 pub use page::serve_page;
+pub use probe::serve_probe;
 pub(super) use trial::test_servers;
 
 /// Missing until the first load balancer starts.

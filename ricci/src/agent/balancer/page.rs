@@ -19,7 +19,8 @@ use tokio::time::timeout;
 const CLIENTS_MAX: usize = 500;
 const CLIENT_WAIT: Duration = Duration::from_secs(5);
 const REQUEST_MAX_BYTES: usize = 16 * 1024;
-const BACKLOG: u32 = 1024;
+const UNAVAILABLE: &str = "503 Service Unavailable\r\nRetry-After: 60";
+pub(super) const BACKLOG: u32 = 1024;
 /// Retry interval while a port is in use.
 const RETRY: Duration = Duration::from_secs(10);
 
@@ -38,7 +39,7 @@ async fn serve_on(address: SocketAddr, page: Arc<str>) {
     let mut is_told = false;
     loop {
         match listen(address) {
-            Ok(listener) => return serve(listener, page).await,
+            Ok(listener) => return serve(listener, UNAVAILABLE, page).await,
             Err(error) if !is_told => tracing::warn!(%address, %error, "cannot serve the fallback page"),
             Err(_) => {}
         }
@@ -63,7 +64,8 @@ fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
     Ok(socket.listen(BACKLOG)?)
 }
 
-async fn serve(listener: TcpListener, page: Arc<str>) {
+/// Gives every request the same answer. `status` can be followed by headers.
+pub(super) async fn serve(listener: TcpListener, status: &'static str, page: Arc<str>) {
     let places = Arc::new(Semaphore::new(CLIENTS_MAX));
     while let Ok(place) = Arc::clone(&places).acquire_owned().await {
         let Ok((client, _)) = listener.accept().await else {
@@ -74,13 +76,13 @@ async fn serve(listener: TcpListener, page: Arc<str>) {
         let page = Arc::clone(&page);
         tokio::spawn(async move {
             // Ignore errors: the client may have disconnected.
-            let _ = timeout(CLIENT_WAIT, answer(client, &page)).await;
+            let _ = timeout(CLIENT_WAIT, answer(client, status, &page)).await;
             drop(place);
         });
     }
 }
 
-async fn answer(mut client: TcpStream, page: &str) -> std::io::Result<()> {
+async fn answer(mut client: TcpStream, status: &str, page: &str) -> std::io::Result<()> {
     let mut request = Vec::new();
     while !request.windows(4).any(|end| end == b"\r\n\r\n") && request.len() < REQUEST_MAX_BYTES {
         if client.read_buf(&mut request).await? == 0 {
@@ -89,8 +91,8 @@ async fn answer(mut client: TcpStream, page: &str) -> std::io::Result<()> {
     }
     let body = if request.starts_with(b"HEAD ") { "" } else { page };
     let head = format!(
-        "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/html; charset=utf-8\r\nContent-Length: {}\r\nRetry-After: \
-            60\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n",
+        "HTTP/1.1 {status}\r\nContent-Type: text/html; charset=utf-8\r\nContent-Length: {}\r\n\
+            Cache-Control: no-store\r\nConnection: close\r\n\r\n",
         page.len()
     );
     client.write_all(head.as_bytes()).await?;
@@ -129,7 +131,7 @@ mod tests {
     async fn clients_get_the_page_as_a_temporary_error() {
         let listener = listen("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
-        let server = tokio::spawn(serve(listener, page("Back at 8 <soon>").into()));
+        let server = tokio::spawn(serve(listener, UNAVAILABLE, page("Back at 8 <soon>").into()));
         let answer = ask(address, "GET / HTTP/1.1\r\nHost: www.example.com\r\n\r\n").await;
         assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("<p>Back at 8 &lt;soon>"), "{answer}");
         assert!(ask(address, "HEAD / HTTP/1.1\r\n\r\n").await.ends_with("\r\n\r\n"));

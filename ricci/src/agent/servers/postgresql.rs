@@ -109,7 +109,7 @@ impl Instance {
         if config::covers(&addresses(&present), address) {
             return Ok(());
         }
-        let all = format!("{present},{address}");
+        let all = if address.is_unspecified() { "*".to_owned() } else { format!("{present},{address}") };
         config::write_block(&self.file(), &format!("listen_addresses = '{}'\n", all.trim_start_matches(',')))
     }
 }

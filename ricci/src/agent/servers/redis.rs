@@ -90,7 +90,11 @@ impl Config {
                 return Err(ApiError::refused("Redis is not opened to the network without a password"));
             }
             let present = config::last(&self.directives, "bind").unwrap_or_default().join(" ");
-            lines += &format!("bind {present} {address}\n");
+            lines += &if address.is_unspecified() {
+                "bind * -::*\n".to_owned()
+            } else {
+                format!("bind {present} {address}\n")
+            };
         }
         if setup.sync_writes {
             lines += "appendonly yes\nappendfsync always\n";

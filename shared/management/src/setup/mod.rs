@@ -7,5 +7,6 @@ pub mod fencing;
 pub mod folders;
 pub mod guests;
 pub mod platforms;
+pub mod probe_port;
 pub mod storage;
 pub mod witness;

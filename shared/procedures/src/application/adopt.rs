@@ -136,7 +136,10 @@ fn changes(wanted: &Wanted, survey: &Survey) -> Vec<Sentence> {
     let names = listed(survey.projects().map(|it| &it.application.project)).unwrap_or_default();
     all.push(match (wanted.joins, survey.others.is_empty()) {
         (true, _) => sentence!("Add {names} to the service {name}, whose containers keep running", names, name),
-        (false, true) => sentence!("Start the project as the service {name} at {address}", name, address),
+        (false, true) => match wanted.probe_port.filter(|_| address.is_empty()) {
+            Some(port) => sentence!("Start the project as the service {name} with the probe port {port}", name, port),
+            None => sentence!("Start the project as the service {name} at {address}", name, address),
+        },
         (false, false) => sentence!("Start {names} together as the service {name} at {address}", names, name, address),
     });
     all

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use shared::conf::edit::ResourceSpec;
 use shared::sentence;
 
-use super::wanted::{Wanted, resource};
+use super::wanted::{ServiceTemplate, Wanted, resource};
 use crate::entries::FieldError;
 
 /// How a cloud finds the node that has an address.
@@ -41,7 +41,12 @@ pub(super) fn faults(wanted: &Wanted) -> Vec<FieldError> {
         ("address", wanted.address.is_some(), is_cloud || wanted.interface.is_some(), true),
         ("interface", wanted.interface.is_some(), is_aws || wanted.cloud == Some(Cloud::Google), true),
         ("route_table", wanted.route_table.is_some(), is_aws, is_aws),
-        ("probe_port", wanted.probe_port.is_some(), is_cloud && !is_aws, is_cloud && !is_aws),
+        (
+            "probe_port",
+            wanted.probe_port.is_some(),
+            is_cloud && !is_aws,
+            !is_aws && wanted.template != ServiceTemplate::Vm,
+        ),
     ];
     let fault = |(parameter, is_given, is_required, is_used): (&str, bool, bool, bool)| match is_given {
         false if is_required => Some(FieldError::new(parameter, sentence!("{parameter} is required", parameter))),
@@ -74,6 +79,9 @@ pub(super) fn with_address(wanted: &Wanted, program: Option<ResourceSpec>) -> Ve
     let address = |address| resource("ip", &[("address", address), ("prefer_interface", interface)], Vec::new());
     // It starts last, so that the load balancer sends no clients before the server runs.
     let probe = wanted.probe_port.map(|port| {
+        if wanted.cloud.is_none() {
+            return shared::conf::probe::resource(port);
+        }
         let agent = if wanted.cloud == Some(Cloud::Azure) { "azure-lb" } else { "gcp-ilb" };
         resource("ocf", &[name, ("type", agent), ("port", &port.to_string())], Vec::new())
     });

@@ -162,13 +162,17 @@ fn differences(wanted: &Wanted, hosts: &[Known<'_>]) -> Vec<Finding> {
 }
 
 fn network(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
-    let Some(address) = wanted.ip() else {
+    let Some(address) = wanted.listen() else {
         let text = sentence!("The service has no IP address, so clients cannot follow it to another node");
         let remedy = sentence!("Enter an address. Without one, the service gets no client check.");
         return wanted.template.server().map(|_| warning(text, remedy)).into_iter().collect();
     };
-    let mut findings = Vec::new();
-    if let Some(nodes) = those(hosts, |facts| facts.network.is_none() && wanted.interface.is_none()) {
+    let taken =
+        management::setup::probe_port::conflict(wanted.probe_port.filter(|_| wanted.cloud.is_none()), found.port);
+    let mut findings = Vec::from_iter(taken.map(|(text, remedy)| error(text, remedy)));
+    if let Some(address) = wanted.ip()
+        && let Some(nodes) = those(hosts, |facts| facts.network.is_none() && wanted.interface.is_none())
+    {
         let text = sentence!("{address} is in no network of {nodes}", address, nodes);
         findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
     }
@@ -206,7 +210,7 @@ fn logins(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding
         )];
     }
     let open = grouped(hosts, |facts| match &facts.settings.as_ref()?.login {
-        Login::Passwordless { file, setting } if wanted.address.is_some() => Some((file, setting)),
+        Login::Passwordless { file, setting } if wanted.listen().is_some() => Some((file, setting)),
         _ => None,
     });
     let finding = |((file, setting), nodes): ((&String, &String), String)| {

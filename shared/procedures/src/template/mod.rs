@@ -54,7 +54,12 @@ fn check_entries(wanted: &Wanted, service: &ServiceSpec) -> Result<()> {
     let mut fields = faults(&service.resources);
     fields.extend(cloud::faults(wanted));
     if wanted.template == ServiceTemplate::Nfs {
-        let needed = [("device", &wanted.device), ("address", &wanted.address)];
+        // The clients default to the network of the address.
+        let is_balanced = wanted.probe_port.is_some() && wanted.address.is_none();
+        let needed = [
+            ("device", &wanted.device),
+            if is_balanced { ("target", &wanted.target) } else { ("address", &wanted.address) },
+        ];
         let missing = needed.into_iter().filter(|(_, value)| value.is_none());
         fields.extend(
             missing.map(|(parameter, _)| FieldError::new(parameter, sentence!("{parameter} is required", parameter))),

@@ -101,7 +101,7 @@ fn resolve(wanted: &Wanted, hosts: &[Known<'_>], unique: u32) -> Resolved {
     }
     found.port = settings.map(|settings| settings.port).or(wanted.port);
     let is_samba = wanted.template == ServiceTemplate::Samba;
-    if settings.is_some_and(|settings| settings.login == Login::NewAccount) && (is_samba || wanted.address.is_some()) {
+    if settings.is_some_and(|settings| settings.login == Login::NewAccount) && (is_samba || wanted.listen().is_some()) {
         // luci deletes a secret that ends in a dot and a number when cluster.conf does not use it, as with Samba.
         let (name, mark) = (wanted.plain_name(), if is_samba { '-' } else { '.' });
         let secret = format!("{name}.password{mark}{unique:08x}");
@@ -124,7 +124,7 @@ fn setup(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Setup {
     Setup {
         server: wanted.template.server(),
         unit: unit.filter(|_| wanted.template != ServiceTemplate::Script || hosts.iter().any(is_active)),
-        listen: wanted.ip(),
+        listen: wanted.listen(),
         account: found.account.clone(),
         sync_writes: has_disk && is_redis,
         share: is_samba.then(|| wanted.plain_name()),

@@ -108,7 +108,7 @@ pub struct Wanted {
     pub cloud: Option<Cloud>,
     /// For `aws`: the IDs of the route tables, separated by commas.
     pub route_table: Option<String>,
-    /// For `azure` and `google`: the port of the load balancer's health probe.
+    /// The port for the health probe of a load balancer. Without `cloud`, it makes `address` optional.
     pub probe_port: Option<u16>,
     /// A disk that all nodes reach: a block device, `LABEL=…` or `UUID=…`.
     pub device: Option<String>,
@@ -185,6 +185,12 @@ impl Wanted {
         parse_address(self.address.as_deref()?)
     }
 
+    /// Where the server must listen. A load balancer connects to the addresses of the nodes.
+    pub(super) fn listen(&self) -> Option<IpAddr> {
+        let is_balanced = self.probe_port.is_some() && self.cloud.is_none() && self.ip().is_none_or(|ip| ip.is_ipv4());
+        if is_balanced { Some(IpAddr::from([0; 4])) } else { self.ip() }
+    }
+
     pub(super) fn plain_name(&self) -> String {
         management::wire::servers::plain_name(&self.name)
     }
@@ -248,7 +254,7 @@ impl Wanted {
     }
 
     fn client_check(&self, found: &Resolved) -> Option<ResourceSpec> {
-        let (address, port) = self.ip().zip(found.port)?;
+        let (address, port) = self.listen().zip(found.port)?;
         let kind = self.template.check(port);
         let port = if kind.port() == Some(port) { String::new() } else { port.to_string() };
         let address = if self.cloud.is_some_and(Cloud::is_aws) { address.to_string() } else { String::new() };

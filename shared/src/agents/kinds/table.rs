@@ -627,6 +627,19 @@ pub const KINDS: &[Kind] = &[
         ..BASE
     },
     Kind {
+        name: "probe",
+        title: "Probe port",
+        runs: Runs::Ocf { provider: "ricci", agent: "probe" },
+        primary: "port",
+        attributes: &[same("port")
+            .required()
+            .holds(PORT)
+            .effect("Answers HTTP 200 only on the node that runs the service.")
+            .example("8008")],
+        max_instances: 1,
+        ..BASE
+    },
+    Kind {
         name: "drbd",
         title: "DRBD",
         runs: Runs::Ocf { provider: "ricci", agent: "drbd" },

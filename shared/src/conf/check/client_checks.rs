@@ -82,7 +82,7 @@ fn check_needs(ctx: &mut Context<'_>, element: ElementId, check: &ClientCheck) {
     let is_program = check.kind == CheckKind::Program;
     let needs = [
         ("program", is_program),
-        ("address", !is_program && check.address.is_none()),
+        ("address", !is_program && check.address.is_none() && !check.follows_owner),
         ("port", !is_program && check.port.is_none()),
         (
             "user",

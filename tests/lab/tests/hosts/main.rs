@@ -35,6 +35,7 @@ mod placement;
 mod platforms;
 mod policy;
 mod postgresql;
+mod probe_port;
 mod probes;
 mod promotable;
 mod quorum_device;

@@ -41,13 +41,15 @@ pub fn service(wanted: &Wanted, others: &[Application], found: &Found, port: Opt
         let kind = if found.web_ports.contains(&port) { "http" } else { "tcp" };
         resource(client_check::ELEMENT, attributes(&[("type", kind), ("port", &port.to_string())]))
     });
-    let address = (!wanted.joins).then(|| resource("ip", attributes(&[("address", &wanted.address)])));
+    let address = (!wanted.joins && !wanted.address.is_empty())
+        .then(|| resource("ip", attributes(&[("address", &wanted.address)])));
+    let probe = wanted.probe_port.filter(|_| !wanted.joins).map(shared::conf::probe::resource);
     let main = if wanted.joins { further(&wanted.name, &found.application) } else { resource(ELEMENT, own) };
     let others = others.iter().map(|application| further(&wanted.name, application));
     ServiceSpec {
         name: ServiceName::parse(&wanted.name),
         attributes: attributes(&[("recovery", "relocate")]),
-        resources: address.into_iter().chain(others).chain([main]).chain(check).collect(),
+        resources: address.into_iter().chain(others).chain([main]).chain(probe).chain(check).collect(),
     }
 }
 

@@ -196,6 +196,8 @@ pub fn review_project(
         );
         error(text, sentence!("Each application needs its own folder and project name."))
     }));
+    let taken = crate::setup::probe_port::conflict(wanted.probe_port, ports(found).filter_map(|(_, port)| port.number));
+    findings.extend(taken.map(|(text, remedy)| error(text, remedy)));
     let reached = ports(found)
         .map(|(_, port)| port)
         .filter(|it| it.is_tcp && it.address.is_none_or(|it| it == wanted.query.address));
@@ -434,7 +436,7 @@ fn of_port(wanted: &Wanted, part: &Part, port: &Port) -> Option<Finding> {
 fn of_host(wanted: &Wanted, found: &Found, node: &NodeName, facts: &HostFacts, is_source: bool) -> Vec<Finding> {
     let (address, directory) = (wanted.query.address, &wanted.query.directory);
     let mut findings = Vec::new();
-    if !facts.is_attached {
+    if !facts.is_attached && !wanted.address.is_empty() {
         let text = sentence!("{address} is in no network of {nodes}", address, nodes = node);
         findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
     }

@@ -15,8 +15,9 @@ use shared::tree::start_order;
 
 use super::ProjectQuery;
 use crate::setup::databases::Invalid;
-use crate::setup::databases::wanted::{bare, invalid, items, network, new_service_name, nodes};
+use crate::setup::databases::wanted::{bare, invalid, items, new_service_name, nodes};
 use crate::setup::folders::{self, NewFolder, check_mountpoint, clean_path};
+use crate::setup::probe_port;
 
 /// A project of Docker Compose to adopt. Lists are separated by commas or blanks; empty values get their default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -28,6 +29,9 @@ pub struct NewApplication {
     pub directory: String,
     /// The floating address, optionally with a prefix length.
     pub address: String,
+    /// A port that answers HTTP 200 only on the active node, for a load balancer. It makes `address` optional.
+    #[serde(default, deserialize_with = "probe_port::as_text", skip_serializing_if = "String::is_empty")]
+    pub probe_port: String,
     /// `replicated` (default), or `shared` if all nodes mount the directory.
     pub data: String,
     /// Of the replicated folder, for example `20G`.
@@ -63,8 +67,9 @@ pub enum Data {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
     pub name: String,
-    /// As it was entered.
+    /// As it was entered. Can be empty with a probe port.
     pub address: String,
+    pub probe_port: Option<u16>,
     pub query: ProjectQuery,
     pub data: Data,
     pub nodes: Vec<NodeName>,
@@ -98,12 +103,18 @@ impl NewApplication {
         conf.service(&ServiceName::parse(bare(&self.name))).filter(|it| Application::all_of(it).next().is_some())
     }
 
-    fn address(&self, conf: &Conf) -> Result<String, Invalid> {
+    /// With the probe port.
+    fn address(&self, conf: &Conf) -> Result<(String, Option<u16>), Invalid> {
         let given = bare(&self.address);
         let is_given = |own: &&String| parse_address(own) == parse_address(given);
         if let Some(service) = self.joined(conf) {
             let own = values(service, "address").find(|own| given.is_empty() || is_given(own));
-            return own.cloned().ok_or_else(|| invalid("address", shares_all(service)));
+            let (probe, typed) = (shared::conf::probe::port(&service.tree), bare(&self.probe_port));
+            if !typed.is_empty() && probe.is_none_or(|port| port.to_string() != typed) {
+                return Err(invalid("probe_port", shares_all(service)));
+            }
+            let own = own.cloned().or((probe.is_some() && given.is_empty()).then(String::new));
+            return own.map(|own| (own, probe)).ok_or_else(|| invalid("address", shares_all(service)));
         }
         let mut others = conf.services.iter().filter(|it| Application::all_of(it).next().is_some());
         match others.find(|it| values(it, "address").any(|own| is_given(&own))).map(|it| it.name.bare()) {
@@ -111,7 +122,7 @@ impl NewApplication {
                 "address",
                 sentence!("{name} has this address; to add the project to it, enter {name} as the name", name),
             )),
-            None => network("address", given),
+            None => probe_port::parse(conf, given, &self.probe_port),
         }
     }
 
@@ -137,7 +148,7 @@ impl NewApplication {
         let name = joined.map_or_else(|| new_service_name(conf, &self.name), |it| Ok(it.name.bare().to_owned()))?;
         let directory = clean_path(&self.directory);
         check_mountpoint(&directory).map_or(Ok(()), |text| Err(invalid("directory", text)))?;
-        let address = self.address(conf)?;
+        let (address, probe_port) = self.address(conf)?;
         let port = Some(bare(&self.port)).filter(|text| !text.is_empty()).map(|text| {
             text.parse()
                 .ok()
@@ -161,6 +172,7 @@ impl NewApplication {
         let query = ProjectQuery { directory, address: ip, port: port.transpose()?, shared_folder };
         Ok(Wanted {
             name,
+            probe_port,
             address,
             query,
             data,

@@ -17,6 +17,7 @@ use super::edits::{self, attributes, element};
 use super::findings::{self, Host, error, grouped, hosts, warning};
 use super::wanted::{Invalid, invalid, nodes};
 use super::{Contents, CopyQuery, Offer, Report, Wanted};
+use crate::setup::probe_port;
 use crate::setup::storage::{Finding, size_text};
 use crate::wire::servers::{Account, plain_name};
 use crate::wire::severity::Severity;
@@ -151,6 +152,8 @@ pub fn review_database(wanted: &Wanted, conf: &Conf, reports: &[Report], unique:
     findings.extend(findings::of_new_nodes(conf, reports));
     findings.extend(of_options(wanted, conf));
     let hosts = hosts(reports);
+    let taken = probe_port::conflict(wanted.probe_port, hosts.iter().map(|(_, installed)| installed.port));
+    findings.extend(taken.map(|(text, remedy)| error(text, remedy)));
     let source = source(wanted, &hosts).unwrap_or_else(|finding| {
         findings.push(finding);
         None
@@ -227,11 +230,10 @@ fn service(wanted: &Wanted, (source, installed): Host<'_>, account: &Account, cl
         ("database", user),
         ("password", password.as_str()),
     ];
-    let resources: Vec<ResourceSpec> = vec![
-        element(database::ELEMENT, &own),
-        element("ip", &[("address", &wanted.address)]),
-        element(client_check::ELEMENT, &login),
-    ];
+    let mut resources: Vec<ResourceSpec> = vec![element(database::ELEMENT, &own)];
+    resources.extend((!wanted.address.is_empty()).then(|| element("ip", &[("address", &wanted.address)])));
+    resources.extend(wanted.probe_port.map(shared::conf::probe::resource));
+    resources.push(element(client_check::ELEMENT, &login));
     ServiceSpec {
         name: ServiceName::parse(&wanted.name),
         attributes: attributes(&[("recovery", "relocate")]),

@@ -12,6 +12,7 @@ use shared::sentence;
 use shared::sentence::Sentence;
 
 use super::{CopyQuery, OFFERS, Offer};
+use crate::setup::probe_port;
 
 /// A database to add. Lists are separated by commas or blanks; empty values get their default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,7 +24,11 @@ pub struct NewDatabase {
     #[serde(rename = "type")]
     pub kind: String,
     /// The floating address of the primary, optionally with a prefix length.
+    #[serde(default)]
     pub address: String,
+    /// A port that answers HTTP 200 only on the active node, for a load balancer. It makes `address` optional.
+    #[serde(default, deserialize_with = "probe_port::as_text", skip_serializing_if = "String::is_empty")]
+    pub probe_port: String,
     /// The networks from which clients may log in with a password. Default: the network of the address.
     #[serde(default)]
     pub clients: String,
@@ -60,7 +65,9 @@ pub struct Invalid {
 pub struct Wanted {
     pub name: String,
     pub offer: &'static Offer,
+    /// Can be empty with a probe port.
     pub address: String,
+    pub probe_port: Option<u16>,
     pub read_address: Option<String>,
     pub clients: Vec<String>,
     pub nodes: Vec<NodeName>,
@@ -144,10 +151,16 @@ impl NewDatabase {
             let choices = OFFERS.iter().map(|offer| offer.kind.name()).collect::<Vec<_>>().join(", ");
             invalid("type", sentence!("{text} is not available; choose one of: {choices}", text = self.kind, choices))
         })?;
-        let address = network("address", bare(&self.address))?;
+        let (address, probe_port) = probe_port::parse(conf, &self.address, &self.probe_port)?;
+        if address.is_empty() && !offer.kind.is_like_redis() && items(&self.clients).next().is_none() {
+            return Err(invalid(
+                "clients",
+                sentence!("without an address, enter the network of the load balancer as clients"),
+            ));
+        }
         let second = Some(bare(&self.read_address)).filter(|text| !text.is_empty());
         let read_address = second.map(|text| network("read_address", text)).transpose()?;
-        if read_address.as_deref().and_then(parse_address) == parse_address(&address) {
+        if read_address.is_some() && read_address.as_deref().and_then(parse_address) == parse_address(&address) {
             return Err(invalid("read_address", sentence!("enter another address than that of the primary")));
         }
         let mut copies = nodes(conf, "nodes", &self.nodes)?;
@@ -169,6 +182,7 @@ impl NewDatabase {
             nodes: copies,
             name,
             offer,
+            probe_port,
             address,
             read_address,
             source,
