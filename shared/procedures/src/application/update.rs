@@ -150,14 +150,18 @@ impl UpdateApplication {
         .await
     }
 
-    async fn resource(&self, ctx: &Context<'_>) -> Result<ResourceName> {
-        let found = edits::find(&model(&ctx.cluster.conf().await?)?, &self.service, &self.application.project);
-        Ok(found.ok_or_else(outdated)?.resource)
+    async fn configured(&self, ctx: &Context<'_>) -> Result<Configured> {
+        edits::find(&model(&ctx.cluster.conf().await?)?, &self.service, &self.application.project).ok_or_else(outdated)
     }
 
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
         let (images, service): (Images, _) = (self.chosen(ctx).await?.images, &self.service);
-        let resource = self.resource(ctx).await?;
+        let Configured { resource, application, .. } = self.configured(ctx).await?;
+        // Another save would restart the containers, perhaps during their migration.
+        let are_other_images = !self.renews() || images != self.application.images;
+        if are_other_images && application.images == images && ctx.task.note(BEFORE).await?.is_some() {
+            return Ok(saved(None));
+        }
         let before = ctx.cluster.view().await.live().and_then(|status| started_at(status.service(service)?, &resource));
         ctx.keep(BEFORE, &before).await?;
         let update = |text: &str| Ok(edits::update(&Document::parse(text).0, service, &resource, &images)?);
@@ -168,7 +172,7 @@ impl UpdateApplication {
     async fn answer(&self, ctx: &Context<'_>) -> Result<Text> {
         let (start, before) =
             (Start { ctx, service: &self.service }, ctx.recall::<Option<Time>>(BEFORE).await?.flatten());
-        let resource = self.resource(ctx).await?;
+        let resource = self.configured(ctx).await?.resource;
         let has_restarted = |own: &ServiceStatus| match own.state {
             ServiceState::Started => started_at(own, &resource).is_some_and(|at| Some(at) != before),
             _ => !is_changing(own) && own.state != ServiceState::Recovering,
@@ -247,6 +251,16 @@ impl Procedure for UpdateApplication {
         } else {
             Err(outdated())
         }
+    }
+
+    /// The images of a later update may have migrated the data.
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if step != Step::Save {
+            return Ok(());
+        }
+        let Configured { application, former, .. } = self.configured(ctx).await?;
+        let is_as_reviewed = self.application.images == *if self.renews() { &application.images } else { &former };
+        if is_as_reviewed || application.images == self.chosen(ctx).await?.images { Ok(()) } else { Err(outdated()) }
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

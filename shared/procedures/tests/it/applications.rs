@@ -52,6 +52,10 @@ fn adopt(fake: &Fake) -> Plan {
     accepted(fake.get(AddApplication::plan(fake, &serde_json::from_value(entries).expect("entries"))))
 }
 
+fn update(fake: &Fake) -> Plan {
+    fake.get(UpdateApplication::plan(fake, &shop(), ImageSource::Pull)).1.into()
+}
+
 fn adopted() -> World {
     after(by_hand(), adopt)
 }
@@ -68,11 +72,7 @@ fn adoption_keeps_the_data_on_nodes_of_release_0_4_0() {
 
 #[test]
 pub(crate) fn application_is_updated() {
-    withstands(
-        adopted,
-        |fake| fake.get(UpdateApplication::plan(fake, &shop(), ImageSource::Pull)).1.into(),
-        |world| is_on_folder(world) && world.text.contains(NEW_IMAGE),
-    );
+    withstands(adopted, update, |world| is_on_folder(world) && world.text.contains(NEW_IMAGE));
 }
 
 #[test]
@@ -104,4 +104,16 @@ fn canceled_adoption_leaves_the_application_running() {
             assert_ne!(world.data.runs_by_hand, world.conf.service(&shop()).is_some(), "{fault:?} at {operation}");
         }
     }
+}
+
+#[test]
+fn old_update_does_not_replace_later_images() {
+    let fake = Fake::new(adopted());
+    let job = Job::new(&fake, "old", update(&fake));
+    fake.script().fault = Some(("3 save".into(), Fault::Failure));
+    drop(fake.block_on(job.run()));
+    let later = fake.world().text.replace("0123456789ab", "cccccccccccc");
+    assert!(crate::administrator::save(&mut fake.world(), &later, None));
+    drop(fake.block_on(job.run()));
+    assert!(!fake.world().text.contains(NEW_IMAGE));
 }
