@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::api::Script;
 use crate::stage::Stage;
 use crate::support::Answer;
+use crate::survival::until;
 
 const SHOP: &str = "/clusters/alpha/services/service%3Ashop";
 const API: &str = "/api/v1/clusters/alpha";
@@ -162,4 +163,18 @@ async fn data_that_loses_its_service_is_named_before_and_listed_afterwards() {
     assert!(question.contains("The files of shop stay in the folder shop"), "{question}");
     stage.fake.change(|world| world.applications.is_unused = true);
     stage.browser.wait_for("/clusters/alpha/storage", "No service uses the files in the folder shop on node1").await;
+}
+
+#[tokio::test]
+async fn canceled_copy_starts_the_service_again() {
+    let mut stage = cluster().await;
+    stage.fake.change(|world| world.applications.holds_copy = true);
+    stage.add_service("shop").await;
+    stage.browser.wait_for(SHOP, "What if this node fails?").await;
+    let entries = [("a-name", "shop"), ("a-mountpoint", "/srv/shop"), ("a-size", "1G"), NODES[0], NODES[1]];
+    let task = stage.accept(&format!("{SHOP}/add-folder"), &entries).await.location.unwrap();
+    until(&stage.fake, |world| world.services["service:shop"].owner.is_none()).await;
+    stage.browser.submit(&task, &format!("{task}/give-up"), &[]).await;
+    until(&stage.fake, |world| world.services["service:shop"].owner.is_some()).await;
+    assert!(!stage.conf("node1").contains("drbd"));
 }

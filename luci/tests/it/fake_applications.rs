@@ -28,6 +28,8 @@ pub struct Applications {
     pub standby: Option<&'static str>,
     /// The nodes report that no service has their folder.
     pub is_unused: bool,
+    /// The last pass of a copy never ends.
+    pub holds_copy: bool,
     /// The name and the size of the folder on each node.
     pub folders: BTreeMap<String, (String, u64)>,
 }
@@ -78,6 +80,9 @@ async fn inspect_folder(State(server): State<Server>) -> Json<FolderFacts> {
 }
 
 async fn folder_step(State(server): State<Server>, Json(step): Json<FolderStep>) -> Json<StepDone> {
+    if matches!(step, FolderStep::Fill { .. }) && server.fake.change(|world| world.applications.holds_copy) {
+        std::future::pending::<()>().await;
+    }
     server.fake.change(|world| {
         let (all, node) = (&mut world.applications.folders, server.name.clone());
         match step {

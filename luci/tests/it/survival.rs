@@ -39,7 +39,7 @@ async fn start(browser: &mut Browser, kind: &str, name: &str) -> String {
     answer.location.expect("report")
 }
 
-async fn until(fake: &Fake, wish: impl Fn(&World) -> bool) {
+pub(crate) async fn until(fake: &Fake, wish: impl Fn(&World) -> bool) {
     let mut changes = fake.changed.subscribe();
     let wait = changes.wait_for(|_| wish(&fake.world.lock().expect("lock")));
     assert!(tokio::time::timeout(PATIENCE, wait).await.is_ok(), "requests so far: {:?}", requests(fake));

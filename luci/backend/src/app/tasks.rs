@@ -53,11 +53,16 @@ pub fn is_in_line(task: &Task, steps: &[Step]) -> bool {
         && next.is_some_and(|step| step.state == StepState::Waiting && !step.text.is_empty())
 }
 
-/// Whether the task runs, and can still take its work back: a restore that has not replaced the data, or a test.
+/// Whether the task runs, and can still take its work back: a restore that has not replaced the data, a test, or
+/// the copy of a folder.
 pub fn can_cancel_running(task: &Task, steps: &[Step]) -> bool {
     let has_replaced =
         |step: &Step| step.step == procedures::restore::Step::Replace.name() && step.state == StepState::Done;
-    task.state == TaskState::Running && task.kind == TaskKind::Restore && !steps.iter().any(has_replaced)
+    let copies =
+        |step: &Step| step.step == procedures::folder::add::Step::Move.name() && step.state == StepState::Running;
+    let can_undo =
+        if task.kind == TaskKind::Restore { !steps.iter().any(has_replaced) } else { steps.iter().any(copies) };
+    task.state == TaskState::Running && can_undo
 }
 
 /// Whether the name and address of the step's node can be corrected: no node has a configuration with them yet.
