@@ -30,7 +30,8 @@ const PROGRAMS: [&str; 11] = [
 ];
 /// Kernel modules that not every kernel has. gfs2 depends on dlm.
 const MODULES: [&str; 3] = ["drbd", "gfs2", "softdog"];
-const COROSYNC_WAIT: Duration = Duration::from_secs(5);
+/// On a busy node, the programs of this report delay corosync.
+const COROSYNC_WAIT: Duration = Duration::from_secs(30);
 /// Without NAME, lsblk prints a flat list, in which no disk has users.
 const COLUMNS: &str = "NAME,PATH,TYPE,SIZE,WWN,SERIAL,MODEL,FSTYPE,LABEL,PTTYPE,MOUNTPOINTS";
 
