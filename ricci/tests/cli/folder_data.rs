@@ -57,3 +57,11 @@ fn mount_must_not_hide_the_cluster() {
         assert!(!is_refused(path), "{path}");
     }
 }
+
+#[test]
+fn node_overwrites_and_frees_a_folder_only_with_a_receipt() {
+    let (folder, mut command) = (tempfile::tempdir().unwrap(), Command::new("unshare"));
+    command.args(["--net", "--mount-proc", "--pid", "--fork", "bash", "-c", include_str!("folder_steps.sh"), "steps"]);
+    let done = command.arg(env!("CARGO_BIN_EXE_ricci")).current_dir(folder.path()).output().unwrap();
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+}

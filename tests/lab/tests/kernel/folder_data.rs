@@ -14,6 +14,12 @@ const OLD_RICCI: &str = "/etc/systemd/system/ricci.service.d/old.conf";
 const ADD: &str = "--addfolder files mountpoint=/srv/files size=600M";
 const DEVICE: &str = "/dev/drbd/by-res/files/0";
 
+/// No node fails here, and heartbeats take much of an emulated processor.
+fn options() -> ClusterOptions {
+    let usual = pair(SERVICE);
+    ClusterOptions { token_ms: 30_000, fence_daemon: format!("{} fast_detection=\"0\"", usual.fence_daemon), ..usual }
+}
+
 /// The root of these hosts is on 9p, so /srv gets a volume.
 fn start_on_plain_files(cluster: &Cluster) {
     let volume =
@@ -54,11 +60,7 @@ fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
             .success()
     );
     let [old_ricci, old_ccs] = ["usr/sbin/ricci", "usr/sbin/ccs"].map(|program| unpacked.path().join(program));
-    let options = ClusterOptions {
-        daemons: [1, 2].map(|host| (host, OLD_DAEMON.to_owned())).into(),
-        token_ms: 30_000,
-        ..pair(SERVICE)
-    };
+    let options = ClusterOptions { daemons: [1, 2].map(|host| (host, OLD_DAEMON.to_owned())).into(), ..options() };
     let cluster = &boot(options, |lab| {
         let lab = lab.local_disks(620_000).bind(daemon, OLD_DAEMON).bind(old_ricci, "/opt/ricci");
         lab.file(OLD_RICCI, "[Service]\nExecStart=\nExecStart=/opt/ricci\n", 0o644).file(UNIT.0, UNIT.1, 0o644)
@@ -133,15 +135,13 @@ fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
 const SLOW_RSYNC: &str = r#"cat >/usr/sbin/rsync <<'END'
 #!/bin/sh
 /usr/bin/rsync "$@" || exit
-while [ -e /run/hold ] || { [ -e /run/hold-stopped ] && ! systemctl -q is-active app; }; do touch /run/held; sleep 1; done
+while [ -e /run/hold ] || { [ -e /run/hold-stopped ] && ! systemctl -q is-active app; }; do touch /run/held; sleep 4; done
 END
 chmod +x /usr/sbin/rsync"#;
 
 #[test]
 fn files_are_copied_while_the_service_runs_and_outlive_it() {
-    let cluster = &boot(ClusterOptions { token_ms: 30_000, ..pair(SERVICE) }, |lab| {
-        lab.local_disks(800).file(UNIT.0, UNIT.1, 0o644)
-    });
+    let cluster = &boot(options(), |lab| lab.local_disks(800).file(UNIT.0, UNIT.1, 0o644));
     let (_journals, program) = (Journals(cluster), std::env::current_exe().unwrap().with_file_name("../ccs"));
     start_on_plain_files(cluster);
     sh(
@@ -153,8 +153,16 @@ fn files_are_copied_while_the_service_runs_and_outlive_it() {
         sh(cluster, 1, "rm -f /run/held");
         std::thread::scope(|scope| {
             let command = scope.spawn(|| script(cluster, &program, &format!("echo $$ >pid; exec $ccs {words}")));
-            let is_held =
-                || command.is_finished() || cluster.lab.sh_ok(Place::Host(1), "sleep 2; test -e /run/held").is_ok();
+            let is_held = || {
+                command.is_finished()
+                    || cluster
+                        .lab
+                        .sh_ok(
+                            Place::Host(1),
+                            "for _ in 1 2 3 4 5; do sleep 2; [ ! -e /run/held ] || exit 0; done; false",
+                        )
+                        .is_ok()
+            };
             wait_for("rsync", 2 * SOON, || is_held().then_some(())).unwrap();
             if !command.is_finished() {
                 meanwhile();

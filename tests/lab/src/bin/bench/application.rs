@@ -23,8 +23,12 @@ fn boot(options: ClusterOptions, hosts: LabOptions) -> Result<Cluster> {
 }
 
 fn boot_kernels(rm: String, disk_mb: u64) -> Result<Cluster> {
-    let options =
-        ClusterOptions { rm, token_ms: 30_000, fence_daemon: "post_join_delay='200'".into(), ..ClusterOptions::web(2) };
+    let options = ClusterOptions {
+        rm,
+        token_ms: 30_000,
+        fence_daemon: "post_join_delay='200' fast_detection='0'".into(),
+        ..ClusterOptions::web(2)
+    };
     let unit = "[Service]\nExecStart=/bin/sleep infinity\nExecStartPost=/bin/cp /proc/uptime /run/started\n\
         ExecStopPost=/bin/cp /proc/uptime /run/stopped\n";
     let hosts = LabOptions::hosts(2).local_disks(disk_mb).file("/etc/systemd/system/app@.service", unit, 0o644);
