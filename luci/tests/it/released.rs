@@ -192,9 +192,9 @@ async fn backup_of_0_4_0_opens_whole() {
     let mut pages = vec![
         ("/clusters", &["demo", "berlin"][..]),
         ("/clusters/demo", &["files", "reports", "shop", "web"]),
-        ("/clusters/demo/services/service:files", &["/var/files"]),
+        ("/clusters/demo/services/service:files", &["10.77.0.103", "drbd"]),
         ("/clusters/demo/services/service:shop", &["/srv/shop"]),
-        ("/clusters/demo/services/service:reports", &["/srv/backup"]),
+        ("/clusters/demo/services/service:reports", &["10.77.0.104"]),
         ("/clusters/demo/events", &["node3"]),
         ("/clusters/demo/draft", &["drafted"]),
         ("/notifications", &["pager"]),
