@@ -30,6 +30,7 @@ mod installation;
 mod leftovers;
 mod machines;
 mod mariadb;
+mod operations;
 mod overlap;
 mod placement;
 mod platforms;

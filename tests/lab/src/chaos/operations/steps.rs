@@ -50,6 +50,7 @@ pub(super) const STEPS: &[Step] = &[
     command("drill-node", "ccs -i --rundrill node=$node").needs(Devices),
     command("drill-service", "ccs -i --rundrill service=$service"),
     command("rehearse", "ccs --rehearse $service"),
+    command("network-work", "ccs --networkwork interruption=20s duration=1h").until(Outage, "ccs --networkwork end"),
     command("set-witness", "ccs --setwitness luci").harms(Latent),
     command("remove-witness", "ccs --rmwitness").harms(Latent),
     // luci
@@ -121,6 +122,7 @@ pub(super) const STEPS: &[Step] = &[
         .until(Nothing, RENEW_BACKUP),
     // An application
     command("update-application", "ccs --updateapp shop images=$(one_of local same former)").needs(Application),
+    command("remove-application", "ccs --rmapp shop").needs(Application).until(Intended, ADD_SHOP),
     on_owner("compose-up", "compose up -d $(one_of --force-recreate --no-recreate)").needs(Application),
     on_owner("compose-down", "compose $(one_of down stop restart)").needs(Application),
     on_node("restart-docker", "systemctl restart docker").needs(Application),
@@ -172,6 +174,7 @@ mod tests {
         ("Database", Ok("create-database")),
         ("Application", Ok("create-application")),
         ("UpdateApplication", Ok("update-application")),
+        ("RemoveApplication", Ok("remove-application")),
         ("AddFolder", Ok("create-folder")),
         ("GrowFolder", Ok("grow-folder")),
         ("RemoveFolder", Ok("remove-folder")),
@@ -182,6 +185,7 @@ mod tests {
         ("Rehearsal", Ok("rehearse")),
         ("Drill", Ok("drill-node")),
         ("NetworkWork", Err("it delays failovers for longer than the audits wait")),
+        ("NetworkWork", Ok("network-work")),
         ("Witness", Ok("set-witness")),
         ("TakeOver", Err("the hosts have no Pacemaker")),
         ("HandBack", Err("the hosts have no Pacemaker")),

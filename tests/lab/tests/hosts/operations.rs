@@ -1,0 +1,31 @@
+//! Scripts of generated operations that are kept as tests; `cargo xtask chaos --operations` draws new ones.
+
+#![expect(clippy::print_stdout, reason = "the output helps to diagnose a failure")]
+
+use anyhow::{Result, ensure};
+use lab::chaos::operations::play;
+
+/// Another test runs beside this one.
+const TOKEN_MS: u64 = 5000;
+
+fn holds(script: &str) -> Result<()> {
+    let findings = play(&script.parse()?, Some(TOKEN_MS), &|line| println!("{line}"))?.findings;
+    findings.iter().for_each(|finding| println!("{}", finding.state));
+    ensure!(findings.is_empty(), "{:?}: {}", findings[0].audit, findings[0].text);
+    Ok(())
+}
+
+#[test]
+fn web_server_passes_the_audits_of_a_move_a_late_retry_and_a_power_cut() -> Result<()> {
+    holds(
+        "cluster devices template
+        create-web web owner 1
+        relocate web standby 1
+        rehearse web owner 1 INT=1500
+        repair
+        power-off web owner 1
+        repair
+        retry web owner 1
+        repair",
+    )
+}
