@@ -17,7 +17,6 @@ mod pacemaker;
 mod patroni;
 mod phases;
 mod relocate;
-mod restore;
 mod stamps;
 
 use anyhow::Result;
@@ -51,8 +50,6 @@ enum What {
     Detect(Runs),
     /// Write gaps of a replicated PostgreSQL, beside those of Patroni.
     Database(database::Wanted),
-    /// A restore of PostgreSQL, beside one with pgBackRest by hand.
-    Restore(restore::Wanted),
     /// Failover of a Compose application, beside its start by hand.
     Application(Count),
     /// Synced writes to a replicated folder, beside those to DRBD that was set up by hand.
@@ -132,7 +129,6 @@ fn main() -> Result<()> {
             println!("{}", load());
             Ok(())
         }
-        What::Restore(wanted) => restore::measure(&wanted),
         What::Application(Count { runs }) => application::failover(runs),
         What::FolderOutage(Count { runs }) => application::outage(runs),
         What::Folder(Count { runs }) => application::writes(runs),
