@@ -256,7 +256,7 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
     let image = image::build_with_rivals(debian, profile)?;
     if what == "application" {
         image::install_with_docker(&deb::build(profile)?)?;
-    } else if what.starts_with("folder") {
+    } else if what == "folder" {
         kernel::build()?;
         kernel::make_disks(&image)?;
     }

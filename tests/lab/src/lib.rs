@@ -24,6 +24,7 @@ mod image;
 #[doc(hidden)]
 pub mod inside;
 pub mod iscsi;
+pub mod loop_folder;
 mod netns;
 mod not_begun;
 mod options;

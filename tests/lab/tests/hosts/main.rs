@@ -22,6 +22,7 @@ mod evidence;
 mod fast_detection;
 mod faults;
 mod fence_doubts;
+mod folder_data;
 mod fresh;
 mod guests;
 mod heartbeat;

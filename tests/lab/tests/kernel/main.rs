@@ -7,7 +7,6 @@ mod compose;
 mod crashes;
 mod directors;
 mod drbd;
-mod folder_data;
 mod folders;
 mod gfs2;
 mod nfs;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use lab::cluster::{Cluster, ClusterOptions};
+use lab::loop_folder::{ADD, LoopFolder, OPEN_SHELL};
 use lab::shop::{ADDRESS, DIRECTORY, Shop};
 use lab::{LabOptions, Place};
 
@@ -20,19 +21,6 @@ fn boot(options: ClusterOptions, hosts: LabOptions) -> Result<Cluster> {
         cluster.wait_members(host, &[1, 2], LIMIT)?;
     }
     Ok(cluster)
-}
-
-fn boot_kernels(rm: String, disk_mb: u64) -> Result<Cluster> {
-    let options = ClusterOptions {
-        rm,
-        token_ms: 30_000,
-        fence_daemon: "post_join_delay='200' fast_detection='0'".into(),
-        ..ClusterOptions::web(2)
-    };
-    let unit = "[Service]\nExecStart=/bin/sleep infinity\nExecStartPost=/bin/cp /proc/uptime /run/started\n\
-        ExecStopPost=/bin/cp /proc/uptime /run/stopped\n";
-    let hosts = LabOptions::hosts(2).local_disks(disk_mb).file("/etc/systemd/system/app@.service", unit, 0o644);
-    boot(options, hosts.with_kernels()?)
 }
 
 fn seconds(shop: Shop<'_>, script: &str) -> Result<f64> {
@@ -70,7 +58,10 @@ pub(crate) fn failover(runs: usize) -> Result<()> {
 
 /// Synced writes to a replicated folder, in turn with those to the DRBD of docs/operating/storage.md.
 pub(crate) fn writes(runs: usize) -> Result<()> {
-    let cluster = boot_kernels("<service name='files' autostart='0'/>".to_owned(), 300)?;
+    let rm = "<service name='files' autostart='0'/>".to_owned();
+    let options =
+        ClusterOptions { rm, token_ms: 10_000, fence_daemon: "post_join_delay='200'".into(), ..ClusterOptions::web(2) };
+    let cluster = boot(options, LabOptions::hosts(2).local_disks(300).with_kernels()?)?;
     let shop = Shop { lab: &cluster.lab, limit: LIMIT };
     let on = |host| format!("on node{host} {{ address {}:7790; }}", Place::Host(host).address());
     let resource =
@@ -99,26 +90,36 @@ pub(crate) fn writes(runs: usize) -> Result<()> {
     Ok(())
 }
 
-/// From the stop of a unit to its start on a new folder, for 100 files of 100 KB and of 1,000 KB.
+/// From the stop of a unit to its start on a new folder with 100 files, and its moves without and with a shell there.
 pub(crate) fn outage(runs: usize) -> Result<()> {
-    let service =
-        |n| format!("<service name='s{n}' autostart='0'><systemd name='s{n}' unit='app@{n}.service'/></service>");
-    let cluster = boot_kernels((0..2 * runs).map(service).collect(), 400 + 400 * u64::try_from(runs)?)?;
-    let shop = Shop { lab: &cluster.lab, limit: 3 * LIMIT };
-    for host in [1, 2] {
-        shop.sh(host, "vgcreate vg /dev/disk/by-id/virtio-local?")?;
+    let folder = LoopFolder::boot(None)?;
+    let (shop, mut outages, mut delays) = (folder.hosts(), [Vec::new(), Vec::new()], Vec::new());
+    shop.sh(1, "clusvcadm -e files -m node1")?;
+    for (series, kb) in [(0, 300), (1, 3000)].repeat(runs) {
+        shop.sh(
+            1,
+            &format!(
+                "rm -rf /srv/files*; mkdir /srv/files; yes | head -c {}K | split -b {kb}K - /srv/files/",
+                100 * kb
+            ),
+        )?;
+        shop.sh(
+            1,
+            &format!("{CCS} {ADD}; diff -r /srv/files /srv/files.original; rm /srv/files/*; sync -f /srv/files"),
+        )?;
+        outages[series]
+            .push(shop.sh(1, "paste /run/started /run/stopped | awk '{print $1 - $3}'")?.trim().parse::<f64>()?);
+        let there_and_back = "clusvcadm -r files -m node2; clusvcadm -r files -m node1";
+        let without = seconds(shop, there_and_back)?;
+        shop.sh(1, OPEN_SHELL)?;
+        delays.push(seconds(shop, there_and_back)? - without);
+        shop.sh(1, &format!("{CCS} --rmfolder files"))?;
     }
-    shop.sh(1, "lvcreate -L 200M -n srv vg; mkfs.ext4 -q /dev/vg/srv; mount /dev/vg/srv /srv")?;
-    let add = |n: usize, kb: usize| -> Result<f64> {
-        shop.sh(1, &format!("mkdir /srv/s{n}; yes | head -c {}K | split -b {kb}K - /srv/s{n}/; sync", 100 * kb))?;
-        shop.sh(1, &format!("clusvcadm -e s{n} -m node1; {CCS} --addfolder s{n} mountpoint=/srv/s{n} size=160M"))?;
-        let took = shop.sh(1, "paste /run/started /run/stopped | awk '{print $1 - $3}'")?;
-        shop.sh(1, &format!("diff -r /srv/s{n} /srv/s{n}.original; rm -r /srv/s{n}.original; clusvcadm -d s{n}"))?;
-        Ok(took.trim().parse()?)
-    };
-    let pairs = (0..runs).map(|run| Ok((add(2 * run, 1000)?, add(2 * run + 1, 100)?))).collect::<Result<Vec<_>>>()?;
-    let ratios = pairs.iter().map(|(large, small)| large / small).collect();
-    let (large, small) = pairs.into_iter().unzip();
-    println!("outage\n10 MB   {}\n100 MB  {}\nratio   {}", spread(small), spread(large), spread(ratios));
+    let ratio = spread(outages[1].iter().zip(&outages[0]).map(|(large, small)| large / small).collect());
+    let [small, large] = outages.map(spread);
+    println!(
+        "outage, 30 MB   {small}\noutage, 300 MB  {large}\nratio           {ratio}\ndelay by shell  {}",
+        spread(delays)
+    );
     Ok(())
 }
