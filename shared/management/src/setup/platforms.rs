@@ -1,31 +1,15 @@
 //! What the nodes are, and which fencing suits them. One table for luci's form and `ccs --setup`.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use shared::agents::fence_arguments::PROXMOX;
 use shared::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
 use shared::agents::metadata::AgentSchema;
 use shared::conf::edit::Attributes;
 
 use crate::wire::api::FenceHardware;
+pub use crate::wire::api::NodePlatform;
 
 /// The agent for guests of VMware.
 pub const VMWARE: &str = "fence_vmware_rest";
-
-/// A kind of nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum NodePlatform {
-    Boards,
-    Proxmox,
-    Vmware,
-    Libvirt,
-    /// A power switch, smart plugs, or any other agent.
-    Switch,
-    /// No device can switch them.
-    #[serde(other)]
-    Plain,
-}
 
 /// The fencing of a platform.
 #[derive(Debug)]

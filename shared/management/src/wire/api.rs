@@ -486,6 +486,21 @@ pub struct RunningTimes {
     pub token_ms: u64,
 }
 
+/// A kind of nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodePlatform {
+    Boards,
+    Proxmox,
+    Vmware,
+    Libvirt,
+    /// A power switch, smart plugs, or any other agent.
+    Switch,
+    /// No device can switch them.
+    #[serde(other)]
+    Plain,
+}
+
 /// What a node has that can fence it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FenceHardware {
@@ -498,7 +513,7 @@ pub struct FenceHardware {
     pub watchdog_problem: Option<[shared::sentence::Sentence; 2]>,
     /// What kind of machine it seems to be.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub platform: Option<crate::setup::platforms::NodePlatform>,
+    pub platform: Option<NodePlatform>,
 }
 
 /// Fences another node with its watchdog only, as `fence_node -w` does.
