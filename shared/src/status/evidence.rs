@@ -4,12 +4,11 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ClientCheckState, ServiceStatus};
+use super::{ClientCheckState, ServiceStatus, WeakPoint};
 use crate::ids::{NodeName, Time};
 use crate::risks::AcceptedRisk;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
-use crate::survival::WeakPoint;
 use crate::task_marks::TaskMark;
 use crate::text::ServiceState;
 

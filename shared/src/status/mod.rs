@@ -11,6 +11,7 @@ mod fencing;
 mod prerequisites;
 mod requests;
 mod services;
+mod weak_points;
 
 use std::collections::BTreeMap;
 
@@ -42,6 +43,7 @@ pub use requests::{Answer, Command, Outcome, Refusal, Request};
 pub use services::{
     Failure, NodeReadiness, ReadyState, RequestStatus, ResourceState, ResourceStatus, ServiceStatus, with_cause,
 };
+pub use weak_points::{Fault, WeakPoint, Weakness};
 
 /// The whole cluster as one member sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
