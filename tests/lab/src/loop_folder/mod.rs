@@ -63,7 +63,7 @@ impl LoopFolder {
             folder.hosts().sh(host, &format!("systemctl start corosync ricci; /opt/equip {shared} {own}"))?;
             folder.install(host, if release.is_some() { RELEASED } else { BUILT })?;
         }
-        [1, 2].into_iter().try_for_each(|host| folder.cluster.wait_members(host, &[1, 2], LIMIT).map(drop))?;
+        [1, 2].into_iter().try_for_each(|host| folder.cluster.wait_members(host, &[1, 2], LIMIT))?;
         Ok(folder)
     }
 

@@ -54,8 +54,6 @@ enum What {
     Application(Count),
     /// Synced writes to a replicated folder, beside those to DRBD that was set up by hand.
     Folder(Count),
-    /// How long adding a folder stops its service, with one and with ten times the bytes.
-    FolderOutage(Count),
 }
 
 #[derive(Args)]
@@ -130,7 +128,6 @@ fn main() -> Result<()> {
             Ok(())
         }
         What::Application(Count { runs }) => application::failover(runs),
-        What::FolderOutage(Count { runs }) => application::outage(runs),
         What::Folder(Count { runs }) => application::writes(runs),
         What::Time(series) => commands::time(&series),
     }
