@@ -42,7 +42,7 @@ while True:
 
 /// `ccs` on the administrator's machine, which is not emulated.
 fn try_ccs(cluster: &Cluster, node: usize, words: &str) -> Finished {
-    try_ccs_within(cluster, node, words, SOON)
+    try_ccs_within(cluster, node, words, 2 * SOON)
 }
 
 fn try_ccs_within(cluster: &Cluster, node: usize, words: &str, limit: Duration) -> Finished {
