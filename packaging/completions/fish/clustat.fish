@@ -12,6 +12,8 @@ complete -c clustat -l what-if-lost -x -a '(clustat --complete nodes 2>/dev/null
 complete -c clustat -l survival -d 'try every single failure in a simulation'
 complete -c clustat -l pairs -d 'with --survival, also try pairs of nodes'
 complete -c clustat -l problems -d 'list the problems with their causes and what to do'
+complete -c clustat -l ready -d 'show for each service whether it is served, would survive, and can be restored'
+complete -c clustat -l try -d 'with --ready or --problems: repeat the trials on the standbys first'
 complete -c clustat -l diagnose -d 'find out why a node has not joined or a service does not run'
 complete -c clustat -l bundle -d 'save configuration, status and logs of all nodes as an archive'
 complete -c clustat -l since -x -d 'with --bundle: start of the period'

@@ -54,9 +54,11 @@ complete -c ricci -n "__fish_ricci_needs_command" -f -a "status" -d 'Show the st
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fingerprint" -d 'Print the SHA-256 fingerprint of this node\'s certificate'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "corosync-conf" -d 'Regenerate corosync.conf from cluster.conf (used before corosync starts)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fallback-page" -d 'Serve the fallback page of a load balancer (used by its resource agent)'
+complete -c ricci -n "__fish_ricci_needs_command" -f -a "probe-port" -d 'Answer the health checks of a load balancer (used by the resource agent of a probe port)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fence-dlm" -d 'Wait until rgmanager has fenced the node that is named on stdin (used by dlm)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fence-drbd" -d 'Wait until rgmanager has fenced the other node of a DRBD resource (used by DRBD)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "compose" -d 'Start, stop or check a project of Docker Compose (used by its resource agent)'
+complete -c ricci -n "__fish_ricci_needs_command" -f -a "copy-files" -d 'Mirror a directory (used by `serve`)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "update-packages" -d 'Run the package update that a manager has requested (used by `serve`)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "detach" -d 'Run a program as a daemon (used by `serve`)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
@@ -198,6 +200,29 @@ complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l package-up
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -s h -l help -d 'Print help'
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l state-dir -d 'Directory for the certificate, paired managers, tokens and pending operations' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l conf -d 'Cluster configuration file' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l corosync-dir -d 'Directory of corosync.conf and authkey' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l socket -d 'Control socket of rgmanager' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l cluster-state-dir -d 'State directory of rgmanager. Deleted when the node is removed from the cluster' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l init -d 'How to start and stop corosync and rgmanager. `auto`: with systemd if it is running, otherwise directly' -r -f -a "auto\t''
+systemd\t''
+direct\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l run-dir -d 'Directory for PID files of daemons started by ricci (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l log-dir -d 'Directory for the output of daemons started by ricci (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l ocf-root -d 'Directory that contains `resource.d/<provider>/` with the resource agents' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l fence-dir -d 'Directory of the fence agents' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l corosync-program -d 'Path of corosync (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l rgmanager-program -d 'Path of rgmanager (`--init direct`). Default: rgmanager in the directory of this program, or /usr/sbin/rgmanager' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l corosync-cfgtool -d 'Path of corosync-cfgtool, which checks whether corosync is ready (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l reboot-program -d 'Program that reboots this node' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l state-dir -d 'Directory for the certificate, paired managers, tokens and pending operations' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l conf -d 'Cluster configuration file' -r -F
@@ -268,6 +293,29 @@ complete -c ricci -n "__fish_ricci_using_subcommand compose" -l package-updates 
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand compose" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand compose" -s h -l help -d 'Print help'
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l state-dir -d 'Directory for the certificate, paired managers, tokens and pending operations' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l conf -d 'Cluster configuration file' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l corosync-dir -d 'Directory of corosync.conf and authkey' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l socket -d 'Control socket of rgmanager' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l cluster-state-dir -d 'State directory of rgmanager. Deleted when the node is removed from the cluster' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l init -d 'How to start and stop corosync and rgmanager. `auto`: with systemd if it is running, otherwise directly' -r -f -a "auto\t''
+systemd\t''
+direct\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l run-dir -d 'Directory for PID files of daemons started by ricci (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l log-dir -d 'Directory for the output of daemons started by ricci (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l ocf-root -d 'Directory that contains `resource.d/<provider>/` with the resource agents' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l fence-dir -d 'Directory of the fence agents' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l corosync-program -d 'Path of corosync (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l rgmanager-program -d 'Path of rgmanager (`--init direct`). Default: rgmanager in the directory of this program, or /usr/sbin/rgmanager' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l corosync-cfgtool -d 'Path of corosync-cfgtool, which checks whether corosync is ready (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l reboot-program -d 'Program that reboots this node' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l state-dir -d 'Directory for the certificate, paired managers, tokens and pending operations' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l conf -d 'Cluster configuration file' -r -F
@@ -315,15 +363,17 @@ complete -c ricci -n "__fish_ricci_using_subcommand detach" -l package-updates -
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -s h -l help -d 'Print help'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "serve" -d 'Accept connections from luci and ccs (default)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "token" -d 'Print a one-time token for pairing, valid for 15 minutes'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "status" -d 'Show the status of this node'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "fingerprint" -d 'Print the SHA-256 fingerprint of this node\'s certificate'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "corosync-conf" -d 'Regenerate corosync.conf from cluster.conf (used before corosync starts)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "fallback-page" -d 'Serve the fallback page of a load balancer (used by its resource agent)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "fence-dlm" -d 'Wait until rgmanager has fenced the node that is named on stdin (used by dlm)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "fence-drbd" -d 'Wait until rgmanager has fenced the other node of a DRBD resource (used by DRBD)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "compose" -d 'Start, stop or check a project of Docker Compose (used by its resource agent)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "update-packages" -d 'Run the package update that a manager has requested (used by `serve`)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "detach" -d 'Run a program as a daemon (used by `serve`)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "serve" -d 'Accept connections from luci and ccs (default)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "token" -d 'Print a one-time token for pairing, valid for 15 minutes'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "status" -d 'Show the status of this node'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "fingerprint" -d 'Print the SHA-256 fingerprint of this node\'s certificate'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "corosync-conf" -d 'Regenerate corosync.conf from cluster.conf (used before corosync starts)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "fallback-page" -d 'Serve the fallback page of a load balancer (used by its resource agent)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "probe-port" -d 'Answer the health checks of a load balancer (used by the resource agent of a probe port)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "fence-dlm" -d 'Wait until rgmanager has fenced the node that is named on stdin (used by dlm)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "fence-drbd" -d 'Wait until rgmanager has fenced the other node of a DRBD resource (used by DRBD)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "compose" -d 'Start, stop or check a project of Docker Compose (used by its resource agent)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "copy-files" -d 'Mirror a directory (used by `serve`)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "update-packages" -d 'Run the package update that a manager has requested (used by `serve`)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "detach" -d 'Run a program as a daemon (used by `serve`)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
