@@ -184,7 +184,6 @@ mod tests {
         ("Restore", Ok("restore")),
         ("Rehearsal", Ok("rehearse")),
         ("Drill", Ok("drill-node")),
-        ("NetworkWork", Err("it delays failovers for longer than the audits wait")),
         ("NetworkWork", Ok("network-work")),
         ("Witness", Ok("set-witness")),
         ("TakeOver", Err("the hosts have no Pacemaker")),
