@@ -1,4 +1,4 @@
-//! Restores of PostgreSQL when something is wrong: with the repository, its files, or the terminal.
+//! Restores of PostgreSQL when something is wrong: with the repository, its files, its other users, or the terminal.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,7 +7,7 @@ use lab::database::{POSTGRESQL, Replicated, numbers};
 use lab::{Place, wait_for};
 
 use crate::backups::{
-    DATA, FOLDER, boot_with_folder, ccs, client, command, refused, run_long, time, wait_backup, wait_problem,
+    DATA, FOLDER, boot, boot_with_folder, ccs, client, command, refused, run_long, time, wait_backup, wait_problem,
 };
 
 /// Comes before the real program in the path, and counts the copies of backups.
@@ -144,6 +144,48 @@ fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<
     wait_problem(&db, 1, "The archive of db has a hole", true)?;
     ensure!(ccs(&db, 1, "--restoredatabase db time=latest")?.contains("The commits after the hole are left out"));
     expect_rows(&db, &[1, 3])
+}
+
+#[test]
+fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
+    let (folder, live) = boot_with_folder(1)?;
+    ccs(&live, 1, "--setparameter db max_prepared_transactions=5 timezone=Asia/Tokyo")?;
+    live.wait_answer(1, "show max_prepared_transactions;", "5")?;
+    live.healthy()?;
+    ccs(&live, 1, "--setaccess db 'host all ann all reject'")?;
+    back_up(&live, &format!("--setbackup db repository={FOLDER}"))?;
+    insert(&live, 1)?;
+    live.local(
+        1,
+        "create role ann login password 'ann'; begin; insert into numbers values (9); prepare transaction 'x';",
+    )?;
+    archive(&live, 1)?;
+
+    let staging = boot(1, |lab| lab.share(folder.path(), FOLDER))?;
+    let restore = format!("--restoredatabase db time=latest repository={FOLDER}");
+    refused(&staging, 1, &restore, "only reads the repository, add clone=yes")?;
+    let list = || live.sh(1, &format!("ls {FOLDER}/archive/db/*/ {FOLDER}/backup/db | grep -v tmp"));
+    let listed = list()?;
+    ccs(&staging, 1, &format!("{restore} clone=yes"))?;
+    expect_rows(&staging, &[1])?;
+    ensure!(client(&staging, "show timezone;")?.trim() == "Asia/Tokyo");
+    let login = staging.cluster.lab.sh(Place::Host(1), "PGPASSWORD=ann psql -h 10.77.0.100 -U ann app -c select")?;
+    ensure!(login.stderr.contains("rejects connection"), "{}", login.stderr);
+    ensure!(list()? == listed, "the clone has written to the repository");
+
+    // The live cluster is cut off from its repository, so it seems to be gone.
+    live.cluster.lab.put(1, "/usr/local/bin/pgbackrest", "#!/bin/sh\nexit 1\n", 0o755)?;
+    wait_sh(&live, 1, "! pgrep -x pgbackrest")?;
+    ccs(&staging, 1, &restore)?;
+    insert(&staging, 70)?;
+    let moment = insert(&live, 2)?;
+    insert(&staging, 71)?;
+    archive(&staging, 1)?;
+    drop(staging);
+    live.sh(1, "rm /usr/local/bin/pgbackrest")?;
+    insert(&live, 3)?;
+    ensure!(ccs(&live, 1, &format!("--restoredatabase db {moment}"))?.contains("Another server has archived"));
+    expect_rows(&live, &[1, 2])
 }
 
 #[test]
