@@ -1,5 +1,5 @@
 //! Tools that are written in Python: pip installs them in `target/python` when they are first needed. Also runs the
-//! linter and the type checker on the Ansible collection.
+//! linter and the type checker on the Ansible collection, and the linter on the mocks of tests.
 
 use std::path::PathBuf;
 
@@ -13,8 +13,8 @@ const COLLECTION: &str = "packaging/ansible";
 pub(crate) fn check() -> Result<()> {
     let tools = install(&TOOLS, "mypy")?;
     let tool = |name: &str| tools.join("bin").join(name).to_string_lossy().into_owned();
-    run::program(&tool("ruff"), &["check", "--quiet", "--no-cache", COLLECTION])?;
-    run::program(&tool("ruff"), &["format", "--check", "--quiet", "--no-cache", COLLECTION])?;
+    run::program(&tool("ruff"), &["check", "--quiet", "--no-cache", COLLECTION, "tests/lab"])?;
+    run::program(&tool("ruff"), &["format", "--check", "--quiet", "--no-cache", COLLECTION, "tests/lab"])?;
     let (path, cache) = (format!("MYPYPATH={COLLECTION}"), format!("--cache-dir={}", tools.join("cache").display()));
     // Ansible has no type annotations.
     let options = ["--strict", "--ignore-missing-imports", "--no-error-summary", &cache, "--package", "plugins"];

@@ -27,8 +27,21 @@ VERBS = {"start": "on", "stop": "off", "reset": "cycle"}
 
 
 def chassis(guest, verb):
-    login = ["-I", "lanplus", "-C", "3", "-H", f"10.78.0.{100 + guest}", "-U", BMC_USER, "-P", BMC_PASSWORD]
-    return subprocess.check_output(["ipmitool", *login, "chassis", "power", verb], text=True)
+    login = [
+        "-I",
+        "lanplus",
+        "-C",
+        "3",
+        "-H",
+        f"10.78.0.{100 + guest}",
+        "-U",
+        BMC_USER,
+        "-P",
+        BMC_PASSWORD,
+    ]
+    return subprocess.check_output(
+        ["ipmitool", *login, "chassis", "power", verb], text=True
+    )
 
 
 def is_on(guest):
@@ -41,7 +54,9 @@ def switch(guest, verb):
 
 
 def guests_on(host):
-    return [guest for guest in GUESTS if host == f"host{1 if exists('one-host') else guest}"]
+    return [
+        guest for guest in GUESTS if host == f"host{1 if exists('one-host') else guest}"
+    ]
 
 
 def is_password(text):
@@ -56,18 +71,30 @@ def proxmox(path, headers, form):
         return 401, None
     match path:
         case ["access", "permissions"]:
-            rights = {"VM.Audit": 1} | ({} if exists("audit-only") else {"VM.PowerMgmt": 1})
+            rights = {"VM.Audit": 1} | (
+                {} if exists("audit-only") else {"VM.PowerMgmt": 1}
+            )
             return 200, {f"/vms/{100 + guest}": rights for guest in GUESTS}
         case ["nodes"]:
             hosts = [f"host{guest}" for guest in GUESTS]
-            return 200, [{"node": it, "status": "offline" if exists(f"dead-{it}") else "online"} for it in hosts]
+            return 200, [
+                {"node": it, "status": "offline" if exists(f"dead-{it}") else "online"}
+                for it in hosts
+            ]
         case ["nodes", host, *_] if exists(f"dead-{host}"):
             return 595, None
         case ["nodes", host, "qemu"]:
-            return 200, [{"vmid": 100 + it, "name": f"node{it}", "status": "running"} for it in guests_on(host)]
-        case ["nodes", host, "qemu", vmid, "status", verb] if vmid in [str(100 + it) for it in guests_on(host)]:
+            return 200, [
+                {"vmid": 100 + it, "name": f"node{it}", "status": "running"}
+                for it in guests_on(host)
+            ]
+        case ["nodes", host, "qemu", vmid, "status", verb] if vmid in [
+            str(100 + it) for it in guests_on(host)
+        ]:
             if verb == "current":
-                return 200, {"status": "running" if is_on(int(vmid) - 100) else "stopped"}
+                return 200, {
+                    "status": "running" if is_on(int(vmid) - 100) else "stopped"
+                }
             if exists("audit-only"):
                 return 403, None
             switch(int(vmid) - 100, verb)
@@ -77,17 +104,27 @@ def proxmox(path, headers, form):
 
 def vcenter(path, headers, query):
     if headers.get("vmware-api-session-id") != "s":
-        login = base64.b64decode(headers.get("Authorization", "").removeprefix("Basic ")).decode()
+        login = base64.b64decode(
+            headers.get("Authorization", "").removeprefix("Basic ")
+        ).decode()
         if path[-1] == "session" and is_password(login.partition(":")[2]):
             return 200, "s"
         return 401, {"messages": [{"default_message": "Authentication required."}]}
     match path:
         case ["vcenter", "host"]:
-            return 200, [{"host": f"host{guest}", "name": f"esx{guest}"} for guest in GUESTS]
-        case ["vcenter", "vm"]:
-            found = guests_on(query["filter.hosts"]) if "filter.hosts" in query else GUESTS
             return 200, [
-                {"vm": f"vm-{it}", "name": f"node{it}", "power_state": "POWERED_ON" if is_on(it) else "POWERED_OFF"}
+                {"host": f"host{guest}", "name": f"esx{guest}"} for guest in GUESTS
+            ]
+        case ["vcenter", "vm"]:
+            found = (
+                guests_on(query["filter.hosts"]) if "filter.hosts" in query else GUESTS
+            )
+            return 200, [
+                {
+                    "vm": f"vm-{it}",
+                    "name": f"node{it}",
+                    "power_state": "POWERED_ON" if is_on(it) else "POWERED_OFF",
+                }
                 for it in found
                 if query.get("filter.names") in (None, f"node{it}")
             ]
@@ -99,8 +136,17 @@ def vcenter(path, headers, query):
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         url = urlsplit(self.path)
-        values = dict(parse_qsl(url.query + self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()))
-        api, key, start = (vcenter, "value", 2) if url.path.startswith("/rest/") else (proxmox, "data", 3)
+        values = dict(
+            parse_qsl(
+                url.query
+                + self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
+            )
+        )
+        api, key, start = (
+            (vcenter, "value", 2)
+            if url.path.startswith("/rest/")
+            else (proxmox, "data", 3)
+        )
         code, result = api(url.path.split("/")[start:], self.headers, values)
         body = json.dumps({key: result}).encode()
         self.send_response(code)
@@ -119,6 +165,8 @@ tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 tls.load_cert_chain("cert.pem", "key.pem")
 for port in (443, 8006):
     server = ThreadingHTTPServer((ADDRESS, port), Handler)
-    server.socket = tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+    server.socket = tls.wrap_socket(
+        server.socket, server_side=True, do_handshake_on_connect=False
+    )
     threading.Thread(target=server.serve_forever).start()
 threading.Event().wait()
