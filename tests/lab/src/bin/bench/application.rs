@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use lab::cluster::{Cluster, ClusterOptions};
+use lab::loop_folder::{ADD, LoopFolder, OPEN_SHELL};
 use lab::shop::{ADDRESS, DIRECTORY, Shop};
 use lab::{LabOptions, Place};
 
@@ -85,6 +86,40 @@ pub(crate) fn writes(runs: usize) -> Result<()> {
         spread(by_hand),
         spread(folder),
         spread(ratios)
+    );
+    Ok(())
+}
+
+/// From the stop of a unit to its start on a new folder with 100 files, and its moves without and with a shell there.
+pub(crate) fn outage(runs: usize) -> Result<()> {
+    let folder = LoopFolder::boot(None)?;
+    let (shop, mut outages, mut delays) = (folder.hosts(), [Vec::new(), Vec::new()], Vec::new());
+    shop.sh(1, "clusvcadm -e files -m node1")?;
+    for (series, kb) in [(0, 300), (1, 3000)].repeat(runs) {
+        shop.sh(
+            1,
+            &format!(
+                "rm -rf /srv/files*; mkdir /srv/files; yes | head -c {}K | split -b {kb}K - /srv/files/",
+                100 * kb
+            ),
+        )?;
+        shop.sh(
+            1,
+            &format!("{CCS} {ADD}; diff -r /srv/files /srv/files.original; rm /srv/files/*; sync -f /srv/files"),
+        )?;
+        outages[series]
+            .push(shop.sh(1, "paste /run/started /run/stopped | awk '{print $1 - $3}'")?.trim().parse::<f64>()?);
+        let there_and_back = "clusvcadm -r files -m node2; clusvcadm -r files -m node1";
+        let without = seconds(shop, there_and_back)?;
+        shop.sh(1, OPEN_SHELL)?;
+        delays.push(seconds(shop, there_and_back)? - without);
+        shop.sh(1, &format!("{CCS} --rmfolder files"))?;
+    }
+    let ratio = spread(outages[1].iter().zip(&outages[0]).map(|(large, small)| large / small).collect());
+    let [small, large] = outages.map(spread);
+    println!(
+        "outage, 30 MB   {small}\noutage, 300 MB  {large}\nratio           {ratio}\ndelay by shell  {}",
+        spread(delays)
     );
     Ok(())
 }

@@ -54,6 +54,8 @@ enum What {
     Application(Count),
     /// Synced writes to a replicated folder, beside those to DRBD that was set up by hand.
     Folder(Count),
+    /// How long adding a folder stops its service, with one and with ten times the bytes.
+    FolderOutage(Count),
 }
 
 #[derive(Args)]
@@ -128,6 +130,7 @@ fn main() -> Result<()> {
             Ok(())
         }
         What::Application(Count { runs }) => application::failover(runs),
+        What::FolderOutage(Count { runs }) => application::outage(runs),
         What::Folder(Count { runs }) => application::writes(runs),
         What::Time(series) => commands::time(&series),
     }
