@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use crate::LabOptions;
-use crate::cluster::{Cluster, ClusterOptions};
+use crate::cluster::{Cluster, ClusterOptions, released_daemon};
 use crate::shop::Shop;
 
 pub const CCS: &str = "env HOME=/root ccs -h node1 -p westos";
@@ -40,6 +40,13 @@ fn loop_device(size_mb: u64) -> Result<(String, File)> {
     let held = File::open(&path)?;
     ensure!(Command::new("losetup").args(["--detach", &path]).status()?.success(), "cannot release {path}");
     Ok((path, held))
+}
+
+/// The files of the package `ricci` of a release.
+pub fn unpack_release(commit: &str) -> Result<tempfile::TempDir> {
+    let (package, unpacked) = (released_daemon(commit)?.with_file_name("ricci.deb"), tempfile::tempdir_in("/var/tmp")?);
+    ensure!(Command::new("dpkg-deb").arg("-x").arg(package).arg(unpacked.path()).status()?.success());
+    Ok(unpacked)
 }
 
 impl LoopFolder {

@@ -7,6 +7,7 @@ mod compose;
 mod crashes;
 mod directors;
 mod drbd;
+mod folder_data;
 mod folders;
 mod gfs2;
 mod nfs;
@@ -70,6 +71,12 @@ fn pair(rm: &str) -> ClusterOptions {
         fence_daemon: "post_join_delay=\"200\"".to_owned(),
         ..ClusterOptions::web(2)
     }
+}
+
+/// For a story without a failover: heartbeats take much of an emulated processor.
+fn calm_pair(rm: &str) -> ClusterOptions {
+    let usual = pair(rm);
+    ClusterOptions { token_ms: 30_000, fence_daemon: format!("{} fast_detection=\"0\"", usual.fence_daemon), ..usual }
 }
 
 /// Returns when both nodes are members and accept `ccs`.
