@@ -7,6 +7,8 @@ use procedures::folder::grow::GrowFolder;
 use procedures::folder::remove::RemoveFolder;
 use procedures::{End, Plan, template};
 use serde_json::json;
+use shared::conf::check::data::check_data;
+use shared::conf::load;
 use shared::status::Command;
 
 use crate::administrator::{Action, save, shop};
@@ -152,7 +154,7 @@ fn old_removal_leaves_a_later_folder_of_the_same_name_alone() {
         let fake = Fake::new(replicated());
         let old = failed_in(&fake, remove(&fake), stage);
         assert!(carry_through(&fake, &Job::new(&fake, "removal", remove(&fake))));
-        let everywhere = plain().text;
+        let everywhere = plain().text.replace("name='shop'", "name='shop' data_generation='2'");
         assert!(save(&mut fake.world(), &everywhere, None));
         assert!(carry_through(&fake, &Job::new(&fake, "addition", add(&fake))));
         failure(&fake, &old);
@@ -172,6 +174,18 @@ fn earlier_version_does_not_bring_back_the_former_place_of_the_files() {
         let earlier = world.earlier.clone();
         assert!(!save(&mut world, &earlier, None), "{earlier}");
     }
+}
+
+#[test]
+fn version_from_before_a_removed_folder_does_not_release_the_service_from_its_files() {
+    assert!(!save(&mut after(replicated(), remove), &plain().text, None));
+}
+
+#[test]
+fn another_mount_point_is_announced() {
+    let text = replicated().text;
+    let findings = check_data(&load(&text), &load(&text.replace(DIRECTORY, "/srv/other")));
+    assert!(matches!(&findings[..], [only] if only.rule == "data-unused"), "{findings:?}");
 }
 
 #[test]

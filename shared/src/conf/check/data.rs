@@ -81,12 +81,14 @@ pub fn check_data(old: &Loaded, new: &Loaded) -> Vec<Finding> {
         return Vec::new();
     };
     let (earlier, later, mut findings) = (generations(old), generations(new), Vec::new());
-    let used: BTreeSet<String> = after.services.iter().flat_map(mounts).map(|mount| mount.device).collect();
+    let used: BTreeSet<Mount> = after.services.iter().flat_map(mounts).collect();
     for service in &before.services {
         let successor = after.service_by_instance(service.instance()).or_else(|| after.service(&service.name));
         let active = earlier.get(&service.name).map_or(0, |(_, number)| *number);
         let (element, offered) = successor.and_then(|it| later.get(&it.name).copied()).unwrap_or((root, active));
-        if offered > active || successor.is_some_and(|it| it.tree == service.tree) {
+        // After the removal of a folder, only the node of its domain has the files.
+        let leaves_node = offered < active && successor.is_some_and(|it| it.domain != service.domain);
+        if offered > active || (!leaves_node && successor.is_some_and(|it| it.tree == service.tree)) {
             continue;
         }
         let mut report = |rule, severity, text: Sentence, hint: Sentence| {
@@ -97,15 +99,18 @@ pub fn check_data(old: &Loaded, new: &Loaded) -> Vec<Finding> {
             "move them with ccs --addfolder or --rmfolder. If you have moved them yourself, set data_generation=\"{number}\" in the service",
             number = active.saturating_add(1)
         );
-        if offered < active && had.symmetric_difference(&has).any(|mount| mount.folder.is_some()) {
+        let switches = offered < active && had.symmetric_difference(&has).any(|mount| mount.folder.is_some());
+        if switches || (leaves_node && had.iter().all(|mount| mount.folder.is_none())) {
             let name = service.name.bare();
             let text = sentence!("the files of {name} were moved after this version of the configuration", name);
-            report(OLDER_DATA, Severity::Error, text, hint);
+            report(if switches { OLDER_DATA } else { "data-on-other-node" }, Severity::Error, text, hint);
             continue;
         }
-        for mount in had.iter().filter(|mount| !used.contains(&mount.device)) {
+        let stays = |mount: &Mount| used.iter().any(|other| other.device == mount.device && other.path == mount.path);
+        for mount in had.iter().filter(|mount| !stays(mount)) {
             let text = mount.describe_unused(service);
-            if mount.folder.is_some() && successor.is_some() && has.iter().all(|other| other.path != mount.path) {
+            let is_dropped = mount.folder.is_some() && used.iter().all(|other| other.device != mount.device);
+            if is_dropped && successor.is_some() && has.iter().all(|other| other.path != mount.path) {
                 report("folder-dropped", Severity::Error, text, hint.clone());
             } else {
                 report("data-unused", Severity::Warning, text, sentence!("nothing is deleted; see: ccs --lsstorage"));
