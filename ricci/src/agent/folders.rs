@@ -24,8 +24,7 @@ use super::request_body::JsonBody;
 use super::routes::Manager;
 use super::servers::disk::{self, WORK};
 use super::servers::system::{self, run};
-use super::storage::folder_data::{self, Filling};
-use super::storage::{self, folder_space};
+use super::storage::{self, folder_data, folder_space};
 use crate::tree_copy::{self, Pass};
 
 /// For the other node to enlarge its copy, and for an aborted step to unmount.
@@ -139,6 +138,11 @@ async fn copy(name: &str, source: &str, target: &str, pass: Pass) -> Result<(), 
 }
 
 async fn fill(app: &App, name: &str, pass: Pass) -> Result<Sentence, ApiError> {
+    folder_data::while_unserved(app, name, pass, Box::pin(copy_in(name, pass))).await
+}
+
+/// Only within `folder_data::while_unserved`.
+pub(super) async fn copy_in(name: &str, pass: Pass) -> Result<Sentence, ApiError> {
     let (mountpoint, device) = (folder_space::find(name).await?.mountpoint, drbd::device(name));
     let work = async {
         if pass == Pass::First {
@@ -149,8 +153,7 @@ async fn fill(app: &App, name: &str, pass: Pass) -> Result<Sentence, ApiError> {
         copy(name, &mountpoint, WORK, pass).await?;
         require_at_rest(&mountpoint).await
     };
-    let filling = if pass == Pass::First { Filling::FirstPass } else { Filling::LastPass };
-    folder_data::while_unserved(app, name, filling, Box::pin(disk::while_at_work(&device, Box::pin(work)))).await?;
+    disk::while_at_work(&device, Box::pin(work)).await?;
     Ok(sentence!("{directory} copied to {device}", directory = mountpoint, device))
 }
 

@@ -72,6 +72,9 @@ pub(super) fn aftermath(plan: &Plan, step: &StepRecord) -> Option<&'static str> 
         Plan::AddFolder(_) | Plan::Application(_) if step.name != folder::add::Step::Start.name() => Some(
             "No data is deleted. If you do not retry, free the space of a new folder with: ccs -h HOST --rmfolder NAME",
         ),
+        Plan::Template(creation) if creation.has_stopped_server(step) => {
+            Some("The task has stopped the server, and disabled it at boot. No data is deleted.")
+        }
         Plan::Restore(_) if step.name == restore::Step::Restore.name() => Some("The database keeps its present data."),
         Plan::Restore(_) if step.name == restore::Step::Replace.name() => {
             Some("No data is deleted. To see whether the database runs, use clustat.")

@@ -31,7 +31,8 @@ use super::app::App;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::Manager;
-use super::storage::folder_data::{Filling, while_unserved};
+use super::storage::folder_data::while_unserved;
+use crate::tree_copy::Pass;
 
 pub(super) use backups::{follow_backup_work, inspect_repository};
 pub use config::read_server_config;
@@ -147,8 +148,8 @@ pub(super) async fn step(
             Step::Stop => stop(setup).await,
             Step::Data => {
                 let prepare = Box::pin(prepare_data(setup, credentials.as_ref()));
-                match setup.device.as_deref().filter(|_| setup.format).and_then(drbd::resource_of) {
-                    Some(folder) => Box::pin(while_unserved(&app, folder, Filling::Whole, prepare)).await,
+                match new_folder(setup) {
+                    Some(folder) => Box::pin(while_unserved(&app, folder, Pass::Last, prepare)).await,
                     None => prepare.await,
                 }
             }
@@ -210,6 +211,10 @@ async fn require_stopped(setup: &Setup) -> Result<(), ApiError> {
     }
 }
 
+fn new_folder(setup: &Setup) -> Option<&str> {
+    setup.device.as_deref().filter(|_| setup.format).and_then(drbd::resource_of)
+}
+
 async fn prepare_data(setup: &Setup, credentials: Option<&Credentials>) -> Result<Text, ApiError> {
     require_stopped(setup).await?;
     let directory = setup.directory.as_deref().map(Path::new);
@@ -220,7 +225,10 @@ async fn prepare_data(setup: &Setup, credentials: Option<&Credentials>) -> Resul
         let done = prepare_files(setup, credentials).await?;
         return Ok(done.unwrap_or_else(|| sentence!("the data is ready")).into());
     };
-    let (device, filled) = disk::fill(device, directory, setup.format).await?;
+    let (device, filled) = match new_folder(setup) {
+        Some(folder) => (device.clone(), Box::pin(super::folders::copy_in(folder, Pass::Last)).await?),
+        None => disk::fill(device, directory, setup.format).await?,
+    };
     let done = disk::while_mounted(&device, directory, Box::pin(prepare_files(setup, credentials))).await?;
     Ok(Text::clauses([filled].into_iter().chain(done).map(Text::from)))
 }

@@ -14,6 +14,7 @@ use super::{end_of, folder_space, run};
 use crate::agent::app::App;
 use crate::agent::problem::ApiError;
 use crate::agent::servers::system;
+use crate::tree_copy::Pass;
 
 /// Of this node's copy.
 pub(in crate::agent) async fn contents(name: &str) -> Result<Contents, ApiError> {
@@ -65,20 +66,11 @@ pub(in crate::agent) async fn free(app: &App, name: &str, given_up: Option<&Cont
     Ok(mount_points::forget(Path::new(&mountpoint))?)
 }
 
-/// What is written to a new folder.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::agent) enum Filling {
-    FirstPass,
-    LastPass,
-    /// Everything, onto a new file system.
-    Whole,
-}
-
 /// Lets `work` write to the file system of a folder that no service has used.
 pub(in crate::agent) async fn while_unserved<T>(
     app: &App,
     name: &str,
-    filling: Filling,
+    pass: Pass,
     work: impl Future<Output = Result<T, ApiError>>,
 ) -> Result<T, ApiError> {
     let (mountpoint, device) = (folder_space::find(name).await?.mountpoint, drbd::device(name));
@@ -104,13 +96,13 @@ pub(in crate::agent) async fn while_unserved<T>(
         if !shared.state.may_fill() && !shared.id.is_empty() {
             return Err(ApiError::refused(words::has_served(name)));
         }
-        if own == DataState::Blank || filling == Filling::Whole {
+        if own == DataState::Blank {
             system::run("mkfs.ext4", &["-q", "-E", "nodiscard", "-L", COPYING, &device]).await?;
         } else {
             run("e2label", &[&device, COPYING]).await?;
         }
         let done = work.await;
-        let state = if done.is_ok() && filling != Filling::FirstPass { DataState::Filled } else { DataState::Partial };
+        let state = if done.is_ok() && pass == Pass::Last { DataState::Filled } else { DataState::Partial };
         let labelled = run("e2label", &[&device, &folders::contents_of(&device).await.receipt(state)]).await;
         done.and_then(|done| labelled.map(|_| done))
     };

@@ -131,6 +131,12 @@ fn refuse(findings: impl IntoIterator<Item = Finding>) -> Result<()> {
 }
 
 impl Creation {
+    /// Whether a task that ends in this step has stopped a server without handing it to the cluster.
+    pub fn has_stopped_server(&self, open: &crate::StepRecord) -> bool {
+        let mut later = self.stages.iter().map(|stage| stage.step).skip_while(|step| *step != Step::Stop).skip(1);
+        later.any(|step| step != Step::Start && step.name() == open.name)
+    }
+
     fn edits(&self, text: &str) -> Vec<Edit> {
         match &self.folder {
             Some(layout) => {
@@ -244,7 +250,7 @@ impl Procedure for Creation {
         if matches!(step, Step::Stop | Step::Data | Step::Configure) {
             self.refuse_conflicts(&ctx.cluster.conf().await?)?;
         }
-        if step == Step::Data { self.require_free_target(ctx).await } else { Ok(()) }
+        if matches!(step, Step::FirstPass | Step::Data) { self.require_free_target(ctx).await } else { Ok(()) }
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
@@ -252,6 +258,10 @@ impl Procedure for Creation {
         match step {
             Step::FolderKey => folder::store_key(ctx, layout()?).await,
             Step::Folder => folder::create(ctx, layout()?).await,
+            Step::FirstPass => {
+                folder::fill_first(ctx, layout()?.name()).await?;
+                Ok(sentence!("the rest is copied when the server has stopped").into())
+            }
             Step::Passwords => {
                 let names = Vec::from_iter(self.setup.account.as_ref().map(|account| account.secret.clone()));
                 let mut nodes: Vec<NodeName> = self.stages.iter().filter_map(|it| it.nodes.clone()).flatten().collect();
@@ -268,6 +278,15 @@ impl Procedure for Creation {
                 let answer = start.run().await?;
                 folder::with_protection(&start, answer).await
             }
+        }
+    }
+
+    async fn undo(&self, ctx: &Context<'_>) -> Result<()> {
+        match &self.folder {
+            Some(layout) if ctx.step.name == Step::FirstPass.name() => {
+                folder::abort(ctx, ctx.node()?, layout.name()).await
+            }
+            _ => Ok(()),
         }
     }
 }

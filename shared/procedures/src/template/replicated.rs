@@ -72,7 +72,14 @@ pub(super) async fn add_folder(
     creation.accepted.iter_mut().for_each(|(_, corrections)| corrections.clone_from(&review.corrections));
     if let Some(layout) = &layout {
         creation.service.resources = edits::on_folder(layout, std::mem::take(&mut creation.service.resources));
-        creation.stages.splice(..0, [Stage::once(Step::FolderKey), Stage::on(Step::Folder, &layout.nodes())]);
+        creation.stages.splice(
+            ..0,
+            [
+                Stage::once(Step::FolderKey),
+                Stage::on(Step::Folder, &layout.nodes()),
+                Stage::at(Step::FirstPass, &layout.source),
+            ],
+        );
     }
     creation.folder = layout;
     Ok(())

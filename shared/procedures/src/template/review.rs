@@ -19,6 +19,7 @@ steps! {
     Passwords = "service-passwords": "Store the passwords",
     FolderKey = "folder-key": "Store the key of the folder",
     Folder = "folder-create": "Create the copy",
+    FirstPass = "folder-first-pass": "Copy the files",
     /// Stops the server, and disables it at boot.
     Stop = "server-stop": "Stop the server",
     /// Copies its data to the shared disk, and creates its account.
