@@ -190,7 +190,8 @@ async fn resize(name: &str) -> Result<Sentence, ApiError> {
     let bytes = if system::output("drbdadm", &["role", name]).await?.starts_with("Primary") {
         grow.await?
     } else {
-        storage::while_primary(name, Box::pin(disk::while_at_work(&device, Box::pin(grow)))).await?
+        let mounted = Box::pin(disk::while_at_work(&device, Box::pin(grow)));
+        storage::while_primary(name, Box::pin(folder_data::keep_receipt(&device, mounted))).await?
     };
     // ext4 leaves out a last block group that is too small.
     if bytes + (wanted / 50).min(128 << 20) < wanted {

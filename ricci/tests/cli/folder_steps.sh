@@ -44,6 +44,8 @@ serve() { mount $device /mnt && echo "$1" >/mnt/ledger && umount /mnt; }
 
 echo old >/srv/shop/ledger
 step prepare-fill 'copied to'
+# Growth mounts the folder, which must not count as a use by its service.
+step resize 'has grown'
 step fill 'copied to'
 echo later >/srv/shop/order
 post folders/data '{"mountpoint": "/srv/shop"}' | grep '"has_newer_files":true'

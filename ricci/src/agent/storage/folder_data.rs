@@ -16,6 +16,9 @@ use crate::agent::problem::ApiError;
 use crate::agent::servers::system;
 use crate::tree_copy::Pass;
 
+/// The default of mkfs.ext4, from 512 MB up.
+const BYTES_PER_INODE: u64 = 16 << 10;
+
 /// Of this node's copy.
 pub(in crate::agent) async fn contents(name: &str) -> Result<Contents, ApiError> {
     if folders::mountpoint(name).is_none() {
@@ -66,6 +69,39 @@ pub(in crate::agent) async fn free(app: &App, name: &str, given_up: Option<&Cont
     Ok(mount_points::forget(Path::new(&mountpoint))?)
 }
 
+/// On the primary, for `work` that mounts the folder and changes no file. An incomplete copy must not pass as served.
+pub(in crate::agent) async fn keep_receipt<T>(
+    device: &str,
+    work: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    let state = folders::contents_of(device).await.state;
+    let done = work.await;
+    if matches!(state, DataState::Partial | DataState::Filled) {
+        write_receipt(device, state).await?;
+    }
+    done
+}
+
+async fn write_receipt(device: &str, state: DataState) -> Result<(), ApiError> {
+    run("e2label", &[device, &folders::contents_of(device).await.receipt(state)]).await.map(drop)
+}
+
+/// With an inode for each block if the files of `source` would take over half of the usual number.
+async fn make_file_system(name: &str, source: &Path) -> Result<(), ApiError> {
+    let (source, device) = (source.to_owned(), drbd::device(name));
+    let counted = files::off_loop(move || {
+        let mut count = 0_u64;
+        let walked = files::walk(&source, &mut |_, _| {
+            count += 1;
+            Ok(())
+        });
+        walked.map(|()| count)
+    });
+    let usual = folder_space::backing(name).await?.map_or(0, |backing| backing.size_bytes) / BYTES_PER_INODE;
+    let dense: &[&str] = if counted.await? > usual / 2 { &["-i", "4096"] } else { &[] };
+    system::run("mkfs.ext4", &[dense, &["-q", "-E", "nodiscard", "-L", COPYING, &device]].concat()).await
+}
+
 /// Lets `work` write to the file system of a folder that no service has used.
 pub(in crate::agent) async fn while_unserved<T>(
     app: &App,
@@ -97,14 +133,14 @@ pub(in crate::agent) async fn while_unserved<T>(
             return Err(ApiError::refused(words::has_served(name)));
         }
         if own == DataState::Blank {
-            system::run("mkfs.ext4", &["-q", "-E", "nodiscard", "-L", COPYING, &device]).await?;
+            make_file_system(name, directory).await?;
         } else {
             run("e2label", &[&device, COPYING]).await?;
         }
         let done = work.await;
         let state = if done.is_ok() && pass == Pass::Last { DataState::Filled } else { DataState::Partial };
-        let labelled = run("e2label", &[&device, &folders::contents_of(&device).await.receipt(state)]).await;
-        done.and_then(|done| labelled.map(|_| done))
+        let labelled = write_receipt(&device, state).await;
+        done.and_then(|done| labelled.map(|()| done))
     };
     while_primary(name, Box::pin(fill)).await
 }
