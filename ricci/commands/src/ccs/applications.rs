@@ -16,7 +16,7 @@ use super::cluster::Nodes;
 use super::fault::Fault;
 use super::options::{Options, take};
 use super::remote::Remote;
-use super::run::{block_on, start};
+use super::run::{block_on, leave_directory, start};
 use super::wording;
 use crate::console::print;
 
@@ -38,10 +38,9 @@ fn require(entries: &[(&str, &String)]) -> Result<(), Fault> {
     missing.map_or(Ok(()), |(name, _)| Err(Fault::usage(format!("{name}= is missing"))))
 }
 
-/// The stop of a service ends the programs that use its folder, and that could be this one.
 fn nodes(options: &Options, host: Remote) -> Result<Nodes, Fault> {
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
-    std::env::set_current_dir("/").map_err(|error| Fault::new(format!("cannot change to /: {error}")))?;
+    leave_directory()?;
     Ok(nodes)
 }
 

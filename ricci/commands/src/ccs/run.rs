@@ -36,6 +36,11 @@ pub(super) fn start(
     run(&plan, nodes, &Journal::new(file, saved, nodes, options, secret))
 }
 
+/// The stop of a service ends the programs that use its folder, and that could be this one.
+pub(super) fn leave_directory() -> Result<(), Fault> {
+    std::env::set_current_dir("/").map_err(|error| Fault::new(format!("cannot change to /: {error}")))
+}
+
 /// `--retry`.
 pub(super) fn retry(options: &Options, host: Remote, id: &str) -> Result<String, Fault> {
     let file = TaskFile::lock(id)?;
@@ -47,6 +52,7 @@ pub(super) fn retry(options: &Options, host: Remote, id: &str) -> Result<String,
     {
         return Err(Fault::new(format!("{} is not a node of the task {id}", nodes.host.host)));
     }
+    leave_directory()?;
     let mut secret = None;
     if let Plan::Storage(storage) = &plan {
         nodes.uses_draft = true;
