@@ -1,10 +1,7 @@
 //! A folder survives its administrator. The files on the hosts judge each command.
 
-use std::process::Command;
-
 use anyhow::{Result, ensure};
-use lab::cluster::released_daemon;
-use lab::loop_folder::{ADD, BUILT, CCS, LoopFolder, OPEN_SHELL, RELEASED};
+use lab::loop_folder::{ADD, BUILT, CCS, LoopFolder, OPEN_SHELL, RELEASED, unpack_release};
 use lab::shop::Shop;
 
 const START: &str = r#"mount -t tmpfs none /srv; mkdir /srv/files; echo old >/srv/files/ledger; clusvcadm -e files -m node1
@@ -12,13 +9,15 @@ const START: &str = r#"mount -t tmpfs none /srv; mkdir /srv/files; echo old >/sr
 const UNDO: &str = "-f /root/earlier --setconf";
 const DEVICE: &str = "/dev/drbd/by-res/files/0";
 
-/// Waits after each run while /run/hold exists, or while /run/hold-stopped does and the service is stopped.
-const SLOW_RSYNC: &str = r#"cat >/usr/sbin/rsync <<'END'
+/// Waits after each copy while /run/hold exists, or while /run/hold-stopped does and the service is stopped.
+const SLOW_COPY: &str = r#"cat >/usr/sbin/rsync <<'END'
 #!/bin/sh
 /usr/bin/rsync "$@" || exit
 while [ -e /run/hold ] || { [ -e /run/hold-stopped ] && ! systemctl -q is-active app; }; do touch /run/held; sleep 1; done
 END
-chmod +x /usr/sbin/rsync"#;
+chmod +x /usr/sbin/rsync; sed 's/rsync/cp/' /usr/sbin/rsync | install /dev/stdin /usr/sbin/cp"#;
+/// Makes the last pass of a command fail, because a program outside of the service has a file open for writing.
+const WRITER: &str = "9>>/srv/files/ledger";
 
 /// The last command of the script must fail with this text. Returns the option that retries its task.
 fn refused(hosts: Shop<'_>, script: &str, text: &str) -> Result<String> {
@@ -34,86 +33,244 @@ fn while_held(words: &str, meanwhile: &str) -> String {
     )
 }
 
-#[test]
-fn files_are_copied_while_the_service_runs_and_outlive_it() -> Result<()> {
+/// The service runs on node1, on plain files.
+fn plain() -> Result<LoopFolder> {
     let folder = LoopFolder::boot(None)?;
+    folder.hosts().sh(1, START)?;
+    Ok(folder)
+}
+
+/// The service runs on node1, and has written to its folder.
+fn replicated() -> Result<LoopFolder> {
+    let folder = plain()?;
+    folder.hosts().sh(1, &format!("{CCS} {ADD}; echo new >/srv/files/ledger"))?;
+    Ok(folder)
+}
+
+/// Returns what `ccs` has said.
+fn delete_service(hosts: Shop<'_>) -> Result<String> {
+    let said = hosts.sh(1, &format!("{CCS} --rmservice files 2>&1"))?;
+    hosts.shows(1, "drbdadm role", "Secondary/").map(|()| said)
+}
+
+#[test]
+fn interrupted_copy_starts_the_service_and_its_retry_brings_the_last_contents() -> Result<()> {
+    let folder = plain()?;
     let hosts = folder.hosts();
-    hosts.sh(
-        1,
-        &format!("{START}; {SLOW_RSYNC}; touch -d 2020-01-01 /run/hold-stopped /srv/files/gone /srv/files/ledger"),
-    )?;
+    hosts.sh(1, &format!("{SLOW_COPY}; touch -d 2020-01-01 /run/hold-stopped /srv/files/gone /srv/files/ledger"))?;
     let retry = refused(hosts, &while_held(ADD, "kill -INT $!"), "interrupted")?;
     hosts.shows(1, "clustat | grep 'files.*started' && systemctl is-active app && drbdadm role", "Secondary/")?;
-
-    let colleague = "echo order >/srv/files/order; clusvcadm -e files -m node1";
-    refused(hosts, &while_held(&retry, colleague), "files have changed during the last pass")?;
 
     hosts.sh(1, "mv /run/hold-stopped /run/hold")?;
     let rewrite = "systemctl is-active app; until grep 'MB copied' /run/said; do sleep 0.2; done; \
         echo new >/srv/files/ledger; touch -d 2020-01-01 /srv/files/ledger; rm /srv/files/gone /run/hold";
     hosts.sh(1, &while_held(&format!("{retry} >/run/said"), rewrite))?;
-    assert_eq!(
-        hosts.sh(1, "cd /srv/files; mountpoint -q .; ls; cat ledger; echo newest >ledger")?,
-        "ledger\norder\nnew\n"
-    );
-
-    hosts.sh(1, "fallocate -l 1G /srv/files/ballast || true")?;
-    hosts.shows(1, "clustat --problems", "The folder files on node1 is full")?;
-    hosts.sh(1, "rm /srv/files/ballast; clusvcadm -r files -m node2; echo report >/srv/files/of-cron")?;
-    hosts.shows(1, "clustat --problems", "/srv/files on node1 has files that were written outside")?;
-    hosts.sh(1, "clusvcadm -r files -m node1; grep report /srv/files.stray/of-cron; rm -r /srv/files.stray")?;
-
-    // -i leaves the refusal to the cluster.
-    refused(hosts, &format!("{CCS} -i {UNDO}"), "were moved after this version")?;
-    hosts.sh(1, &format!("{CCS} --rmservice files"))?;
-    hosts.shows(1, "! mountpoint /srv/files && clustat --problems", "No service uses the files in the folder files")?;
-    hosts.shows(1, &format!("{CCS} --lsstorage"), "unused folder: files")?;
-    assert_eq!(hosts.sh(1, &format!("{CCS} {UNDO}; clusvcadm -e files -m node1 >&2; ls -A /srv/files"))?, "");
-    assert_eq!(hosts.sh(1, &format!("{CCS} {ADD} >&2; cat /srv/files/ledger"))?, "newest\n");
-
-    let after = format!("{CCS} --rmfolder files >&2; systemctl is-active app; cat /srv/files/ledger; ls /srv");
-    assert_eq!(hosts.sh(1, &after)?, "active\nnewest\nfiles\nfiles.original\n");
+    assert_eq!(hosts.sh(1, "cd /srv/files; mountpoint -q .; ls; cat ledger")?, "ledger\nnew\n");
     Ok(())
 }
 
 #[test]
-fn folder_of_release_0_4_0_is_moved_and_freed_only_after_a_copy() -> Result<()> {
-    let (package, unpacked) = (released_daemon("535cb9a9")?.with_file_name("ricci.deb"), tempfile::tempdir()?);
-    ensure!(Command::new("dpkg-deb").arg("-x").arg(package).arg(unpacked.path()).status()?.success());
-    let folder = LoopFolder::boot(Some(unpacked.path()))?;
-    let (hosts, old_ccs) = (folder.hosts(), CCS.replace("ccs", &format!("{RELEASED}/ccs")));
-    let said = hosts.sh(1, &format!("{START}; {old_ccs} {ADD}; echo new >/srv/files/ledger"))?;
-    assert!(said.contains("The originals stay below the mount"), "{said}");
-    let running = "findmnt -no ID /srv/files; cat /run/started; ls /srv";
-    let before = hosts.sh(1, running)?;
-    for host in [2, 1] {
-        folder.install(host, BUILT)?;
-        hosts.shows(
-            host,
-            "clustat | grep -c 'Online.*rgmanager' | grep 2 && clustat",
-            "every write is on two nodes",
-        )?;
-    }
-    assert_eq!(hosts.sh(1, running)?, before, "the upgrade has restarted the service");
-    refused(hosts, &format!("{CCS} {UNDO}"), "stay in the folder files")?;
+fn service_that_is_enabled_during_the_copy_keeps_its_files() -> Result<()> {
+    let folder = plain()?;
+    let hosts = folder.hosts();
+    hosts.sh(1, &format!("{SLOW_COPY}; touch /run/hold-stopped"))?;
+    let colleague = "echo order >/srv/files/order; clusvcadm -e files -m node1; rm /run/hold-stopped";
+    let retry = refused(hosts, &while_held(ADD, colleague), "files have changed during the last pass")?;
+    assert_eq!(hosts.sh(1, &format!("{CCS} {retry} >&2; cd /srv/files; mountpoint -q .; ls"))?, "ledger\norder\n");
+    Ok(())
+}
 
-    hosts.sh(1, &format!("{OPEN_SHELL}; clusvcadm -r files -m node2"))?;
-    hosts.shows(1, "journalctl -u rgmanager | grep bash", "keeps /srv/files busy; killing it")?;
-    assert_eq!(hosts.sh(1, "ls -A /srv/files; cat /srv/files.original/ledger")?, "old\n");
-    hosts.sh(2, "grep new /srv/files/ledger; clusvcadm -d files")?;
+#[test]
+fn many_small_files_fit() -> Result<()> {
+    let folder = plain()?;
+    let script = format!(
+        "(cd /srv/files; seq 50000 | xargs touch); {CCS} {ADD} >&2; mountpoint -q /srv/files; ls /srv/files | wc -l"
+    );
+    assert_eq!(folder.hosts().sh(1, &script)?, "50001\n");
+    Ok(())
+}
 
-    let retry = refused(hosts, &format!("mount -o remount,size=4k /srv; {CCS} --rmfolder files"), "No space left")?;
-    let said = hosts.sh(1, &format!("mount -o remount,size=8m /srv; {CCS} --rmservice files 2>&1"))?;
+#[test]
+fn full_folder_and_files_in_its_mount_point_are_problems() -> Result<()> {
+    let folder = replicated()?;
+    let hosts = folder.hosts();
+    hosts.sh(1, "fallocate -l 1G /srv/files/ballast || true")?;
+    hosts.shows(1, "clustat --problems", "The folder files on node1 is full")?;
+    hosts.sh(1, "rm /srv/files/ballast; clusvcadm -r files -m node2; echo report >/srv/files/of-cron")?;
+    hosts.shows(1, "clustat --problems", "/srv/files on node1 has files that were written outside")?;
+    hosts.sh(1, "clusvcadm -r files -m node1; grep report /srv/files.stray/of-cron").map(drop)
+}
+
+#[test]
+fn drbd_9_that_is_only_installed_is_refused_and_a_problem() -> Result<()> {
+    let folder = plain()?;
+    let (hosts, install) =
+        (folder.hosts(), r"printf '#!/bin/sh\necho 9.2.12\n' | install /dev/stdin /usr/sbin/modinfo");
+    hosts.sh(2, install)?;
+    refused(hosts, &format!("{CCS} {ADD}"), "9.2.12")?;
+    hosts.sh(2, &format!("rm /usr/sbin/modinfo; {CCS} {ADD}; {install}"))?;
+    hosts.shows(1, "clustat --problems", "node2 has DRBD 9.2.12")
+}
+
+#[test]
+fn earlier_configuration_is_refused() -> Result<()> {
+    let folder = replicated()?;
+    let hosts = folder.hosts();
+    // -i leaves the refusal to the cluster.
+    refused(hosts, &format!("{CCS} -i {UNDO}"), "were moved after this version")?;
+    hosts.sh(1, &format!("clusvcadm -r files -m node2; {CCS} --rmfolder files"))?;
+    refused(hosts, &format!("{CCS} {UNDO}"), "were moved after this version")?;
+    hosts.sh(2, "systemctl is-active app; grep new /srv/files/ledger").map(drop)
+}
+
+#[test]
+fn service_that_is_added_again_gets_its_folder_and_never_the_originals() -> Result<()> {
+    let folder = replicated()?;
+    let hosts = folder.hosts();
+    let said = delete_service(hosts)?;
+    assert_eq!(hosts.sh(1, &format!("{CCS} {UNDO}; clusvcadm -e files -m node1 >&2; ls -A /srv/files"))?, "");
     assert!(said.contains("stay in the folder files"), "{said}");
-    refused(hosts, &format!("{CCS} {retry}"), "has no verified copy")?;
+    hosts.shows(1, "clustat --problems", "No service uses the files in the folder files")?;
+    hosts.shows(1, &format!("{CCS} --lsstorage"), "unused folder: files")?;
+    assert_eq!(hosts.sh(1, &format!("{CCS} {ADD} >&2; cat /srv/files/ledger"))?, "new\n");
+    Ok(())
+}
 
+#[test]
+fn shell_in_the_folder_is_ended_and_named_but_not_a_retry() -> Result<()> {
+    let folder = replicated()?;
+    let hosts = folder.hosts();
+    hosts.sh(1, &format!("{OPEN_SHELL}; clusvcadm -r files -m node2; clusvcadm -r files -m node1"))?;
+    hosts.shows(1, "journalctl -u rgmanager | grep bash", "keeps /srv/files busy; killing it")?;
+
+    let retry = refused(hosts, &format!("clusvcadm -Z files; {CCS} --rmfolder files"), "unfreeze")?;
+    hosts.sh(1, &format!("clusvcadm -U files; env -C /srv/files {CCS} {retry}; systemctl is-active app"))?;
+    assert_eq!(hosts.sh(1, "cat /srv/files/ledger; ls /srv")?, "new\nfiles\nfiles.original\n");
+    Ok(())
+}
+
+#[test]
+fn retry_of_a_failed_removal_frees_nothing() -> Result<()> {
+    let folder = replicated()?;
+    let hosts = folder.hosts();
+    hosts.sh(1, "clusvcadm -d files; mount -o remount,size=4k /srv")?;
+    let retry = refused(hosts, &format!("{CCS} --rmfolder files"), "No space left")?;
+    delete_service(hosts)?;
+    refused(hosts, &format!("mount -o remount,size=8m /srv; {CCS} {retry}"), "has no verified copy")?;
+    assert_eq!(hosts.sh(1, &format!("{CCS} --rmfolder files >&2; cat /srv/files.replicated/ledger"))?, "new\n");
+    Ok(())
+}
+
+#[test]
+fn damaged_folder_is_not_taken_for_empty() -> Result<()> {
+    let folder = replicated()?;
+    let hosts = folder.hosts();
+    delete_service(hosts)?;
     hosts.sh(1, &format!("dd if=/dev/zero of={DEVICE} bs=1k seek=1 count=1 conv=fsync"))?;
     refused(hosts, &format!("{CCS} --rmfolder files"), "is damaged")?;
-    refused(hosts, &format!("{old_ccs} --rmfolder files"), "cannot read the file system")?;
     hosts.sh(1, &format!("e2fsck -fy {DEVICE} || [ $? = 1 ]; {CCS} --rmfolder files"))?;
     assert_eq!(hosts.sh(1, "cat /srv/files.replicated/ledger")?, "new\n");
-    for host in [1, 2] {
-        assert_eq!(hosts.sh(host, "find /var/lib/cluster-folders /etc/drbd.d -type f")?, "");
-    }
     Ok(())
+}
+
+#[test]
+fn retry_does_not_overwrite_a_folder_that_has_served() -> Result<()> {
+    let folder = plain()?;
+    let hosts = folder.hosts();
+    let retry = refused(hosts, &format!("{CCS} {ADD} {WRITER}"), "still writes")?;
+    hosts.sh(1, &format!("{CCS} --rmfolder files; {CCS} {ADD}; echo new >/srv/files/ledger"))?;
+    delete_service(hosts)?;
+    refused(hosts, &format!("{CCS} {UNDO}; {CCS} {retry}"), "is not overwritten")?;
+    assert_eq!(
+        hosts.sh(1, &format!("{CCS} {ADD} >&2; clusvcadm -e files -m node1 >&2; cat /srv/files/ledger"))?,
+        "new\n"
+    );
+    Ok(())
+}
+
+#[test]
+fn template_copies_while_its_server_runs_and_again_after_later_writes() -> Result<()> {
+    let folder = LoopFolder::boot(None)?;
+    let hosts = folder.hosts();
+    let on_both = |script| [1, 2].into_iter().try_for_each(|host| hosts.sh(host, script).map(drop));
+    delete_service(hosts)?;
+    on_both("mount -o bind,ro /etc/redis /etc/redis")?;
+    hosts.sh(
+        1,
+        &format!("systemctl start redis-server; redis-cli set before 1; redis-cli save; {SLOW_COPY}; touch /run/hold"),
+    )?;
+    let add = "--addfromtemplate files template=redis address=10.77.0.100/24 size=700M source=node1";
+    let retry = refused(hosts, &while_held(add, "redis-cli set during 2 || true; rm /run/hold"), "Read-only")?;
+
+    on_both("umount /etc/redis")?;
+    hosts.sh(
+        1,
+        &format!("systemctl start redis-server; redis-cli set after 3; systemctl stop redis-server; {CCS} {retry}"),
+    )?;
+    let ask = "redis-cli -h 10.77.0.100 -a $(grep -rh ^requirepass /etc/redis | xargs | cut -d' ' -f2) mget before during after";
+    assert_eq!(hosts.sh(1, &format!("clusvcadm -r files -m node2 >&2; {ask}"))?, "1\n2\n3\n");
+    Ok(())
+}
+
+/// The service runs on plain files, with the daemons of release 0.4.0. `story` gets the `ccs` of that release.
+fn on_release(story: impl FnOnce(&LoopFolder, &str) -> Result<()>) -> Result<()> {
+    let unpacked = unpack_release("535cb9a9")?;
+    let folder = LoopFolder::boot(Some(unpacked.path()))?;
+    folder.hosts().sh(1, START)?;
+    story(&folder, &CCS.replace("ccs", &format!("{RELEASED}/ccs")))
+}
+
+fn upgrade(folder: &LoopFolder) -> Result<()> {
+    [2, 1].into_iter().try_for_each(|host| {
+        folder.install(host, BUILT)?;
+        folder.hosts().shows(host, "clustat 2>&1 | grep -c 'Online.*rgmanager'", "2")
+    })
+}
+
+#[test]
+fn folder_of_release_0_4_0_is_moved_and_its_failed_removal_continued() -> Result<()> {
+    on_release(|folder, old_ccs| {
+        let hosts = folder.hosts();
+        let said = hosts.sh(1, &format!("{old_ccs} {ADD}; echo new >/srv/files/ledger"))?;
+        assert!(said.contains("The originals stay below the mount"), "{said}");
+        hosts.sh(1, "clusvcadm -d files; mount -o remount,size=4k /srv")?;
+        let retry = refused(hosts, &format!("{old_ccs} --rmfolder files"), "No space left")?;
+        hosts.sh(1, "mount -o remount,size=8m /srv; clusvcadm -e files -m node1")?;
+
+        let running = "findmnt -no ID /srv/files; cat /run/started; ls /srv";
+        let before = hosts.sh(1, running)?;
+        upgrade(folder)?;
+        hosts.shows(1, "clustat", "every write is on two nodes")?;
+        assert_eq!(hosts.sh(1, running)?, before, "the upgrade has restarted the service");
+        refused(hosts, &format!("{CCS} {UNDO}"), "stay in the folder files")?;
+        assert_eq!(
+            hosts.sh(1, "clusvcadm -r files -m node2 >&2; ls -A /srv/files; cat /srv/files.original/ledger")?,
+            "old\n"
+        );
+        hosts.sh(2, "echo newest >>/srv/files/ledger")?;
+
+        assert_eq!(
+            hosts.sh(1, &format!("{CCS} {retry} >&2; systemctl is-active app; cat /srv/files/ledger"))?,
+            "active\nnew\nnewest\n"
+        );
+        for host in [1, 2] {
+            assert_eq!(hosts.sh(host, "find /var/lib/cluster-folders /etc/drbd.d -type f")?, "");
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn folder_of_release_0_4_0_is_completed_by_a_retry() -> Result<()> {
+    on_release(|folder, old_ccs| {
+        let hosts = folder.hosts();
+        hosts
+            .sh(1, r#"printf '#!/bin/sh\n/bin/cp "$@"; echo broken >&2; false\n' | install /dev/stdin /usr/sbin/cp"#)?;
+        let retry = refused(hosts, &format!("{old_ccs} {ADD}"), "broken")?;
+        hosts.sh(1, "rm /usr/sbin/cp; echo new >/srv/files/ledger")?;
+        upgrade(folder)?;
+        hosts.sh(1, &format!("{CCS} {retry}; clusvcadm -r files -m node2"))?;
+        assert_eq!(hosts.sh(2, "ls -A /srv/files; cat /srv/files/ledger")?, "ledger\nnew\n");
+        Ok(())
+    })
 }
