@@ -55,7 +55,7 @@ pub enum Event {
     FoundOff { node: NodeId },
     /// A member is about to make corosync drop this node without the usual timeouts. Another node that is dropped
     /// with it may only have paused.
-    Hurried { node: NodeId },
+    FailureAnnounced { node: NodeId },
     /// The driver has armed a watchdog that is fit for fencing, or has none. `inherited`: an earlier daemon has promised
     /// to stop feeding it at this time. Sent directly after `Booted` if there is either, and after each change.
     WatchdogChanged { device: Option<WatchdogDevice>, inherited: Option<Time> },

@@ -12,9 +12,9 @@ mod countdown;
 mod databases;
 mod decisions;
 mod doubts;
+mod fast_detection;
 mod fencing;
 mod guests;
-mod hurry;
 mod joining;
 mod lease;
 mod leaving;
@@ -108,7 +108,7 @@ pub struct Engine {
     pub(crate) losses: BTreeMap<NodeId, LossSeen>,
     /// When a node was last found off, unless it has joined since.
     pub(crate) found_off: BTreeMap<NodeId, Time>,
-    hurry: Option<hurry::Hurry>,
+    forced_gather: Option<fast_detection::ForcedGather>,
     /// As of the last event; `None`: not joined, or every service must be examined.
     conditions: Option<Conditions>,
     agenda: Agenda,
@@ -179,7 +179,7 @@ impl Engine {
             unsent_attributes: Vec::new(),
             losses: BTreeMap::new(),
             found_off: BTreeMap::new(),
-            hurry: None,
+            forced_gather: None,
             conditions: None,
             agenda: Agenda::everything(),
             pending_decisions: PendingDecisions::default(),
@@ -320,7 +320,7 @@ impl Engine {
                 }
             }
             Event::MethodFinding { finding } => self.handle_finding(now, finding),
-            Event::Hurried { node } => self.handle_hurried(now, node),
+            Event::FailureAnnounced { node } => self.handle_announced_failure(now, node),
             Event::WatchdogChanged { device, inherited } => self.handle_watchdog_changed(device, inherited),
             Event::CorosyncTimesSeen { times } => self.lease.running = times,
             Event::GuestQueried { victim, power } => self.handle_guest_queried(now, victim, power, out),

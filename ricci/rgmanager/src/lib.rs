@@ -4,13 +4,13 @@
 //! reports of the adapters to the engine and carries out its actions: `agents` (resource agents, with `plan`, `times`
 //! and `address`), `fence` (fence agents) with `fence_attempt`, `fence_note`, `presence` and `own_board` (did they act
 //! on the right machine?), `control` (the socket) with `publish` (the status stream) and `waiting`,
-//! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
+//! `files` and `disk`, `kernel_events` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
 //! `client_checks`, `clock`, `watchdog`, `leaving`, `withdrawal`.
 //! `trial` tries starts without starting, and `evidence` keeps the results of all members.
 //! `by_hand` is for `rg_test` and works without the daemon.
 //! `take_over` is for ricci, when services come from Pacemaker or return to it.
 //! `databases` runs the copies of replicated databases, and `replicas` those of `<replicated>`, with `crm_tools`.
-//! `hurry` detects certain failures before corosync does. `agents` and `fence` use
+//! `fast_detection` detects certain failures before corosync does. `agents` and `fence` use
 //! `systemd`, `output`, `cause`, `ports`, `masking`, `leftover`, `started` and `cgroup`. Only the engine decides where
 //! services run.
 
@@ -29,15 +29,16 @@ mod databases;
 mod disk;
 mod driver;
 mod evidence;
+mod fast_detection;
 pub mod fence;
 mod fence_attempt;
 mod fence_note;
 mod file_system_check;
 pub mod files;
 mod group;
-mod hurry;
 pub mod hypervisor;
 mod identity;
+pub mod kernel_events;
 mod leaving;
 pub mod leftover;
 mod links;
@@ -46,7 +47,6 @@ mod masking;
 mod migration;
 mod mounts;
 mod netlink;
-pub mod notice;
 mod options;
 mod output;
 pub mod own_board;
@@ -90,7 +90,7 @@ pub fn read_output(text: &str) {
         let cause = cause::cause(&masking::mask_log(text, &[]), operation);
         assert!(cause.len() <= cause::CAUSE_BYTES_MAX && !cause.contains(char::is_control), "{cause:?}");
     }
-    notice::mounts::parse(text);
+    kernel_events::mounts::parse(text);
     for (_, body) in netlink::messages(text.as_bytes()) {
         drop((netlink::OwnAddress::read(body), netlink::Link::read(body)));
     }
@@ -101,5 +101,5 @@ pub fn read_output(text: &str) {
 #[doc(hidden)]
 pub fn read_answer(bytes: &[u8]) {
     client_checks::read_answer(bytes);
-    hurry::read_packet(bytes);
+    fast_detection::read_packet(bytes);
 }

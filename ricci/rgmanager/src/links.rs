@@ -1,6 +1,6 @@
 //! Queries the kernel to check whether an address is on this node and whether its link is up.
 //!
-//! Used by `notice` to confirm events, and by `agents` for `monitor_link`, which current agents do not support.
+//! Used by `kernel_events` to confirm events, and by `agents` for `monitor_link`, which current agents do not support.
 
 use std::io;
 use std::net::IpAddr;

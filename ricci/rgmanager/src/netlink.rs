@@ -1,6 +1,6 @@
 //! The kernel's netlink protocol: requests, messages and attributes, and the addresses and links of this node.
 //!
-//! Used by `links`, `address`, `notice` and `alarms`. Always queries the current state and stores nothing.
+//! Used by `links`, `address`, `kernel_events` and `alarms`. Always queries the current state and stores nothing.
 
 use std::io;
 use std::net::IpAddr;

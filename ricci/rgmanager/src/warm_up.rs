@@ -2,8 +2,8 @@
 //! to the device are then cached when fencing begins, and the log shows whether the node still had power.
 //!
 //! The result never replaces fencing: a node that is off now may be running again by the time it is declared lost. It
-//! only ends the wait with which one of two nodes lets the other fence first. `hurry` usually has the
-//! result sooner; this query remains for members of earlier releases, and if `hurry` is off.
+//! only ends the wait with which one of two nodes lets the other fence first. `fast_detection` usually has the
+//! result sooner; this query remains for members of earlier releases, and if `fast_detection` is off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use shared::ids::NodeId;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use super::fast_detection::Power;
 use super::fence::{FenceAction, FenceAgents};
-use super::hurry::Power;
 use node::corosync::query;
 
 const LINKS_TIMEOUT: Duration = Duration::from_millis(200);

@@ -106,7 +106,9 @@ impl Restore {
         let primary = status.and_then(|database| database.primary.as_ref());
         let serves = |node: &NodeName| view.is_member(node) && view.node(node).is_some_and(|it| !it.standby);
         let (mut nodes, absent): (Vec<_>, Vec<_>) = conf.copy_nodes(own).map(|it| it.name.clone()).partition(serves);
-        nodes.sort_by_key(|node| (Some(node) != chosen.as_ref(), (Some(node) == primary) == is_test));
+        // The first node does the work. A test keeps its load away from the primary.
+        let is_preferred = |node: &NodeName| if is_test { Some(node) != primary } else { Some(node) == primary };
+        nodes.sort_by_key(|node| (Some(node) != chosen.as_ref(), !is_preferred(node)));
         nodes.truncate(if is_test { 1 } else { nodes.len() });
         let none = || Failure::refused(sentence!("no node with a copy of {name} is in service", name = service.bare()));
         let (node, others) = nodes.split_first().ok_or_else(none)?;

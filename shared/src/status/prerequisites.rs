@@ -127,10 +127,12 @@ impl FolderStatus {
         let current = reported()
             .filter(is_current)
             .max_by_key(|it| (it.report.state != FolderState::InSync, it.report.is_primary));
+        let all_in_sync = reported().all(|copy| copy.report.state == FolderState::InSync);
+        let none_outdated = reported().all(|copy| copy.report.is_ready);
         match current {
-            Some(_) if reported().all(|copy| copy.report.state == FolderState::InSync) => FolderProtection::TwoNodes,
+            Some(_) if all_in_sync => FolderProtection::TwoNodes,
             Some(copy) => FolderProtection::Alone(&copy.node),
-            None if reported().all(|copy| copy.report.is_ready) => FolderProtection::Unknown,
+            None if none_outdated => FolderProtection::Unknown,
             None => FolderProtection::NoCopy,
         }
     }

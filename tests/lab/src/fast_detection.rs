@@ -20,7 +20,7 @@ impl Cluster {
     }
 
     /// How often corosync has been made to skip its timeouts, on all hosts that have power.
-    pub fn hurries(&self) -> usize {
+    pub fn forced_gathers(&self) -> usize {
         let logs = (1..=self.options.hosts).filter_map(|host| self.lab.get(host, "/var/log/cluster/corosync.log").ok());
         logs.map(|log| log.matches("Forcing into GATHER").count()).sum()
     }

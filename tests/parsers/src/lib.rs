@@ -110,7 +110,7 @@ pub const PARSERS: [Parser; 20] = [
         check: lines::check_output,
         samples: lines::outputs,
         large: lines::large_output,
-        sources: &["ricci/src/agent/log.rs", "ricci/rgmanager/src/systemd.rs", "ricci/rgmanager/src/notice"],
+        sources: &["ricci/src/agent/log.rs", "ricci/rgmanager/src/systemd.rs", "ricci/rgmanager/src/kernel_events"],
     },
     Parser {
         name: "socket-line",

@@ -243,10 +243,10 @@ impl Sim {
     }
 
     /// A node loses power, and the others learn that corosync is about to drop it without its timeouts.
-    pub(crate) fn power_off_and_hurry(&mut self, node: NodeId) {
+    pub(crate) fn power_off_and_announce(&mut self, node: NodeId) {
         self.strike(node, Blow::Power);
         let others = self.nodes.iter().filter(|(_, other)| !other.frozen).map(|(&id, _)| id);
-        others.collect::<Vec<_>>().into_iter().for_each(|id| self.happen(id, Event::Hurried { node }));
+        others.collect::<Vec<_>>().into_iter().for_each(|id| self.happen(id, Event::FailureAnnounced { node }));
     }
 
     pub(crate) fn break_fences(&mut self) {

@@ -238,7 +238,7 @@ impl<'a> Talk<'a> {
             group(vec![own, other]),
             Event::ServiceLinkChanged { works: false },
             Event::FoundOff { node: NodeId(2) },
-            Event::Hurried { node: NodeId(2) },
+            Event::FailureAnnounced { node: NodeId(2) },
             Event::LeaveRequested,
             Event::RestartRequested,
             Event::CorosyncLost,

@@ -265,10 +265,10 @@ impl Stage<'_> {
                 };
                 sim.find_fault(parse_node(by)?, parse_node(node)?, cause).context("there is no such fence method")?;
             }
-            ["hurry", "for", node, "on", ref members @ ..] => {
+            ["announce", "failure", "of", node, "on", ref members @ ..] => {
                 sim.tell(|| format!("world: corosync is about to drop {node} without its timeouts"));
                 for member in members {
-                    sim.happen(parse_node(member)?, Event::Hurried { node: parse_node(node)? });
+                    sim.happen(parse_node(member)?, Event::FailureAnnounced { node: parse_node(node)? });
                 }
             }
             ["link", node, word @ ("down" | "up")] => {

@@ -85,7 +85,7 @@ pub const FAULTS: &[Row] = &[
     row("killed-corosync", 600, &[], Major(2, |sim, node| sim.strike(node, Blow::Corosync))),
     row("frozen-node", 600, &[], Major(2, |sim, node| sim.strike(node, Blow::Freeze))),
     row("pulled-cable", 400, &[], Major(2, Sim::unplug)),
-    row("fast-detection", 400, &[], Major(2, Sim::power_off_and_hurry)),
+    row("fast-detection", 400, &[], Major(2, Sim::power_off_and_announce)),
     row("outage", 500, &[], Major(2, |sim, node| sim.strike(node, Blow::Outage))),
     row("double-fault", 600, &[], Major(2, Sim::strike_twice)),
     row("ambush", 800, &[], Major(10, |sim, _| sim.ambush = Some(Ambush::draw(&mut sim.rng)))),

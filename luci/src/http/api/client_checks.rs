@@ -13,7 +13,7 @@ use shared::ids::{ConfVersion, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::bodies::resources::{newest, told};
+use super::bodies::resources::{mask_secrets, newest};
 use super::bodies::versions::{ChangedBody, changed};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::http::auth::{Route, get, post};
@@ -52,7 +52,7 @@ async fn list(
     let (stored, loaded) = newest(&app, &cluster).await?;
     let (_, specs) = client_checks::split(&loaded.document, &ServiceName::parse(&service))?;
     let named = client_checks::names(&specs).into_iter().zip(&specs);
-    let checks = named.map(|(name, spec)| ConfiguredClientCheck { name, attributes: told(&spec.attributes) });
+    let checks = named.map(|(name, spec)| ConfiguredClientCheck { name, attributes: mask_secrets(&spec.attributes) });
     Ok(Json(ClientChecks { version: stored.version.0, checks: checks.collect() }))
 }
 

@@ -17,7 +17,7 @@ use shared::conf::edit::{Attributes, ResourceSpec};
 use shared::ids::{ConfVersion, NodeName, ServiceName};
 use shared::text::ocf_meaning;
 
-use super::bodies::resources::{newest, told};
+use super::bodies::resources::{mask_secrets, newest};
 use super::bodies::versions::{ChangedBody, changed};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::http::auth::{Route, get, post};
@@ -110,7 +110,7 @@ async fn shared_resources(State(app): State<App>, cluster: Cluster) -> Answer<Js
         Some(SharedResource {
             used_by: users_of(&loaded.document, conf, &resource.kind, &resource.name),
             name: resource.name.clone(),
-            attributes: told(&spec.attributes),
+            attributes: mask_secrets(&spec.attributes),
             actions: spec.actions,
             kind: spec.kind,
         })
@@ -138,7 +138,7 @@ fn placed(specs: &[ResourceSpec], above: &str) -> Vec<Placed> {
         Placed {
             kind: spec.kind.clone(),
             reference: spec.reference.clone(),
-            attributes: told(&spec.attributes),
+            attributes: mask_secrets(&spec.attributes),
             actions: spec.actions.clone(),
             children: placed(&spec.children, &place),
             place,

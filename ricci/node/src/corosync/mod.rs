@@ -10,7 +10,7 @@ mod actor;
 mod event;
 #[expect(unsafe_code, reason = "the corosync libraries are C; this is the only room that talks to them")]
 mod ffi;
-pub mod hurry;
+pub mod forced_gather;
 pub mod query;
 mod running;
 mod token;

@@ -17,8 +17,8 @@ use shared::text::ServiceState;
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::Report;
+use crate::kernel_events::{self, Appeared};
 use crate::netlink::{self, OwnAddress};
-use crate::notice::{self, Appeared};
 use crate::options::Options;
 use crate::{address, systemd};
 
@@ -53,7 +53,7 @@ pub(super) struct Duplicates {
 }
 
 fn things(service: &Service) -> Vec<Thing> {
-    let targets = shared::tree::start_order(service).into_iter().filter_map(notice::address_and_unit);
+    let targets = shared::tree::start_order(service).into_iter().filter_map(kernel_events::address_and_unit);
     targets.flat_map(|(address, unit)| address.map(Thing::Address).into_iter().chain(unit.map(Thing::Unit))).collect()
 }
 
@@ -200,7 +200,7 @@ impl Duplicates {
                     Ok(()) = forbidden.changed() => true,
                     event = appeared.recv() => match event {
                         Ok(Appeared::Address | Appeared::Link) => false,
-                        Ok(Appeared::Unit(path)) => forbidden.borrow().iter().any(|unit| notice::path_of(unit) == path),
+                        Ok(Appeared::Unit(path)) => forbidden.borrow().iter().any(|unit| kernel_events::path_of(unit) == path),
                         Err(broadcast::error::RecvError::Lagged(_)) => true,
                         Err(broadcast::error::RecvError::Closed) => return,
                     },

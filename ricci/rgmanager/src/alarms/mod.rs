@@ -27,7 +27,7 @@ use self::duplicates::Duplicates;
 pub(super) use self::evacuation::Evacuation;
 pub(super) use self::links::DeadLinks;
 use super::clock::Clock;
-use super::notice::Appeared;
+use super::kernel_events::Appeared;
 use super::options::Options;
 
 /// Reports that wait for the driver. A full channel delays only the sender.

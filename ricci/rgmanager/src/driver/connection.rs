@@ -118,9 +118,9 @@ impl Driver {
                     self.fencing.warm_up.cancel();
                 }
                 self.ask_service_link();
-                self.stalls.ring_changed(self.hurry.ring.as_ref().is_some_and(|(_, before)| *before == members));
+                self.stalls.ring_changed(self.detection.ring.as_ref().is_some_and(|(_, before)| *before == members));
                 self.fencing.ring.change(ring.seq, &members);
-                self.hurry.ring = Some((ring.seq, members.clone()));
+                self.detection.ring = Some((ring.seq, members.clone()));
                 self.happen(Event::RingChanged { ring_seq: ring.seq, members });
             }
             corosync::Event::Delivered { from, payload } => {
@@ -140,7 +140,7 @@ impl Driver {
             }
             corosync::Event::Lost { reason } => {
                 tracing::error!("lost the connection to corosync: {reason}");
-                self.hurry.corosync_lost();
+                self.detection.corosync_lost();
                 self.connection.handle = None;
                 self.connection.outbox.clear();
                 self.happen(Event::CorosyncLost);

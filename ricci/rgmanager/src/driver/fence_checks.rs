@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Beside, Driver};
 use crate::alarms::{Report, Source};
+use crate::fast_detection::Power;
 use crate::fence_note::Note;
-use crate::hurry::Power;
 use crate::presence::AFTER_OFF;
 use crate::{own_board, warm_up};
 
@@ -206,7 +206,7 @@ impl Driver {
         on_power: F,
     ) -> impl Future<Output = bool> + Send + use<F> {
         let (agents, done, method) = (self.options.fence_agents.clone(), self.beside.clone(), method.clone());
-        let presence = self.fencing.ring.presence(node, &self.hurry.steady);
+        let presence = self.fencing.ring.presence(node, &self.detection.steady);
         let boot = self.engine.replicated().and_then(|state| state.boot_of(node)).cloned();
         async move {
             let begun = Instant::now();
@@ -233,7 +233,7 @@ impl Driver {
         let is_device = |device: &FenceInstance| device.agent == agent && device.query_arguments() == arguments;
         let nodes = self.conf.model.iter().flat_map(|conf| &conf.nodes);
         let found = nodes
-            .filter(|node| self.fencing.ring.presence(node.id, &self.hurry.steady).is_some())
+            .filter(|node| self.fencing.ring.presence(node.id, &self.detection.steady).is_some())
             .find_map(|node| Some((node, node.methods.iter().find(|it| it.devices.iter().any(is_device))?)));
         // Fencing must get the device.
         let is_fencing =

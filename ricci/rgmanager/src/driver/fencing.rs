@@ -122,13 +122,13 @@ impl Driver {
     /// Called before fencing begins, because some devices accept only one session.
     fn cancel_queries(&self) {
         self.fencing.warm_up.cancel();
-        self.hurry.cancel_query();
+        self.detection.cancel_query();
         self.fence_checks.cancel_query();
     }
 
     fn attempt(&self, victim: (NodeId, NodeName), method: FenceMethod) -> Attempt {
         let (agents, id) = (self.options.fence_agents.clone(), victim.0);
-        let presence = self.fencing.ring.presence(id, &self.hurry.steady).filter(|_| method.stops_node());
+        let presence = self.fencing.ring.presence(id, &self.detection.steady).filter(|_| method.stops_node());
         let is_race = presence.is_none() && self.conf.model.as_deref().is_some_and(allows_two_quorums);
         let note = (!method.power_devices().is_empty() && id != self.replication.me).then(|| {
             let (at, boot) = (self.clock.now(), self.fencing.boot.clone());

@@ -10,9 +10,9 @@ mod conf;
 mod connection;
 mod drill;
 mod evidence;
+mod fast_detection;
 mod fence_checks;
 mod fencing;
-mod hurry;
 mod planned_moves;
 mod replication;
 mod shutdown;
@@ -35,10 +35,10 @@ use self::agents::Agents;
 use self::clients::{Clients, Forecast};
 use self::conf::{ActiveConf, Validated};
 use self::connection::Connection;
+use self::fast_detection::FastDetection;
 use self::fence_checks::FenceChecks;
 pub(super) use self::fencing::log_devices;
 use self::fencing::{FenceEnded, Fencing};
-use self::hurry::Hurrying;
 use self::replication::Replication;
 use self::shutdown::{Shutdown, leaves_nothing_running};
 use self::stalls::Stalls;
@@ -50,11 +50,11 @@ use crate::clock::Clock;
 use crate::control::Question;
 use crate::databases::Databases;
 use crate::disk::{Disk, Done};
+use crate::fast_detection::{Heartbeats, Power};
 use crate::fence_note::Note;
 use crate::files::Files;
-use crate::hurry::{Heartbeats, Power};
+use crate::kernel_events::{self, Appeared, Notice, Noticed, Watched};
 use crate::leaving::Leaving;
-use crate::notice::{self, Appeared, Notice, Noticed, Watched};
 use crate::options::{Options, StartError};
 use crate::prerequisites::Observer;
 use crate::publish::Feed;
@@ -146,7 +146,7 @@ enum Beside {
     /// corosync runs with other timeouts.
     CorosyncTimes(shared::conf::watchdog::CorosyncTimes),
     Links(Vec<corosync::query::NodeLinks>),
-    Hurry(crate::hurry::Output),
+    Detector(crate::fast_detection::Output),
     /// A watchdog that could not be armed is tried again.
     WatchdogDue,
     /// A request of `fence_node`.
@@ -204,7 +204,7 @@ pub(super) struct Driver {
     conf: ActiveConf,
     fencing: Fencing,
     fence_checks: FenceChecks,
-    hurry: Hurrying,
+    detection: FastDetection,
     clients: Clients,
     shutdown: Shutdown,
     stalls: Stalls,
@@ -239,12 +239,13 @@ impl Driver {
         let (errand, errands) = mpsc::channel(REPORTS_MAX);
         let (ask, questions) = mpsc::channel(QUESTIONS_MAX);
         let (done_beside, beside) = mpsc::channel(REPORTS_MAX);
-        let (watched, notices) = notice::start(options.cgroups.clone())?;
+        let (watched, notices) = kernel_events::start(options.cgroups.clone())?;
         let (targets, seen) = Targets::new(clock);
         let (alarms, alarm_reports) = Alarms::new(clock, &options);
         let (client_checks, check_updates) = ClientChecks::new(clock, options.places.secrets.clone());
         let detected = done_beside.clone();
-        let heartbeats = Heartbeats::start(clock, move |output| drop(detected.blocking_send(Beside::Hurry(output))))?;
+        let heartbeats =
+            Heartbeats::start(clock, move |output| drop(detected.blocking_send(Beside::Detector(output))))?;
         let reports = Reports {
             runs,
             fences,
@@ -278,7 +279,7 @@ impl Driver {
             conf: ActiveConf::default(),
             fencing: Fencing::new(fence_ended),
             fence_checks: FenceChecks::default(),
-            hurry: Hurrying::new(heartbeats),
+            detection: FastDetection::new(heartbeats),
             clients: Clients::serve(listener, feed, ask),
             shutdown: Shutdown::default(),
             stalls: Stalls::default(),
@@ -314,7 +315,7 @@ impl Driver {
         let late = self.beside.clone();
         self.restore_consensus();
         self.ask_links();
-        pauses::record(self.options.paths.pauses.clone(), self.hurry.steady.clone(), move |seen| match seen {
+        pauses::record(self.options.paths.pauses.clone(), self.detection.steady.clone(), move |seen| match seen {
             pauses::Seen::Late(late_ms) => drop(late.try_send(Beside::TokenLate { late_ms })),
             pauses::Seen::Times(times) => drop(late.blocking_send(Beside::CorosyncTimes(times))),
         });
@@ -475,7 +476,7 @@ impl Driver {
             Woken::LinksDue => self.ask_links(),
             Woken::Beside(Beside::Links(nodes)) => self.take_links(&nodes),
             Woken::FenceChecksDue => self.check_fence_methods(),
-            Woken::Beside(Beside::Hurry(output)) => self.take_hurry(output),
+            Woken::Beside(Beside::Detector(output)) => self.take_detector_output(output),
             Woken::Beside(Beside::Stuck(services)) => self.shutdown.exit = Some(End::Stuck(services)),
             Woken::Beside(Beside::Validated(validated)) => self.take_validated(validated),
             Woken::Beside(Beside::Counted { ring_seq, counted, forecast }) => {

@@ -54,7 +54,7 @@ impl Driver {
             tracing::warn!("corosync did not confirm that this node left the group");
         }
         drop(self.connection.handle.take());
-        if let Some(report) = self.hurry.last_report.take() {
+        if let Some(report) = self.detection.last_report.take() {
             // The thread completes it by dropping the sender.
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, report).await;
         }

@@ -10,7 +10,7 @@ use shared::ids::{ConfVersion, NodeId, NodeName, Time};
 use shared::sentence;
 use shared::status::{Alarm, AlarmKind, ClusterStatus, Phase};
 
-use super::hurry::QDEVICE_MS;
+use super::fast_detection::QDEVICE_MS;
 use super::{Beside, COROSYNC_DEADLINE, Driver};
 use crate::alarms::{DeadLinks, Report, Source};
 use crate::withdrawal::{self, Withdrawal};
@@ -72,7 +72,7 @@ impl Driver {
         if self.client_checks.take_links(nodes) {
             self.status_changes();
         }
-        let (Some(conf), Some((_, ring))) = (self.conf.model.clone(), self.hurry.ring.clone()) else { return };
+        let (Some(conf), Some((_, ring))) = (self.conf.model.clone(), self.detection.ring.clone()) else { return };
         let (now, local) = (self.clock.now(), self.name_of(self.replication.me));
         let alarms = self.stalls.dead_links.alarms(now, &local, nodes);
         let is_news = self.alarms.take(Report::Found(Source::Links, alarms), &self.clients.feed.status());

@@ -65,7 +65,7 @@ impl Agent {
         Duration::from_millis(self.timeouts_ms.get(action).copied().unwrap_or_default())
     }
 
-    /// `notice`: the variables of a notification, without their prefix.
+    /// `kernel_events`: the variables of a notification, without their prefix.
     fn spec(&self, action: &'static str, notice: &BTreeMap<String, String>) -> RunSpec {
         let (mut spec, view) = (RunSpec { action: Some(action), ..self.check.clone() }, self.context.view());
         if action != "monitor" {

@@ -71,7 +71,7 @@ pub struct Report {
     pub faults: BTreeMap<&'static str, u32>,
     pub rounds: u32,
     /// Failures for which corosync skipped its timeouts.
-    pub hurries: usize,
+    pub forced_gathers: usize,
     /// From the last repair until everything ran again, in seconds.
     pub recoveries: Vec<f64>,
 }
@@ -152,8 +152,8 @@ pub fn run(seed: u64, time: Duration, fencing: Fencing, mut say: impl FnMut(&str
             );
         }
     }
-    report.hurries = cluster.hurries();
-    say(&format!("corosync skipped its timeouts {} times", report.hurries));
+    report.forced_gathers = cluster.forced_gathers();
+    say(&format!("corosync skipped its timeouts {} times", report.forced_gathers));
     Ok(report)
 }
 

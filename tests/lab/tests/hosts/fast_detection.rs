@@ -46,7 +46,7 @@ fn has_usual_consensus(cluster: &Cluster, host: usize) -> bool {
 /// Makes the owner fail. Every other member must report `why` before the token timeout could have expired.
 fn fail_owner(cluster: &Cluster, why: &str, fail: impl FnOnce(usize)) {
     let owner = ready(cluster);
-    let (name, hurries) = (host_name(owner), cluster.hurries());
+    let (name, forced_gathers) = (host_name(owner), cluster.forced_gathers());
     let poller = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
     let at = std::time::SystemTime::now();
     fail(owner);
@@ -63,7 +63,7 @@ fn fail_owner(cluster: &Cluster, why: &str, fail: impl FnOnce(usize)) {
     }
     // The node is fenced all the same, and switched on again.
     cluster.formed().unwrap_or_else(|error| panic!("{error:#}\n{}", logs(cluster)));
-    assert_eq!(cluster.hurries(), hurries + 1, "{}", logs(cluster));
+    assert_eq!(cluster.forced_gathers(), forced_gathers + 1, "{}", logs(cluster));
     assert!(logs(cluster).contains(&format!("{name} was fenced")));
 }
 
@@ -89,7 +89,7 @@ fn pause(cluster: &Cluster, number: u64) {
 fn assert_undisturbed(cluster: &Cluster) {
     let logs = logs(cluster);
     assert!(!logs.contains("stopped responding") && !logs.contains("set power"), "{logs}");
-    assert_eq!(cluster.hurries(), 0, "{logs}");
+    assert_eq!(cluster.forced_gathers(), 0, "{logs}");
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn certain_failures_skip_the_timeouts_and_a_pause_does_not() {
         cluster.lab.sh(Place::Host(owner), "kill -9 $(pidof corosync)").ok();
     });
 
-    // What a daemon leaves that is killed during a hurry.
+    // What a daemon leaves that is killed during a forced gather.
     let killed = "set -e; corosync-cmapctl -s rgmanager.consensus.short u32 100
         corosync-cmapctl -s rgmanager.consensus.usual u32 3600; corosync-cmapctl -s totem.consensus u32 100
         kill -9 $(systemctl show --value -p MainPID rgmanager)";
@@ -135,7 +135,7 @@ fn node_that_is_switched_off_on_order_is_not_waited_for() {
         // Not the member that watches the owner.
         let (name, by) = (host_name(owner), cluster.others(owner)[1]);
         let poller = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
-        let (at, hurries) = (std::time::SystemTime::now(), cluster.hurries());
+        let (at, forced_gathers) = (std::time::SystemTime::now(), cluster.forced_gathers());
         if is_drill {
             let command = Command::Fence { node: name.as_str().into() };
             let request = Request { id: RequestId("drill".into()), command, origin: "the lab".into() };
@@ -155,14 +155,14 @@ fn node_that_is_switched_off_on_order_is_not_waited_for() {
         let is_back = || cluster.lab.is_up(owner).then_some(());
         wait_for("the node to be switched on", SOON, is_back).unwrap();
         cluster.formed().unwrap_or_else(|error| panic!("{error:#}\n{}", logs(&cluster)));
-        assert_eq!(cluster.hurries(), hurries + 1, "{}", logs(&cluster));
+        assert_eq!(cluster.forced_gathers(), forced_gathers + 1, "{}", logs(&cluster));
     }
     watch.finish().unwrap();
 }
 
 /// `LAB_PAUSES=200 LAB_SECONDS=1200` for the full length.
 #[test]
-fn pauses_and_load_cost_no_member_and_cause_no_hurry() {
+fn pauses_and_load_cost_no_member_and_cause_no_forced_gather() {
     let cluster = boot(3);
     ready(&cluster);
     let pauses = setting("LAB_PAUSES", 16);
@@ -183,7 +183,7 @@ fn pauses_and_load_cost_no_member_and_cause_no_hurry() {
 /// What happens to a second node when the owner loses power.
 #[derive(Debug, Clone, Copy)]
 enum Second {
-    /// It confirms the hurry, but the packets of its corosync are lost for 1 s. corosync drops it with the owner.
+    /// It confirms the forced gather, but the packets of its corosync are lost for 1 s. corosync drops it with the owner.
     IsDropped,
     Pauses,
     LosesPower,
@@ -201,14 +201,14 @@ fn second_faults_fence_no_healthy_node(hosts: usize) {
         let fault = [Second::IsDropped, Second::Pauses, Second::LosesPower][(round % 3) as usize];
         let others = cluster.others(owner);
         let second = others[(1 + (round / 3) as usize) % others.len()];
-        let (fenced, hurries) = (logs(&cluster).matches("fencing node ").count(), cluster.hurries());
+        let (fenced, forced_gathers) = (logs(&cluster).matches("fencing node ").count(), cluster.forced_gathers());
         let boots = || cluster.lab.state().unwrap().hosts.iter().map(|host| host.boots).collect::<Vec<_>>();
         let before = boots();
         if matches!(fault, Second::IsDropped) {
             cluster.lab.sh_ok(Place::Host(second), BLOCK).unwrap();
         }
         cluster.lab.power_off(owner).unwrap();
-        // The hurry begins after about 0.3 s.
+        // The forced gather begins after about 0.3 s.
         sleep(Duration::from_millis(200 + round * 83 % 300));
         match fault {
             Second::IsDropped => {
@@ -237,8 +237,10 @@ fn second_faults_fence_no_healthy_node(hosts: usize) {
         assert!((1..=hosts).all(|host| has_usual_consensus(&cluster, host)));
         let dropped =
             cluster.log(cluster.others(owner)[0]).matches(&format!("node{second} stopped responding")).count();
-        let hurried = cluster.hurries() - hurries;
-        println!("{hosts} hosts, node{second} {fault:?}: {hurried} hurries, node{second} lost {dropped} times so far");
+        let forced = cluster.forced_gathers() - forced_gathers;
+        println!(
+            "{hosts} hosts, node{second} {fault:?}: {forced} forced gathers, node{second} lost {dropped} times so far"
+        );
     }
     watch.finish().unwrap();
 }

@@ -17,7 +17,7 @@ pub(in crate::http::api) async fn newest(app: &App, cluster: &Cluster) -> Result
 }
 
 /// Attributes without secrets; references to secrets are included.
-pub(in crate::http::api) fn told(attributes: &Attributes) -> Attributes {
+pub(in crate::http::api) fn mask_secrets(attributes: &Attributes) -> Attributes {
     let is_secret = |name: &str| holds_secret(name, |other| attributes.get(other).map(String::as_str));
     let shown = |(name, value): (&String, &String)| match is_secret(name) && sealed::referred(value).is_none() {
         true => (name.clone(), MASK.to_owned()),

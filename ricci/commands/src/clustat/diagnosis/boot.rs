@@ -22,7 +22,7 @@ pub(super) async fn is_cluster_enabled() -> Option<bool> {
     }
 }
 
-pub(super) async fn second_owners(conf: &Conf, node: &Node) -> Vec<Lack> {
+pub(super) async fn started_at_boot(conf: &Conf, node: &Node) -> Vec<Lack> {
     let services = conf.services.iter().filter(|it| !it.copies && shared::placement::is_allowed(conf, it, node.id));
     let (mut units, mut directories) = (BTreeSet::new(), BTreeSet::new());
     for resource in services.flat_map(shared::tree::start_order) {

@@ -111,13 +111,13 @@ pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
         files.conf.as_ref().and_then(|conf| Some((conf, conf.node(&name)?))).filter(|_| places.systemd)
     {
         let address = facts.addresses.iter().find(|it| it.node == name).and_then(|it| it.known.clone());
-        let (second_owners, lacks, interface, starts_at_boot) = tokio::join!(
-            Box::pin(boot::second_owners(conf, node)),
+        let (started_at_boot, lacks, interface, starts_at_boot) = tokio::join!(
+            Box::pin(boot::started_at_boot(conf, node)),
             Box::pin(lacks::find(conf, node)),
             system::interface(address),
             boot::is_cluster_enabled(),
         );
-        facts = NodeFacts { lacks: [second_owners, lacks].concat(), interface, starts_at_boot, ..facts };
+        facts = NodeFacts { lacks: [started_at_boot, lacks].concat(), interface, starts_at_boot, ..facts };
     }
     (facts, files.conf)
 }

@@ -150,8 +150,9 @@ impl Postgresql {
         let is_idle = children.iter().any(|child| child.is("startup") && child.is_asleep);
         self.idle_since = is_idle.then(|| self.idle_since.unwrap_or_else(Instant::now));
         let idle = self.idle_since.map_or(Duration::ZERO, |since| since.elapsed());
-        let is_stale = if self.closed.is_some() { self.catches_up && source.is_some() } else { idle >= IDLE };
-        if is_stale {
+        let has_finished_replay = self.closed.is_none() && idle >= IDLE;
+        let may_have_advanced = self.closed.is_some() && self.catches_up && source.is_some();
+        if has_finished_replay || may_have_advanced {
             self.closed = files.log_end().await?;
         }
         let Some(position) = self.closed else {

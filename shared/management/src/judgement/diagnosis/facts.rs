@@ -272,7 +272,7 @@ pub struct Interface {
     pub subnet: String,
 }
 
-/// An agent or a unit that cannot run.
+/// An agent or a unit that cannot run, or something that would start at boot without the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Lack {
     pub name: String,

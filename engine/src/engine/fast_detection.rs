@@ -10,9 +10,9 @@ use crate::event::LeftReason;
 /// A node that continues after a pause needs this long to merge with the others.
 const MERGE_MS: u64 = 1000;
 
-/// The last hurry.
+/// The last forced gather.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Hurry {
+pub(super) struct ForcedGather {
     node: NodeId,
     at: Time,
     /// When corosync's usual timeouts would have ended.
@@ -20,7 +20,7 @@ pub(super) struct Hurry {
 }
 
 impl Engine {
-    pub(super) fn handle_hurried(&mut self, now: Time, node: NodeId) {
+    pub(super) fn handle_announced_failure(&mut self, now: Time, node: NodeId) {
         let Some(joined) = &self.joined else { return };
         let usual_ms = joined
             .conf
@@ -28,19 +28,19 @@ impl Engine {
             .token_ms
             .saturating_add(consensus_ms(&joined.conf))
             .max(self.lease.running.membership_ms());
-        self.hurry = Some(Hurry { node, at: now, until: now.plus_ms(usual_ms).plus_ms(MERGE_MS) });
+        self.forced_gather = Some(ForcedGather { node, at: now, until: now.plus_ms(usual_ms).plus_ms(MERGE_MS) });
     }
 
     /// When the delays before fencing begin for a node that is lost now.
     pub(super) fn loss_counts_from(&self, now: Time, node: NodeId, reason: LeftReason) -> Time {
-        match self.hurry {
-            Some(hurry) if hurry.node != node && reason == LeftReason::NodeDown => now.max(hurry.until),
+        match self.forced_gather {
+            Some(gather) if gather.node != node && reason == LeftReason::NodeDown => now.max(gather.until),
             _ => now,
         }
     }
 
     /// The time of a loss for the status, from the result of `loss_counts_from`.
     pub(crate) fn lost_since(&self, counts_from: Time) -> Time {
-        self.hurry.filter(|hurry| hurry.until == counts_from).map_or(counts_from, |hurry| hurry.at)
+        self.forced_gather.filter(|gather| gather.until == counts_from).map_or(counts_from, |gather| gather.at)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use engine::Event;
-use node::corosync::hurry::{self as forced, Hurried, Hurry};
+use node::corosync::forced_gather::{self, ForcedGather, GatherOutcome};
 use node::corosync::{Steady, query};
 use shared::conf::corosync::consensus_ms;
 use shared::fast_detection::{self, Detection, Evidence};
@@ -15,10 +15,10 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::{COROSYNC_DEADLINE, Driver};
-use crate::hurry::{Failure, Heartbeats, Input, Network, Output, Power, View};
+use crate::fast_detection::{Failure, Heartbeats, Input, Network, Output, Power, View};
 use crate::warm_up;
 
-/// No hurry this close to the token timeout: corosync could begin the change itself between check and request. The
+/// No forced gather this close to the token timeout: corosync could begin the change itself between check and request. The
 /// arrival of the token is known only to 100 ms.
 const TOKEN_MARGIN: Duration = Duration::from_millis(300);
 /// A later answer is of no use.
@@ -29,7 +29,7 @@ pub(super) const QDEVICE_MS: u64 = 30_000;
 const LOSS_MARGIN_MS: u64 = 1000;
 
 /// The driver's part of fast failure detection.
-pub(super) struct Hurrying {
+pub(super) struct FastDetection {
     heartbeats: Heartbeats,
     /// Written by the thread that samples the token.
     pub(super) steady: Arc<Mutex<Option<Steady>>>,
@@ -43,7 +43,7 @@ pub(super) struct Hurrying {
     pub(super) last_report: Option<oneshot::Receiver<()>>,
 }
 
-impl Hurrying {
+impl FastDetection {
     pub(super) fn new(heartbeats: Heartbeats) -> Self {
         Self {
             heartbeats,
@@ -70,7 +70,7 @@ impl Driver {
     /// Called after every event.
     pub(super) fn follow_view(&mut self) {
         let view = self.view();
-        let is_same = match (&view, &self.hurry.view) {
+        let is_same = match (&view, &self.detection.view) {
             (Some(new), Some(old)) => {
                 Arc::ptr_eq(&new.conf, &old.conf)
                     && (new.ring_seq, &new.members, new.is_fencing) == (old.ring_seq, &old.members, old.is_fencing)
@@ -79,18 +79,18 @@ impl Driver {
             (new, old) => new.is_none() && old.is_none(),
         };
         if !is_same {
-            self.hurry.view.clone_from(&view);
-            self.hurry.heartbeats.tell(Input::View(view));
+            self.detection.view.clone_from(&view);
+            self.detection.heartbeats.tell(Input::View(view));
         }
     }
 
     fn view(&self) -> Option<View> {
         let conf = self.conf.model.clone().filter(|conf| fast_detection::is_on(conf))?;
         let me = self.connection.handle.as_ref()?.local().node;
-        let (ring_seq, ring) = self.hurry.ring.clone()?;
+        let (ring_seq, ring) = self.detection.ring.clone()?;
         let Some(state) = self.engine.replicated() else {
             // A member that is marked for fencing discards its state.
-            let before = self.hurry.view.clone().filter(|view| view.ring_seq == ring_seq)?;
+            let before = self.detection.view.clone().filter(|view| view.ring_seq == ring_seq)?;
             return Some(View { members: Vec::new(), is_victim: true, ..before });
         };
         let (is_fencing, is_victim) =
@@ -102,14 +102,14 @@ impl Driver {
 
     /// For a fence method that begins now: reports to the detector that it has switched the node off.
     pub(super) fn on_switched_off(&self, node: NodeId) -> Box<dyn Fn() + Send + Sync> {
-        let (heartbeats, ordered) = (self.hurry.heartbeats.clone(), self.clock.now());
+        let (heartbeats, ordered) = (self.detection.heartbeats.clone(), self.clock.now());
         Box::new(move || heartbeats.tell(Input::SwitchedOff { node, ordered }))
     }
 
     /// Called with every count of the votes: after a membership change or a reload, and regularly with a quorum device.
     pub(super) fn follow_links(&mut self) {
         let conf = self.conf.model.as_deref().filter(|conf| fast_detection::is_on(conf));
-        let heartbeats = self.hurry.heartbeats.clone();
+        let heartbeats = self.detection.heartbeats.clone();
         let Some(port) = conf.and_then(fast_detection::heartbeat_port) else { return heartbeats.use_network(None) };
         let key = self.options.paths.corosync_key();
         self.tasks.spawn(async move {
@@ -122,27 +122,29 @@ impl Driver {
         });
     }
 
-    /// The previous daemon may have been killed during a hurry.
+    /// The previous daemon may have been killed during a forced gather.
     pub(super) fn restore_consensus(&mut self) {
         self.tasks.spawn(restore_consensus());
     }
 
-    pub(super) fn take_hurry(&mut self, output: Output) {
+    pub(super) fn take_detector_output(&mut self, output: Output) {
         match output {
             Output::Query { node } => self.query_power(node),
             Output::Found(failure) => self.take_failure(failure),
             Output::Check(failure) => {
                 self.expect_loss(failure);
-                let (steady, heartbeats) = (self.steady_ring(), self.hurry.heartbeats.clone());
+                let (steady, heartbeats) = (self.steady_ring(), self.detection.heartbeats.clone());
                 self.tasks.spawn(async move {
                     let is_steady = match steady {
-                        Some(steady) => forced::is_unchanged(steady.rings, CHECK_DEADLINE).await.unwrap_or(false),
+                        Some(steady) => {
+                            forced_gather::is_unchanged(steady.rings, CHECK_DEADLINE).await.unwrap_or(false)
+                        }
                         None => false,
                     };
                     heartbeats.tell(Input::Checked { is_steady });
                 });
             }
-            Output::Hurry { node, latest } => self.hurry(node, self.clock.instant_of(latest)),
+            Output::ForceGather { node, latest } => self.force_gather(node, self.clock.instant_of(latest)),
             Output::Ready { node } => tracing::info!("fast failure detection is ready for {}", self.name_of(node)),
             Output::NotReady { node } => tracing::warn!(
                 "the fence device of {0} does not report it as on, so a power failure is detected only by the token \
@@ -161,7 +163,7 @@ impl Driver {
     }
 
     fn query_power(&mut self, node: NodeId) {
-        let (heartbeats, abort) = (self.hurry.heartbeats.clone(), CancellationToken::new());
+        let (heartbeats, abort) = (self.detection.heartbeats.clone(), CancellationToken::new());
         let method = self.conf.model.as_ref().and_then(|conf| conf.node_by_id(node)?.methods.first());
         let Some(method) = method else { return heartbeats.tell(Input::Power(Power::Unknown)) };
         self.fence_checks.cancel_query();
@@ -169,7 +171,7 @@ impl Driver {
             tracing::debug!("power of node ID {node}: {power:?}");
             heartbeats.tell(Input::Power(power));
         });
-        self.hurry.query = Some(abort);
+        self.detection.query = Some(abort);
         self.tasks.spawn(async move {
             check.await;
         });
@@ -185,44 +187,47 @@ impl Driver {
         self.expect_loss(failure);
         // Without corosync, a node cannot fence back either.
         self.happen(Event::FoundOff { node: failure.node });
-        if self.hurry.view.as_ref().is_none_or(|view| !view.is_fencing) {
+        if self.detection.view.as_ref().is_none_or(|view| !view.is_fencing) {
             self.options.fence_agents.start_early(warm_up::first_devices(node));
         }
     }
 
     fn expect_loss(&mut self, failure: Failure) {
-        self.hurry.failure = Some(failure);
-        self.happen(Event::Hurried { node: failure.node });
+        self.detection.failure = Some(failure);
+        self.happen(Event::FailureAnnounced { node: failure.node });
     }
 
     /// When the token last went round a complete ring.
     pub(super) fn last_token(&self) -> Option<std::time::Instant> {
-        self.hurry.steady.lock().unwrap_or_else(PoisonError::into_inner).map(|steady| steady.token_at)
+        self.detection.steady.lock().unwrap_or_else(PoisonError::into_inner).map(|steady| steady.token_at)
     }
 
     /// `None` unless the ring was complete recently, and its token timeout is not about to expire.
     fn steady_ring(&self) -> Option<Steady> {
         let token = Duration::from_millis(self.conf.model.as_ref()?.totem.token_ms);
-        let steady = *self.hurry.steady.lock().unwrap_or_else(PoisonError::into_inner);
+        let steady = *self.detection.steady.lock().unwrap_or_else(PoisonError::into_inner);
         steady.filter(|steady| steady.token_at.elapsed() + TOKEN_MARGIN < token)
     }
 
-    fn hurry(&mut self, node: NodeId, latest: std::time::Instant) {
+    fn force_gather(&mut self, node: NodeId, latest: std::time::Instant) {
         let name = self.name_of(node);
-        let view = self.hurry.view.as_ref().filter(|view| view.ring.contains(&node));
+        let view = self.detection.view.as_ref().filter(|view| view.ring.contains(&node));
         let Some((view, steady)) = view.zip(self.steady_ring()) else {
             return tracing::info!("waiting for corosync's timeouts for {name}: the membership is not stable");
         };
         let short_ms = fast_detection::short_consensus_ms(&view.conf, view.ring.len() - 1);
         let latest = latest.min(std::time::Instant::now() + TOKEN_MARGIN / 2);
-        let hurry = Hurry { node, rings: steady.rings, consensus_ms: short_ms.try_into().unwrap_or(u32::MAX), latest };
-        let heartbeats = self.hurry.heartbeats.clone();
+        let gather =
+            ForcedGather { node, rings: steady.rings, consensus_ms: short_ms.try_into().unwrap_or(u32::MAX), latest };
+        let heartbeats = self.detection.heartbeats.clone();
         self.tasks.spawn(async move {
-            let why = match forced::force(hurry, COROSYNC_DEADLINE).await {
-                Ok(Hurried::Done) => return tracing::info!("removing {name} without waiting for the token timeout"),
-                Ok(Hurried::NoQuorum) => "the other nodes would have no quorum".to_owned(),
-                Ok(Hurried::Changing) => "the membership is already changing".to_owned(),
-                Ok(Hurried::TooLate) => return heartbeats.tell(Input::Delayed),
+            let why = match forced_gather::force(gather, COROSYNC_DEADLINE).await {
+                Ok(GatherOutcome::Done) => {
+                    return tracing::info!("removing {name} without waiting for the token timeout");
+                }
+                Ok(GatherOutcome::NoQuorum) => "the other nodes would have no quorum".to_owned(),
+                Ok(GatherOutcome::Changing) => "the membership is already changing".to_owned(),
+                Ok(GatherOutcome::TooLate) => return heartbeats.tell(Input::Delayed),
                 Err(error) => {
                     restore_consensus().await;
                     shared::chain(&error)
@@ -237,12 +242,12 @@ impl Driver {
         let conf = self.conf.model.as_ref()?;
         let margin_ms = if conf.qdevice.is_some() { QDEVICE_MS } else { LOSS_MARGIN_MS };
         let limit_ms = conf.totem.token_ms.saturating_add(consensus_ms(conf)).saturating_add(margin_ms);
-        self.hurry.failure.filter(|failure| self.clock.now().since_ms(failure.at) < limit_ms)
+        self.detection.failure.filter(|failure| self.clock.now().since_ms(failure.at) < limit_ms)
     }
 
     /// Whether the fence devices are being queried, or a failure is already certain.
     pub(super) fn is_detecting(&self) -> bool {
-        self.hurry.query.as_ref().is_some_and(|query| !query.is_cancelled()) || self.certain_failure().is_some()
+        self.detection.query.as_ref().is_some_and(|query| !query.is_cancelled()) || self.certain_failure().is_some()
     }
 
     /// Whether the devices of the first method have just reported this node as off.
@@ -252,7 +257,7 @@ impl Driver {
 
     /// Called for nodes that join the group: a later loss of theirs has another cause.
     pub(super) fn forget_failure(&mut self, node: NodeId) {
-        self.hurry.failure.take_if(|failure| failure.node == node);
+        self.detection.failure.take_if(|failure| failure.node == node);
     }
 
     /// Adds to the event of a loss how the failure was detected.
@@ -274,7 +279,7 @@ impl Driver {
 /// Retries while corosync does not respond. The daemon exits if corosync has ended.
 async fn restore_consensus() {
     loop {
-        match forced::restore(COROSYNC_DEADLINE).await {
+        match forced_gather::restore(COROSYNC_DEADLINE).await {
             Ok(true) => return tracing::warn!("restored the usual consensus timeout of corosync"),
             Ok(false) => return,
             Err(error) => tracing::debug!("{}", shared::chain(&error)),

@@ -121,18 +121,18 @@ impl Cluster {
         self.count(|output| matches!(output, Output::Query { .. }))
     }
 
-    /// Who has hurried for whom.
-    fn hurries(&self) -> Vec<(u32, u32)> {
-        let hurry = |(by, output): &(u32, Output)| match output {
-            Output::Hurry { node, .. } => Some((*by, node.0)),
+    /// Who has forced a gather for whom.
+    fn forced_gathers(&self) -> Vec<(u32, u32)> {
+        let gather = |(by, output): &(u32, Output)| match output {
+            Output::ForceGather { node, .. } => Some((*by, node.0)),
             _ => None,
         };
-        self.outputs.iter().filter_map(hurry).collect()
+        self.outputs.iter().filter_map(gather).collect()
     }
 }
 
 #[test]
-fn one_node_hurries_once_when_a_silent_node_is_off() {
+fn one_node_forces_a_gather_once_when_a_silent_node_is_off() {
     for (nodes, failed, by) in [(2, 1, 2), (2, 2, 1), (3, 1, 2), (3, 3, 1), (5, 1, 2), (5, 4, 1)] {
         let mut cluster = Cluster::ready(nodes);
         let at = cluster.now;
@@ -140,9 +140,9 @@ fn one_node_hurries_once_when_a_silent_node_is_off() {
         cluster.run(100);
         assert_eq!(cluster.outputs, []);
         cluster.run(50);
-        assert_eq!(cluster.hurries(), [(by, failed)]);
+        assert_eq!(cluster.forced_gathers(), [(by, failed)]);
         cluster.run(10_000);
-        assert_eq!((cluster.hurries().len(), cluster.queries()), (1, 1));
+        assert_eq!((cluster.forced_gathers().len(), cluster.queries()), (1, 1));
         let knows = |output: &Output| match output {
             Output::Found(it) | Output::Check(it) => {
                 (it.node.0, it.evidence, it.at) == (failed, Evidence::PowerOff, at)
@@ -154,7 +154,7 @@ fn one_node_hurries_once_when_a_silent_node_is_off() {
 }
 
 #[test]
-fn pauses_cause_no_hurry_and_few_queries() {
+fn pauses_cause_no_forced_gather_and_few_queries() {
     let mut cluster = Cluster::ready(3);
     for pause in 0..200 {
         cluster.silent.insert(2 + pause % 2);
@@ -162,7 +162,7 @@ fn pauses_cause_no_hurry_and_few_queries() {
         cluster.silent.clear();
         cluster.run(500);
     }
-    assert_eq!(cluster.hurries(), []);
+    assert_eq!(cluster.forced_gathers(), []);
     assert!((40..=54).contains(&cluster.queries()), "{} queries in 500 s", cluster.queries());
 }
 
@@ -173,7 +173,7 @@ fn device_that_reports_the_change_late_is_queried_again() {
     cluster.run(400);
     cluster.off.insert(3);
     cluster.run(200);
-    assert_eq!((cluster.hurries(), cluster.queries()), (vec![(1, 3)], 3));
+    assert_eq!((cluster.forced_gathers(), cluster.queries()), (vec![(1, 3)], 3));
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn device_that_never_reported_on_is_not_believed_and_rarely_queried() {
     assert_eq!(cluster.count(|output| *output == Output::NotReady { node: NodeId(2) }), 4);
     cluster.silent.insert(2);
     cluster.run(5000);
-    assert_eq!(cluster.hurries(), []);
+    assert_eq!(cluster.forced_gathers(), []);
 }
 
 #[test]
@@ -193,32 +193,32 @@ fn changed_device_must_report_on_again() {
     cluster.change(|old| *old = view(3, "b"));
     cluster.power_off(3);
     cluster.run(5000);
-    assert_eq!(cluster.hurries(), []);
+    assert_eq!(cluster.forced_gathers(), []);
 }
 
 #[test]
-fn hurry_waits_for_a_paused_member() {
+fn forced_gather_waits_for_a_paused_member() {
     for (failed, paused, by) in [(1, 3, 2), (3, 2, 1)] {
         let mut cluster = Cluster::ready(5);
         cluster.power_off(failed);
         cluster.silent.insert(paused);
         cluster.run(800);
-        assert_eq!(cluster.hurries(), []);
+        assert_eq!(cluster.forced_gathers(), []);
         cluster.silent.remove(&paused);
         cluster.run(300);
-        assert_eq!(cluster.hurries(), [(by, failed)]);
+        assert_eq!(cluster.forced_gathers(), [(by, failed)]);
     }
 }
 
 #[test]
-fn no_hurry_while_another_corosync_is_not_steady_nor_after_the_token_timeout() {
+fn no_forced_gather_while_another_corosync_is_not_steady_nor_after_the_token_timeout() {
     let mut cluster = Cluster::ready(5);
     cluster.unsteady.insert(5);
     cluster.power_off(1);
     cluster.run(3000);
     cluster.unsteady.clear();
     cluster.run(3000);
-    assert_eq!(cluster.hurries(), []);
+    assert_eq!(cluster.forced_gathers(), []);
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn confirmations_of_different_rounds_do_not_add_up() {
         cluster.unsteady = [3 + round % 2].into();
         cluster.run(200);
     }
-    assert_eq!(cluster.hurries(), []);
+    assert_eq!(cluster.forced_gathers(), []);
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn two_failures_and_earlier_releases_get_the_usual_timeouts() {
         cluster.power_off(first);
         cluster.power_off(second);
         cluster.run(10_000);
-        assert_eq!(cluster.hurries(), []);
+        assert_eq!(cluster.forced_gathers(), []);
     }
     let mut cluster = Cluster::new(3);
     cluster.silent.insert(3);
@@ -247,7 +247,7 @@ fn two_failures_and_earlier_releases_get_the_usual_timeouts() {
     assert_eq!(cluster.count(|output| *output == Output::Unheard { node: NodeId(3) }), 1);
     cluster.power_off(2);
     cluster.run(10_000);
-    assert_eq!(cluster.hurries(), []);
+    assert_eq!(cluster.forced_gathers(), []);
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn announcement_ends_if_the_node_returns_or_the_ring_changes() {
         cluster.run(50);
         cluster.unsteady.clear();
         cluster.run(3000);
-        assert_eq!(cluster.hurries(), []);
+        assert_eq!(cluster.forced_gathers(), []);
     }
 }
 
@@ -282,33 +282,33 @@ fn death_of_corosync_needs_no_device() {
     let mut cluster = Cluster::new(3);
     cluster.detectors[0].report(cluster.now, Message::Died);
     cluster.run(50);
-    assert_eq!((cluster.hurries(), cluster.queries()), (vec![(2, 1)], 0));
+    assert_eq!((cluster.forced_gathers(), cluster.queries()), (vec![(2, 1)], 0));
 }
 
 #[test]
 fn old_packets_and_reports_to_the_wrong_member_are_ignored() {
     let died = Packet { from: NodeId(3), ring_seq: 5, serial: u64::MAX, message: Message::Died };
     let (replayed, of_old_ring) = (Packet { serial: 1, ..died }, Packet { ring_seq: 4, ..died });
-    for (to, packet, hurries) in [(0, replayed, 0), (0, of_old_ring, 0), (1, died, 0), (0, died, 1)] {
+    for (to, packet, forced_gathers) in [(0, replayed, 0), (0, of_old_ring, 0), (1, died, 0), (0, died, 1)] {
         let mut cluster = Cluster::ready(3);
         cluster.detectors[to].receive(cluster.now, packet);
         cluster.run(500);
-        assert_eq!(cluster.hurries().len(), hurries, "{packet:?}");
+        assert_eq!(cluster.forced_gathers().len(), forced_gathers, "{packet:?}");
     }
 }
 
 #[test]
-fn delayed_hurry_needs_new_confirmations() {
+fn delayed_forced_gather_needs_new_confirmations() {
     let mut cluster = Cluster::ready(3);
     cluster.power_off(3);
     cluster.run(150);
     cluster.unsteady.insert(2);
     cluster.detectors[0].take(cluster.now, Input::Delayed);
     cluster.run(400);
-    assert_eq!(cluster.hurries().len(), 1);
+    assert_eq!(cluster.forced_gathers().len(), 1);
     cluster.unsteady.clear();
     cluster.run(400);
-    assert_eq!(cluster.hurries().len(), 2);
+    assert_eq!(cluster.forced_gathers().len(), 2);
 }
 
 #[test]
@@ -327,11 +327,11 @@ fn off_for_a_node_that_is_heard_during_the_query_disqualifies_the_device() {
     cluster.run(100);
     cluster.silent.insert(2);
     cluster.run(1000);
-    assert_eq!(cluster.hurries(), []);
+    assert_eq!(cluster.forced_gathers(), []);
 }
 
 #[test]
-fn member_that_has_switched_a_node_off_hurries_only_if_its_heartbeats_have_ended() {
+fn member_that_has_switched_a_node_off_forces_a_gather_only_if_its_heartbeats_have_ended() {
     for (sends, goes_silent, expected) in [(true, true, vec![(3, 1)]), (true, false, vec![]), (false, true, vec![])] {
         let mut cluster = Cluster::ready(3);
         cluster.change(|view| (view.members, view.is_fencing) = (vec![NodeId(2), NodeId(3)], true));
@@ -347,17 +347,17 @@ fn member_that_has_switched_a_node_off_hurries_only_if_its_heartbeats_have_ended
         // A pause after a false report is no evidence.
         cluster.silent.insert(1);
         cluster.run(1000);
-        assert_eq!(cluster.hurries(), expected, "{sends} {goes_silent}");
+        assert_eq!(cluster.forced_gathers(), expected, "{sends} {goes_silent}");
     }
 }
 
 #[test]
-fn disproved_device_is_not_queried_and_causes_no_hurry() {
+fn disproved_device_is_not_queried_and_causes_no_forced_gather() {
     let mut cluster = Cluster::ready(3);
     cluster.change(|view| view.disproved = vec![NodeId(3)]);
     cluster.power_off(3);
     cluster.run(2000);
-    assert_eq!((cluster.queries(), cluster.hurries()), (0, vec![]));
+    assert_eq!((cluster.queries(), cluster.forced_gathers()), (0, vec![]));
 }
 
 #[test]

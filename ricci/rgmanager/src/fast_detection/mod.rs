@@ -204,7 +204,7 @@ impl Thread {
     }
 
     fn report_death(&mut self) {
-        if self.network.is_some() && node::corosync::hurry::has_died() {
+        if self.network.is_some() && node::corosync::forced_gather::has_died() {
             (0..DEATH_REPORTS).for_each(|_| self.detector.report(self.clock.now(), Message::Died));
             self.send();
         }

@@ -29,7 +29,7 @@ const DEATH_POLLS: u32 = 60;
 
 /// A request to drop a node.
 #[derive(Debug, Clone, Copy)]
-pub struct Hurry {
+pub struct ForcedGather {
     pub node: NodeId,
     /// From [`Steady`](super::Steady).
     pub rings: u64,
@@ -38,9 +38,9 @@ pub struct Hurry {
     pub latest: Instant,
 }
 
-/// What came of a [`Hurry`].
+/// What came of a [`ForcedGather`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hurried {
+pub enum GatherOutcome {
     Done,
     /// The remaining nodes would have no quorum.
     NoQuorum,
@@ -56,43 +56,46 @@ pub async fn is_unchanged(rings: u64, deadline: Duration) -> Result<bool, QueryE
 }
 
 /// Starts the membership change at most once. After an error, the caller must call [`restore`].
-pub async fn force(hurry: Hurry, deadline: Duration) -> Result<Hurried, QueryError> {
+pub async fn force(request: ForcedGather, deadline: Duration) -> Result<GatherOutcome, QueryError> {
     let forced = Arc::new(AtomicBool::new(false));
     // A stalled request is repeated, and a second `force_gather` would end the consensus time at once.
     ask("a new membership", deadline, move || {
         let conf = Cmap::open(Map::Conf)?;
-        let hurried = if forced.load(Ordering::SeqCst) { Ok(Hurried::Done) } else { gather(&conf, hurry, &forced) };
+        let outcome =
+            if forced.load(Ordering::SeqCst) { Ok(GatherOutcome::Done) } else { gather(&conf, request, &forced) };
         restore_with(&conf)?;
-        hurried
+        outcome
     })
     .await
 }
 
-fn gather(conf: &Cmap, hurry: Hurry, forced: &AtomicBool) -> Result<Hurried, CallError> {
+fn gather(conf: &Cmap, request: ForcedGather, forced: &AtomicBool) -> Result<GatherOutcome, CallError> {
     let (statistics, votes) = (Cmap::open(Map::Stats)?, VoteQuorum::open()?);
-    let (own, failed) = (votes.info(NodeId(0))?, votes.info(hurry.node)?);
+    let (own, failed) = (votes.info(NodeId(0))?, votes.info(request.node)?);
     if !failed.is_member {
-        return Ok(Hurried::Changing);
+        return Ok(GatherOutcome::Changing);
     }
     if !own.quorate || own.votes_total.saturating_sub(failed.votes) < own.quorum {
-        return Ok(Hurried::NoQuorum);
+        return Ok(GatherOutcome::NoQuorum);
     }
     restore_with(conf)?;
-    let Some(Value::U32(usual)) = conf.value("runtime.config.totem.consensus")? else { return Ok(Hurried::Changing) };
-    let short = Value::U32(hurry.consensus_ms.min(usual));
+    let Some(Value::U32(usual)) = conf.value("runtime.config.totem.consensus")? else {
+        return Ok(GatherOutcome::Changing);
+    };
+    let short = Value::U32(request.consensus_ms.min(usual));
     conf.set(SAVED_SHORT, &short)?;
     conf.set(SAVED_USUAL, &Value::U32(usual))?;
     conf.set(CONSENSUS, &short)?;
-    if number(&statistics, RINGS)? != hurry.rings {
-        return Ok(Hurried::Changing);
+    if number(&statistics, RINGS)? != request.rings {
+        return Ok(GatherOutcome::Changing);
     }
-    if Instant::now() > hurry.latest {
-        return Ok(Hurried::TooLate);
+    if Instant::now() > request.latest {
+        return Ok(GatherOutcome::TooLate);
     }
     if !forced.swap(true, Ordering::SeqCst) {
         conf.set("runtime.force_gather", &Value::Text("yes".into()))?;
     }
-    Ok(Hurried::Done)
+    Ok(GatherOutcome::Done)
 }
 
 /// Restores the consensus timeout if it is still short. Returns whether it was.

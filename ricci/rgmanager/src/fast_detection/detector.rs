@@ -1,8 +1,8 @@
 //! Decides when a failure is certain and corosync may skip its timeouts. Pure: inputs and a time in, outputs out.
 //!
 //! Each member is watched by one other: the one with the lowest ID, which would also fence it. Silence only starts a
-//! query of the fence devices. A certain failure is announced to all other nodes of the ring, and the hurry begins when
-//! all of them have confirmed the same announcement. There is at most one hurry per ring.
+//! query of the fence devices. A certain failure is announced to all other nodes of the ring, and the forced gather begins when
+//! all of them have confirmed the same announcement. There is at most one forced gather per ring.
 //!
 //! A node that is being fenced sends its heartbeats to all others, because any member may switch it off. That member
 //! announces the failure if the heartbeats have ended by the time its agent reports success.
@@ -91,7 +91,7 @@ pub(crate) enum Input {
     Checked { is_steady: bool },
     /// The power devices of a node have switched it off, on an order that this node gave at `ordered`.
     SwitchedOff { node: NodeId, ordered: Time },
-    /// [`Output::Hurry`] came too late, and corosync is unchanged.
+    /// [`Output::ForceGather`] came too late, and corosync is unchanged.
     Delayed,
 }
 
@@ -105,7 +105,7 @@ pub(crate) enum Output {
     /// Another member has found a failure: prepare the engine, and check the local corosync.
     Check(Failure),
     /// Make corosync drop the node, unless it is later than `latest`.
-    Hurry { node: NodeId, latest: Time },
+    ForceGather { node: NodeId, latest: Time },
     /// A power failure of this node will be detected.
     Ready { node: NodeId },
     /// The devices of this node do not report it as on, although it runs.
@@ -264,7 +264,7 @@ impl Detector {
                 {
                     missing.remove(&from);
                 }
-                self.hurry_if_confirmed(now);
+                self.force_gather_if_confirmed(now);
             }
             Message::Died | Message::Announce { .. } => {}
         }
@@ -434,7 +434,7 @@ impl Detector {
         }
     }
 
-    /// A node of the ring that cannot confirm prevents the hurry: one of an earlier release, or without rgmanager.
+    /// A node of the ring that cannot confirm prevents the forced gather: one of an earlier release, or without rgmanager.
     fn announce(&mut self, now: Time, failure: Failure) {
         let Some(view) = &self.view else { return };
         let Failure { node, evidence, at } = failure;
@@ -444,15 +444,15 @@ impl Detector {
             self.send(now, to, Message::Announce { round: now.0, node, evidence, after_ms });
         }
         self.stage = Stage::Announced { failure, at: now, missing };
-        self.hurry_if_confirmed(now);
+        self.force_gather_if_confirmed(now);
     }
 
-    fn hurry_if_confirmed(&mut self, now: Time) {
+    fn force_gather_if_confirmed(&mut self, now: Time) {
         if let Stage::Announced { failure, at, missing } = &self.stage
             && missing.is_empty()
             && now.since_ms(*at) < ROUND_MS
         {
-            self.out.outputs.push(Output::Hurry { node: failure.node, latest: at.plus_ms(2 * ROUND_MS) });
+            self.out.outputs.push(Output::ForceGather { node: failure.node, latest: at.plus_ms(2 * ROUND_MS) });
             self.stage = Stage::Done(*failure);
         }
     }
