@@ -7,9 +7,8 @@ use backend::app::Who;
 use backend::app::known_storage::SeenNode;
 use backend::language::filters;
 use backend::repo::users::Role;
-use management::setup::storage::{
-    FileSystem, Finding, LockManagers, NodeFacts, NodeStorage, nodes_without_mount, size_text,
-};
+use management::setup::review::Finding;
+use management::setup::storage::{FileSystem, LockManagers, NodeFacts, NodeStorage, nodes_without_mount, size_text};
 use shared::conf::model::Conf;
 use shared::sentence::Text;
 use shared::tree::start_order;

@@ -1,8 +1,8 @@
 //! The cgroups of resources: one per service, which contains one per resource for the processes of its start, and one
 //! for all other agent runs.
 //!
-//! Used by `agents` to start a run, and by `kernel_events` to detect the end of a process. Without a writable cgroup v2, all
-//! runs use the cgroup of the daemon, and the log reports this.
+//! Used by `agents` to start a run, and by `kernel_events` to detect the end of a process. Without a writable cgroup
+//! v2, all runs use the cgroup of the daemon, and the log reports this.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -8,7 +8,8 @@ use futures_util::future::join_all;
 use management::setup::databases::backups::{
     self, BackupEntries, RepositoryQuery, RepositoryReport, Setup, Work, WorkKind, WorkState, Writer, words,
 };
-use management::setup::databases::{Review, words::bytes_text};
+use management::setup::databases::words::bytes_text;
+use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, Edit};
 use shared::ids::{NodeName, ServiceName, Time};

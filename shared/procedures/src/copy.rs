@@ -2,7 +2,8 @@
 //! wait until the copy is up to date.
 
 use calls::claims::Claim;
-use management::setup::databases::{self, CopyQuery, Review, edits};
+use management::setup::databases::{self, CopyQuery, edits};
+use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, Edit, sealed};
 use shared::ids::{NodeName, ServiceName};

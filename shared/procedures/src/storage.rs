@@ -4,7 +4,8 @@
 use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::judgement::checks::Severity;
-use management::setup::storage::{self, Finding, Inspect, Inspected, NodeFacts, Plan, StepRequest};
+use management::setup::review::Finding;
+use management::setup::storage::{self, Inspect, Inspected, NodeFacts, Plan, StepRequest};
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, load};
 use shared::ids::NodeName;

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use management::setup::applications::{ContainerStatus, ImageSource, NewApplication};
-use management::setup::databases::Review;
 use management::setup::folders::NewFolder;
+use management::setup::review::Review;
 use procedures::Plan;
 use procedures::application::adopt::AddApplication;
 use procedures::application::remove::RemoveApplication;

@@ -1,8 +1,8 @@
 //! Backups of a PostgreSQL database: starts the tasks that set them up, make one, restore one or test that.
 
 use management::formats::period::Clock;
-use management::setup::databases::Review;
 use management::setup::databases::backups::{BackupEntries, RestoreEntries, RestoreReview};
+use management::setup::review::Review;
 use procedures::backup::BackUp;
 use procedures::restore::Restore;
 use shared::ids::ServiceName;

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use management::setup::databases::{Invalid, NewDatabase, Review};
+use management::setup::databases::{Invalid, NewDatabase};
+use management::setup::review::Review;
 use procedures::copy::{self, AddCopy};
 use procedures::database::AddDatabase;
 use procedures::rolling_restart::RollingRestart;

@@ -3,7 +3,8 @@
 
 use futures_util::future::join_all;
 use management::judgement::checks::Severity;
-use management::setup::storage::{Finding, NodeFacts, Plan};
+use management::setup::review::Finding;
+use management::setup::storage::{NodeFacts, Plan};
 use procedures::storage::Storage;
 use shared::sentence;
 

@@ -1,8 +1,8 @@
 //! The commands of `ccs` for replicated folders and Compose applications. Each shows its review, and runs a procedure.
 
 use management::setup::applications::{ImageSource, NewApplication};
-use management::setup::databases::Review;
 use management::setup::folders::NewFolder;
+use management::setup::review::Review;
 use procedures::application::adopt::AddApplication;
 use procedures::application::remove::RemoveApplication;
 use procedures::application::update::UpdateApplication;

@@ -1,6 +1,7 @@
 //! The commands of `ccs` that run a procedure: each turns its words into a plan, and `run` does the rest.
 
-use management::setup::databases::{NewDatabase, Review};
+use management::setup::databases::NewDatabase;
+use management::setup::review::Review;
 use procedures::copy::AddCopy;
 use procedures::database::AddDatabase;
 use procedures::drill::{self, Drill, DrillReport, DrillTarget};

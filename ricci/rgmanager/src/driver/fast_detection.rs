@@ -18,8 +18,8 @@ use super::{COROSYNC_DEADLINE, Driver};
 use crate::fast_detection::{Failure, Heartbeats, Input, Network, Output, Power, View};
 use crate::warm_up;
 
-/// No forced gather this close to the token timeout: corosync could begin the change itself between check and request. The
-/// arrival of the token is known only to 100 ms.
+/// No forced gather this close to the token timeout: corosync could begin the change itself between check and request.
+/// The arrival of the token is known only to 100 ms.
 const TOKEN_MARGIN: Duration = Duration::from_millis(300);
 /// A later answer is of no use.
 const CHECK_DEADLINE: Duration = Duration::from_secs(1);

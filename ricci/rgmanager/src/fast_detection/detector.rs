@@ -1,8 +1,8 @@
 //! Decides when a failure is certain and corosync may skip its timeouts. Pure: inputs and a time in, outputs out.
 //!
 //! Each member is watched by one other: the one with the lowest ID, which would also fence it. Silence only starts a
-//! query of the fence devices. A certain failure is announced to all other nodes of the ring, and the forced gather begins when
-//! all of them have confirmed the same announcement. There is at most one forced gather per ring.
+//! query of the fence devices. A certain failure is announced to all other nodes of the ring, and the forced gather
+//! begins when all of them have confirmed the same announcement. There is at most one forced gather per ring.
 //!
 //! A node that is being fenced sends its heartbeats to all others, because any member may switch it off. That member
 //! announces the failure if the heartbeats have ended by the time its agent reports success.
@@ -434,7 +434,8 @@ impl Detector {
         }
     }
 
-    /// A node of the ring that cannot confirm prevents the forced gather: one of an earlier release, or without rgmanager.
+    /// A node of the ring that cannot confirm prevents the forced gather: one of an earlier release, or without
+    /// rgmanager.
     fn announce(&mut self, now: Time, failure: Failure) {
         let Some(view) = &self.view else { return };
         let Failure { node, evidence, at } = failure;

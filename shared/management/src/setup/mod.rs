@@ -8,5 +8,6 @@ pub mod folders;
 pub mod guests;
 pub mod platforms;
 pub mod probe_port;
+pub mod review;
 pub mod storage;
 pub mod witness;

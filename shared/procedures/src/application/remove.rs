@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use calls::claims::Claim;
 use management::setup::applications::{ApplicationStep, edits};
-use management::setup::databases::Review;
 use management::setup::folders::{self, FolderQuery};
+use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, ELEMENT};
 use shared::conf::model::{Conf, Resource, Service};

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use management::setup::applications::{self, Found, Hosts, Wanted, selection};
-use management::setup::databases::Review;
-use management::setup::storage::Finding;
+use management::setup::review::{Finding, Review};
 use shared::conf::compose::NONE_NEEDED;
 use shared::conf::model::Conf;
 use shared::ids::NodeName;

@@ -7,7 +7,7 @@ use calls::claims::Claim;
 use management::formats::commands;
 use management::setup::applications::edits::Configured;
 use management::setup::applications::{ApplicationDone, ApplicationStep, ImageSource, edits};
-use management::setup::databases::Review;
+use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
 use shared::conf::Document;
 use shared::conf::compose::{Application, Images, write_images};

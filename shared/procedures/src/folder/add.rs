@@ -2,8 +2,8 @@
 //! its service is attached with the files that it has.
 
 use calls::claims::Claim;
-use management::setup::databases::Review;
 use management::setup::folders::{self, Existing, FolderQuery, Layout, NewFolder, edits, words};
+use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, Edit};
 use shared::ids::{NodeName, ServiceName};

@@ -1,8 +1,8 @@
 //! Enlarges a replicated folder while it is in use.
 
 use calls::claims::Claim;
-use management::setup::databases::Review;
 use management::setup::folders::{self, FolderQuery, FolderStep};
+use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 use shared::sentence;

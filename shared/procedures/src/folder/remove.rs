@@ -1,8 +1,8 @@
 //! Ends the replication of a folder. One node keeps the files, and its space is freed only after they are copied.
 
 use calls::claims::Claim;
-use management::setup::databases::Review;
 use management::setup::folders::{self, FolderQuery, FolderStep, edits};
+use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
 use shared::conf::Document;
 use shared::ids::{NodeName, ServiceName};

@@ -1,39 +1,25 @@
 //! The checks of a template, from what the nodes report and from the other services. Asks no node.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use management::judgement::checks::Severity;
+use management::setup::review::{self, Finding, error, unchecked, warning};
 use management::wire::servers::{Login, ServerFacts, Settings};
 use schemars::JsonSchema;
-use serde::Serialize;
 use shared::agents::footprint::{Thing, is_on_device, things};
 use shared::conf::client_check::{self, CheckKind};
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeName, ServiceName};
 use shared::placement::is_allowed;
 use shared::sentence;
-use shared::sentence::{Sentence, Text};
+use shared::sentence::Text;
 use shared::tree::start_order;
 
 use super::wanted::{Resolved, ServiceTemplate, Wanted};
 
 /// An error prevents the service from being created. A warning must be accepted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
-#[schemars(rename = "TemplateFinding")]
-pub struct Finding {
-    pub severity: Severity,
-    pub text: Text,
-    pub remedy: Text,
-}
-
-fn error(text: Sentence, remedy: Sentence) -> Finding {
-    Finding { severity: Severity::Error, text: text.into(), remedy: remedy.into() }
-}
-
-fn warning(text: Sentence, remedy: Sentence) -> Finding {
-    Finding { severity: Severity::Warning, ..error(text, remedy) }
-}
+// Only a name in the schemas of the API.
+#[derive(Debug, JsonSchema)]
+pub struct TemplateFinding(pub Finding);
 
 /// The report of one node.
 #[derive(Debug, Clone)]
@@ -54,13 +40,7 @@ pub fn hosts(reports: &[Report]) -> Vec<Known<'_>> {
 
 /// The names of the nodes for each value that they report.
 pub(super) fn grouped<'a, K: Ord>(nodes: &[Known<'a>], key: impl Fn(&'a ServerFacts) -> Option<K>) -> Vec<(K, String)> {
-    let mut groups: BTreeMap<K, Vec<&str>> = BTreeMap::new();
-    for &(node, facts) in nodes {
-        if let Some(key) = key(facts) {
-            groups.entry(key).or_default().push(node.as_str());
-        }
-    }
-    groups.into_iter().map(|(key, nodes)| (key, nodes.join(", "))).collect()
+    review::grouped(nodes.iter().filter_map(|&(node, facts)| Some((node, key(facts)?))))
 }
 
 /// The names of the nodes for which this is true, if there are any.
@@ -281,10 +261,8 @@ fn disk(device: &str, mountpoint: &str, hosts: &[Known<'_>]) -> Vec<Finding> {
 /// After one node has created the file system, all nodes of the service must read it.
 pub(super) fn unshared_disk(device: &str, reports: &[Report]) -> Vec<Finding> {
     let mut findings = disk(device, "", &hosts(reports));
-    findings.extend(reports.iter().filter(|report| report.may_run).filter_map(|Report { node, facts, .. }| {
-        let text = sentence!("Cannot check {node}: {why}", node, why = facts.as_ref().err()?);
-        Some(error(text, sentence!("Start or update ricci on {node}, then try again.", node)))
-    }));
+    let needed = reports.iter().filter(|report| report.may_run);
+    findings.extend(needed.filter_map(|report| Some(unchecked(&report.node, report.facts.as_ref().err()?))));
     findings
 }
 

@@ -29,7 +29,7 @@ use crate::service::{Start, generate_secrets, is_saved};
 use crate::{folder, guard};
 
 pub use cloud::Cloud;
-pub use findings::Finding;
+pub use management::setup::review::Finding;
 pub use review::{Creation, Review, Step};
 pub use wanted::{ServiceTemplate, Wanted};
 

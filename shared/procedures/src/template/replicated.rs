@@ -6,7 +6,7 @@ use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
 
-use super::{Finding, Review, ServiceTemplate, Step, Wanted};
+use super::{Review, ServiceTemplate, Step, Wanted};
 use crate::cluster::Cluster;
 use crate::database::require_in_service;
 use crate::failure::{Failure, Result};
@@ -65,8 +65,7 @@ pub(super) async fn add_folder(
         facts.iter_mut().for_each(|facts| facts.bytes = 0);
     }
     let (of_folder, layout) = folders::review_folder(&own, conf, &survey, None, 0);
-    let findings = of_folder.findings.into_iter();
-    review.add(findings.map(|it| Finding { severity: it.severity, text: it.text, remedy: it.remedy }).collect());
+    review.add(of_folder.findings);
     review.corrections.splice(..0, of_folder.changes);
     let creation = &mut review.creation;
     creation.accepted.iter_mut().for_each(|(_, corrections)| corrections.clone_from(&review.corrections));

@@ -3,6 +3,7 @@
 
 use management::judgement::checks::Severity;
 use management::setup::folders::{Layout, words};
+use management::setup::review::Finding;
 use management::wire::servers::{Account, Login, Settings, Setup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,7 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
-use super::findings::{self, Finding, Known, Report, hosts, listens_on, those};
+use super::findings::{self, Known, Report, hosts, listens_on, those};
 use super::wanted::{Resolved, ServiceTemplate, Wanted};
 use crate::procedure::Stage;
 
@@ -47,6 +48,7 @@ pub struct Creation {
 #[schemars(rename = "TemplateReview")]
 pub struct Review {
     /// Errors first.
+    #[schemars(with = "Vec<findings::TemplateFinding>")]
     pub findings: Vec<Finding>,
     /// The changes on the nodes.
     pub corrections: Vec<Text>,

@@ -1,7 +1,7 @@
 //! Replicated folders under faults, and in the hands of their administrator.
 
-use management::setup::databases::Review;
 use management::setup::folders::DataState;
+use management::setup::review::Review;
 use procedures::folder::add::AddFolder;
 use procedures::folder::grow::GrowFolder;
 use procedures::folder::remove::RemoveFolder;

@@ -183,7 +183,8 @@ fn pauses_and_load_cost_no_member_and_cause_no_forced_gather() {
 /// What happens to a second node when the owner loses power.
 #[derive(Debug, Clone, Copy)]
 enum Second {
-    /// It confirms the forced gather, but the packets of its corosync are lost for 1 s. corosync drops it with the owner.
+    /// It confirms the forced gather, but the packets of its corosync are lost for 1 s. corosync drops it with the
+    /// owner.
     IsDropped,
     Pauses,
     LosesPower,

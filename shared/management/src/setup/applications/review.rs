@@ -12,10 +12,8 @@ use shared::sentence::{Sentence, Text};
 
 use super::project::{Part, Place, Port};
 use super::{Data, Found, HostFacts, HostNeeds, ProjectFacts, Wanted};
-use crate::setup::databases::Review;
-use crate::setup::databases::findings::{error, warning};
-use crate::setup::folders::sorted;
-use crate::setup::storage::{Finding, size_text};
+use crate::setup::review::{Finding, Review, error, sorted, unchecked, warning};
+use crate::setup::storage::size_text;
 
 /// What containers mount to learn about their node, or to control it. None of it is data of the application.
 const OF_THE_NODE: [&str; 14] = [
@@ -95,10 +93,7 @@ impl Hosts {
 fn of_docker(node: &NodeName, facts: &Result<ProjectFacts, Text>) -> Option<Finding> {
     let facts = match facts {
         Ok(facts) => facts,
-        Err(why) => {
-            let remedy = sentence!("Start or update ricci on {node}, then try again.", node);
-            return Some(error(sentence!("Cannot check {node}: {why}", node, why), remedy));
-        }
+        Err(why) => return Some(unchecked(node, why)),
     };
     let remedy = match facts.platform {
         Platform::Debian => sentence!(

@@ -1,32 +1,21 @@
 //! The checks of the nodes that are to hold copies of a database. Asks no node.
 
-use std::collections::BTreeMap;
-
 use shared::agents::footprint::{Thing, things};
 use shared::conf::model::{Conf, Service};
 use shared::ids::NodeName;
 use shared::placement::is_allowed;
 use shared::sentence;
-use shared::sentence::Sentence;
 use shared::tree::start_order;
 
 use super::{Contents, CopyFacts, Installed, Offer, Report};
-use crate::setup::storage::{Finding, size_text};
-use crate::wire::severity::Severity;
+use crate::setup::review::{Finding, error, grouped, unchecked, warning};
+use crate::setup::storage::size_text;
 
 /// Room for the log beside the data.
 pub(super) const RESERVE_BYTES: u64 = 512 << 20;
 
 /// A node with its installed server.
 pub(super) type Host<'a> = (&'a NodeName, &'a Installed);
-
-pub(crate) fn error(text: Sentence, remedy: Sentence) -> Finding {
-    Finding { node: None, severity: Severity::Error, text: text.into(), remedy: remedy.into() }
-}
-
-pub(crate) fn warning(text: Sentence, remedy: Sentence) -> Finding {
-    Finding { severity: Severity::Warning, ..error(text, remedy) }
-}
 
 fn answers(reports: &[Report]) -> impl Iterator<Item = (&NodeName, &CopyFacts)> {
     reports.iter().filter_map(|report| Some((&report.node, report.facts.as_ref().ok()?)))
@@ -36,22 +25,12 @@ pub(super) fn hosts(reports: &[Report]) -> Vec<Host<'_>> {
     answers(reports).filter_map(|(node, facts)| Some((node, facts.installed.as_ref()?))).collect()
 }
 
-/// The names of the nodes for each value.
-pub(super) fn grouped<'a, K: Ord>(values: impl Iterator<Item = (&'a NodeName, K)>) -> Vec<(K, String)> {
-    let mut groups: BTreeMap<K, Vec<&str>> = BTreeMap::new();
-    for (node, key) in values {
-        groups.entry(key).or_default().push(node.as_str());
-    }
-    groups.into_iter().map(|(key, nodes)| (key, nodes.join(", "))).collect()
-}
-
 /// Whether the nodes respond and have the same server.
 pub(super) fn of_servers(offer: &Offer, reports: &[Report]) -> Vec<Finding> {
     let (mut findings, program, hosts) = (Vec::new(), offer.kind.title(), hosts(reports));
     for Report { node, facts } in reports {
         if let Err(why) = facts {
-            let text = sentence!("Cannot check {node}: {why}", node, why);
-            findings.push(error(text, sentence!("Start or update ricci on {node}, then try again.", node)));
+            findings.push(unchecked(node, why));
         }
     }
     let lacking = answers(reports).filter(|(_, facts)| facts.installed.is_none());

@@ -4,7 +4,7 @@
 pub mod backups;
 pub mod edits;
 mod facts;
-pub(super) mod findings;
+mod findings;
 pub mod progress;
 mod review;
 pub(super) mod wanted;
@@ -16,7 +16,7 @@ use shared::conf::database::{DatabaseKind, ReplicationMode};
 use crate::wire::servers::Server;
 
 pub use facts::{Contents, CopyFacts, CopyQuery, Installed, Report};
-pub use review::{CopyPlan, Creation, Review, new_copy_query, review_copy, review_database};
+pub use review::{CopyPlan, Creation, new_copy_query, review_copy, review_database};
 pub use wanted::{Invalid, NewDatabase, Wanted};
 
 /// What differs between the servers that can be replicated.

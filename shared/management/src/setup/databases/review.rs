@@ -1,6 +1,5 @@
 //! What adding a database or a copy would do with the nodes as they are. Asks no node.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::agents::footprint::{Thing, things};
 use shared::conf::client_check;
@@ -10,29 +9,18 @@ use shared::conf::model::Conf;
 use shared::conf::sealed;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
-use shared::sentence::{Sentence, Text};
+use shared::sentence::Sentence;
 use shared::tree::start_order;
 
 use super::edits::{self, attributes, element};
-use super::findings::{self, Host, error, grouped, hosts, warning};
+use super::findings::{self, Host, hosts};
 use super::wanted::{Invalid, invalid, nodes};
 use super::{Contents, CopyQuery, Offer, Report, Wanted};
 use crate::setup::probe_port;
-use crate::setup::storage::{Finding, size_text};
+use crate::setup::review::{Finding, Review, error, grouped, warning};
+use crate::setup::storage::size_text;
 use crate::wire::servers::{Account, plain_name};
 use crate::wire::severity::Severity;
-
-/// The result of the checks.
-#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
-#[schemars(rename = "DatabaseReview")]
-pub struct Review {
-    /// Errors first. An error prevents the change.
-    pub findings: Vec<Finding>,
-    /// What will happen, in order.
-    pub changes: Vec<Text>,
-    /// The nodes whose data would be set aside. Their names must be given as `replace`.
-    pub other_data: Vec<NodeName>,
-}
 
 /// The steps that add a database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,10 +49,6 @@ pub struct CopyPlan {
 }
 
 impl Review {
-    pub fn has_errors(&self) -> bool {
-        self.findings.iter().any(|finding| finding.severity == Severity::Error)
-    }
-
     /// Checks the nodes that receive the data of `source`, and lists what happens to them.
     fn add_targets(&mut self, source: Host<'_>, targets: &[Host<'_>], replace: &[NodeName]) {
         let (node, bytes) = (source.0, source.1.bytes);

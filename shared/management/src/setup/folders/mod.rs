@@ -13,7 +13,6 @@ mod wire;
 pub mod words;
 
 pub use contents::{Contents, DataState};
-pub(super) use review::sorted;
 pub use review::{Existing, Nodes, Survey, review_existing, review_folder, review_growth, review_removal};
 pub use space::{FILES, Space};
 pub use wanted::{NewFolder, Wanted, find, parse_size, resource_name};

@@ -6,15 +6,14 @@ use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
-use shared::sentence::{Sentence, Text};
+use shared::sentence::Text;
 
 use super::space::{Chooser, RESERVE_BYTES};
 use super::{Backing, DataState, FolderData, FolderFacts, Layout, Space, Wanted, words};
-use crate::setup::databases::Review;
-use crate::setup::databases::findings::{error, warning};
+use crate::setup::review::{Finding, Review, error, sorted, unchecked, warning};
 use crate::setup::storage::drbd::{Condition, Definition};
 use crate::setup::storage::{
-    FileSystem, Finding, NodeFacts, NodeStorage, check_drbd_node, check_hostnames, check_mount_point, size_text,
+    FileSystem, NodeFacts, NodeStorage, check_drbd_node, check_hostnames, check_mount_point, size_text,
 };
 
 /// DRBD and ext4 keep this much, and a tenth of the rest, for themselves.
@@ -75,10 +74,7 @@ impl Survey {
     }
 
     fn of(&self, node: &NodeName) -> Result<(&NodeStorage, &FolderFacts), Box<Finding>> {
-        let unknown = |why: Text| {
-            let remedy = sentence!("Start or update ricci on {node}, then try again.", node);
-            Box::new(error(sentence!("Cannot check {node}: {why}", node, why), remedy))
-        };
+        let unknown = |why: Text| Box::new(unchecked(node, &why));
         let facts = self
             .folders
             .get(node)
@@ -101,12 +97,6 @@ impl Survey {
 
 fn is_current(condition: Option<Condition>) -> bool {
     matches!(condition, Some(Condition::InSync | Condition::Sending | Condition::Alone))
-}
-
-pub(crate) fn sorted(mut findings: Vec<Finding>, changes: Vec<Sentence>) -> Review {
-    findings.sort_by_key(|finding| finding.severity != crate::wire::severity::Severity::Error);
-    findings.dedup();
-    Review { findings, changes: changes.into_iter().map(Text::from).collect(), other_data: Vec::new() }
 }
 
 /// `owner`: of the service. `more_bytes`: what will be put into the directory before it is copied. The changes end

@@ -10,8 +10,8 @@ use shared::sentence::Sentence;
 use shared::tree::start_order;
 
 use super::{FolderFacts, Wanted};
-use crate::setup::databases::findings::error;
-use crate::setup::storage::{Disk, Finding, Known, NodeStorage, VolumeGroup, size_text};
+use crate::setup::review::{Finding, error};
+use crate::setup::storage::{Disk, Known, NodeStorage, VolumeGroup, size_text};
 
 /// The files that serve as disks. `packaging/drbd/folder_space` has the same paths.
 pub const FILES: &str = "/var/lib/cluster-folders";

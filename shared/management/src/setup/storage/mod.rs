@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use shared::ids::{NodeName, ServiceName};
 
-pub use checks::{Finding, check, check_edits, check_inspections, check_sbd, compare};
+pub use checks::{check, check_edits, check_inspections, check_sbd, compare};
 pub(super) use checks::{check_drbd_node, check_hostnames, check_mount_point};
 pub(super) use edits::{attributes, in_start_order, inside_drbd, mount_of_drbd, resource};
 pub use edits::{edits, nodes_without_mount};

@@ -8,8 +8,7 @@ use shared::sentence;
 use shared::sentence::Sentence;
 
 use super::Configuration;
-use crate::setup::databases::findings::warning;
-use crate::setup::storage::Finding;
+use crate::setup::review::{Finding, warning};
 
 impl Configuration {
     pub fn of(database: &Database) -> Self {

@@ -10,10 +10,9 @@ use shared::sentence::{Sentence, Text};
 use shared::status::RestorablePeriod;
 
 use super::{Catalog, Configuration, RepositoryFacts, RestoreOptions, Setup, Writer, words};
-use crate::setup::databases::Review;
-use crate::setup::databases::findings::{RESERVE_BYTES, error, grouped, warning};
-use crate::setup::storage::{Finding, size_text};
-use crate::wire::severity::Severity;
+use crate::setup::databases::findings::RESERVE_BYTES;
+use crate::setup::review::{Finding, Review, error, grouped, sorted, unchecked, warning};
+use crate::setup::storage::size_text;
 
 /// The answer of one node, or why there is none.
 #[derive(Debug, Clone)]
@@ -86,18 +85,12 @@ fn answers(reports: &[RepositoryReport]) -> impl Iterator<Item = (&NodeName, &Re
     reports.iter().filter_map(|report| Some((&report.node, report.facts.as_ref().ok()?)))
 }
 
-fn finished(mut findings: Vec<Finding>, changes: Vec<Sentence>) -> Review {
-    findings.sort_by_key(|finding| finding.severity != Severity::Error);
-    Review { findings, changes: changes.into_iter().map(Text::from).collect(), other_data: Vec::new() }
-}
-
 /// Whether the nodes have pgBackRest and reach the repository.
-fn of_nodes(setup: &Setup, reports: &[RepositoryReport]) -> Vec<Finding> {
+fn check_nodes(setup: &Setup, reports: &[RepositoryReport]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for RepositoryReport { node, facts } in reports {
         if let Err(why) = facts {
-            let text = sentence!("Cannot check {node}: {why}", node, why);
-            findings.push(error(text, sentence!("Start or update ricci on {node}, then try again.", node)));
+            findings.push(unchecked(node, why));
         }
     }
     for (_, nodes) in grouped(answers(reports).filter(|(_, it)| it.program.is_none()).map(|(node, _)| (node, ()))) {
@@ -126,7 +119,7 @@ fn of_nodes(setup: &Setup, reports: &[RepositoryReport]) -> Vec<Finding> {
 }
 
 /// What a new repository means for the servers.
-fn of_archive(database: &Database, setup: &Setup, reports: &[RepositoryReport]) -> (Option<Finding>, Vec<Sentence>) {
+fn check_archive(database: &Database, setup: &Setup, reports: &[RepositoryReport]) -> (Option<Finding>, Vec<Sentence>) {
     if setup.is_repository_of(database) {
         return (None, Vec::new());
     }
@@ -162,8 +155,8 @@ pub fn review_setup(
     rival: Option<&Writer>,
 ) -> Review {
     let (name, repository) = (&database.name, setup.repository());
-    let mut findings = of_nodes(setup, reports);
-    let (archiver, mut changes) = of_archive(database, setup, reports);
+    let mut findings = check_nodes(setup, reports);
+    let (archiver, mut changes) = check_archive(database, setup, reports);
     findings.extend(archiver);
     let primary = reports.first().and_then(|report| report.facts.as_ref().ok());
     let is_other = |own: &RepositoryFacts| {
@@ -191,7 +184,7 @@ pub fn review_setup(
             changes.push(sentence!("Test a restore on a standby every week, which reads the whole repository"));
         }
     }
-    finished(findings, changes)
+    sorted(findings, changes)
 }
 
 fn of_target(restoring: Restoring<'_>, catalog: &Catalog, now: Time) -> Option<Finding> {
@@ -244,7 +237,7 @@ fn of_configuration(restoring: Restoring<'_>, reports: &[RepositoryReport]) -> (
             error(text, sentence!("Turn them off first: ccs --rmbackup {name}", name = database.name))
         }));
     } else {
-        let (archiver, archive) = of_archive(database, setup, reports);
+        let (archiver, archive) = check_archive(database, setup, reports);
         findings.extend(archiver);
         let taken = Backup::read(&setup.attributes).ok().flatten().filter(|_| !archive.is_empty());
         changes.extend(archive.into_iter().chain(taken.map(|backup| expiry(backup.keep_days))));
@@ -291,7 +284,7 @@ fn of_catalog(restoring: Restoring<'_>, reports: &[RepositoryReport], own: &Repo
 /// Checks a restore or its test. `reports` has the node that does the work first, then the others that get its data.
 pub fn review_restore(restoring: Restoring<'_>, reports: &[RepositoryReport]) -> RestoreReview {
     let Restoring { database, setup, target_us, is_test, absent, options, .. } = restoring;
-    let (mut findings, mut changes, mut periods) = (of_nodes(setup, reports), Vec::new(), Vec::new());
+    let (mut findings, mut changes, mut periods) = (check_nodes(setup, reports), Vec::new(), Vec::new());
     findings.extend(too_old(reports).filter(|_| options.is_clone || options.stay_s.is_some()));
     let first = reports.first().and_then(|report| Some((&report.node, report.facts.as_ref().ok()?)));
     if let Some((node, own)) = first.filter(|(_, own)| own.program.is_some() && own.failure.is_none()) {
@@ -321,5 +314,5 @@ pub fn review_restore(restoring: Restoring<'_>, reports: &[RepositoryReport]) ->
             sentence!("Such a node gets a new copy when it returns. Its present data is never promoted."),
         ));
     }
-    RestoreReview { review: finished(findings, changes), target: target_us.map(|at_us| Time(at_us / 1000)), periods }
+    RestoreReview { review: sorted(findings, changes), target: target_us.map(|at_us| Time(at_us / 1000)), periods }
 }

@@ -8,11 +8,9 @@ mod iscsi;
 mod sbd;
 mod volumes;
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
 use super::facts::Known;
 use super::{NodeFacts, NodeStorage, Plan, edits};
+use crate::setup::review::{self, Finding};
 use crate::wire::severity::Severity;
 use shared::conf::model::Conf;
 use shared::conf::{self, Loaded};
@@ -24,19 +22,8 @@ pub(crate) use drbd::{check_drbd_node, check_mount_point};
 pub use inspections::check_inspections;
 pub use sbd::check_sbd;
 
-/// Something that is wrong. An error keeps the plan from being carried out; the console asks about a warning.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "StorageFinding")]
-pub struct Finding {
-    /// `None` if it concerns several nodes, or the plan itself.
-    pub node: Option<NodeName>,
-    pub severity: Severity,
-    pub text: Text,
-    pub remedy: Text,
-}
-
 fn error(node: Option<&NodeName>, text: Sentence, remedy: Sentence) -> Finding {
-    Finding { node: node.cloned(), severity: Severity::Error, text: text.into(), remedy: remedy.into() }
+    Finding { node: node.cloned(), ..review::error(text, remedy) }
 }
 
 fn warning(node: Option<&NodeName>, text: Sentence, remedy: Sentence) -> Finding {
