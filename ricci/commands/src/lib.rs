@@ -28,6 +28,7 @@ pub mod likeness;
 mod live;
 pub mod logs;
 mod members;
+pub mod peer_client;
 mod prediction;
 mod request;
 pub mod rg_test;

@@ -10,12 +10,11 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use axum::body::Body;
 use axum::extract::{Extension, State};
 use axum::response::{IntoResponse, Response};
-use commands::clustat::diagnosis::peers::{certificate_of, client, is_proof, proof, read_key};
+use commands::peer_client::{PeerClient, admit};
 use management::setup::applications::ImagesQuestion;
 use management::wire::api::{ProblemCode, path};
 use node::addresses::Addresses;
 use node::docker;
-use pinning::Trust;
 use shared::conf::compose::{Application, REPOSITORY};
 use shared::ids::NodeName;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -30,8 +29,7 @@ use crate::agent::request_body::JsonBody;
 use crate::agent::routes::Caller;
 use crate::compose::images;
 
-const QUESTION: &str = "images question";
-const ANSWER: &str = "images answer";
+const TOPIC: &str = "images";
 const PROOF_HEADER: &str = "x-cluster-proof";
 
 /// Docker writes the whole archive to its disk before it sends the first byte, and unpacks it after the last one.
@@ -50,8 +48,8 @@ pub(in crate::agent) async fn send_images(
     JsonBody(question): JsonBody<ImagesQuestion>,
 ) -> Result<Response, ApiError> {
     let certificate = own_certificate(&app).await?;
-    let key = read_key(&places(&app)).await.filter(|key| is_proof(&question.proof, key, QUESTION, &certificate));
-    let Some(own_proof) = key.and_then(|key| proof(&key, ANSWER, &certificate)) else {
+    let key = places(&app).corosync_key().await;
+    let Some(own_proof) = key.and_then(|key| admit(&key, TOPIC, &certificate, &question.proof)) else {
         return Err(ApiError::new(ProblemCode::PairingRefused, "the request has no proof of this node's corosync key"));
     };
     caller.is_peer.get_or_init(|| ());
@@ -90,7 +88,7 @@ pub(super) async fn complete(app: &App, application: &Application, from: &[NodeN
 /// Loads the images from the first of these nodes that has them.
 async fn fetch(app: &App, from: &[NodeName], tags: &[String]) -> Result<()> {
     let places = places(app);
-    let key = read_key(&places).await.context("this node has no corosync key to identify itself with")?;
+    let key = places.corosync_key().await.context("this node has no corosync key to identify itself with")?;
     let mut result = Err(anyhow!("no other node can send the images"));
     for node in from {
         let known = Addresses::read(&places.corosync_dir).of(node.as_str()).map(|it| SocketAddr::new(it, places.port));
@@ -108,20 +106,13 @@ async fn fetch(app: &App, from: &[NodeName], tags: &[String]) -> Result<()> {
 
 async fn load(address: Option<SocketAddr>, key: &[u8], tags: &[String]) -> Result<()> {
     let address = address.context("its address is unknown")?;
-    let certificate = certificate_of(address).await.with_context(|| format!("ricci does not respond at {address}"))?;
-    let question =
-        ImagesQuestion { proof: proof(key, QUESTION, &certificate).unwrap_or_default(), tags: tags.to_vec() };
-    let client = client(Trust::Pinned(certificate.clone())).context("cannot set up TLS")?;
-    let mut response =
-        timeout(SILENCE_MAX, client.post(format!("https://{address}{}", path::PEER_IMAGES)).json(&question).send())
-            .await??;
+    let peer =
+        PeerClient::connect(address, TOPIC).await.with_context(|| format!("ricci does not respond at {address}"))?;
+    let question = ImagesQuestion { proof: peer.proof(key), tags: tags.to_vec() };
+    let mut response = timeout(SILENCE_MAX, peer.post(path::PEER_IMAGES).json(&question).send()).await??;
     ensure!(response.status() != reqwest::StatusCode::NOT_FOUND, "it does not have all of them");
     let given = response.headers().get(PROOF_HEADER).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    ensure!(
-        is_proof(given, key, ANSWER, &certificate),
-        "it has refused them ({}), or has another corosync key",
-        response.status()
-    );
+    ensure!(peer.has_key(key, given), "it has refused them ({}), or has another corosync key", response.status());
     let mut child = docker(&["load".to_owned(), "--quiet".to_owned()])?;
     let mut input = child.stdin.take().context("docker load has no input")?;
     while let Some(piece) = timeout(SILENCE_MAX, response.chunk()).await?? {

@@ -11,7 +11,7 @@ use management::judgement::diagnosis::diagnose;
 use management::judgement::diagnosis::facts::ConfFile;
 use management::wire::bundle::{Bundle, BundleFile, BundlePart, LENGTH_US};
 
-use super::diagnosis::peers::{addresses_of, read_key};
+use super::diagnosis::peers::addresses_of;
 use super::diagnosis::{Places, gather, within};
 use crate::console::{complain, print};
 use crate::logs::Local;
@@ -67,7 +67,7 @@ fn write(order: &Order) -> Result<(PathBuf, Vec<String>), String> {
 }
 
 async fn collect(places: &Places, period: Period, at_us: u64) -> Bundle {
-    let (facts, key) = (Box::pin(gather(places, None)).await, read_key(places).await);
+    let (facts, key) = (Box::pin(gather(places, None)).await, places.corosync_key().await);
     let own = facts.local.name();
     let mut asked = Vec::new();
     for other in facts.local.addresses.iter().filter(|other| other.node != own) {

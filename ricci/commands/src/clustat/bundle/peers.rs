@@ -8,22 +8,19 @@ use management::formats::period::Period;
 use management::wire::api::path;
 use management::wire::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, PeerBundleQuestion};
 use node::fingerprint::Fingerprint;
-use pinning::Trust;
 use reqwest::StatusCode;
 
 use super::part::collect;
 use crate::clustat::diagnosis::Places;
-use crate::clustat::diagnosis::peers::{body, certificate_of, client, is_proof, proof, read_key};
+use crate::peer_client::{self, PeerClient, body};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(40);
 
-const QUESTION: &str = "bundle question";
-const ANSWER: &str = "bundle answer";
+const TOPIC: &str = "bundle";
 
 /// The proof of this node, whose ricci has `certificate`. `None` if the question has no valid proof.
 pub async fn admit(places: &Places, certificate: &Fingerprint, question: &PeerBundleQuestion) -> Option<String> {
-    let key = read_key(places).await.filter(|key| is_proof(&question.proof, key, QUESTION, certificate))?;
-    proof(&key, ANSWER, certificate)
+    peer_client::admit(&places.corosync_key().await?, TOPIC, certificate, &question.proof)
 }
 
 /// The response to an admitted question.
@@ -36,8 +33,8 @@ pub(super) async fn ask(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>, period
     let asked = async {
         let key = key.ok_or("this node has no corosync key to identify itself with")?;
         for address in addresses {
-            if let Some(certificate) = certificate_of(address).await {
-                return ask_at(address, &certificate, &key, period).await;
+            if let Some(peer) = PeerClient::connect(address, TOPIC).await {
+                return ask_at(&peer, &key, period).await;
             }
         }
         Err("cannot reach ricci")
@@ -46,17 +43,10 @@ pub(super) async fn ask(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>, period
     Box::pin(asked).await.unwrap_or_else(failed)
 }
 
-async fn ask_at(
-    address: SocketAddr,
-    certificate: &Fingerprint,
-    key: &[u8],
-    period: Period,
-) -> Result<BundlePart, &'static str> {
+async fn ask_at(peer: &PeerClient, key: &[u8], period: Period) -> Result<BundlePart, &'static str> {
     const LOST: &str = "ricci sent no complete response";
     const OTHER_KEY: &str = "the node does not have the same corosync key";
-    let question = PeerBundleQuestion { proof: proof(key, QUESTION, certificate).unwrap_or_default(), period };
-    let client = client(Trust::Pinned(certificate.clone())).ok_or(LOST)?;
-    let request = client.post(format!("https://{address}{}", path::PEER_BUNDLE)).json(&question);
+    let request = peer.post(path::PEER_BUNDLE).json(&PeerBundleQuestion { proof: peer.proof(key), period });
     let response = request.timeout(ANSWER_LIMIT).send().await.map_err(|_| LOST)?;
     match response.status() {
         StatusCode::OK => {}
@@ -66,5 +56,5 @@ async fn ask_at(
         _ => return Err(LOST),
     }
     let answer: PeerBundleAnswer = body(response, PART_MAX_BYTES).await.ok_or(LOST)?;
-    is_proof(&answer.proof, key, ANSWER, certificate).then_some(answer.part).ok_or(OTHER_KEY)
+    peer.has_key(key, &answer.proof).then_some(answer.part).ok_or(OTHER_KEY)
 }

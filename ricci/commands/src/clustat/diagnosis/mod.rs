@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use management::judgement::diagnosis::facts::{ConfFile, Facts, NodeFacts};
+use management::judgement::diagnosis::facts::{ConfFile, Facts, KeyFile, NodeFacts};
 use management::wire::api::PORT;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
@@ -43,6 +43,13 @@ pub struct Places {
     pub systemd: bool,
     /// Port of ricci on the other nodes.
     pub port: u16,
+}
+
+impl Places {
+    pub async fn corosync_key(&self) -> Option<Vec<u8>> {
+        let path = self.corosync_dir.join("authkey");
+        within(move || std::fs::read(&path).ok().filter(|_| key_state(&path) != KeyFile::Missing)).await?
+    }
 }
 
 impl Default for Places {
