@@ -7,7 +7,8 @@ use crate::ids::NodeName;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
 
-/// With a shorter token timeout, corosync detects a failure about as soon.
+/// With a shorter token timeout, the answer of a fence device comes too close to corosync's own membership change.
+/// Forcing a gather during that change can drop healthy nodes.
 pub const TOKEN_MS_MIN: u64 = 1000;
 
 /// A node counts as silent after this time without a heartbeat.

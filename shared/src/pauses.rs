@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::conf::corosync::detection_ms;
 use crate::conf::model::Conf;
 use crate::delays::Delays;
+use crate::fast_detection;
 use crate::ids::NodeName;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
@@ -194,12 +195,18 @@ impl Detection {
                 Verdict::Wait { .. } | Verdict::Fits => None,
             },
             too_short: matches!(verdict, Verdict::TooShort { .. }),
-            explanation: [Some(noticed), pause, Some(explain(verdict))].into_iter().flatten().map(Text::from).collect(),
+            explanation: [Some(noticed), pause, Some(explain(verdict, conf))]
+                .into_iter()
+                .flatten()
+                .map(Text::from)
+                .collect(),
         }
     }
 }
 
-fn explain(verdict: Verdict) -> Sentence {
+fn explain(verdict: Verdict, conf: &Conf) -> Sentence {
+    let detects_power_off =
+        fast_detection::is_on(conf) && conf.nodes.iter().any(|node| fast_detection::power_devices(node).is_some());
     match verdict {
         Verdict::Wait { virtual_machines: false } => {
             sentence!("Advice on the token timeout is available when the nodes have been online for a day.")
@@ -209,6 +216,11 @@ fn explain(verdict: Verdict) -> Sentence {
              of a virtual machine can pause it."
         ),
         Verdict::Fits => sentence!("The current token timeout is suitable."),
+        Verdict::Shorter { token_ms } if detects_power_off && token_ms < fast_detection::TOKEN_MS_MIN => sentence!(
+            "A token timeout of {time} s is safe and speeds up the failover of a node that hangs. Below 1 s, fast \
+             failure detection is off, so the failover of a node that is switched off can take longer than now.",
+            time = seconds(token_ms)
+        ),
         Verdict::Shorter { token_ms } => {
             sentence!("A token timeout of {time} s is safe and speeds up failover.", time = seconds(token_ms))
         }
@@ -253,6 +265,21 @@ mod tests {
         let mut short = Pauses::default();
         short.add_minute(14);
         assert_eq!(verdict(10_000, &[&quiet, &short]), Verdict::Wait { virtual_machines: false });
+    }
+
+    #[test]
+    fn advice_says_when_it_would_turn_fast_detection_off() {
+        for (agent, pause_ms, warns) in [("fence_apc", 90, true), ("fence_apc", 100, false), ("fence_scsi", 90, false)]
+        {
+            let conf = crate::conf::load_view(&format!(
+                "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'><fence>\
+                 <method name='m'><device name='d'/></method></fence></clusternode><clusternode name='b' nodeid='2'/>\
+                 </clusternodes><fencedevices><fencedevice name='d' agent='{agent}'/></fencedevices></cluster>"
+            ));
+            let detection = Detection::new(&conf.unwrap(), &[("a".into(), Some(&record(14, pause_ms)))]);
+            let advice = detection.explanation[2].as_str();
+            assert_eq!(advice.contains("fast failure detection is off"), warns, "{advice}");
+        }
     }
 
     #[test]
