@@ -14,7 +14,7 @@ use rustix::fs::OFlags;
 use shared::conf::model::Conf;
 
 use crate::files::off_loop;
-use crate::process::Run;
+use crate::process::capture;
 
 pub const DEFINITIONS: &str = "/etc/drbd.d";
 /// The largest sector, to which direct I/O is aligned.
@@ -40,8 +40,7 @@ pub fn unused(conf: &Conf) -> BTreeMap<String, String> {
 }
 
 async fn output(program: &str, arguments: &[&str]) -> Option<String> {
-    let ended =
-        Run { program: Path::new(program), arguments, environment: &[], stdin: b"", wait: WAIT }.end().await.ok()?;
+    let ended = capture(program, arguments, WAIT).await.ok()?;
     (ended.code == Some(0)).then(|| ended.stdout.trim().to_owned())
 }
 

@@ -2,13 +2,12 @@
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, TcpStream};
-use std::path::Path;
 use std::time::Duration;
 
 use management::wire::api::PORT;
 
 use crate::files::off_loop;
-use crate::process::Run;
+use crate::process::capture;
 
 /// A machine in the cluster's network answers within this time.
 const LIMIT: Duration = Duration::from_millis(300);
@@ -40,7 +39,6 @@ pub async fn up(addresses: Vec<IpAddr>) -> Vec<IpAddr> {
 }
 
 async fn neighbors(arguments: &[&str]) -> Vec<IpAddr> {
-    let run = Run { program: Path::new("ip"), arguments, environment: &[], stdin: b"", wait: IP_LIMIT };
-    let table = Box::pin(run.end()).await.map(|ended| ended.stdout).unwrap_or_default();
+    let table = capture("ip", arguments, IP_LIMIT).await.map(|ended| ended.stdout).unwrap_or_default();
     table.lines().filter_map(|line| line.split(' ').next()?.parse().ok()).collect()
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use crate::files::{self, FileError, off_loop};
-use crate::process::Run;
+use crate::process::capture;
 
 pub const RECORDS: &str = "/var/lib/cluster/mount-points";
 const RENAME_WAIT: Duration = Duration::from_secs(60);
@@ -124,9 +124,7 @@ async fn replace_with_empty(directory: &Path, target: &str) -> std::io::Result<(
     let (about, source) = (fs::metadata(directory)?, directory.to_string_lossy());
     // Unlike rename(2), mv also works on overlayfs.
     let arguments = ["-T", "--", &source, target];
-    let rename =
-        Run { program: Path::new("mv"), arguments: &arguments, environment: &[], stdin: b"", wait: RENAME_WAIT };
-    let ended = rename.end().await.map_err(std::io::Error::other)?;
+    let ended = capture("mv", &arguments, RENAME_WAIT).await.map_err(std::io::Error::other)?;
     if ended.code != Some(0) {
         return Err(std::io::Error::other(ended.stderr.trim()));
     }

@@ -312,13 +312,7 @@ pub async fn corrected(agent: &str, path: &Path, arguments: &[(String, String)])
 }
 
 async fn schema(agent: PathBuf, deadline: Duration) -> Option<AgentSchema> {
-    let program = Program {
-        path: agent,
-        arguments: vec!["-o".into(), "metadata".into()],
-        environment: environment(),
-        stdin: None,
-        timeout: Some(deadline),
-    };
+    let program = Program::new(agent, &["-o", "metadata"], environment(), deadline);
     let ended = process::run(program, CancellationToken::new()).await;
     metadata::parse(AgentClass::Fence, &ended.output).ok()
 }

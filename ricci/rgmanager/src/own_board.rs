@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use engine::{DoubtCause, MethodFinding};
 use node::files::off_loop;
-use node::process::Run;
+use node::process::capture;
 use shared::agents::fence_targets::{FenceTarget, fence_target};
 use shared::conf::model::{Conf, FenceInstance, FenceMethod};
 use shared::ids::NodeId;
@@ -52,8 +52,7 @@ fn is_readable(root: &Path) -> bool {
 
 async fn print(channel: u8) -> Option<String> {
     let arguments = &["lan", "print", &channel.to_string()];
-    let run = Run { program: Path::new("ipmitool"), arguments, environment: &[], stdin: b"", wait: WAIT };
-    Some(run.end().await.ok()?.stdout)
+    Some(capture("ipmitool", arguments, WAIT).await.ok()?.stdout)
 }
 
 /// From the output of `ipmitool lan print`.

@@ -1,7 +1,6 @@
 //! Names the program that holds a port on which a resource failed to listen. Called by `agents` after a failed start.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -23,13 +22,7 @@ pub(super) async fn finding(output: &str) -> Option<String> {
     let wanted = wanted(output)?;
     let filter = format!("sport = :{}", wanted.1);
     let arguments = ["--no-header", "--listening", "--numeric", "--processes", "--tcp", "--udp", &filter];
-    let program = Program {
-        path: "ss".into(),
-        arguments: arguments.into_iter().map(OsString::from).collect(),
-        environment: essentials(),
-        stdin: None,
-        timeout: Some(WAIT),
-    };
+    let program = Program::new("ss", &arguments, essentials(), WAIT);
     holders(&process::run(program, CancellationToken::new()).await.output, wanted)
 }
 

@@ -4,11 +4,10 @@
 //!
 //! Called by the driver at its start, and after corosync has read a configuration. Does nothing without systemd.
 
-use std::path::Path;
 use std::time::Duration;
 
 use node::corosync::query;
-use node::process::Run;
+use node::process::capture;
 use shared::conf::corosync::{RenderOptions, render_corosync_conf};
 use shared::conf::model::Conf;
 
@@ -74,8 +73,7 @@ pub(super) async fn replace(wanted: bool) -> bool {
 }
 
 async fn systemctl(arguments: &[&str]) -> bool {
-    let run = Run { program: Path::new("systemctl"), arguments, environment: &[], stdin: b"", wait: WAIT };
-    run.end().await.is_ok_and(|ended| ended.code == Some(0))
+    capture("systemctl", arguments, WAIT).await.is_ok_and(|ended| ended.code == Some(0))
 }
 
 #[cfg(test)]

@@ -4,7 +4,6 @@
 //! waits for them. If they are unavailable, the table in `shared::agents::mapping` applies.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -109,13 +108,7 @@ async fn ask_agent(places: &Places, runner: &Runner) -> Result<AgentTimes, Strin
     }
     let mut environment = super::agents::essentials();
     environment.push(("OCF_ROOT".into(), places.ocf_root.to_string_lossy().into_owned()));
-    let program = Program {
-        path,
-        arguments: vec![OsString::from("meta-data")],
-        environment,
-        stdin: None,
-        timeout: Some(METADATA_DEADLINE),
-    };
+    let program = Program::new(path, &["meta-data"], environment, METADATA_DEADLINE);
     let ended = process::run(program, CancellationToken::new()).await;
     match ended.how {
         How::Exited(0) => read_times(&ended.output),

@@ -26,7 +26,7 @@ use super::routes::Manager;
 use super::socket::unexpected;
 use node::catalogue::mask;
 use node::files::off_loop;
-use node::process::Run;
+use node::process::{Run, capture};
 use node::secrets::Resolved;
 
 /// The slowest agents log in to the web interface of a switch.
@@ -83,7 +83,7 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
 pub(super) async fn hardware() -> Json<FenceHardware> {
     let board = rgmanager::own_board::address(Path::new("/")).await.map(|address| address.to_string());
     let (program, wait) = (Path::new("systemd-detect-virt"), Duration::from_secs(3));
-    let virtualization = Run { program, arguments: &[], environment: &[], stdin: b"", wait }.end().await;
+    let virtualization = capture(program, &[], wait).await;
     let virtualization = virtualization.map(|ended| ended.stdout).unwrap_or_default();
     let report = off_loop(move || {
         let read = |name| std::fs::read_to_string(format!("/sys/class/dmi/id/{name}")).unwrap_or_default();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::system::RebootCommand;
 
 use super::host::HostError;
-use node::process::Run;
+use node::process::capture;
 
 /// Runs `program` if given. Otherwise syncs the disks and reboots through the kernel.
 pub(super) async fn reboot(program: Option<&Path>) -> Result<(), HostError> {
@@ -14,8 +14,7 @@ pub(super) async fn reboot(program: Option<&Path>) -> Result<(), HostError> {
         node::files::off_loop(rustix::fs::sync).await;
         return rustix::system::reboot(RebootCommand::Restart).map_err(|error| HostError::Reboot(error.into()));
     };
-    let run = Run { program, arguments: &[], environment: &[], stdin: b"", wait: Duration::from_secs(30) };
-    let ended = run.end().await?;
+    let ended = capture(program, &[], Duration::from_secs(30)).await?;
     if ended.code == Some(0) {
         return Ok(());
     }

@@ -19,7 +19,7 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio_util::sync::CancellationToken;
 
 use self::output::{Collector, Keep};
-pub use self::query::{Ended, ProcessError, Run};
+pub use self::query::{Ended, ProcessError, Run, capture};
 
 /// Between SIGTERM and SIGKILL. Long enough for an agent's trap to remove its lock file, short enough to be negligible
 /// next to any declared timeout.
@@ -47,6 +47,19 @@ pub struct Program {
     pub stdin: Option<Vec<u8>>,
     /// `None`: no timeout.
     pub timeout: Option<Duration>,
+}
+
+impl Program {
+    /// A program without input.
+    pub fn new(
+        path: impl Into<PathBuf>,
+        arguments: &[&str],
+        environment: Vec<(String, String)>,
+        timeout: Duration,
+    ) -> Self {
+        let arguments = arguments.iter().map(OsString::from).collect();
+        Self { path: path.into(), arguments, environment, stdin: None, timeout: Some(timeout) }
+    }
 }
 
 /// How it ended.

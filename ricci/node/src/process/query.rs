@@ -46,6 +46,12 @@ pub enum ProcessError {
     TooSlow { program: PathBuf, seconds: u64 },
 }
 
+/// Runs a program that needs neither input nor variables.
+pub async fn capture(program: impl AsRef<Path>, arguments: &[&str], wait: Duration) -> Result<Ended, ProcessError> {
+    let run = Run { program: program.as_ref(), arguments, environment: &[], stdin: b"", wait };
+    Box::pin(run.end()).await
+}
+
 impl Run<'_> {
     /// Runs the program until it exits.
     pub async fn end(self) -> Result<Ended, ProcessError> {

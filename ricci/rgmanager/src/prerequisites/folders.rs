@@ -1,10 +1,9 @@
 //! The state of this node's copy of each DRBD resource in cluster.conf.
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use management::setup::storage::drbd::{self, Condition, Resource};
-use node::process::Run;
+use node::process::capture;
 use shared::attributes::Values;
 use shared::conf::model::Conf;
 use shared::conf::prerequisite::{Prerequisite, folder_attribute};
@@ -68,9 +67,7 @@ impl Drbd {
 }
 
 async fn dump() -> Option<String> {
-    let run =
-        Run { program: Path::new(DRBDADM), arguments: &["dump-xml"], environment: &[], stdin: b"", wait: DUMP_WAIT };
-    let ended = run.end().await.ok()?;
+    let ended = capture(DRBDADM, &["dump-xml"], DUMP_WAIT).await.ok()?;
     if ended.stderr.contains("no resources defined") {
         Some("<config/>".to_owned())
     } else {

@@ -1,6 +1,5 @@
 //! Checks a target by running its shell command.
 
-use std::ffi::OsString;
 use std::io;
 use std::time::Duration;
 
@@ -19,13 +18,7 @@ pub(super) async fn run(line: &str, user: Option<&str>, limit: Duration) -> io::
         Some(user) => vec!["-c", AS_USER, "sh", line, user],
         None => vec!["-c", line],
     };
-    let program = Program {
-        path: "/bin/sh".into(),
-        arguments: arguments.into_iter().map(OsString::from).collect(),
-        environment: vec![("PATH".to_owned(), SEARCH_PATH.to_owned())],
-        stdin: None,
-        timeout: Some(limit),
-    };
+    let program = Program::new("/bin/sh", &arguments, vec![("PATH".to_owned(), SEARCH_PATH.to_owned())], limit);
     // A task of its own kills a hanging command even if the configuration changes meanwhile.
     let ended = tokio::spawn(process::run(program, CancellationToken::new())).await?;
     match ended.how {

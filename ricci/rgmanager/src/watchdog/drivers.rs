@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use node::process::Run;
+use node::process::capture;
 
 const MODPROBE_WAIT: Duration = Duration::from_secs(20);
 
@@ -54,10 +54,8 @@ pub(crate) async fn load() {
 }
 
 async fn modprobe(name: &str) {
-    let run =
-        Run { program: Path::new("modprobe"), arguments: &[name], environment: &[], stdin: b"", wait: MODPROBE_WAIT };
     // The alarm reports a failure.
-    let _ = run.end().await;
+    let _ = capture("modprobe", &[name], MODPROBE_WAIT).await;
 }
 
 /// The name of another program that has the device open.

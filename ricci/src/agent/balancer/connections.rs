@@ -9,7 +9,7 @@ use shared::conf::model::Conf;
 
 use crate::agent::app::App;
 use crate::agent::conf;
-use node::process::Run;
+use node::process::capture;
 
 /// A load balancer can be added at any time.
 const EVERY: Duration = Duration::from_secs(30);
@@ -75,8 +75,7 @@ fn sync_id(cluster: &str) -> u32 {
 }
 
 async fn run(program: &str, arguments: &[&str]) -> Result<String, String> {
-    let run = Run { program: Path::new(program), arguments, environment: &[], stdin: b"", wait: WAIT };
-    let ended = run.end().await.map_err(|error| shared::chain(&error))?;
+    let ended = capture(program, arguments, WAIT).await.map_err(|error| shared::chain(&error))?;
     match ended.code {
         Some(0) => Ok(ended.stdout),
         _ => Err(format!("{program} {} failed: {}", arguments.join(" "), ended.stderr.trim())),

@@ -7,14 +7,14 @@ use management::setup::balancer::NodeNetwork;
 
 use crate::agent::problem::ApiError;
 use node::files::{self, off_loop};
-use node::process::Run;
+use node::process::capture;
 
 const WAIT: Duration = Duration::from_secs(3);
 
 pub(in crate::agent) async fn network() -> Result<NodeNetwork, ApiError> {
     // `table all` includes IPv6 and the tables of policy routing.
     let arguments = &["-oneline", "route", "show", "table", "all"];
-    let routes = Run { program: Path::new("ip"), arguments, environment: &[], stdin: b"", wait: WAIT }.end().await?;
+    let routes = capture("ip", arguments, WAIT).await?;
     if routes.code != Some(0) {
         return Err(ApiError::refused(format!("cannot list the routes of this node: {}", routes.stderr.trim())));
     }

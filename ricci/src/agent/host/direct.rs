@@ -13,7 +13,7 @@ use crate::agent::log::last_lines;
 use crate::agent::options::Options;
 use crate::agent::{detach, reboot};
 use node::files;
-use node::process::Run;
+use node::process::capture;
 
 /// corosync responds to its tool about a second after its start.
 const READY_WAIT: Duration = Duration::from_secs(30);
@@ -83,8 +83,7 @@ impl Direct {
         if !program.is_file() {
             return Err(HostError::NotInstalled { name, path: program.to_owned() });
         }
-        let run = Run { program, arguments: &[], environment: &[], stdin: b"", wait: QDEVICE_WAIT };
-        let ended = run.end().await?;
+        let ended = capture(program, &[], QDEVICE_WAIT).await?;
         if ended.code == Some(0) { Ok(()) } else { Err(HostError::Died { name, said: ended.stderr.trim().to_owned() }) }
     }
 
@@ -92,14 +91,8 @@ impl Direct {
         let name = Daemon::Corosync.name();
         let until = Instant::now() + READY_WAIT;
         while Instant::now() < until {
-            let run = Run {
-                program: &self.corosync_cfgtool,
-                arguments: &["-s"],
-                environment: &[],
-                stdin: b"",
-                wait: Duration::from_secs(5),
-            };
-            if run.end().await.is_ok_and(|ended| ended.code == Some(0)) {
+            let status = capture(&self.corosync_cfgtool, &["-s"], Duration::from_secs(5)).await;
+            if status.is_ok_and(|ended| ended.code == Some(0)) {
                 return Ok(());
             }
             if detach::find(&self.pid_file(Daemon::Corosync)).is_none() {

@@ -12,7 +12,7 @@ use management::wire::api::DaemonState;
 use super::options::{InitChoice, Options};
 use direct::Direct;
 use node::files::{FileError, FileIdentity};
-use node::process::{ProcessError, Run};
+use node::process::{ProcessError, capture};
 use systemd::Systemd;
 
 /// The cluster daemons of a node, in start order.
@@ -174,8 +174,7 @@ impl Versions {
         {
             return version.clone();
         }
-        let run = Run { program, arguments: &[flag], environment: &[], stdin: b"", wait: VERSION_WAIT };
-        let version = run.end().await.ok().and_then(|ended| find_version(&ended.stdout));
+        let version = capture(program, &[flag], VERSION_WAIT).await.ok().and_then(|ended| find_version(&ended.stdout));
         self.known.lock().await.insert(program.to_owned(), (identity, version.clone()));
         version
     }

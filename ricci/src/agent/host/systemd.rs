@@ -1,12 +1,11 @@
 //! Daemons under systemd, controlled through `systemctl`: it reports more clearly than D-Bus and needs no library.
 
-use std::path::Path;
 use std::time::Duration;
 
 use management::wire::api::DaemonState;
 
 use super::{Daemon, HostError};
-use node::process::{Ended, Run};
+use node::process::{Ended, capture};
 
 const SYSTEMCTL: &str = "/usr/bin/systemctl";
 const QDEVICE: &str = "corosync-qdevice.service";
@@ -80,8 +79,7 @@ fn unit(daemon: Daemon) -> &'static str {
 }
 
 async fn ask(arguments: &[&str], wait: Duration) -> Result<Ended, HostError> {
-    let run = Run { program: Path::new(SYSTEMCTL), arguments, environment: &[], stdin: b"", wait };
-    Ok(run.end().await?)
+    Ok(capture(SYSTEMCTL, arguments, wait).await?)
 }
 
 async fn succeed(arguments: &[&str], wait: Duration) -> Result<(), HostError> {

@@ -9,7 +9,7 @@ use shared::sentence;
 
 use super::config;
 use crate::agent::problem::ApiError;
-use node::process::{Ended, Run};
+use node::process::{Ended, Run, capture};
 
 /// For queries.
 const QUERY_WAIT: Duration = Duration::from_secs(10);
@@ -20,7 +20,7 @@ const SHARED_FILE_SYSTEMS: [&str; 7] = ["nfs", "nfs4", "cifs", "gfs2", "ocfs2", 
 
 /// Runs a program that changes nothing, and accepts any exit code.
 pub(in crate::agent) async fn query(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
-    Ok(Run { program: Path::new(program), arguments, environment: &[], stdin: b"", wait: QUERY_WAIT }.end().await?)
+    Ok(capture(program, arguments, QUERY_WAIT).await?)
 }
 
 /// The output of a query that must succeed.
@@ -135,9 +135,7 @@ pub(in crate::agent) async fn is_on_shared_file_system(path: &str) -> bool {
 /// The space that the files of a directory take. If they are too many to count in time, it is unknown: 0.
 pub(in crate::agent) async fn used_bytes(directory: &str) -> u64 {
     let arguments = ["-sx", "--block-size=1", "--", directory];
-    let ended = Run { program: Path::new("du"), arguments: &arguments, environment: &[], stdin: b"", wait: COUNT_WAIT }
-        .end()
-        .await;
+    let ended = capture("du", &arguments, COUNT_WAIT).await;
     ended.ok().and_then(|ended| ended.stdout.split('\t').next()?.parse().ok()).unwrap_or_default()
 }
 

@@ -29,7 +29,7 @@ use shared::sentence::Sentence;
 use self::lvm::Format;
 use super::app::App;
 use super::problem::ApiError;
-use node::process::{Ended, Run};
+use node::process::{Ended, capture};
 
 pub(super) use claims::{users, writers};
 pub(super) use disk::{has_damaged_ext4, is_empty, make_local_file_system};
@@ -121,7 +121,7 @@ async fn end_of(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
     let Some(path) = found else {
         return Err(refused(&sentence!("{program} is not installed on this node", program)));
     };
-    Ok(Run { program: &path, arguments, environment: &[], stdin: b"", wait: WAIT }.end().await?)
+    Ok(capture(&path, arguments, WAIT).await?)
 }
 
 fn failure(program: &str, arguments: &[&str], ended: &Ended) -> ApiError {

@@ -11,7 +11,7 @@ use super::facts::Found;
 use super::{claims, disk, end_of, inspection, is_installed, refused, run};
 use crate::agent::problem::ApiError;
 use node::files::{self, off_loop};
-use node::process::Run;
+use node::process::capture;
 
 /// Replaces the unit of the package, which stops with corosync: a node that has lost corosync may still run services.
 const UNIT: &str = "/etc/systemd/system/sbd.service";
@@ -26,9 +26,7 @@ const READ_WAIT: Duration = Duration::from_secs(5);
 pub(super) async fn has_header(device: &Path) -> bool {
     let input = format!("if={}", device.display());
     let arguments = [input.as_str(), "bs=4096", "count=1", "iflag=direct", "status=none"];
-    let read =
-        Run { program: Path::new("/bin/dd"), arguments: &arguments, environment: &[], stdin: b"", wait: READ_WAIT };
-    read.end().await.is_ok_and(|ended| ended.stdout.starts_with(sbd::MAGIC))
+    capture("/bin/dd", &arguments, READ_WAIT).await.is_ok_and(|ended| ended.stdout.starts_with(sbd::MAGIC))
 }
 
 pub(super) async fn read(disks: &[Found]) -> NodeSbd {

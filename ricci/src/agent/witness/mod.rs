@@ -16,7 +16,7 @@ use management::setup::witness::{WitnessCertificate, WitnessVote};
 use management::wire::api::ProblemCode;
 use node::corosync::query;
 use node::files::{self, FileError};
-use node::process::{Ended, Run};
+use node::process::{Ended, capture};
 use shared::sentence;
 use tokio::time::{Instant, sleep};
 
@@ -101,7 +101,7 @@ pub(super) async fn put(
     tracing::info!(who = %manager, "certificate of the witness saved");
     // It reads the database only when it starts.
     if matches!(app.host, Host::Systemd(_)) {
-        run_within(IMPORT_WAIT, "systemctl", &["try-restart", UNIT]).await?;
+        capture("systemctl", &["try-restart", UNIT], IMPORT_WAIT).await?;
     }
     Ok(StatusCode::NO_CONTENT)
 }
@@ -119,7 +119,7 @@ async fn import(folder: &str) -> Result<(), ApiError> {
         ("pk12util", &["-d", folder, "-W", "", "-i", &key]),
     ];
     for (program, arguments) in commands {
-        let ended = run_within(IMPORT_WAIT, program, arguments).await?;
+        let ended = capture(program, arguments, IMPORT_WAIT).await?;
         if ended.code != Some(0) {
             return Err(ApiError::bad_request(unusable(ended.stderr.lines().next().unwrap_or(program))));
         }
@@ -188,9 +188,5 @@ async fn has_vote() -> bool {
 }
 
 async fn run(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
-    run_within(RUN_WAIT, program, arguments).await
-}
-
-async fn run_within(wait: Duration, program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
-    Ok(Run { program: Path::new(program), arguments, environment: &[], stdin: b"", wait }.end().await?)
+    Ok(capture(program, arguments, RUN_WAIT).await?)
 }

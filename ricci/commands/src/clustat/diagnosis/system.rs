@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use management::judgement::diagnosis::facts::{Firewall, Interface, OtherManager, Unit, Units, Unwritable};
-use node::process::Run;
+use node::process::capture;
 use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use serde_json::Value;
@@ -20,8 +20,7 @@ const BUFFERS_BYTES: u64 = 4 << 20;
 
 /// The output of a program; empty if it is missing or too slow.
 pub(super) async fn output(program: &str, arguments: &[&str]) -> String {
-    let run = Run { program: Path::new(program), arguments, environment: &[], stdin: b"", wait: LIMIT };
-    Box::pin(run.end()).await.map(|ended| ended.stdout).unwrap_or_default()
+    capture(program, arguments, LIMIT).await.map(|ended| ended.stdout).unwrap_or_default()
 }
 
 pub(super) async fn units(places: &Places) -> Units {
