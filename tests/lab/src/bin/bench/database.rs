@@ -1,5 +1,5 @@
 //! The longest time without a commit for a writer at the service's address, when a node or server of a replicated
-//! PostgreSQL fails. Three hosts, default timeouts, for rgmanager and for Patroni.
+//! PostgreSQL fails. rgmanager, Patroni and a tuned Patroni run side by side on three hosts each, and fail in turns.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
@@ -54,7 +54,7 @@ pub(crate) struct Wanted {
     /// Measure only Patroni.
     #[arg(long, conflicts_with = "without_patroni")]
     only_patroni: bool,
-    /// Measure only the commits per second.
+    /// Measure the commits per second instead.
     #[arg(long, conflicts_with = "only_patroni")]
     only_throughput: bool,
 }
@@ -65,6 +65,10 @@ pub(crate) trait Suite {
     /// Waits until both standbys stream. Returns the primary, and a standby that confirms commits.
     fn settled(&self) -> Result<(usize, usize)>;
     fn switch(&self, to: usize) -> Result<()>;
+    /// Waits until a failure of this host is detected as it would be after a long time.
+    fn wait_watched(&self, _host: usize) -> Result<()> {
+        Ok(())
+    }
 }
 
 impl Suite for Replicated {
@@ -80,6 +84,10 @@ impl Suite for Replicated {
     fn switch(&self, to: usize) -> Result<()> {
         self.switch_over(to)
     }
+
+    fn wait_watched(&self, host: usize) -> Result<()> {
+        self.cluster.wait_watched(host, LIMIT)
+    }
 }
 
 type Times = BTreeMap<&'static str, Vec<f64>>;
@@ -88,23 +96,19 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
     if wanted.only_throughput {
         return throughput(&boot()?, wanted.runs);
     }
-    println!(
-        "PostgreSQL with {} MB on 3 hosts; default timeouts, except power_wait=0; one commit per 10 ms.",
-        wanted.megabytes
-    );
-    let mut columns = Vec::new();
+    println!("PostgreSQL with {} MB on 3 hosts; in turns; one commit per 10 ms.", wanted.megabytes);
+    let mut suites: Vec<(&str, Box<dyn Suite>)> = Vec::new();
     if !wanted.only_patroni {
-        let db = boot()?;
-        let ready = |primary| db.cluster.wait_watched(primary, LIMIT);
-        columns.push(("ours", db.explained(gaps(&db, wanted, ready))?));
-        throughput(&db, wanted.runs)?;
+        suites.push(("ours", Box::new(boot()?)));
     }
-    if !wanted.without_patroni {
-        match patroni::installed() {
-            true => columns.push(("Patroni", gaps(&Patroni::boot()?, wanted, |_| Ok(()))?)),
-            false => println!("The hosts have no Patroni to compare with; use: cargo xtask bench database"),
+    if !wanted.without_patroni && patroni::installed() {
+        for (name, timeouts) in patroni::TIMEOUTS {
+            suites.push((name, Box::new(Patroni::boot(timeouts)?)));
         }
+    } else if !wanted.without_patroni {
+        println!("The hosts have no Patroni to compare with; use: cargo xtask bench database");
     }
+    let columns = take_turns(&suites, wanted)?;
     println!("\nSeconds without a commit, min / median / max of {}. No acknowledged commit was lost.", wanted.runs);
     println!("{:<28}{}", "", columns.iter().map(|(name, _)| format!("{name:<28}")).collect::<String>());
     for row in [POWER, HANG, KILL, SWITCHOVER, STANDBY, RETURN] {
@@ -116,6 +120,7 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
 
 fn boot() -> Result<Replicated> {
     let mut options = POSTGRESQL.options(3);
+    options.power_wait_s = None;
     options.fence_extra = vec![" action=\"off\"".to_owned(); 3];
     Ok(Replicated { cluster: Cluster::boot(options)?, dialect: POSTGRESQL, limit: LIMIT })
 }
@@ -128,51 +133,65 @@ fn pgbench(lab: &Lab, login: &str, options: &str) -> Result<String> {
     Ok(done.stdout)
 }
 
-/// `ready` waits until a failure of this host is detected as it would be after a long time.
-fn gaps(suite: &impl Suite, wanted: &Wanted, ready: impl Fn(usize) -> Result<()>) -> Result<Times> {
-    let (lab, mut times) = (suite.lab(), Times::new());
-    suite.settled()?;
-    let writer = Writer::start(lab, POSTGRESQL, LIMIT)?;
-    let scale = (wanted.megabytes / SCALE_MB).max(1);
-    pgbench(lab, &postgresql_login(SERVICE_ADDRESS, 5432), &format!("-i -I dtGvp -s {scale}"))?;
-    // Otherwise the first failure would measure the replay of this load.
-    lab.sh_ok(Place::Host(suite.settled()?.0), "cd /; runuser -u postgres -- psql -c checkpoint")?;
+fn take_turns<'a>(suites: &[(&'a str, Box<dyn Suite>)], wanted: &Wanted) -> Result<Vec<(&'a str, Times)>> {
+    let writers = suites.iter().map(|(_, suite)| fill(suite.as_ref(), wanted.megabytes)).collect::<Result<Vec<_>>>()?;
+    let mut columns = Vec::from_iter(suites.iter().map(|(name, _)| (*name, Times::new())));
     for run in 1..=wanted.runs {
         for fault in [SWITCHOVER, KILL, STANDBY, POWER, HANG] {
-            let (primary, standby) = suite.settled()?;
-            let victim = if fault == STANDBY { standby } else { primary };
-            ready(victim)?;
-            writer.wait_commit(SystemTime::now(), LIMIT)?;
-            let since = SystemTime::now();
-            match fault {
-                SWITCHOVER => suite.switch(standby),
-                KILL => lab.sh_ok(Place::Host(primary), POSTGRESQL.kill).map(drop),
-                HANG => lab.hang(victim).map(drop),
-                _ => lab.power_off(victim).map(drop),
-            }?;
-            if fault == STANDBY {
-                // The gap can also come when the manager notices the loss.
-                std::thread::sleep(Duration::from_secs(5));
-            }
-            let gap = writer.gap(since, LIMIT).with_context(|| format!("run {run}: {fault}"))?.as_secs_f64();
-            println!("  run {run}, {fault}: {gap:.3}");
-            times.entry(fault).or_default().push(gap);
-            if fault == HANG && lab.is_up(victim) {
-                lab.power_off(victim)?;
-            }
-            lab.restore(victim)?;
-            if fault == POWER {
-                let booted = Instant::now();
-                suite.settled()?;
-                times.entry(RETURN).or_default().push(booted.elapsed().as_secs_f64());
+            for (((name, suite), writer), (_, times)) in suites.iter().zip(&writers).zip(&mut columns) {
+                let turn = format!("run {run} of {name}, {fault}");
+                let (gap, rejoined) = fail(suite.as_ref(), writer, fault).context(turn.clone())?;
+                println!("  {turn}: {gap:.3}");
+                times.entry(fault).or_default().push(gap);
+                times.entry(RETURN).or_default().extend(rejoined);
             }
         }
     }
+    for ((name, suite), writer) in suites.iter().zip(writers) {
+        suite.settled()?;
+        let acknowledged = writer.finish()?;
+        let lost = acknowledged.difference(&numbers(&query(suite.lab(), &POSTGRESQL, POSTGRESQL.list)?)).count();
+        anyhow::ensure!(lost == 0, "lost data: {lost} acknowledged commits of {name}");
+    }
+    Ok(columns)
+}
+
+/// Loads the data, and starts the client that commits.
+fn fill(suite: &dyn Suite, megabytes: u64) -> Result<Writer> {
+    let (lab, scale) = (suite.lab(), (megabytes / SCALE_MB).max(1));
     suite.settled()?;
-    let acknowledged = writer.finish()?;
-    let lost = acknowledged.difference(&numbers(&query(lab, &POSTGRESQL, POSTGRESQL.list)?)).count();
-    anyhow::ensure!(lost == 0, "lost data: {lost} acknowledged commits");
-    Ok(times)
+    let writer = Writer::start(lab, POSTGRESQL, LIMIT)?;
+    pgbench(lab, &postgresql_login(SERVICE_ADDRESS, 5432), &format!("-i -I dtGvp -s {scale}"))?;
+    // Otherwise the first failure would measure the replay of this load.
+    lab.sh_ok(Place::Host(suite.settled()?.0), "cd /; runuser -u postgres -- psql -c checkpoint")?;
+    Ok(writer)
+}
+
+/// Returns the seconds without a commit, and those that a primary needs to be a standby after a power cut.
+fn fail(suite: &dyn Suite, writer: &Writer, fault: &str) -> Result<(f64, Option<f64>)> {
+    let (lab, (primary, standby)) = (suite.lab(), suite.settled()?);
+    let victim = if fault == STANDBY { standby } else { primary };
+    suite.wait_watched(victim)?;
+    writer.wait_commit(SystemTime::now(), LIMIT)?;
+    let since = SystemTime::now();
+    match fault {
+        SWITCHOVER => suite.switch(standby),
+        KILL => lab.sh_ok(Place::Host(primary), POSTGRESQL.kill).map(drop),
+        HANG => lab.hang(victim).map(drop),
+        _ => lab.power_off(victim).map(drop),
+    }?;
+    if fault == STANDBY {
+        // The gap can also come when the manager notices the loss.
+        std::thread::sleep(Duration::from_secs(5));
+    }
+    let gap = writer.gap(since, LIMIT)?.as_secs_f64();
+    if fault == HANG && lab.is_up(victim) {
+        lab.power_off(victim)?;
+    }
+    lab.restore(victim)?;
+    let booted = Instant::now();
+    let rejoined = (fault == POWER).then(|| suite.settled().map(|_| booted.elapsed().as_secs_f64()));
+    Ok((gap, rejoined.transpose()?))
 }
 
 /// Commits per second, in turns with the same replication set up by hand on the same hosts.

@@ -19,11 +19,11 @@ mod phases;
 mod relocate;
 mod stamps;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 
 use fault::Fault;
-use phases::Table;
+use phases::{Contender, Table};
 
 /// corosync's token while the time of a failover is measured.
 const TOKEN_MS: u64 = 1000;
@@ -78,9 +78,9 @@ struct Runs {
 /// What is measured, and how often.
 #[derive(Args)]
 struct Cuts {
-    /// How the owner fails.
-    #[arg(long, value_enum, default_value_t = Fault::Power)]
-    fault: Fault,
+    /// The ways in which the owner fails.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "power")]
+    fault: Vec<Fault>,
     /// `fast_detection="0"` in cluster.conf.
     #[arg(long)]
     without_fast_detection: bool,
@@ -96,7 +96,8 @@ struct Cuts {
     /// Token timeout in milliseconds.
     #[arg(long, default_value_t = TOKEN_MS)]
     token: u64,
-    /// Both suites use their default timeouts, and the fence agent reboots the node with its default pauses.
+    /// Both suites use their default timeouts, and the fence agent reboots the node with its default pauses. A second
+    /// Pacemaker has `power_wait=0`.
     #[arg(long, conflicts_with = "token")]
     defaults: bool,
     /// The web server runs on all hosts: `__overlap="always"`, and a clone in Pacemaker.
@@ -159,31 +160,55 @@ fn detect(wanted: &Runs) -> Result<()> {
 
 fn failover(wanted: &Cuts) -> Result<()> {
     let timeouts = wanted.token_ms().map_or("default timeouts".to_owned(), |ms| format!("token {ms} ms"));
-    let (fault, action) = (wanted.fault.text(), if wanted.defaults { "reboot" } else { "off" });
-    println!("{fault}; {timeouts}, fence_ipmilan ({action}), address + apache, one request per 10 ms.");
+    let action = if wanted.defaults { "reboot" } else { "off" };
+    println!("In turns; {timeouts}, fence_ipmilan ({action}), address + apache, one request per 10 ms.");
     if wanted.always_ready {
         println!("apache already runs on all hosts. Its row is negative if it responds before the address agent ends.");
     }
     println!("Seconds, min / median / max. {}", load());
-    let compares = !wanted.without_pacemaker && wanted.fault != Fault::Plug;
+    let compares = !wanted.without_pacemaker && !wanted.fault.contains(&Fault::Plug);
     let with_pacemaker = compares && pacemaker::installed();
     if compares && !with_pacemaker {
         println!("The hosts have no Pacemaker to compare with; use: cargo xtask bench failover");
     }
     for &hosts in &wanted.hosts {
-        let mut tables = vec![("ours", ours::measure(hosts, wanted)?)];
-        if with_pacemaker {
-            tables.push(("Pacemaker", pacemaker::measure(hosts, wanted)?));
+        let mut contenders = vec![("ours", ours::contender(hosts, wanted)?)];
+        if with_pacemaker && wanted.defaults {
+            contenders.push(("Pacemaker", pacemaker::contender(hosts, wanted, &[])?));
+            contenders.push(("power_wait=0", pacemaker::contender(hosts, wanted, &[("power_wait", "0")])?));
+        } else if with_pacemaker {
+            let fencing = [("power_wait", "0"), ("pcmk_reboot_action", "off")];
+            contenders.push(("Pacemaker", pacemaker::contender(hosts, wanted, &fencing)?));
         }
-        report(hosts, &tables);
+        for &fault in &wanted.fault {
+            let tables = take_turns(&contenders, fault, wanted)?;
+            println!("\n{}; {hosts} hosts", fault.text());
+            phases::print(&tables);
+            println!("{}", load());
+        }
     }
     Ok(())
 }
 
-fn report(hosts: usize, tables: &[(&str, Table)]) {
-    println!("\n{hosts} hosts");
-    phases::print(tables);
-    println!("{}", load());
+/// All clusters run side by side and fail one after the other, so that a change of the load affects them alike.
+fn take_turns<'a>(
+    contenders: &[(&'a str, Contender<'_>)],
+    fault: Fault,
+    wanted: &Cuts,
+) -> Result<Vec<(&'a str, Table)>> {
+    let mut tables = Vec::from_iter(contenders.iter().map(|(name, _)| (*name, Table::default())));
+    for number in 1..=wanted.runs {
+        // Varies the position of the token at the time of the failure.
+        let pause = std::time::Duration::from_millis(500 + 97 * u64::try_from(number)?);
+        for ((name, fail), (_, table)) in contenders.iter().zip(&mut tables) {
+            let run = fail(fault, pause).with_context(|| format!("run {number} of {name}"))?;
+            if wanted.each {
+                println!("  run {number} of {name}: {}", phases::line(&run));
+            }
+            table.runs.push(run);
+        }
+    }
+    Ok(tables)
 }
 
 fn load() -> String {

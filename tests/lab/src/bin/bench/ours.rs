@@ -12,7 +12,7 @@ use shared::text::ServiceState;
 
 use crate::Cuts;
 use crate::fault::Fault;
-use crate::phases::{Failover, Table, line};
+use crate::phases::{Contender, Failover};
 use crate::stamps::{Clock, Line, first, must};
 
 /// The value that luci and ccs write.
@@ -23,7 +23,7 @@ const FAILOVER: Duration = Duration::from_secs(90);
 /// The host that loses power in a two-node cluster. Always the coordinator.
 const CUT_OF_TWO: usize = 1;
 
-pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
+pub(crate) fn contender(hosts: usize, wanted: &Cuts) -> Result<Contender<'_>> {
     let mut options = ClusterOptions::web(hosts);
     if wanted.always_ready {
         options = options.with_overlap("always");
@@ -37,16 +37,15 @@ pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
     if wanted.without_fast_detection {
         options.fence_daemon += " fast_detection=\"0\"";
     }
-    if wanted.fault == Fault::Plug {
+    if wanted.fault.contains(&Fault::Plug) {
         (options.fencing, options.witness) = (Fencing::Both, hosts == 2);
     }
     let is_watched = !wanted.without_fast_detection && options.token_ms >= shared::fast_detection::TOKEN_MS_MIN;
     options.log_level = "info,rgmanager=debug".to_owned();
     let cluster = Cluster::boot(options)?;
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80);
-    let poller = cluster.lab.poll_http(target, "/")?;
-    let mut table = Table::default();
-    for number in 1..=wanted.runs {
+    Ok(Box::new(move |fault, pause| {
+        let poller = cluster.lab.poll_http(target, "/")?;
         let owner = settled(&cluster, &poller)?;
         if wanted.always_ready {
             cluster.wait_ready(1, "web", FORMING)?;
@@ -57,25 +56,15 @@ pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
         if is_watched {
             cluster.wait_watched(owner, FORMING)?;
         }
-        // Varies the position of the token at the time of the cut.
-        std::thread::sleep(Duration::from_millis(500 + 97 * u64::try_from(number)?));
-        let (run, to) = cut(&cluster, &poller, owner, wanted).with_context(|| format!("run {number}"))?;
-        if wanted.each {
-            say(&line(number, owner, to, &run));
-        }
-        table.runs.push(run);
-        if wanted.defaults && wanted.fault != Fault::Plug {
+        std::thread::sleep(pause);
+        let run = cut(&cluster, &poller, owner, fault, wanted)?;
+        if wanted.defaults && fault != Fault::Plug {
             lab::wait_for("the agent to switch the node on", FORMING, || cluster.lab.is_up(owner).then_some(()))?;
         }
         cluster.lab.restore(owner)?;
         cluster.lab.power_on(owner).ok();
-    }
-    Ok(table)
-}
-
-#[expect(clippy::print_stdout, reason = "asked for with --each")]
-fn say(text: &str) {
-    println!("{text}");
+        settled(&cluster, &poller).map(|_| run)
+    }))
 }
 
 /// Waits until all hosts are members and the service responds on a suitable host. Returns that host.
@@ -96,9 +85,9 @@ fn settled(cluster: &Cluster, poller: &HttpPoller) -> Result<usize> {
     Ok(owner)
 }
 
-fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, wanted: &Cuts) -> Result<(Failover, usize)> {
+fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, fault: Fault, wanted: &Cuts) -> Result<Failover> {
     let name = host_name(owner);
-    let moment = wanted.fault.inject(&cluster.lab, owner)?;
+    let moment = fault.inject(&cluster.lab, owner)?;
     let survivors: Vec<usize> = (1..=cluster.options.hosts).filter(|&host| host != owner).collect();
     let answer = poller
         .wait_page(moment, FAILOVER, |page| page != name)
@@ -116,7 +105,7 @@ fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, wanted: &Cuts) -> R
     let here = clock.lines(&cluster.log(to));
     let membership = must(&corosync, "A new membership", &name)?;
     let fence_begins = must(&logs, &format!("fencing node {name}"), "the survivors")?;
-    let (fence_took, fence_known) = if wanted.fault == Fault::Plug {
+    let (fence_took, fence_known) = if fault == Fault::Plug {
         (f64::INFINITY, must(&logs, "Starting service service:web on", "the survivors")?)
     } else {
         (
@@ -155,7 +144,7 @@ fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, wanted: &Cuts) -> R
         details,
     };
     ensure!(run.fenced <= run.address_begins, "started before the fence agent had ended: {run:?}");
-    Ok((run, to))
+    Ok(run)
 }
 
 /// One start of an agent.

@@ -12,7 +12,7 @@ use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
 use lab::{BMC_PASSWORD, BMC_USER, HttpPoller, Lab, LabOptions, Place, bmc_address, epoch_s, host_name, wait_for};
 
 use crate::fault::Fault;
-use crate::phases::{Failover, Table, line};
+use crate::phases::{Contender, Failover};
 use crate::stamps::{Clock, must};
 use crate::{Cuts, TOKEN_MS, detect};
 
@@ -37,35 +37,28 @@ pub(crate) fn installed() -> bool {
         .all(|tool| lab::image_has(Path::new("/usr/sbin").join(tool)))
 }
 
-/// Hosts with fence devices, the address and the web server.
-pub(crate) fn boot_web(hosts: usize, token_ms: Option<u64>, layout: Layout) -> Result<Lab> {
+/// Hosts with fence devices, the address and the web server. `fencing`: more parameters of each device.
+pub(crate) fn boot_web(hosts: usize, token_ms: Option<u64>, layout: Layout, fencing: &[(&str, &str)]) -> Result<Lab> {
     let lab = boot_with(hosts, token_ms)?;
     online(&lab, hosts, 1)?;
-    configure(&lab, hosts, layout, token_ms.is_none())?;
+    configure(&lab, hosts, layout, fencing)?;
     Ok(lab)
 }
 
-pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
+pub(crate) fn contender(hosts: usize, wanted: &Cuts, fencing: &[(&str, &str)]) -> Result<Contender<'static>> {
     let layout = if wanted.always_ready { Layout::Clone } else { Layout::Group };
-    let lab = boot_web(hosts, wanted.token_ms(), layout)?;
+    let lab = boot_web(hosts, wanted.token_ms(), layout, fencing)?;
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80);
-    let poller = lab.poll_http(target, "/")?;
-    let mut table = Table::default();
-    let mut via = 1;
-    for number in 1..=wanted.runs {
-        let owner = settled(&lab, hosts, via, &poller)?;
-        std::thread::sleep(Duration::from_millis(500 + 97 * u64::try_from(number)?));
-        let (run, to) =
-            cut(&lab, &poller, owner, layout, wanted.fault).with_context(|| format!("run {number} of Pacemaker"))?;
-        if wanted.each {
-            say(&line(number, owner, to, &run));
-        }
-        table.runs.push(run);
-        via = to;
+    at_rest(&lab)?;
+    Ok(Box::new(move |fault, pause| {
+        let poller = lab.poll_http(target, "/")?;
+        let owner = settled(&lab, hosts, 1, &poller)?;
+        std::thread::sleep(pause);
+        let (run, to) = cut(&lab, &poller, owner, layout, fault)?;
         lab.restore(owner)?;
         lab.power_on(owner).ok();
-    }
-    Ok(table)
+        settled(&lab, hosts, to, &poller).map(|_| run)
+    }))
 }
 
 /// Two hosts, all on node1: address and web server as a group, and a bind mount, each checked every 10 s.
@@ -116,11 +109,6 @@ pub(crate) fn boot_for_detection(source: &str, mountpoint: &str) -> Result<Lab> 
 /// Waits until nothing is under way.
 pub(crate) fn at_rest(lab: &Lab) -> Result<()> {
     wait_for("Pacemaker to come to rest", FORMING, || is_calm(lab, 1)).with_context(|| overview(lab, 1))
-}
-
-#[expect(clippy::print_stdout, reason = "asked for with --each")]
-fn say(text: &str) {
-    println!("{text}");
 }
 
 pub(crate) fn boot(hosts: usize) -> Result<Lab> {
@@ -183,7 +171,7 @@ pub(crate) fn configure_dummies(lab: &Lab, count: usize) -> Result<()> {
     Ok(())
 }
 
-fn configure(lab: &Lab, hosts: usize, layout: Layout, defaults: bool) -> Result<()> {
+fn configure(lab: &Lab, hosts: usize, layout: Layout, fencing: &[(&str, &str)]) -> Result<()> {
     let mut resources = String::new();
     let mut constraints = String::new();
     for host in 1..=hosts {
@@ -196,9 +184,7 @@ fn configure(lab: &Lab, hosts: usize, layout: Layout, defaults: bool) -> Result<
             ("cipher", "3".to_owned()),
             ("pcmk_host_list", name.clone()),
         ];
-        if !defaults {
-            values.extend([("power_wait", "0".to_owned()), ("pcmk_reboot_action", "off".to_owned())]);
-        }
+        values.extend(fencing.iter().map(|&(name, value)| (name, value.to_owned())));
         write!(
             resources,
             "<primitive id=\"fence-{name}\" class=\"stonith\" type=\"fence_ipmilan\">{}<operations>\

@@ -1,5 +1,5 @@
-//! Debian's Patroni with etcd on three hosts, with `synchronous_mode` and default timeouts. A callback moves the
-//! service's address with the same agent that rgmanager uses.
+//! Debian's Patroni with etcd on three hosts, with `synchronous_mode`. A callback moves the service's address
+//! with the same agent that rgmanager uses.
 
 use anyhow::{Context, Result};
 use lab::cluster::SERVICE_ADDRESS;
@@ -9,6 +9,12 @@ use lab::{Lab, LabOptions, Nic, Place, host_name, image_has, wait_for};
 use crate::database::{LIMIT, Suite};
 
 const HOSTS: [usize; 3] = [1, 2, 3];
+
+/// The defaults, and the lowest values that Patroni's manual allows ("Dynamic configuration settings").
+pub(crate) const TIMEOUTS: [(&str, &str); 2] = [
+    ("Patroni", "ttl: 30, loop_wait: 10, retry_timeout: 10"),
+    ("Patroni, tuned", "ttl: 20, loop_wait: 1, retry_timeout: 3"),
+];
 
 const CALLBACK: &str = "#!/bin/sh
 case $1:$2 in on_stop:*) verb=stop ;; *:master | *:primary) verb=start ;; *) verb=stop ;; esac
@@ -30,14 +36,14 @@ pub(crate) fn installed() -> bool {
 
 pub(crate) struct Patroni(Lab);
 
-fn configuration(host: usize) -> String {
+fn configuration(host: usize, timeouts: &str) -> String {
     let (name, address) = (host_name(host), Nic::Ring0.address(host));
     let version = lab::database::postgresql_program("postgres");
     let bin = version.trim_end_matches("/postgres");
     format!(
         "scope: lab\nname: {name}\nrestapi: {{listen: '0.0.0.0:8008', connect_address: '{address}:8008'}}\n\
         etcd3: {{hosts: '{address}:2379'}}\n\
-        bootstrap:\n  dcs: {{synchronous_mode: true, postgresql: {{use_pg_rewind: true}}}}\n  \
+        bootstrap:\n  dcs: {{{timeouts}, synchronous_mode: true, postgresql: {{use_pg_rewind: true}}}}\n  \
           initdb: [{{locale: C.UTF-8}}]\n\
         postgresql:\n  listen: '0.0.0.0:5432'\n  connect_address: '{address}:5432'\n  \
           data_dir: /var/lib/postgresql/patroni\n  bin_dir: {bin}\n  \
@@ -51,7 +57,7 @@ fn configuration(host: usize) -> String {
 }
 
 impl Patroni {
-    pub(crate) fn boot() -> Result<Self> {
+    pub(crate) fn boot(timeouts: &str) -> Result<Self> {
         let agent = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2";
         let address = format!(
             "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart={agent} start\nExecStop={agent} stop\n\
@@ -84,7 +90,7 @@ impl Patroni {
                 ETCD_ADVERTISE_CLIENT_URLS={client}\n"
             );
             lab.put(host, "/etc/default/etcd", etcd, 0o644)?;
-            lab.put(host, "/etc/patroni/config.yml", configuration(host), 0o644)?;
+            lab.put(host, "/etc/patroni/config.yml", configuration(host, timeouts), 0o644)?;
         }
         lab.power_on_all()?;
         let patroni = Self(lab);

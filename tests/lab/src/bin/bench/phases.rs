@@ -2,6 +2,13 @@
 //!
 //! Filled by `ours` and `pacemaker` from logs; the cluster's own share is the same three gaps for both.
 
+use std::time::Duration;
+
+use crate::fault::Fault;
+
+/// A running cluster. A call lets its owner fail after a pause, and returns when the cluster is whole again.
+pub(crate) type Contender<'a> = Box<dyn Fn(Fault, Duration) -> anyhow::Result<Failover> + 'a>;
+
 /// One failover; every time in seconds.
 #[derive(Debug, Clone)]
 pub(crate) struct Failover {
@@ -94,9 +101,8 @@ pub(crate) fn print(tables: &[(&str, Table)]) {
 }
 
 /// One line about one run.
-pub(crate) fn line(number: usize, from: usize, to: usize, run: &Failover) -> String {
-    let gaps = ROWS.map(|(_, value)| format!("{:.3}", value(run))).join(" ");
-    format!("  run {number}, node{from} -> node{to}: {gaps}")
+pub(crate) fn line(run: &Failover) -> String {
+    ROWS.map(|(_, value)| format!("{:.3}", value(run))).join(" ")
 }
 
 #[cfg(test)]

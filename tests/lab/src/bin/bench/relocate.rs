@@ -48,7 +48,7 @@ fn ours(name: &'static str, options: ClusterOptions, runs: usize) -> Result<Move
 }
 
 fn theirs(name: &'static str, layout: Layout, runs: usize) -> Result<Moves> {
-    let lab = pacemaker::boot_web(HOSTS, None, layout)?;
+    let lab = pacemaker::boot_web(HOSTS, None, layout, &[])?;
     let owner = pacemaker::settled(&lab, HOSTS, 1, &lab.poll_http(target()?, "/")?)?;
     observe(name, &lab, owner, runs, |to| pacemaker::relocate(&lab, layout, to))
 }
