@@ -72,13 +72,19 @@ impl Revision {
 impl Build {
     /// The debug programs that were built last.
     pub(crate) fn debug() -> Result<Self> {
-        Ok(Self {
-            programs: run::target().join("debug"),
-            architecture: run::output("dpkg", &["--print-architecture"])?.trim().to_owned(),
+        let architecture = run::output("dpkg", &["--print-architecture"])?.trim().to_owned();
+        Ok(Self { architecture, ..Self::unpackaged(run::target().join("debug")) })
+    }
+
+    /// Needs no dpkg.
+    pub(crate) fn unpackaged(programs: PathBuf) -> Self {
+        Self {
+            programs,
+            architecture: String::new(),
             revision: Revision::first(),
             maintainer: LOCAL_MAINTAINER.to_owned(),
             compression: Compression::None,
-        })
+        }
     }
 
     /// Builds the programs of all packages. `architecture`: that of this machine by default.

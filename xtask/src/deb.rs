@@ -206,8 +206,7 @@ fn pack(package: &Package, build: &Build, archives: &Path) -> Result<PathBuf> {
     }
     fs::create_dir_all(&tree)?;
     fs::set_permissions(&tree, fs::Permissions::from_mode(0o755))?;
-    install_files(package, &tree, &build.programs)?;
-    install_notices(package, &tree, build)?;
+    fill(package, &tree, build)?;
     if build.compression == Compression::None {
         strip(package, &tree)?;
     }
@@ -236,6 +235,12 @@ fn remove_older(archives: &Path, package: &str) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Puts all files of a package below `tree`.
+pub(crate) fn fill(package: &Package, tree: &Path, build: &Build) -> Result<()> {
+    install_files(package, tree, &build.programs)?;
+    install_notices(package, tree, build)
 }
 
 fn install_files(package: &Package, tree: &Path, programs: &Path) -> Result<()> {

@@ -14,6 +14,7 @@ mod demo;
 mod fuzz;
 mod gate;
 mod image;
+mod install;
 mod kernel;
 mod layers;
 #[path = "../../ricci/node/libraries.rs"]
@@ -118,6 +119,16 @@ enum Task {
         #[arg(long, conflicts_with = "debug", value_parser = ARCHITECTURES)]
         architecture: Option<String>,
     },
+    /// Install the files of a package on this machine, without a package manager (root).
+    Install {
+        #[command(flatten)]
+        part: install::Part,
+        /// Compile nothing, and take the programs from this folder, such as ~/.cargo/bin.
+        #[arg(long)]
+        programs: Option<std::path::PathBuf>,
+    },
+    /// Stop and remove what `install` has installed; data and cluster.conf stay (root).
+    Uninstall(install::Part),
     /// Add this commit to a folder for a web server: signed apt and dnf repositories, checksums, notes, the manual.
     Release(release::Options),
     /// Run a benchmark: `failover`, `relocate`, `detect`, `database`, `application`, `folder`, `commands`, `console`, `engine`.
@@ -164,6 +175,8 @@ fn run_task() -> Result<()> {
             let build = Build::compile(if debug { Profile::Dev } else { Profile::Dist }, architecture.as_deref())?;
             if rpm { rpm::everything(&build) } else { deb::everything(&build) }
         }
+        Task::Install { part, programs } => install::install(&part, programs.map(|folder| started_in.join(folder))),
+        Task::Uninstall(part) => install::uninstall(&part),
         Task::Release(options) => release::everything(&options, &started_in),
         Task::Bench { debug, what, arguments } => bench(debian, debug, &what, &arguments),
     }

@@ -183,6 +183,42 @@ fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
 }
 
 #[test]
+fn install_from_source_has_every_file_of_the_packages_and_uninstall_removes_them() {
+    // xtask looks for the source where it was compiled.
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
+    let options = LabOptions::hosts(1).bind(source, source).bind(built_programs().unwrap(), "/opt/built");
+    let lab = Lab::create(options).unwrap();
+    let sh = |script: &str| {
+        let done = lab.exec_within(SOON, Place::Host(1), &["sh", "-ec", script]).unwrap();
+        assert!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
+        done.stdout
+    };
+    let xtask = |words: &str| sh(&format!("TMPDIR=/var/tmp /opt/built/xtask {words}"));
+    let files = || sh("while read -r file; do test -d $file || stat -c '%N %a %U' $file || true; done </root/files");
+    sh("dpkg -L ricci luci | grep ^/ >/root/files");
+    let packaged = files();
+    assert!(packaged.contains("drbd@.service.d/ricci.conf"), "{packaged}");
+    xtask("install ricci --programs /opt/built 2>&1 | grep 'installed in another way'");
+    remove_product(&lab, 1);
+    let (without, of_fence_agents) = (files(), sh("cat /usr/sbin/fence_ack_manual"));
+
+    xtask("install ricci --programs /opt/built");
+    xtask("install luci --programs /opt/built");
+    let installed = files();
+    assert_eq!(Vec::from_iter(packaged.lines().filter(|file| !installed.contains(file))), [""; 0]);
+    sh("echo '# mine' >>/etc/pam.d/ricci");
+    xtask("install ricci --programs /opt/built");
+    sh("grep mine /etc/pam.d/ricci; id ricci; ccs --version");
+    let both = "curl -sk --noproxy '*' https://localhost:8084/ && curl -sk --noproxy '*' https://localhost:11111/";
+    wait_for("luci and ricci", SOON, || lab.sh_ok(Place::Host(1), both).ok()).unwrap();
+
+    xtask("uninstall ricci");
+    xtask("uninstall luci");
+    assert_eq!((files(), sh("cat /usr/sbin/fence_ack_manual")), (without, of_fence_agents));
+    sh("test -e /var/lib/luci/server.crt; test ! -e /usr/libexec/ricci; ! pidof luci ricci");
+}
+
+#[test]
 fn apt_upgrade_from_release_0_3_0_fences_nobody_and_loses_no_commit() -> anyhow::Result<()> {
     upgrade_with_apt("0402d2d9")
 }
