@@ -58,12 +58,12 @@ pub(super) fn build(stage: &Path, url: &str, key: &Key) -> Result<PathBuf> {
         let path = Path::new(&file);
         match path.extension().and_then(|ending| ending.to_str()) {
             Some("md") => {
-                pages.push((file.trim_end_matches(".md").to_owned(), fs::read_to_string(path)?.replace(ADDRESS, url)))
+                pages.push((file.trim_end_matches(".md").to_owned(), for_release(&fs::read_to_string(path)?, url)))
             }
             Some("8") => {
                 let name = path.file_stem().unwrap_or_default().display();
                 let html = run::output("mandoc", &["-Thtml", "-Ofragment", &file])?;
-                pages.push((format!("docs/man/{name}"), format!("# {name}(8)\n\n```{{raw}} html\n{html}```\n")));
+                pages.push((format!("docs/man/{name}"), format!("# {name}(8)\n\n{}", with_headings(&html))));
                 writeln!(manuals, "man/{name}")?;
             }
             // Only those that a document links to get into the site.
@@ -88,9 +88,38 @@ pub(super) fn build(stage: &Path, url: &str, key: &Key) -> Result<PathBuf> {
         &format!("html_title=luci and ricci {VERSION}"),
     ]);
     sphinx.args(SETTINGS.into_iter().flat_map(|setting| ["--define", setting]));
+    let scorer = run::root().join("xtask/src/release/search_scorer.js");
+    sphinx.args(["--define", &format!("html_search_scorer={}", scorer.display())]);
     run::command(sphinx.arg("--doctree-dir").args([&stage.join("doctrees"), &source, &site]))?;
     fs::copy(site.join("README.html"), site.join("index.html"))?;
     Ok(site)
+}
+
+/// A document tells the readers of the source to build the packages. A comment after that has the text for a release.
+fn for_release(document: &str, url: &str) -> String {
+    let mut parts = document.split("<!-- in the source -->\n");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        text += &part.split_once("<!-- in a release\n").map_or(part, |(_, rest)| rest).replacen("-->\n", "", 1);
+    }
+    text.replace(ADDRESS, url)
+}
+
+/// Turns the headings in the HTML of mandoc into Markdown, so that they get into the table of contents and the search.
+fn with_headings(html: &str) -> String {
+    let raw = |html: &str| format!("```{{raw}} html\n{}\n```\n", html.replace("</section>", "").trim());
+    let mut sections = html.split("<section class=");
+    // The first part is the running head, which only repeats the title.
+    sections.next();
+    let section = |section: &str| {
+        let level = if section.starts_with("\"Sh\"") { "##" } else { "###" };
+        let (heading, rest) = section.split_once("</a></h")?;
+        let id = heading.split_once(" id=\"")?.1.split('"').next()?;
+        let title = Vec::from_iter(heading.rsplit('>').next()?.split_whitespace()).join(" ");
+        let body = rest.split_once('>')?.1.split("</div>\n<table class=\"foot\"").next()?;
+        Some(format!("{level} {title}\n\n{}\n", raw(&format!("<span id=\"{id}\"></span>{body}"))))
+    };
+    sections.map(section).collect::<Option<String>>().unwrap_or_else(|| raw(html))
 }
 
 fn put(path: &Path, content: &[u8]) -> Result<()> {

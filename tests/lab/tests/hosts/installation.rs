@@ -139,19 +139,26 @@ fn refuse_forgeries(lab: &Lab, publisher: &Publisher) {
 fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
     let blocks = commands("README.md", "Install");
     assert_eq!(blocks, commands("README.zh-CN.md", "安装"));
-    let [on_every_node, on_one_node, on_console] = &blocks[..] else { panic!("{blocks:?}") };
+    let [build, node_from_file, node_from_release, on_one_node, luci_from_file, luci_from_release] = &blocks[..] else {
+        panic!("{blocks:?}")
+    };
+    // The packages of the debug build stand in for its result.
+    assert_eq!(build, &["cargo xtask package"]);
     let publisher = Publisher::new();
     publisher.release_build(1);
     let lab = Lab::create(LabOptions::hosts(3)).unwrap();
     let _server = publisher.serve(&lab);
     (1..=3).for_each(|host| remove_product(&lab, host));
-    type_all(&lab, 3, &on_every_node[..1]);
+    type_all(&lab, 3, &node_from_release[..1]);
     refuse_forgeries(&lab, &publisher);
 
     let began = Instant::now();
-    for host in [1, 2] {
-        type_all(&lab, host, on_every_node);
+    for (host, package) in [(1, "ricci"), (3, "luci")] {
+        let file = publisher.sh_ok(&format!("cd site; ls apt/pool/{package}_*.deb"));
+        type_all(&lab, host, &[format!("curl -fsSO {URL}/{file}")]);
     }
+    type_all(&lab, 1, node_from_file);
+    type_all(&lab, 2, node_from_release);
     let said = type_all(&lab, 1, on_one_node);
     let address = SERVICE_ADDRESS.parse().unwrap();
     let watch = lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
@@ -163,7 +170,8 @@ fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
     served_by(survivor, lab.power_off(owner).unwrap());
     println!("{said}from the first command to the recovered service: {} s", began.elapsed().as_secs());
 
-    let said = type_all(&lab, 3, on_console);
+    let said = type_all(&lab, 3, luci_from_file);
+    type_all(&lab, 3, luci_from_release);
     let link = said.lines().find(|line| line.starts_with("https://10.77.0.13:")).unwrap_or_else(|| panic!("{said}"));
     let page = lab.sh_ok(Place::Client, &format!("curl -fsSk --noproxy '*' '{}'", link.trim())).unwrap();
     assert!(page.contains("type=\"password\""), "{page}");
@@ -254,7 +262,7 @@ fn upgrade_with_apt(commit: &str) -> anyhow::Result<()> {
         db.explained(wait_for("the armed watchdogs", db.limit, armed))
     };
 
-    let add_repository = commands("README.md", "Install").remove(0).remove(0);
+    let add_repository = commands("README.md", "Install").remove(2).remove(0);
     for host in hosts {
         are_armed(host)?;
         type_all(lab, host, &[add_repository.clone(), "apt update".into(), "apt upgrade".into()]);
@@ -305,6 +313,12 @@ fn release_is_signed_reproducible_and_keeps_earlier_versions() {
 
     sh("grep '^rustls v.*: .*MIT' site/DEPENDENCIES.txt; grep '^### ' site/NOTES.txt");
     sh(&format!("grep -F {URL}/luci-ricci.sources site/manual/index.html"));
+    sh(
+        "cd site/manual; ! grep -E 'in a release|_\\*.deb|--&gt;' index.html README.zh-CN.html docs/operating/install.html",
+    );
+    sh(r##"grep 'class="reference internal" href="#exit-status"' site/manual/docs/man/ccs.html"##);
     // The index has the stems of words.
-    sh(r#"for stem in fenc restor compos; do grep -q "\"$stem\":" site/manual/searchindex.js || exit 1; done"#);
+    sh(
+        r#"for stem in fenc restor compos uninstal; do grep -q "\"$stem\":" site/manual/searchindex.js || exit 1; done"#,
+    );
 }
