@@ -132,9 +132,11 @@ impl Api {
         let get = |path: &str| self.send(format!("GET /api2/json/{path}"), &cookie, "");
         let (hosts, rights) = (get("nodes").await?, get("access/permissions").await.unwrap_or_default());
         let hosts = items(&hosts["data"]).filter(|host| host["status"] != "offline").map(|host| text(&host["node"]));
-        let (hosts, mut guests) = (Vec::from_iter(hosts), Vec::new());
+        let (hosts, mut guests, mut failure) = (Vec::from_iter(hosts), Vec::new(), None);
         for host in hosts {
-            let list = get(&format!("nodes/{}/{}", encode(&host), encode(kind))).await?;
+            let list = get(&format!("nodes/{}/{}", encode(&host), encode(kind))).await;
+            // A dead host can also be listed as online or unknown.
+            let list = list.map_err(|error| failure = Some(error)).unwrap_or_default();
             guests.extend(items(&list["data"]).map(|guest| {
                 let plug = text(&guest["vmid"]);
                 // A guest is listed if it has rights of its own or belongs to a pool.
@@ -143,7 +145,7 @@ impl Api {
                 Guest { plug, name: text(&guest["name"]), host: Some(host.clone()), missing_right }
             }));
         }
-        visible(guests, user, "VM.Audit, VM.PowerMgmt")
+        visible(guests, user, "VM.Audit, VM.PowerMgmt").map_err(|error| failure.unwrap_or(error))
     }
 
     async fn vmware(&self, user: &str, password: &str, root: &str) -> Result<Vec<Guest>, Sentence> {

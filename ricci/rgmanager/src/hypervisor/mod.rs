@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use management::setup::guests::Guest;
 use shared::agents::fence_arguments::PROXMOX;
 use shared::conf::model::{Conf, FenceInstance};
 use shared::conf::watchdog::parse_switch;
@@ -22,6 +23,8 @@ use crate::fence::FenceAgents;
 const HOSTS_EVERY: Duration = Duration::from_secs(5 * 60);
 /// Failed logins can lock an account.
 const AFTER_FAILURE: Duration = Duration::from_secs(3600);
+/// The API may start later than the guests.
+const AFTER_SILENCE: Duration = Duration::from_secs(30);
 
 fn is_on(device: &FenceInstance, switch: &str) -> bool {
     device.argument(switch).and_then(parse_switch) == Some(true)
@@ -45,7 +48,17 @@ fn endpoint(device: &FenceInstance) -> Option<(&str, u16)> {
     Some((device.argument("ip")?.trim_matches(['[', ']']), port))
 }
 
-/// Reports the host of each guest until the driver ends.
+/// The guests on the hosts that respond; empty after a failure.
+async fn list(agents: &FenceAgents, device: &FenceInstance) -> Vec<Guest> {
+    let arguments = agents.resolve(device.arguments.clone()).await.unwrap_or_default().arguments;
+    Box::pin(guests(&FenceInstance { arguments, ..device.clone() })).await.and_then(Result::ok).unwrap_or_default()
+}
+
+fn host_of(device: &FenceInstance, list: &[Guest]) -> Option<String> {
+    list.iter().find(|guest| Some(guest.plug.as_str()) == device.argument("plug"))?.host.clone()
+}
+
+/// Reports the last known host of each guest until the driver ends.
 pub(crate) async fn watch_hosts(
     agents: FenceAgents,
     mut confs: watch::Receiver<Option<Arc<Conf>>>,
@@ -55,22 +68,30 @@ pub(crate) async fn watch_hosts(
         let nodes = conf.iter().flat_map(|conf| &conf.nodes);
         nodes.filter_map(|node| Some((node.id, (*node.hypervisors().first()?).clone()))).collect()
     };
+    let mut hosts = BTreeMap::new();
     loop {
         let devices = devices_of(&confs.borrow());
-        let (mut lists, mut hosts) = (BTreeMap::new(), BTreeMap::new());
+        let (mut lists, mut pause) = (BTreeMap::new(), Duration::ZERO);
         for (node, device) in &devices {
             if !lists.contains_key(&device.device) {
-                let arguments = agents.resolve(device.arguments.clone()).await.unwrap_or_default().arguments;
-                let list = guests(&FenceInstance { arguments, ..device.clone() }).await;
-                lists.insert(device.device.clone(), list.and_then(Result::ok).unwrap_or_default());
+                let found = list(&agents, device).await;
+                pause = pause.max(if !found.is_empty() {
+                    HOSTS_EVERY
+                } else if uses_tls(device) && power::is_unreachable(&agents, device).await != Some(false) {
+                    AFTER_SILENCE
+                } else {
+                    AFTER_FAILURE
+                });
+                lists.insert(device.device.clone(), found);
             }
-            let own = lists[&device.device].iter().find(|guest| Some(guest.plug.as_str()) == device.argument("plug"));
-            hosts.extend(own.and_then(|guest| Some((*node, guest.host.clone()?))));
+            hosts.extend(host_of(device, &lists[&device.device]).map(|host| (*node, host)));
         }
-        let pause = if lists.values().any(Vec::is_empty) { AFTER_FAILURE } else { HOSTS_EVERY };
-        report(hosts);
-        if let Ok(Err(_)) = tokio::time::timeout(pause, confs.wait_for(|conf| devices_of(conf) != devices)).await {
-            return;
+        report(hosts.clone());
+        let pause = if devices.is_empty() { HOSTS_EVERY } else { pause };
+        match tokio::time::timeout(pause, confs.wait_for(|conf| devices_of(conf) != devices)).await {
+            Ok(Ok(_)) => hosts.clear(),
+            Ok(Err(_)) => return,
+            Err(_) => {}
         }
     }
 }

@@ -27,9 +27,10 @@ async fn query(agents: &FenceAgents, device: &FenceInstance) -> GuestPower {
         Some(0) => return GuestPower::On,
         Some(2) => true,
         // The login has worked. The agent has no list exactly if a host of the Proxmox cluster does not respond;
-        // otherwise a right is missing, or the guest is not where cluster.conf says.
+        // otherwise a right is missing, or the guest is not where cluster.conf says. The dead host may be another one.
         Some(_) if device.agent == PROXMOX && output.contains("plug status") => {
             run(agents, device, FenceAction::List).await.1.contains("list option is not working")
+                && super::host_of(device, &super::list(agents, device).await).is_none()
         }
         _ if super::endpoint(device).is_none() => SILENCE.iter().any(|words| output.contains(words)),
         _ => is_unreachable(agents, device).await.unwrap_or(false),
@@ -45,7 +46,7 @@ async fn run(agents: &FenceAgents, device: &FenceInstance, action: FenceAction) 
 }
 
 /// `None` if the address of the device is unknown.
-async fn is_unreachable(agents: &FenceAgents, device: &FenceInstance) -> Option<bool> {
+pub(super) async fn is_unreachable(agents: &FenceAgents, device: &FenceInstance) -> Option<bool> {
     let arguments = agents.resolve(device.arguments.clone()).await.ok()?.arguments;
     let device = FenceInstance { arguments, ..device.clone() };
     let addresses: Vec<_> = timeout(CONNECT_LIMIT, lookup_host(super::endpoint(&device)?)).await.ok()?.ok()?.collect();

@@ -2,10 +2,12 @@
 
 usage: hypervisor_mock.py ADDRESS GUESTS BMC_USER BMC_PASSWORD
 
-Guest 10N is the lab's nodeN on the host hostN, and is switched by its BMC. Files in the current folder:
+Guest 10N is the lab's nodeN on the host hostN, and is switched by its BMC. host9 has no guest.
+Files in the current folder:
   password     the password of every user
   locked-N     the task that would switch nodeN fails after its request has succeeded
   dead-hostN   requests that Proxmox forwards to this host fail
+  stalled-N    the status of nodeN fails, as when its QEMU does not respond
   one-host     all guests are on host1
   audit-only   the user lacks VM.PowerMgmt
 """
@@ -76,7 +78,7 @@ def proxmox(path, headers, form):
             )
             return 200, {f"/vms/{100 + guest}": rights for guest in GUESTS}
         case ["nodes"]:
-            hosts = [f"host{guest}" for guest in GUESTS]
+            hosts = [f"host{guest}" for guest in (*GUESTS, 9)]
             return 200, [
                 {"node": it, "status": "offline" if exists(f"dead-{it}") else "online"}
                 for it in hosts
@@ -91,6 +93,8 @@ def proxmox(path, headers, form):
         case ["nodes", host, "qemu", vmid, "status", verb] if vmid in [
             str(100 + it) for it in guests_on(host)
         ]:
+            if exists(f"stalled-{int(vmid) - 100}"):
+                return 500, None
             if verb == "current":
                 return 200, {
                     "status": "running" if is_on(int(vmid) - 100) else "stopped"
