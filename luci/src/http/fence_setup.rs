@@ -15,12 +15,13 @@ use serde::Deserialize;
 use shared::agents::sbd;
 use shared::conf::edit::{Attributes, Edit};
 use shared::conf::model::{Conf, Node};
+use shared::conf::secret::MASK;
 use shared::conf::watchdog;
 use shared::sentence;
-use views::fence_devices::setup::{BoardRow, FenceSetupPage, login_fields, options_of};
+use views::fence_devices::setup::{BoardRow, FenceSetupPage, TEST, login_fields, options_of};
 use views::form_errors::FormErrors;
 
-use super::conf::{frame, known};
+use super::conf::{WorkingConf, frame, known};
 use super::error::PageError;
 use super::fenced_nodes::{self, has_no_device};
 use super::forms::Fields;
@@ -85,8 +86,11 @@ async fn page(
         read => read,
     };
     let (places, lists_guests) = plugs.as_ref().map(|it| (it.places(), it.lists_guests())).unwrap_or_default();
-    let (agent, [login, options]) =
+    let (agent, [mut login, options]) =
         plugs.map_or_else(|| (text("agent"), login_fields(text)), |it| (it.agent, [it.login, it.options]));
+    for field in login.iter_mut().filter(|field| field.is_secret() && !text(&field.id()).is_empty()) {
+        MASK.clone_into(&mut field.value);
+    }
     let problems = hardware.values().filter_map(|it| it.watchdog_problem.clone());
     let watchdog_problems = problems.map(|[cause, remedy]| (cause.into(), remedy.into())).collect();
     let installed =
@@ -179,14 +183,34 @@ fn edits(current: &Current, fields: &Fields, devices: &[PowerDevice]) -> Result<
     Ok(fencing::edits(&current.loaded.document, devices, watchdog.as_ref()))
 }
 
-pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
-    let conf = known(&app, &who, &cluster.name).await?.conf;
+/// Errors of the configuration are left to the change itself.
+async fn test_first(app: &App, working: &WorkingConf, devices: &[PowerDevice]) -> Result<(), AppError> {
+    let edits = fencing::edits(&working.document, devices, None);
+    let Ok(mut planned) = procedures::check_edits(&working.document.print(), &edits) else { return Ok(()) };
+    let new = names(&working.conf);
+    planned.nodes.retain(|node| new.contains(&node.name));
+    let problem = app.first_device_problem(&working.cluster, &planned.nodes).await;
+    problem.map_or(Ok(()), |text| Err(AppError::field(TEST, text)))
+}
+
+pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who, mut fields }: Posted) -> Page {
+    let working = known(&app, &who, &cluster.name).await?;
+    let conf = &working.conf;
     let choice = Choice { nodes: fields.text("nodes").to_owned(), agent: fields.text("agent").to_owned() };
     let mut plugs =
-        PlugForm::new(&app, &cluster, (choice.row().unwrap_or(&PLATFORMS[0]), &choice.agent), names(&conf)).await?;
+        PlugForm::new(&app, &cluster, (choice.row().unwrap_or(&PLATFORMS[0]), &choice.agent), names(conf)).await?;
+    let [of_boards, _] = login_fields(|_| String::new());
+    let login = plugs.as_ref().map_or(&of_boards, |form| &form.login);
+    let secrets = Vec::from_iter(login.iter().filter(|field| field.is_secret()).map(|field| field.id()));
+    let key = |id: &str| format!("{} {} {id}", cluster.name, choice.row().map_or("", |row| row.key));
+    for id in &secrets {
+        let typed = Some(fields.raw(id)).filter(|typed| !typed.is_empty() || !fields.checked("kept"));
+        let secret = app.keep_form_secret(&who, &key(id), typed);
+        fields.set(id, secret);
+    }
     let devices = match &mut plugs {
         Some(form) => Box::pin(form.read(&app, &cluster, &fields)).await.transpose(),
-        None => Some(boards(&conf, &fields)),
+        None => Some(boards(conf, &fields)),
     };
     let shown = (&choice, Some(&fields), plugs);
     let Some(devices) = devices else {
@@ -194,11 +218,17 @@ pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who,
     };
     let result = async {
         let devices = devices?;
-        let nodes: Vec<String> = unfenced(&conf).map(|node| node.name.to_string()).collect();
+        if !fields.checked("untested") {
+            Box::pin(test_first(&app, &working, &devices)).await?;
+        }
+        let nodes: Vec<String> = unfenced(conf).map(|node| node.name.to_string()).collect();
         let message = sentence!("fencing of {nodes} set up", nodes = nodes.join(", "));
         let done = app
             .change_conf(&who, &cluster, fields.base()?, &message, |current| edits(current, &fields, &devices))
             .await?;
+        for id in &secrets {
+            app.keep_form_secret(&who, &key(id), Some(""));
+        }
         // With services, a power cycle needs its own confirmation.
         let depth =
             if fields.checked("power") && conf.services.is_empty() { Depth::EveryMethod } else { Depth::Checks };

@@ -1227,6 +1227,9 @@ async fn test_fence(State(server): State<Server>, Json(test): Json<FenceTest>) -
         FenceTestAction::List => (0, "1,first\n2,second\n"),
         FenceTestAction::ValidateAll => (0, ""),
         _ if test.agent == "fence_ipmilan" && plug.is_empty() => (0, "Status: ON"),
+        _ if ["fence_pve", "fence_plug"].contains(&test.agent.as_str()) && plug.parse::<u8>().is_ok() => {
+            (0, "Status: ON")
+        }
         _ if ["1", "2"].contains(&plug.as_str()) => (0, "Status: ON"),
         _ => (1, "Failed: no such plug"),
     };

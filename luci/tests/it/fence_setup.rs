@@ -55,6 +55,21 @@ async fn one_form_fences_all_nodes_and_one_task_power_cycles_them_in_turn() {
 }
 
 #[tokio::test]
+async fn rejected_login_is_named_and_saved_only_on_request() {
+    let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
+    stage.fake.change(|world| world.fence_error = Some("Failed: Unable to obtain correct plug status".into()));
+    let refused = stage.browser.submit(FORM, FORM, &filled("bmc3", &[])).await;
+    assert!(refused.text().contains("rejects the login of fencer"), "{}", refused.text());
+    assert!(refused.body.contains("value=\"bmc3\"") && refused.body.contains("save-anyway"));
+    assert!(!refused.body.contains("sesame") && !stage.conf("node1").contains("bmc-"));
+
+    let mut again = filled("bmc3", &[("kept", "1"), ("untested", "1")]);
+    again.retain(|(name, _)| *name != "a-password");
+    stage.done(FORM, FORM, &again).await;
+    assert!(stage.conf("node1").contains("bmc-node3"));
+}
+
+#[tokio::test]
 async fn watchdog_comes_behind_the_boards() {
     let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
     stage.done(FORM, FORM, &filled("bmc3", &[("watchdog", "on")])).await;

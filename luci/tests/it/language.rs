@@ -339,6 +339,7 @@ fn is_sentence(text: &str) -> bool {
 
 /// Sentences in luci's code that no page shows verbatim.
 const NOT_SHOWN: &[&str] = &[
+    "plug status",
     // The command in the engine's advice, and its replacement.
     "run: fence_ack_manual {name}",
     "confirm it.",

@@ -64,8 +64,9 @@ fn unclaimed(step: Step) -> Terms {
 
 impl CreateCluster {
     /// Queries the fence devices of a planned configuration, each from another node. No cluster needs to run.
-    pub async fn fencing_problems(&self, cluster: &dyn Cluster, conf: &Conf) -> Vec<Text> {
-        Nodes { cluster, all: &self.nodes }.fencing_problems(conf).await
+    /// Returns the problems, and the time of the slowest query.
+    pub async fn query_devices(&self, cluster: &dyn Cluster, conf: &Conf) -> (Vec<Text>, Duration) {
+        Nodes { cluster, all: &self.nodes }.query_devices(conf).await
     }
 }
 

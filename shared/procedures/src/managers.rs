@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use imports::take_over::{TakeOverFacts, TakeOverStep, devices_to_query, has_all_members, silent_device};
-use management::judgement::health::{telling_line, with_login_advice};
-use management::wire::api::{CheckConf, FenceTest, FenceTestAction};
+use management::wire::api::CheckConf;
 use shared::conf::load;
-use shared::conf::model::{Conf, FenceInstance};
+use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence::Text;
 use shared::status::ClusterStatus;
@@ -16,6 +15,7 @@ use shared::status::ClusterStatus;
 use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::fence_test::unsaved::{power_problem, query_power};
 
 /// Allows for the probes of many resources.
 const FORMING_LIMIT: Duration = Duration::from_secs(300);
@@ -65,24 +65,25 @@ impl Nodes<'_> {
 
     /// The nodes that no other node could fence now.
     pub(crate) async fn fencing_problems(&self, conf: &Conf) -> Vec<Text> {
-        let mut problems = Vec::new();
+        self.query_devices(conf).await.0
+    }
+
+    /// Those problems, and the time of the slowest query.
+    pub(crate) async fn query_devices(&self, conf: &Conf) -> (Vec<Text>, Duration) {
+        let (mut problems, mut slowest_ms) = (Vec::new(), 0);
         for node in &conf.nodes {
             let Some(other) = self.all.iter().find(|other| **other != node.name) else { continue };
             for device in devices_to_query(node).map_err(|problem| problems.push(problem)).unwrap_or_default() {
-                problems.extend(self.query(other, device).await.map(|why| silent_device(device, &node.name, why)));
+                match query_power(self.cluster, other, device).await {
+                    Ok(tested) => {
+                        slowest_ms = tested.duration_ms.max(slowest_ms);
+                        problems.extend(power_problem(device, &node.name, &tested));
+                    }
+                    Err(error) => problems.push(silent_device(device, &node.name, error.text())),
+                }
             }
         }
-        problems
-    }
-
-    /// `None` if the device reports that its node is on.
-    async fn query(&self, from: &NodeName, device: &FenceInstance) -> Option<Text> {
-        let (agent, arguments) = (device.agent.clone(), device.query_arguments());
-        let test = FenceTest { agent, arguments, action: FenceTestAction::Status };
-        match self.cluster.call(from, calls::TEST_FENCE, &test).await {
-            Ok(tested) => (!tested.succeeded).then(|| with_login_advice(telling_line(&tested.output).into())),
-            Err(error) => Some(error.text()),
-        }
+        (problems, Duration::from_millis(slowest_ms))
     }
 
     /// Waits until all nodes are members and `is_done`; `None` after the limit. luci does not watch the cluster yet, so

@@ -1,20 +1,57 @@
 //! What the nodes have that can fence them.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use management::setup::guests::{GuestList, GuestQuery};
 use management::wire::api::FenceHardware;
+use procedures::Cluster as _;
+use procedures::fence_test::unsaved::{STATUS_OFF, power_problem, query_power};
+use shared::conf::model::Node;
 use shared::ids::NodeName;
+use shared::sentence::Text;
 
-use super::{App, AppError};
+use super::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 
 /// The form must also open while a node or its board does not respond.
 const WAIT: Duration = Duration::from_secs(4);
+/// A form waits for the queries. The task that follows tests the remaining devices.
+const QUERIES_WAIT: Duration = Duration::from_secs(20);
 
 impl App {
+    /// Queries the planned devices of these nodes, each from another member. Stops at the first problem, because wrong
+    /// logins can lock an account.
+    pub async fn first_device_problem(&self, cluster: &Cluster, nodes: &[Node]) -> Option<Text> {
+        let (reach, begun) = (self.reach(cluster), Instant::now());
+        let (view, testers) = (reach.view().await, reach.nodes().await.ok()?);
+        for node in nodes {
+            let Some(device) = node.methods.first().and_then(|method| method.devices.first()) else { continue };
+            for tester in &testers {
+                if *tester == node.name || !view.is_member(tester) || begun.elapsed() > QUERIES_WAIT {
+                    continue;
+                }
+                match query_power(&reach, tester, device).await {
+                    Ok(tested) if tested.succeeded => break,
+                    Ok(tested) if tested.code == Some(STATUS_OFF) && !view.is_member(&node.name) => break,
+                    Ok(tested) => return power_problem(device, &node.name, &tested),
+                    Err(error) if error.code().is_some() => return Some(error.text()),
+                    Err(_) => {}
+                }
+            }
+        }
+        None
+    }
+
+    /// Keeps a secret of a form for ten minutes, because no page may contain it. `None` returns the kept one instead.
+    pub fn keep_form_secret(&self, who: &Who, field: &str, typed: Option<&str>) -> String {
+        let key = format!("{} {} {field}", who.name, who.csrf());
+        let secret = typed.map(str::to_owned).or_else(|| self.pending.secret(&key)).unwrap_or_default();
+        self.pending.put_secret(&key, &secret);
+        secret
+    }
+
     /// The guests of a hypervisor, from the first node that can query it.
     pub async fn guests(&self, cluster: &Cluster, query: &GuestQuery) -> Result<GuestList, AppError> {
         let mut said = String::new();

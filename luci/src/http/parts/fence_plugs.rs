@@ -8,11 +8,12 @@ use backend::repo::clusters::Cluster;
 use management::setup::fencing::PowerDevice;
 use management::setup::guests::{GuestList, GuestQuery};
 use management::setup::platforms::{NodePlatform, PlatformRow, PowerAgent, VMWARE, add_defaults};
+use procedures::fence_test::unsaved::swapped_guest;
 use shared::agents::fence_targets::fence_target;
 use shared::agents::metadata::AgentClass;
 use shared::conf::edit::Attributes;
 use shared::ids::NodeName;
-use views::fence_devices::setup::{agent_fields, hypervisor_fields};
+use views::fence_devices::setup::{TEST, agent_fields, hypervisor_fields};
 use views::fields::{Field, Widget};
 
 use crate::http::forms::Fields;
@@ -120,14 +121,17 @@ impl PlugForm {
             self.lists = self.nodes.iter().filter_map(|node| lists.remove(node)).collect();
             self.offer_guests();
         }
-        // Guests that were typed are saved without a list; the test that follows queries them.
+        // Guests that were typed need no list; the test queries them.
         let problem = self.lists.iter().find_map(|list| list.problem.clone()).filter(|_| !is_chosen);
         let rights = self
             .lists
             .iter()
             .zip(&self.plugs)
             .filter_map(|(list, plug)| Some(FieldError::new(plug.id(), list.missing_right(&plug.value)?)));
-        let fields = Vec::from_iter(problem.map(|problem| FieldError::new("form", problem)).into_iter().chain(rights));
+        let chosen = self.lists.iter().zip(&self.nodes).zip(&self.plugs).filter(|_| !sent.checked("untested"));
+        let swapped = chosen.filter_map(|((list, node), plug)| swapped_guest(list, &self.nodes, node, &plug.value));
+        let wrong = rights.chain(swapped.map(|text| FieldError::new(TEST, text)));
+        let fields = Vec::from_iter(problem.map(|problem| FieldError::new("form", problem)).into_iter().chain(wrong));
         if fields.is_empty() { Ok(is_chosen.then_some(devices)) } else { Err(AppError::Invalid { fields }) }
     }
 

@@ -14,6 +14,9 @@ use crate::form_errors::FormErrors;
 use crate::head::HeadPanel;
 use crate::schema_form::{Drawing, language_of_agents};
 
+/// The field of the errors despite which the form can be saved.
+pub const TEST: &str = "test";
+
 const REDFISH: &str = "fence_redfish";
 
 const IPMI_OPTIONS: &[&str] = &["cipher", "privlvl"];
@@ -109,6 +112,14 @@ pub struct FenceSetupPage {
 impl FenceSetupPage {
     fn platforms(&self) -> &'static [PlatformRow] {
         &PLATFORMS
+    }
+
+    fn has_failed_test(&self) -> bool {
+        self.errors.0.iter().any(|(name, _)| name == TEST)
+    }
+
+    fn keeps_secret(&self) -> bool {
+        self.login.iter().any(Field::has_secret)
     }
 
     fn has_guests(&self) -> bool {

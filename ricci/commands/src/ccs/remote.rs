@@ -89,7 +89,7 @@ impl Remote {
         let request = match (&credentials.token, &credentials.password) {
             (Some(token), _) => PairRequest::Token { token: token.clone(), label },
             (None, Some(password)) => PairRequest::Password { password: password.clone(), label },
-            (None, None) => PairRequest::Password { password: ask_password(&self.host)?, label },
+            (None, None) => PairRequest::Password { password: ask_password_of("ricci@", &self.host)?, label },
         };
         match self.call(calls::PAIR, &request) {
             Ok(_) => Ok(()),
@@ -203,10 +203,14 @@ pub(super) fn address(host: &str) -> String {
 
 /// Reads the password from a terminal without echo, or from a pipe.
 pub(super) fn ask_password(host: &str) -> Result<String, Fault> {
+    ask_password_of("", host)
+}
+
+fn ask_password_of(user: &str, host: &str) -> Result<String, Fault> {
     let stdin = std::io::stdin();
     let answer = if stdin.is_terminal() {
         // Without stderr there is no prompt, and an empty line does not count as a password.
-        let _ = write!(std::io::stderr(), "{host} password: ");
+        let _ = write!(std::io::stderr(), "{user}{host} password: ");
         let shown = rustix::termios::tcgetattr(&stdin).ok();
         if let Some(mut hidden) = shown.clone() {
             hidden.local_modes.remove(rustix::termios::LocalModes::ECHO);

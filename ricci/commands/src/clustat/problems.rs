@@ -1,9 +1,11 @@
 //! `clustat --problems`: the problems in the status, as the console lists them. The console also has the results of its
 //! checks and fencing tests. `--ready` adds the answers for each service.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use management::judgement::health::{Answer, Health, Kind, Observation, Problem, Readiness, Records, Severity, health};
+use shared::agents::fence_names::is_same_argument;
 use shared::socket::{Ask, Reply};
 use shared::status::ClusterStatus;
 
@@ -80,7 +82,20 @@ fn read() -> Result<(Health, ClusterStatus), String> {
     if let Some(gap) = facts.gap {
         return Err(gap);
     }
-    Ok((health(&Observation::Live(&facts.status), &[], &Records::default(), clock::now()), facts.status))
+    let records =
+        Records { device_addresses: device_addresses(&facts.status).unwrap_or_default(), ..Records::default() };
+    Ok((health(&Observation::Live(&facts.status), &[], &records, clock::now()), facts.status))
+}
+
+/// Read only after an attempt to fence a node.
+fn device_addresses(status: &ClusterStatus) -> Option<BTreeMap<String, String>> {
+    status.nodes.iter().find_map(|node| node.fencing.as_ref()?.last.as_ref())?;
+    let Reply::Conf { text, .. } = ask_once(&Ask::Conf, super::LIMIT).ok()? else { return None };
+    let conf = shared::conf::load_view(&text)?;
+    let addresses = conf.fence_devices.into_iter().filter_map(|device| {
+        Some((device.name, device.attributes.into_iter().find(|(name, _)| is_same_argument(name, "ip"))?.1))
+    });
+    Some(addresses.collect())
 }
 
 fn render(health: &Health, zone: Zone, json: bool) -> Result<String, String> {

@@ -4,6 +4,7 @@
 
 mod checks;
 mod power_cycle;
+pub mod unsaved;
 mod watchdog;
 
 use calls::claims::Claim;

@@ -7,6 +7,7 @@ mod everyday;
 mod fencing;
 mod fencing_xvm;
 mod first_service;
+mod guests;
 mod maintenance;
 mod monitoring;
 mod observers;

@@ -93,6 +93,15 @@ fn watchdog_counts_for_a_dead_host_and_not_after_a_refused_login() {
 }
 
 #[test]
+fn watchdog_of_a_stalled_guest_does_not_count_because_another_host_is_dead() {
+    let fresh = guests_with_watchdogs("");
+    on_hypervisor(&fresh, "touch dead-host9 stalled-1");
+    pause_owner(&fresh, "its hypervisor refused the query");
+    on_hypervisor(&fresh, "rm stalled-1");
+    fresh.wait_served(|host| host != 1);
+}
+
+#[test]
 fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     let (fresh, login) = guests(2);
     let setup = |options: &str| fresh.setup(&format!("agent=fence_pve {login} {options}"));
@@ -100,6 +109,7 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     fresh.refuses(1, &setup("ssl_insecure=1").replace(PASSWORD, "wrong"), "rejects the login");
     fresh.refuses(1, &setup("ssl_insecure=1"), "by their names: plug=101,102");
     fresh.refuses(1, &setup("ssl_insecure=1 plug=101,109"), "101 (node1, host1), 102 (node2, host2)");
+    fresh.refuses(1, &setup("ssl_insecure=1 plug=102,101"), "guest 102 has the name of node2");
     on_hypervisor(&fresh, "touch audit-only one-host");
     fresh.refuses(1, &setup("ssl_insecure=1 plug=101,102"), "VM.PowerMgmt");
     on_hypervisor(&fresh, "rm audit-only");
@@ -108,6 +118,12 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     fresh.add_web();
     fresh.shows(2, "clustat --survival", "If the host of node1, node2 fails, web stays down");
     fresh.sh(1, "ccs -h node1 --runfencetest node2");
+
+    // The API starts later than a node.
+    fresh.sh(2, "ip route add unreachable 10.78.0.13 && systemctl restart rgmanager");
+    fresh.shows(2, "clustat --survival", "If the host of node1 fails");
+    fresh.sh(2, "ip route del unreachable 10.78.0.13");
+    fresh.shows(2, "clustat --survival", "If the host of node1, node2 fails");
 
     // As an earlier release may have left it.
     let edit = |script: &str| {
@@ -118,7 +134,10 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     edit(r#"s/ssl_insecure="0"/ssl_insecure="1"/"#);
     fresh.shows(1, "clustat --problems | grep -q ssl_insecure || echo solved", "solved");
 
+    on_hypervisor(&fresh, "echo changed > password");
     fresh.lab.power_off(1).unwrap();
+    fresh.shows(2, "clustat --problems", "power at 10.78.0.13 does not answer, or rejects the login");
+    on_hypervisor(&fresh, &format!("echo {PASSWORD} > password"));
     fresh.wait_served(|host| host == 2);
 }
 
@@ -174,7 +193,7 @@ fn ipmitool() -> String {
 /// Installs sushy-tools once, and returns its folder.
 fn sushy_tools() -> std::path::PathBuf {
     let script = "test -d sushy/sushy_tools || { /usr/bin/python3 -m venv sushy-pip && \
-        sushy-pip/bin/pip install --quiet --target sushy sushy-tools==2.2.0; }";
+        sushy-pip/bin/pip install --quiet --upgrade --target sushy-new sushy-tools==2.2.0 && mv sushy-new sushy; }";
     let folder = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
     std::fs::create_dir_all(folder).unwrap();
     assert!(std::process::Command::new("sh").args(["-c", script]).current_dir(folder).status().unwrap().success());

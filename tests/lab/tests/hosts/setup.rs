@@ -14,13 +14,24 @@ fn setup_reviews_first_and_adds_only_what_is_missing() {
         let said = done.stdout + &done.stderr;
         assert!(done.code == code && expected.iter().all(|text| said.contains(text)), "{words}: {}\n{said}", done.code);
     };
+    setup("prod nodes=node1", 1, &["run on node1: passwd ricci"]);
     for host in [1, 2] {
         sh(host, "echo ricci:westos | chpasswd");
     }
     let pair = "prod nodes=node1,node2";
     let boards = format!("agent=fence_ipmilan ip={},{} cipher=3 username={BMC_USER}", bmc_address(1), bmc_address(2));
     let fenced = format!("{pair} {boards} password={BMC_PASSWORD}");
-    setup(&format!("{pair} {boards} password=wrong"), 1, &["bmc-node1 of node1", "bmc-node2 of node2"]);
+    setup(
+        &format!("{pair} {boards} password=wrong"),
+        1,
+        &["bmc-node1 of node1", "bmc-node2 of node2", "rejects the login of admin"],
+    );
+    // These boards do not list their cipher suites.
+    setup(
+        &fenced.replace("cipher=3", "power_timeout=50 --dry-run"),
+        0,
+        &["s for one query", "Try cipher=", "Only a power cycle"],
+    );
     setup(&format!("{pair} watchdog=1"), 1, &["nothing was changed", "add witness=HOST"]);
     setup("prod nodes=node1,node1-r1", 1, &["node1 and node1-r1 are the same machine"]);
     setup(&format!("{fenced} --dry-run"), 0, &["- create the cluster prod", "- fence node2 with fence_ipmilan at"]);

@@ -1,4 +1,4 @@
-//! Logins that wait for their second factor, and secrets that wait for their first code.
+//! Logins that wait for their second factor, and secrets that wait for their first code or for the rest of their form.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};

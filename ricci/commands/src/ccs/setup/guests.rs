@@ -2,7 +2,9 @@
 
 use management::setup::fencing::PowerDevice;
 use management::setup::guests::{Guest, GuestList, GuestQuery};
+use procedures::fence_test::unsaved::swapped_guest;
 use shared::agents::fence_targets::switches_guests;
+use shared::ids::NodeName;
 
 use crate::ccs::fault::Fault;
 use crate::ccs::remote::Remote;
@@ -29,6 +31,13 @@ impl<'a> Guests<'a> {
         let proposal = named.map(|plugs| format!("; by their names: plug={}", plugs.join(","))).unwrap_or_default();
         let first = format!("plug= needs the guest of each node, in their order{proposal}");
         Err(Fault::usage(self.explain(vec![first]).join("\n")))
+    }
+
+    /// The guests that have the name of another node.
+    pub(super) fn swapped(&self, all: &[NodeName]) -> Vec<String> {
+        let nodes = self.0.iter().flat_map(|(device, list)| device.nodes.iter().map(move |node| (node, list)));
+        let found = nodes.filter_map(|((node, own), list)| swapped_guest(list, all, node, own.get("plug")?));
+        found.map(|text| format!("{text}; give plug= the order of nodes=, or add -i if it is right")).collect()
     }
 
     /// Adds the causes of failed queries, and the missing rights, which no query reveals.

@@ -20,7 +20,7 @@ use super::remote::{Remote, ask_password};
 use super::run::{block_on, start};
 use super::target::{Target, Terms, put_to_host};
 use super::{edit, witness, wording};
-use crate::console::print;
+use crate::console::{complain, print};
 
 pub(super) fn run(options: &Options) -> Result<String, Fault> {
     if options.host.is_some() || options.file.is_some() || options.sync || options.activate || options.backup {
@@ -44,11 +44,18 @@ pub(super) fn run(options: &Options) -> Result<String, Fault> {
     let review = Review::of(options, &wanted)?;
     let changes = review.changes(&wanted);
     print(if changes.is_empty() { "No change.\n" } else { &changes });
+    review.warning.iter().for_each(|warning| complain(&format!("Warning: {warning}")));
     if options.dry_run {
+        if !wanted.devices.is_empty() {
+            print("Only a power cycle (--runfencetest) proves that each address and plug belongs to its node.\n");
+        }
         return Ok("The nodes are ready. Nothing was changed.\n".to_owned());
     }
-    carry_out(options, &wanted, &review)
-        .map_err(|fault| Fault::new(format!("{}\nTo finish the setup, repeat this command.", fault.text)))?;
+    carry_out(options, &wanted, &review).map_err(|fault| {
+        // A retry would finish only one part of the setup.
+        let lines = Vec::from_iter(fault.text.lines().filter(|line| !line.contains(" --retry ")));
+        Fault::new(format!("{}\nTo finish the setup, repeat this command.", lines.join("\n")))
+    })?;
     summary(&review)
 }
 

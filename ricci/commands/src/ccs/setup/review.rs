@@ -33,6 +33,7 @@ pub(super) struct Review {
     pub(super) witness: Option<String>,
     /// What the nodes seem to be.
     pub(super) proposal: Option<&'static PlatformRow>,
+    pub(super) warning: Option<String>,
     changes_fencing: bool,
 }
 
@@ -66,12 +67,17 @@ impl Review {
                 machines.push(hardware);
             }
         }
+        let mut warning = None;
         if !wanted.devices.is_empty() {
             let guests = Guests::list(&nodes.host, &wanted.devices);
             guests.require_plugs()?;
+            if !options.ignore {
+                refuse(guests.swapped(&wanted.nodes))?;
+            }
             let creation = CreateCluster { nodes: wanted.nodes.clone() };
-            let problems = block_on(async { Ok(creation.fencing_problems(&nodes, &planned).await) })?;
+            let (problems, slowest) = block_on(async { Ok(creation.query_devices(&nodes, &planned).await) })?;
             refuse(guests.explain(problems.iter().map(ToString::to_string).collect()))?;
+            warning = wanted.slow_device(slowest);
         }
         let changes_fencing = with_fencing(wanted, &Target::Host(nodes.host.clone()), &document)?.is_some();
         Ok(Self {
@@ -81,6 +87,7 @@ impl Review {
             stopped,
             witness,
             proposal: platforms::proposal(machines.iter()),
+            warning,
             changes_fencing,
         })
     }
@@ -136,6 +143,9 @@ fn connect(options: &Options, wanted: &Wanted) -> Result<Vec<(Remote, NodeReport
             Ok((report, remote)) => {
                 problems.extend(unsuitable(node, &report, &wanted.name, &found));
                 found.push((remote, report));
+            }
+            Err(fault) if fault.text.contains("password of the user ricci") => {
+                problems.push(format!("{} To set it, run on {node}: passwd ricci", fault.text));
             }
             Err(fault) if fault.text.contains(node.as_str()) => problems.push(fault.text),
             Err(fault) => problems.push(format!("{node}: {}", fault.text)),

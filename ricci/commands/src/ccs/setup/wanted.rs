@@ -1,5 +1,7 @@
 //! The words of `ccs --setup`. Pure: words in, the wanted cluster out.
 
+use std::time::Duration;
+
 use management::setup::fencing::PowerDevice;
 use management::setup::platforms::{PowerAgent, add_defaults};
 use management::wire::api::FenceHardware;
@@ -14,6 +16,8 @@ use crate::ccs::fault::Fault;
 use crate::ccs::options::attributes;
 
 const OWN_OPTIONS: [&str; 5] = ["nodes", "agent", "watchdog", "witness", "certificate"];
+/// Devices usually answer within a second or two.
+const SLOW_QUERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct Wanted {
@@ -82,6 +86,16 @@ impl Wanted {
             )
         });
         swapped.chain(lacking).collect()
+    }
+
+    /// The warning about devices whose slowest query took this time.
+    pub(super) fn slow_device(&self, query: Duration) -> Option<String> {
+        let PowerDevice { agent, attributes, .. } = self.devices.first().filter(|_| query >= SLOW_QUERY)?;
+        // ipmitool waits for a list of cipher suites, which some boards never send.
+        let is_ipmi =
+            ["ipmilan", "ipmilanplus", "idrac", "ilo3", "ilo4", "ilo5", "imm"].iter().any(|it| agent.ends_with(it));
+        let advice = if is_ipmi && !attributes.contains_key("cipher") { " Try cipher=17 or cipher=3." } else { "" };
+        Some(format!("{agent} needs {} s for one query, and a failover waits for several.{advice}", query.as_secs()))
     }
 
     /// The user of the fence devices, if nothing proves that user yet.
