@@ -130,6 +130,26 @@ fn application_fails_over_and_never_runs_twice() -> Result<()> {
 }
 
 #[test]
+fn application_without_an_address_is_served_where_its_probe_answers() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.start_by_hand(1)?;
+        order(shop, NODE1, 1)?;
+        let add = format!("{CCS} --addapp shop directory={DIRECTORY} data=shared probe_port");
+        expect_texts(&shop.sh(1, &format!("{add}=8080 2>&1 || true"))?, &["The probe port 8080 is already in use"])?;
+        expect_texts(&shop.sh(1, &format!("{add}=8010"))?, &[&format!("{NODE1}:8080")])?;
+        let answers =
+            |address: &str| cluster.lab.sh_ok(Place::Client, &format!("curl -sf -m 20 {address}:8010")).is_ok();
+        ensure!(answers(NODE1) && !answers(NODE2), "the probe is not on node1 alone");
+        shop.sh(2, "clusvcadm -r shop -m node2")?;
+        ensure!(answers(NODE2) && !answers(NODE1), "the probe is not on node2 alone");
+        order(shop, NODE2, 2)?;
+        cluster.lab.power_off(2)?;
+        fetch(shop, &format!("{NODE1}:8010"))?;
+        expect_orders(shop, NODE1, "0 1 2")
+    })
+}
+
+#[test]
 fn containers_are_repaired_a_few_times_and_then_the_service_moves() -> Result<()> {
     tell(|cluster, shop| {
         let check =
