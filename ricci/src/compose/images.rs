@@ -2,7 +2,7 @@
 //! hand: these may have migrated the data, so a note in the directory keeps every node from returning to the old ones.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 use management::setup::applications::project::Project;
@@ -12,6 +12,8 @@ use node::files;
 use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, Images, REPOSITORY, short_id};
 
+use super::notes;
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct ByHand {
     /// The note ends with the next update.
@@ -20,7 +22,7 @@ struct ByHand {
 }
 
 fn note(application: &Application) -> PathBuf {
-    Path::new(&application.directory).join(".cluster/images.json")
+    notes::path(application, notes::IMAGES)
 }
 
 fn by_hand(application: &Application) -> Result<Images> {
@@ -53,9 +55,7 @@ pub(super) async fn adopt(application: &Application, containers: &[&Container]) 
         }
     }
     if images != before {
-        super::volumes::create_parents(application)?;
-        let text = serde_json::to_vec(&ByHand { instead_of: pins.clone(), images })?;
-        files::write_atomic(&note(application), &text, 0o600)?;
+        notes::write(application, notes::IMAGES, &ByHand { instead_of: pins.clone(), images })?;
     }
     Ok(())
 }

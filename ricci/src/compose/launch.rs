@@ -60,7 +60,11 @@ impl Action<'_> {
         let (error, is_from_start) = match Prepared::of_files(application).await {
             Ok(present) => {
                 let is_same = last.as_ref() == Some(&present.config);
+                let mut services = present.config["services"].as_object().into_iter().flatten();
+                let has_hook = services.any(|(_, it)| it.get("pre_start").is_some());
                 match Box::pin(self.run(record, present)).await {
+                    // A hook may have migrated the data, and leaves no container of its own.
+                    Err(error) if has_hook && !tool::containers(application).await?.is_empty() => return Err(error),
                     Err(error) if !is_same && !self.has_any_run().await? => (error, true),
                     result => return result,
                 }

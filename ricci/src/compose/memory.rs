@@ -2,13 +2,15 @@
 //! it, because it contains the environment.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 use node::{docker, files};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shared::conf::compose::Application;
+
+use super::notes;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -26,7 +28,7 @@ pub(crate) struct Memory {
 }
 
 pub(super) fn path(application: &Application) -> PathBuf {
-    Path::new(&application.directory).join(".cluster/last-run.json")
+    notes::path(application, notes::LAST_RUN)
 }
 
 impl Memory {
@@ -35,15 +37,12 @@ impl Memory {
         std::fs::read(path(application)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
     }
 
-    /// On a full disk, the note is removed, because an outdated one could bring former volumes back.
+    /// If it does not fit, the note is removed, because an outdated one could bring former volumes back.
     pub(crate) fn write(&self, application: &Application) {
-        let write = || -> Result<()> {
-            super::volumes::create_parents(application)?;
-            Ok(files::write_atomic(&path(application), &serde_json::to_vec(self)?, 0o600)?)
-        };
-        if *self != Self::read(application) && write().is_err() {
+        if *self != Self::read(application) && notes::write(application, notes::LAST_RUN, self).is_err() {
             drop(files::remove(&path(application)));
         }
+        notes::prepare(application);
     }
 
     /// Notes the networks that this node has, and creates the others as they were noted. `docker system prune` deletes

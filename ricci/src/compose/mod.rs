@@ -6,6 +6,7 @@ mod by_hand;
 pub(crate) mod images;
 mod launch;
 pub(crate) mod memory;
+mod notes;
 pub(crate) mod plain;
 pub(crate) mod repairs;
 pub mod resource;

@@ -70,6 +70,10 @@ async fn act(name: &str, action: &Action<'_>) -> Result<u8> {
         ("stop", record) => Box::pin(stop(action, record)).await.map(|()| SUCCESS),
         ("monitor", Some(record)) => Box::pin(monitor(action, record)).await.map(|()| SUCCESS),
         ("monitor", None) => probe(action.application).await.map(|()| NOT_RUNNING),
+        ("remember", Some(record)) => {
+            let all = observe(action.application, &record).await?;
+            Box::pin(by_hand::remember(action.application, &record, &all)).await.map(|()| SUCCESS)
+        }
         ("validate-all", _) => Ok(SUCCESS),
         _ => Ok(UNIMPLEMENTED),
     }

@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 use shared::conf::compose::Application;
 
 use super::memory::Memory;
+use super::notes::{self, NEWER_VOLUMES};
 use super::states::Seen;
 use super::tool;
 use crate::tree_copy::{self, Pass};
 
 /// The former data of volumes that were created anew.
 const REPLACED: &str = ".cluster/replaced";
-const NEWER: &str = ".cluster/newer-volumes.json";
 
 /// Volumes of one node that have newer data than the directory.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -116,7 +116,7 @@ pub(crate) async fn replace(application: &Application, volume: &Kept) -> Result<
 
 /// The volumes whose newest data is in Docker's own folder. Fails if that is on another node.
 pub(super) fn newer(application: &Application) -> Result<BTreeMap<String, String>> {
-    let path = inside(application, NEWER);
+    let path = notes::path(application, NEWER_VOLUMES);
     let Some(bytes) = files::read(&path)? else { return Ok(BTreeMap::new()) };
     let Newer { node, volumes } =
         serde_json::from_slice(&bytes).with_context(|| format!("cannot read {}", path.display()))?;
@@ -131,11 +131,9 @@ pub(super) fn newer(application: &Application) -> Result<BTreeMap<String, String
 
 pub(crate) fn write_newer(application: &Application, volumes: BTreeMap<String, String>) -> Result<()> {
     if volumes.is_empty() {
-        return Ok(files::remove(&inside(application, NEWER)).map(drop)?);
+        return Ok(files::remove(&notes::path(application, NEWER_VOLUMES)).map(drop)?);
     }
-    create_parents(application)?;
-    let text = serde_json::to_vec(&Newer { node: hostname(), volumes })?;
-    Ok(files::write_atomic(&inside(application, NEWER), &text, 0o600)?)
+    notes::write(application, NEWER_VOLUMES, &Newer { node: hostname(), volumes })
 }
 
 /// Finds the volumes that somebody has created in Docker's own folder, as `down -v` and `up` do. They count only if no

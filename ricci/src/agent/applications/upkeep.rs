@@ -1,10 +1,12 @@
-//! Brings back the images that rgmanager misses on this node: by their ID, or from another member.
+//! Brings back the images that rgmanager misses on this node: by their ID, or from another member. Also notes what
+//! users start by hand in a frozen service, which gets no checks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use node::compose::Record;
+use node::compose::{self, Record};
 use node::docker;
 use shared::conf::compose::Application;
 use shared::socket::{Ask, Reply};
@@ -12,7 +14,7 @@ use shared::status::ApplicationFault;
 
 use super::transfer;
 use crate::agent::app::App;
-use crate::compose::images;
+use crate::compose::{images, tool};
 
 const EVERY: Duration = Duration::from_secs(5);
 /// The pause doubles after each failure, because a copy to a full disk loads both nodes.
@@ -21,10 +23,10 @@ const STATUS_WAIT: Duration = Duration::from_secs(10);
 
 /// Runs as long as ricci.
 pub(in crate::agent) async fn keep_images(app: Arc<App>) {
-    let (mut pause, mut is_verified) = (EVERY, false);
+    let (mut pause, mut is_verified, mut noted) = (EVERY, false, BTreeSet::new());
     loop {
         tokio::time::sleep(pause).await;
-        let result = Box::pin(round(&app, &mut is_verified)).await;
+        let result = Box::pin(round(&app, &mut is_verified, &mut noted)).await;
         pause = if result.is_ok() { EVERY } else { PAUSE_MAX.min(2 * pause) };
         if let Err(error) = result {
             tracing::warn!("cannot restore the images of an application: {error:#}");
@@ -32,7 +34,22 @@ pub(in crate::agent) async fn keep_images(app: Arc<App>) {
     }
 }
 
-async fn round(app: &App, is_verified: &mut bool) -> Result<()> {
+/// Otherwise a reboot or a power cut before the unfreeze would bring back former images or volumes. The agent does it,
+/// because the directory can hang. `noted`: the IDs of containers.
+async fn note_frozen(application: &Application, noted: &mut BTreeSet<String>) -> Result<()> {
+    let mut new = tool::containers(application).await?;
+    new.retain(|it| it.runs() && compose::is_by_hand(it) && !compose::is_one_off(it) && !noted.contains(&it.id));
+    if !new.is_empty() {
+        let values =
+            Vec::from_iter(application.attributes().iter().map(|(name, it)| format!("OCF_RESKEY_{name}={it}")));
+        let words = Vec::from_iter(values.iter().map(String::as_str).chain(["/usr/sbin/ricci", "compose", "remember"]));
+        tool::run("env", &words, tool::QUERY_WAIT).await?;
+        noted.extend(new.into_iter().map(|it| it.id));
+    }
+    Ok(())
+}
+
+async fn round(app: &App, is_verified: &mut bool, noted: &mut BTreeSet<String>) -> Result<()> {
     if !docker::is_running() {
         return Ok(());
     }
@@ -46,6 +63,19 @@ async fn round(app: &App, is_verified: &mut bool) -> Result<()> {
         }
     }
     let Ok(Reply::Status { status }) = app.rgmanager.ask(&Ask::Status, STATUS_WAIT).await else { return Ok(()) };
+    let frozen = Vec::from_iter(
+        conf.services
+            .iter()
+            .filter(|it| status.service(&it.name).is_some_and(|it| it.frozen))
+            .flat_map(Application::all_of)
+            .filter(|it| Record::read(it).is_some()),
+    );
+    noted.retain(|_| !frozen.is_empty());
+    for application in &frozen {
+        if let Err(error) = note_frozen(application, noted).await {
+            tracing::warn!("cannot note the containers of {}: {error:#}", application.project);
+        }
+    }
     let Some(local) = status.nodes.iter().find(|it| it.local) else { return Ok(()) };
     let from = Vec::from_iter(status.nodes.iter().filter(|it| it.online && !it.local).map(|it| it.name.clone()));
     let mut result = Ok(());
