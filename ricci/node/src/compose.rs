@@ -90,6 +90,10 @@ pub enum Notice {
     NotStored {
         volume: String,
     },
+    /// Services of a profile that 0.4.0 has adopted, which may be jobs.
+    Withheld {
+        names: String,
+    },
     /// Docker has other data under the name of a volume.
     NameTaken {
         volume: String,

@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
+use management::setup::applications::project::Project;
+use management::setup::applications::selection::{self, Names};
+use node::compose::SERVICE;
 use node::{docker, files};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -23,6 +26,8 @@ pub(crate) struct Memory {
     pub(super) bound: BTreeSet<String>,
     /// The attribute `updates` at that start.
     pub(super) updates: Option<String>,
+    /// 0.4.0 has adopted whole profiles. These of their services may be jobs. `None`: not examined yet.
+    doubtful: Option<Names>,
     /// The definitions of the external networks.
     networks: BTreeMap<String, Value>,
 }
@@ -32,6 +37,35 @@ pub(super) fn path(application: &Application) -> PathBuf {
 }
 
 impl Memory {
+    /// For an adoption, which lists jobs and tools in cluster.conf.
+    pub(crate) fn reviewed() -> Self {
+        Self { doubtful: Some(Names::new()), ..Self::default() }
+    }
+
+    /// The services that are not started until the administrator has set `skip`.
+    pub(super) fn withheld(&self, Application { skip, jobs, needed, .. }: &Application) -> Vec<String> {
+        let all = self.doubtful.iter().flatten();
+        all.filter(|name| skip.is_empty() && !jobs.contains(name) && !needed.contains(name)).cloned().collect()
+    }
+
+    /// Like `read`. The first time, finds the services of profiles that can end, do not run, and that no other uses.
+    pub(super) async fn examined(application: &Application, config: &Value) -> Result<Self> {
+        let (mut memory, Application { profiles, images, needed, .. }) = (Self::read(application), application);
+        if memory.doubtful.is_none() && !profiles.is_empty() && !images.is_empty() && needed.is_empty() {
+            let running = super::tool::running(application).await?;
+            let project = Project::read(config);
+            let mut sure = selection::needed(&project, application);
+            sure.extend(running.iter().map(|(it, _)| it.label(SERVICE).to_owned()));
+            let kept = selection::with_dependencies(&project, |it| {
+                it.profiles.is_empty() || !it.may_end || sure.contains(&it.name)
+            });
+            memory.doubtful =
+                Some(project.parts.into_iter().map(|it| it.name).filter(|it| !kept.contains(it)).collect());
+            memory.write(application);
+        }
+        Ok(memory)
+    }
+
     /// Empty if it cannot be read. A start does not depend on it.
     pub(crate) fn read(application: &Application) -> Self {
         std::fs::read(path(application)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()

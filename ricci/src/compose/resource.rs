@@ -150,6 +150,10 @@ async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
     if let Some(why) = record.files.refusal.clone() {
         record.notices.push(Notice::FilesRefused { why, has_last_run: Memory::read(application).config.is_some() });
     }
+    if !application.profiles.is_empty() {
+        let names = Memory::read(application).withheld(application).join(",");
+        record.notices.extend((!names.is_empty()).then_some(Notice::Withheld { names }));
+    }
     if record != before {
         record.write(application)?;
     }

@@ -31,7 +31,9 @@ pub(super) struct Prepared {
 
 impl Prepared {
     pub(super) async fn of(application: &Application, mut config: Value) -> Result<Self> {
-        selection::remove_skipped(&mut config, application);
+        let mut reduced = application.clone();
+        reduced.skip.extend(Box::pin(Memory::examined(application, &config)).await?.withheld(application));
+        selection::remove_skipped(&mut config, &reduced);
         let mut project = Project::read(&config);
         ensure!(!project.parts.is_empty(), "the Compose file has no service for these profiles");
         let images = images::choose(application, &mut project).await?;

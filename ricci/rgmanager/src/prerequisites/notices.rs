@@ -71,6 +71,17 @@ pub(super) fn texts(
                 name
             ),
         ),
+        Notice::Withheld { names } => (
+            sentence!(
+                "{name} no longer starts these services of its profiles, because they may be jobs: {names}",
+                name,
+                names
+            ),
+            sentence!(
+                "To confirm that, set skip={names} in its Compose resource. To start them every time, set skip=none",
+                names
+            ),
+        ),
         Notice::NameTaken { volume } => (
             sentence!("The volume {volume} on {node} has other data than {name} uses", volume, node, name),
             sentence!(

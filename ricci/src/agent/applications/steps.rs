@@ -201,7 +201,7 @@ async fn stop(app: &App, application: &Application) -> Result<Sentence> {
         bail!("the container {} is at work; try again when it has ended", job.name());
     }
     // The first start may be on another node.
-    let mut memory = Memory::default();
+    let mut memory = Memory::reviewed();
     memory.provide_networks(&project.external_networks).await?;
     memory.write(application);
     let ids = [stopped_ids(app, application)?, Vec::from_iter(running.into_iter().map(|(it, _)| it.id))].concat();
