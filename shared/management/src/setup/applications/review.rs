@@ -382,6 +382,17 @@ fn of_volumes(wanted: &Wanted, found: &Found) -> Vec<Finding> {
         _ => None,
     }));
     for part in &found.project.parts {
+        let directory = &wanted.query.directory;
+        if part.mounts.iter().any(|it| it.kind == "bind" && Path::new(&it.source) == Path::new(directory)) {
+            findings.push(warning(
+                sentence!(
+                    "{by} mounts all of {directory}, where the volumes and secrets of all containers will be",
+                    by = part.name,
+                    directory
+                ),
+                sentence!("Mount a subfolder, or make sure that it neither serves nor changes .cluster there."),
+            ));
+        }
         let borrows = part.volumes_from.iter().filter_map(|from| from.strip_prefix("container:"));
         findings.extend(borrows.map(|name| {
             let text = sentence!(
