@@ -3,9 +3,10 @@
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use management::setup::applications::project::{Kept, Project};
+use management::setup::applications::project::{Kept, Place, Project};
 use management::setup::applications::selection;
 use node::{compose, docker, files};
 use shared::conf::compose::Application;
@@ -13,11 +14,15 @@ use shared::conf::compose::Application;
 use super::memory::{self, Memory};
 use super::tool::{self, QUERY_WAIT};
 use super::trial::Prepared;
-use super::{images, volumes};
+use super::{images, notes, volumes};
 use crate::tree_copy::{self, Pass};
 
 /// The volumes as they were when Docker got them.
 pub(crate) const HANDED_BACK: &str = ".cluster/handed-back";
+
+/// In the copy of a directory: names its source.
+const ORIGIN: &str = "origin";
+const STOP_POLL: Duration = Duration::from_millis(200);
 
 /// On Docker's disk, so that a complete copy becomes a volume at once.
 async fn stage(application: &Application, volume: &Kept, pass: Pass) -> Result<PathBuf> {
@@ -61,6 +66,67 @@ pub(crate) async fn prepare(application: &Application, addresses: &[IpAddr]) -> 
         stage(application, &volume, Pass::First).await?;
     }
     Ok(())
+}
+
+/// A project that leaves a running service vanishes from the status before its containers have stopped.
+pub(crate) async fn await_stop(application: &Application) -> Result<()> {
+    let (begun, limit) = (Instant::now(), tool::stop_time(application).await?.unwrap_or(QUERY_WAIT) + tool::HOOK_WAIT);
+    while compose::Record::read(application).is_some() {
+        ensure!(begun.elapsed() < limit, "the cluster has not stopped {}", application.project);
+        tokio::time::sleep(STOP_POLL).await;
+    }
+    Ok(())
+}
+
+/// Returns the copy, which is not in its place yet.
+async fn copy_directory(application: &Application, to: &Application, pass: Pass) -> Result<Application> {
+    ensure!(!Path::new(&to.directory).exists(), "{} exists already; move it away", to.directory);
+    let staged = Application { directory: format!("{}.incomplete", to.directory), ..to.clone() };
+    let (source, target) = (Path::new(&application.directory), Path::new(&staged.directory));
+    files::create_folder(target, 0o755)?;
+    Box::pin(tree_copy::copy(&application.project, source, target, pass)).await?;
+    Ok(staged)
+}
+
+/// The paths of the node that a project uses outside of its directory.
+async fn outside(application: &Application) -> Result<Vec<String>> {
+    let Project { parts, volumes, mut files, .. } = tool::resolve(application, &[]).await?.project;
+    files.extend(parts.into_iter().flat_map(|it| it.mounts).filter(|it| it.kind == "bind").map(|it| it.source));
+    files.extend(volumes.into_iter().filter_map(|it| if let Place::Bind(path) = it.place { Some(path) } else { None }));
+    files.retain(|it| !Path::new(it).starts_with(&application.directory));
+    Ok(files)
+}
+
+/// Copies the directory while the containers run. Fails if the copy would use other data, or keep the folder busy.
+pub(crate) async fn prepare_move(application: &Application, to: &Application) -> Result<()> {
+    let staged = copy_directory(application, to, Pass::First).await?;
+    let (before, after) = (outside(application).await?, outside(&staged).await?);
+    let folder = Path::new(&application.directory).parent().unwrap_or(Path::new("/"));
+    let mut all = before.iter().chain(&after);
+    if let Some(path) = all.find(|it| !after.contains(it) || Path::new(it).starts_with(folder)) {
+        files::remove_all(Path::new(&staged.directory))?;
+        bail!("the project uses {path}, which stays with the service; use a relative path inside of its directory");
+    }
+    Ok(())
+}
+
+/// The original gets another name, so that an earlier cluster.conf cannot start it with the older data.
+pub(crate) async fn move_out(application: &Application, to: &Application) -> Result<()> {
+    let directory = &application.directory;
+    if files::read(&notes::path(to, ORIGIN))?.as_deref() != Some(directory.as_bytes()) {
+        require_unstarted(application).await?;
+        let staged = copy_directory(application, to, Pass::Last).await?;
+        volumes::create_parents(&staged)?;
+        files::write_atomic(&notes::path(&staged, ORIGIN), directory.as_bytes(), 0o600)?;
+        volumes::rename(Path::new(&staged.directory), Path::new(&to.directory))?;
+    }
+    for Kept { name, .. } in Prepared::of_files(to).await?.project.kept() {
+        if docker::volume(&name).await?.is_some_and(|it| it.device == volumes::folder(application, &name)) {
+            docker::remove_volume(&name).await?;
+        }
+    }
+    let free = (1..).map(|number| PathBuf::from(format!("{directory}.handed-back.{number}"))).find(|it| !it.exists());
+    free.filter(|_| Path::new(directory).exists()).map_or(Ok(()), |free| volumes::rename(Path::new(directory), &free))
 }
 
 async fn up(application: &Application, project: &Project, option: &str) -> Result<()> {

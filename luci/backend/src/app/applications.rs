@@ -28,7 +28,7 @@ pub enum Reviewed {
     AddApplication(NewApplication),
     /// With the project, which may be empty.
     UpdateApplication(ServiceName, String, ImageSource),
-    RemoveApplication(ServiceName),
+    RemoveApplication(ServiceName, String),
     AddFolder(NewFolder),
     GrowFolder {
         name: String,
@@ -45,7 +45,7 @@ impl Reviewed {
         match self {
             Self::AddApplication(entries) => ("add-application", &entries.name),
             Self::UpdateApplication(service, ..) => ("update-application", service.as_str()),
-            Self::RemoveApplication(service) => ("remove-application", service.as_str()),
+            Self::RemoveApplication(service, _) => ("remove-application", service.as_str()),
             Self::AddFolder(entries) => ("add-folder", &entries.name),
             Self::GrowFolder { name, .. } => ("grow-folder", name),
             Self::RemoveFolder { name } => ("remove-folder", name),
@@ -65,7 +65,9 @@ impl App {
                 let (review, update) = UpdateApplication::plan_project(&nodes, service, project, *images).await?;
                 (review, Some(update.into()))
             }
-            Reviewed::RemoveApplication(service) => any(Box::pin(RemoveApplication::plan(&nodes, service)).await?),
+            Reviewed::RemoveApplication(service, project) => {
+                any(Box::pin(RemoveApplication::plan(&nodes, service, project)).await?)
+            }
             Reviewed::AddFolder(entries) => any(Box::pin(AddFolder::plan(&nodes, entries)).await?),
             Reviewed::GrowFolder { name, size } => any(Box::pin(GrowFolder::plan(&nodes, name, size)).await?),
             Reviewed::RemoveFolder { name } => any(Box::pin(RemoveFolder::plan(&nodes, name)).await?),

@@ -118,6 +118,9 @@ async fn update(
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct ApplicationRemoval {
+    /// One of several; the service keeps running. Default: all.
+    #[serde(default)]
+    project: String,
     /// Make the changes that the review lists. Without it, the refusal names them.
     #[serde(default)]
     accept: bool,
@@ -130,7 +133,8 @@ async fn remove_application(
     Path((_, service)): Named,
     Body(body): Body<ApplicationRemoval>,
 ) -> Started {
-    start(&app, &who, &cluster, Reviewed::RemoveApplication(ServiceName::parse(&service)), body.accept).await
+    start(&app, &who, &cluster, Reviewed::RemoveApplication(ServiceName::parse(&service), body.project), body.accept)
+        .await
 }
 
 #[derive(Serialize, JsonSchema)]

@@ -90,7 +90,7 @@ fn change(Subject { form, service, folder }: &Subject, fields: &Fields) -> Resul
         Form::UpdateApplication => {
             Reviewed::UpdateApplication(service.clone(), text("project"), ImageSource::parse(&text("images"))?)
         }
-        Form::RemoveApplication => Reviewed::RemoveApplication(service.clone()),
+        Form::RemoveApplication => Reviewed::RemoveApplication(service.clone(), text("project")),
         Form::AddFolder => {
             let (mountpoint, service) = (text("mountpoint"), service.to_string());
             Reviewed::AddFolder(NewFolder {

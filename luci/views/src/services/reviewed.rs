@@ -85,7 +85,7 @@ impl Form {
                 &["probe_port", "source", "port", "needed", "local", "space", "erase"],
             ],
             Self::UpdateApplication => [&["project", "images"], &[]],
-            Self::RemoveApplication => [&[], &[]],
+            Self::RemoveApplication => [&["project"], &[]],
             Self::AddFolder => [&["name", "mountpoint", "size"], &["source", "space", "erase"]],
             Self::GrowFolder => [&["size"], &[]],
             Self::RemoveFolder => [&[], &[]],
@@ -157,7 +157,9 @@ impl Subject {
                 "web,db",
             ),
             "project" => {
-                let choices = self.projects(conf).into_iter().map(|name| (name.clone(), name.into())).collect();
+                let all = (self.form == Form::RemoveApplication).then(|| (String::new(), "all".into()));
+                let each = self.projects(conf).into_iter().map(|name| (name.clone(), name.into()));
+                let choices = all.into_iter().chain(each).collect();
                 Field { widget: Widget::Options, choices, ..text("Project", "", "") }
             }
             "data" => Field { widget: Widget::Choice(DATA), ..text("Where is the data?", "", "") },

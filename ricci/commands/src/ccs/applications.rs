@@ -138,7 +138,10 @@ pub(super) fn update(options: &Options, host: Remote, words: &[String]) -> Resul
 }
 
 pub(super) fn remove(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
-    let [name] = words else { return Err(options.misused()) };
-    let nodes = nodes(options, host)?;
-    carry_out(options, &nodes, block_on(RemoveApplication::plan(&nodes, &ServiceName::parse(name)))?)
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let [project] = take("rmapp", rest, ["project"])?;
+    // An unset variable of a script must not select all projects.
+    project.iter().try_for_each(|project| require(&[("project", project)]))?;
+    let (project, nodes) = (project.unwrap_or_default(), nodes(options, host)?);
+    carry_out(options, &nodes, block_on(RemoveApplication::plan(&nodes, &ServiceName::parse(name), &project))?)
 }

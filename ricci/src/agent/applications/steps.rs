@@ -51,7 +51,18 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
         ApplicationStep::PrepareReturn { application, addresses } => {
             Box::pin(plain::prepare(&checked(&application)?, &addresses)).await.map(|()| sentence!("volumes copied"))
         }
+        ApplicationStep::CopyOut { application, to, is_last } => {
+            let copy = checked(&Application { directory: to, ..application.clone() })?;
+            let copied = if is_last {
+                plain::await_stop(&copy).await.map_err(refused)?;
+                Box::pin(plain::move_out(&unadopted(&application)?, &copy)).await
+            } else {
+                Box::pin(plain::prepare_move(&checked(&application)?, &copy)).await
+            };
+            copied.map(|()| sentence!("volumes copied"))
+        }
         ApplicationStep::Return { application } => {
+            plain::await_stop(&checked(&application)?).await.map_err(refused)?;
             let (name, path) = (&application.project, format!("{}/{}", application.directory, plain::HANDED_BACK));
             Box::pin(plain::hand_back(&unadopted(&application)?)).await.map(|()| match Path::new(&path).exists() {
                 true => {

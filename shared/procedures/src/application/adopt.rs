@@ -307,13 +307,16 @@ impl AddApplication {
 
     async fn start(&self, ctx: &Context<'_>) -> Result<Text> {
         let start = Start { ctx, service: &self.service.name };
+        let node = self.nodes.first().map_or("", NodeName::as_str);
+        let project = self.joins.map(|_| format!("project={}", self.application.project));
+        let command = commands::line(
+            ["ccs", "-h", node, "--rmapp", self.service.name.bare()].into_iter().chain(project.as_deref()),
+        );
+        let advice = sentence!("To return to plain Compose, run: {command}", command);
         if self.joins.is_some() {
-            self.await_joined(&start).await?;
+            self.await_joined(&start).await.map_err(|error| with_advice(error, advice))?;
             return answer_patiently(&start).await;
         }
-        let node = self.nodes.first().map_or("", NodeName::as_str);
-        let command = commands::line(["ccs", "-h", node, "--rmapp", self.service.name.bare()]);
-        let advice = sentence!("To return to plain Compose, run: {command}", command);
         let answer = answer_patiently(&start).await.map_err(|error| with_advice(error, advice))?;
         folder::with_protection(&start, answer).await
     }

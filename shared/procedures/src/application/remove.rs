@@ -18,6 +18,7 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::tree::start_order;
 
+use super::leave::Leaving;
 use super::{run_each, with_advice};
 use crate::cluster::{Cluster, View, check_edits, model};
 use crate::context::{Context, saved};
@@ -46,6 +47,9 @@ pub struct RemoveApplication {
     /// The first one runs the projects afterwards. The others have a copy of the folder.
     nodes: Vec<NodeName>,
     folder: Option<Folder>,
+    /// If only one of several projects leaves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    leaving: Option<Box<Leaving>>,
     /// The `digest` of the review.
     accepted: String,
 }
@@ -100,12 +104,29 @@ fn is_gone(view: &View, service: &ServiceName) -> bool {
 }
 
 impl RemoveApplication {
-    /// There are no steps if the review has errors.
-    pub async fn plan(cluster: &dyn Cluster, service: &ServiceName) -> Result<(Review, Option<Self>)> {
+    /// There are no steps if the review has errors. `project`: one of several; empty: all.
+    pub async fn plan(cluster: &dyn Cluster, service: &ServiceName, project: &str) -> Result<(Review, Option<Self>)> {
         let (text, name) = (cluster.conf().await?, service.bare());
         let conf = model(&text)?;
         let own = conf.service(service).filter(|it| Application::all_of(it).next().is_some());
         let own = own.ok_or_else(|| Failure::NoSuch { what: "application", name: name.to_owned() })?;
+        let found = edits::find(&conf, service, project);
+        let found = found.ok_or_else(|| Failure::NoSuch { what: "application", name: project.to_owned() })?;
+        if !project.is_empty() && Application::all_of(own).count() > 1 {
+            let leaving = Leaving::plan(&cluster.view().await, own, found)?;
+            let review =
+                Review { changes: leaving.changes().into_iter().map(Text::from).collect(), ..Review::default() };
+            let plan = Self {
+                service: service.clone(),
+                projects: vec![leaving.application.clone()],
+                addresses: edits::addresses(own),
+                nodes: vec![leaving.owner.clone()],
+                folder: None,
+                leaving: Some(Box::new(leaving)),
+                accepted: digest(&review),
+            };
+            return Ok((review, Some(plan)));
+        }
         check_edits(&text, &edits::remove(&conf, service))?;
         let (mut review, mut nodes) = (Review::default(), vec![preferred_node(cluster, &conf, service).await?]);
         let mut folder = None;
@@ -133,7 +154,14 @@ impl RemoveApplication {
         });
         review.changes = changes.into_iter().chain(freed).map(Text::from).collect();
         let accepted = digest(&review);
-        Ok((review, Some(Self { service: service.clone(), projects, addresses, nodes, folder, accepted })))
+        Ok((
+            review,
+            Some(Self { service: service.clone(), projects, addresses, nodes, folder, leaving: None, accepted }),
+        ))
+    }
+
+    fn project(&self) -> Option<&str> {
+        self.leaving.as_ref().map(|it| it.application.project.as_str())
     }
 
     fn keeper(&self) -> Result<&NodeName> {
@@ -151,6 +179,9 @@ impl RemoveApplication {
 
     /// Fails if the projects have changed, because their images may have migrated the data.
     async fn is_configured(&self, ctx: &Context<'_>) -> Result<bool> {
+        if let Some(leaving) = &self.leaving {
+            return leaving.is_configured(ctx).await;
+        }
         let conf = model(&ctx.cluster.conf().await?)?;
         let Some(own) = conf.service(&self.service) else { return Ok(false) };
         let is_same = Application::all_of(own).eq(self.projects.iter().cloned())
@@ -187,6 +218,9 @@ impl RemoveApplication {
         }
         let (service, node) = (&self.service, ctx.node()?);
         guard::folder_data(ctx, node, self.copy_name()).await?.ok_or_else(|| guard::too_old(node))?;
+        if let Some(leaving) = &self.leaving {
+            return leaving.save(ctx, self.addresses.clone()).await;
+        }
         let prepare = |application| ApplicationStep::PrepareReturn { application, addresses: self.addresses.clone() };
         let owner = ctx.cluster.view().await.live().and_then(|status| status.service(service)?.owner.clone());
         let mounted = self.mounted(ctx).await?;
@@ -211,6 +245,9 @@ impl RemoveApplication {
     }
 
     async fn start(&self, ctx: &Context<'_>) -> Result<Text> {
+        if let Some(leaving) = &self.leaving {
+            return Box::pin(leaving.start(ctx)).await;
+        }
         if ctx.until(GONE_WAIT, &|view| is_gone(view, &self.service)).await?.is_none() {
             let name = self.service.bare();
             return Err(Failure::refused(sentence!("{name} may still run on a node, so nothing was started", name)));
@@ -221,7 +258,7 @@ impl RemoveApplication {
     fn left_down(&self) -> Sentence {
         sentence!(
             "{name} has left the cluster and may be down. Retry the task, so that it gets its volumes",
-            name = self.service.bare()
+            name = self.project().unwrap_or(self.service.bare())
         )
     }
 }
@@ -230,7 +267,8 @@ impl Procedure for RemoveApplication {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Handing {name} of {cluster} back to Compose", name = self.service.bare(), cluster = called(cluster))
+        let name = self.project().unwrap_or(self.service.bare());
+        sentence!("Handing {name} of {cluster} back to Compose", name, cluster = called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {
@@ -244,7 +282,7 @@ impl Procedure for RemoveApplication {
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
-        let (review, now) = Self::plan(cluster, &self.service).await?;
+        let (review, now) = Self::plan(cluster, &self.service, self.project().unwrap_or_default()).await?;
         require_same(&review, &self.accepted)?;
         if now.as_ref() == Some(self) { Ok(()) } else { Err(outdated()) }
     }
@@ -271,7 +309,14 @@ impl Procedure for RemoveApplication {
         if ctx.step.name == Step::Destroy.name() || (ctx.step.name == Step::Move.name() && !ctx.step.has_begun) {
             return Ok(());
         }
-        if model(&ctx.cluster.conf().await?)?.service(&self.service).is_some() {
+        let conf = model(&ctx.cluster.conf().await?)?;
+        if let Some(project) = self.project() {
+            if edits::find(&conf, &self.service, project).is_some() {
+                return Ok(());
+            }
+            return self.start(ctx).await.map(drop).map_err(|it| with_advice(it, self.left_down()));
+        }
+        if conf.service(&self.service).is_some() {
             return folder::roll_back(ctx, self.copy_name(), &self.service).await;
         }
         // There is no service to return to, and a canceled task of luci cannot be retried.

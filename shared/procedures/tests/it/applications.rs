@@ -79,7 +79,7 @@ pub(crate) fn application_is_updated() {
 pub(crate) fn application_is_handed_back() {
     withstands(
         adopted,
-        |fake| accepted(fake.get(RemoveApplication::plan(fake, &shop()))),
+        |fake| accepted(fake.get(RemoveApplication::plan(fake, &shop(), ""))),
         |World { data, text, .. }| {
             data.runs_by_hand && data.has_newest(&"n1".into()) && data.copies.is_empty() && !text.contains("shop")
         },

@@ -114,11 +114,27 @@ pub fn find(conf: &Conf, service: &ServiceName, project: &str) -> Option<Configu
     Some(Configured { resource: resource.name.clone(), application, former })
 }
 
+fn is_named(resource: &ResourceSpec, name: &ResourceName) -> bool {
+    let own = resource.reference.as_ref().or(resource.attributes.get("name"));
+    own.is_some_and(|own| format!("{}:{own}", resource.kind) == name.as_str())
+}
+
+fn without(resources: Vec<ResourceSpec>, name: &ResourceName) -> Vec<ResourceSpec> {
+    let rest = resources.into_iter().flat_map(|mut it| {
+        it.children = without(std::mem::take(&mut it.children), name);
+        if is_named(&it, name) { it.children } else { vec![it] }
+    });
+    rest.collect()
+}
+
+/// Removes one project. The other resources keep running.
+pub fn leave(document: &Document, service: &ServiceName, resource: &ResourceName) -> Result<Vec<Edit>, EditError> {
+    let resources = ServiceSpec::read(document, service).ok_or_else(|| missing(service))?.resources;
+    Ok(set_resources(service, without(resources, resource)))
+}
+
 fn named<'a>(resources: &'a mut [ResourceSpec], name: &ResourceName) -> Option<&'a mut ResourceSpec> {
-    resources.iter_mut().find_map(|it| {
-        let own = it.reference.as_ref().or(it.attributes.get("name")).map(|own| format!("{}:{own}", it.kind));
-        if own.as_deref() == Some(name.as_str()) { Some(it) } else { named(&mut it.children, name) }
-    })
+    resources.iter_mut().find_map(|it| if is_named(it, name) { Some(it) } else { named(&mut it.children, name) })
 }
 
 /// Sets the images. The containers restart even if they are the same, and so follow a changed Compose file.

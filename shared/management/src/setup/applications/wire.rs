@@ -132,6 +132,9 @@ pub enum ApplicationStep {
     /// Checks that plain Compose can run the project without these addresses, and copies the volumes to Docker's disk
     /// while the containers run.
     PrepareReturn { application: Application, addresses: Vec<IpAddr> },
+    /// Copies the directory of a project out of the folder of its service. The last pass is refused while cluster.conf
+    /// has the project.
+    CopyOut { application: Application, to: String, is_last: bool },
     /// Gives Docker the volumes, and starts the project with plain Compose. Refused while cluster.conf has it.
     Return { application: Application },
 }
