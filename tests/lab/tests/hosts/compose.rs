@@ -1,7 +1,10 @@
 //! Compose applications with the Docker of Debian 13. These hosts have no DRBD, so they share the directory.
 
 mod data;
+mod newest;
+mod paired;
 mod projects;
+mod real;
 mod running;
 
 use anyhow::{Result, ensure};
@@ -26,7 +29,15 @@ fn tell(story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>) -> Result<()> {
 
 fn tell_on(hosts: LabOptions, story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>) -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let hosts = hosts.with_docker()?.share(directory.path(), DIRECTORY);
+    tell_in(directory.path(), hosts, story)
+}
+
+fn tell_in(
+    directory: &std::path::Path,
+    hosts: LabOptions,
+    story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>,
+) -> Result<()> {
+    let hosts = hosts.with_docker()?.share(directory, DIRECTORY);
     let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(2) };
     let cluster = Cluster::boot_named(options, |_| hosts)?;
     let shop = Shop { lab: &cluster.lab, limit: 2 * SOON };

@@ -1,5 +1,7 @@
 //! The data of an application through its adoption, the habits of its users, an upgrade, and the way out.
 
+use std::process::Command;
+
 use lab::cluster::built_programs;
 
 use super::*;
@@ -115,6 +117,74 @@ fn volume_that_was_created_anew_is_served_and_the_former_one_is_kept() -> Result
     })
 }
 
+/// A file system that a test can fill.
+struct SmallFolder(tempfile::TempDir);
+
+impl SmallFolder {
+    fn mount() -> Result<Self> {
+        let folder = Self(tempfile::tempdir()?);
+        let mounted =
+            Command::new("mount").args(["-t", "tmpfs", "-o", "size=4m", "small"]).arg(folder.0.path()).status()?;
+        ensure!(mounted.success(), "cannot mount a tmpfs");
+        Ok(folder)
+    }
+}
+
+impl Drop for SmallFolder {
+    fn drop(&mut self) {
+        drop(Command::new("umount").arg("--lazy").arg(self.0.path()).status());
+    }
+}
+
+#[test]
+fn full_folder_does_not_bring_the_former_volume_back() -> Result<()> {
+    let folder = SmallFolder::mount()?;
+    tell_in(folder.0.path(), LabOptions::hosts(2), |_, shop| {
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        order(shop, ADDRESS, 1)?;
+        shop.sh(1, &format!("clusvcadm -Z shop; ! cat /dev/zero >{DIRECTORY}/ballast"))?;
+        compose(shop, 1, "down -v; docker compose up -d; docker exec shop-web-1 sh -c 'echo 1 >/uploads/1'")?;
+        expect_orders(shop, ADDRESS, "1")?;
+        shop.sh(1, "clusvcadm -U shop; clusvcadm -r shop -m node2 || true")?;
+        expect_orders(shop, ADDRESS, "1")?;
+        shop.shows(2, PROBLEMS, "The newest data of the volume shop_uploads is only on node1")?;
+        shop.sh(1, &format!("rm {DIRECTORY}/ballast; clusvcadm -R shop"))?;
+
+        // Neither does Git delete one.
+        let git = |words: &[&str]| Command::new("git").arg("-C").arg(folder.0.path()).args(words).output();
+        git(&["init"])?;
+        let said = String::from_utf8(git(&["clean", "-d", "--dry-run"])?.stdout)?;
+        ensure!(said.contains("compose.yaml") && !said.contains(".cluster"), "{said}");
+        relocate(shop, 2)?;
+        expect_orders(shop, ADDRESS, "1")
+    })
+}
+
+#[test]
+fn power_cut_in_a_frozen_service_does_not_bring_former_images_or_volumes_back() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        shop.sh(1, "clusvcadm -Z shop")?;
+        shop.build(1, "docker", "second")?;
+        compose(shop, 1, "down -v; docker compose up -d")?;
+        order(shop, ADDRESS, 1)?;
+        // Clients judge the result, also without the note.
+        drop(Shop { limit: SOON / 2, ..shop }.shows(
+            1,
+            &format!("cat {DIRECTORY}/.cluster/newer-volumes.json"),
+            "node1",
+        ));
+        cluster.lab.power_off(1)?;
+        shop.shows(1, "systemctl is-active docker && echo runs", "runs")?;
+        cluster.wait_members(1, &[1, 2], SOON)?;
+        shop.sh(2, "clusvcadm -U shop")?;
+        expect_texts(&fetch(shop, &format!("{ADDRESS}:8080"))?, &["second"])?;
+        expect_orders(shop, ADDRESS, "1")
+    })
+}
+
 #[test]
 fn failed_or_interrupted_adoption_starts_the_containers_again() -> Result<()> {
     tell(|cluster, shop| {
@@ -155,6 +225,10 @@ fn failed_or_interrupted_adoption_starts_the_containers_again() -> Result<()> {
     })
 }
 
+const IN_PROFILE: &str = "services:
+  mailer: {image: localhost/shop, profiles: [more], stop_signal: SIGKILL, command: sleep 9999}
+  restore: {image: localhost/shop, profiles: [more], volumes: ['./data:/data'], command: touch /data/restored}";
+
 #[test]
 fn shop_of_release_0_4_0_keeps_running_through_the_upgrade() -> Result<()> {
     let (old, new) = (built_programs()?.join("../releases/535cb9a9").canonicalize()?, built_programs()?.join("debian"));
@@ -165,11 +239,15 @@ fn shop_of_release_0_4_0_keeps_running_through_the_upgrade() -> Result<()> {
         [1, 2].into_iter().try_for_each(|host| shop.sh(host, "systemctl start --no-block rgmanager").map(drop))?;
         cluster.wait_members(1, &[1, 2], SOON)?;
         shop.start_by_hand(1)?;
+        extend(shop, IN_PROFILE)?;
+        compose(shop, 1, "up -d mailer")?;
         // That release can fail right after its own stop on a busy node.
         compose(shop, 1, "stop")?;
         let said = shop.sh(1, &add_app("source=node1"))?;
         ensure!(!said.contains("needed="), "this is not the release: {said}");
         let upgrade = |host| {
+            // That release runs the job at every start.
+            shop.sh(host, &format!("docker wait shop-restore-1; rm {DIRECTORY}/data/restored"))?;
             let states = "docker inspect -f '{{.Id}} {{.State.StartedAt}}' $(docker ps -q)";
             let before = shop.sh(host, states)?;
             shop.sh(host, "dpkg -i $(ls -t /opt/new/ricci_*.deb | head -n 1); systemctl reload rgmanager")?;
@@ -184,6 +262,9 @@ fn shop_of_release_0_4_0_keeps_running_through_the_upgrade() -> Result<()> {
         upgrade(2)?;
         shop.sh(2, &format!("sed -i s/restart:/restrat:/ {DIRECTORY}/compose.yaml"))?;
         cluster.lab.power_off(2)?;
-        expect_orders(shop, ADDRESS, "0 1")
+        expect_orders(shop, ADDRESS, "0 1")?;
+        shop.shows(1, PROBLEMS, "set skip=restore in")?;
+        shop.shows(1, RUNNING, "running: shop-mailer-1 shop-web-1 shop-worker-1.")?;
+        shop.sh(1, &format!("test ! -e {DIRECTORY}/data/restored")).map(drop)
     })
 }

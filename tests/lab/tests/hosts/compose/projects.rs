@@ -56,7 +56,40 @@ fn projects_move_together_and_one_joins_without_an_outage() -> Result<()> {
         cluster.lab.power_off(2)?;
         ["wiki", "blog"].into_iter().try_for_each(|name| reaches(ADDRESS, name))?;
         cluster.wait_members(1, &[1, 2], SOON)?;
+        let started = shop.sh(1, others)?;
+        expect_texts(&shop.sh(1, &format!("! {CCS} --rmapp shop project=proxy 2>&1"))?, &["Clients need"])?;
+        shop.sh(
+            1,
+            &format!("{CCS} --rmapp shop project=blog; grep blog /var/lib/docker/volumes/blog_pages/_data/index.html"),
+        )?;
+        reaches(ADDRESS, "blog")?;
+        ensure!(shop.sh(1, others)? == started, "the other projects were restarted");
         shop.sh(1, &format!("{CCS} --rmapp shop"))?;
         ["wiki", "blog"].into_iter().try_for_each(|name| reaches(NODE1, name))
+    })
+}
+
+#[test]
+fn project_that_leaves_takes_its_directory_out_of_the_file_system_of_the_service() -> Result<()> {
+    tell(|_, shop| {
+        shop.build(1, "docker", "first")?;
+        let add = format!("{CCS} --addsubservice shop");
+        shop.sh(1, &format!("mkdir /mnt/sites; {CCS} --addservice shop autostart=0; {add} ip address={ADDRESS}/24"))?;
+        shop.sh(
+            1,
+            &format!("{add} fs name=f device=tmpfs fstype=tmpfs mountpoint=/mnt/sites; clusvcadm -e shop -m node1"),
+        )?;
+        shop.sh(1, &format!("cd /mnt/sites; {PROXY}; {add} compose name=shop directory=/mnt/sites/proxy"))?;
+        shop.shows(1, "docker ps -f label=cluster.managed", "proxy-proxy-1")?;
+        shop.sh(1, &format!("cd /mnt/sites; name=blog; {SITE}; {CCS} --addapp shop directory=/mnt/sites/blog"))?;
+
+        let (leave, more) = (format!("{CCS} --rmapp shop project=blog"), "/mnt/sites/blog/compose.override.yaml");
+        let said =
+            shop.sh(1, &format!("echo 'services: {{blog: {{volumes: [../common:/c]}}}}' >{more}; ! {leave} 2>&1"))?;
+        expect_texts(&said, &["uses /mnt/sites/common, which stays with the service"])?;
+        shop.sh(1, &format!("rm {more}; docker exec blog-blog-1 sh -c 'echo newest >/www/index.html'; {leave}"))?;
+        // The tmpfs loses its files.
+        shop.sh(1, "test ! -e /mnt/sites/blog; clusvcadm -d shop; cd /mnt/sites-local/blog; docker compose up -d --force-recreate")?;
+        expect_texts(&shop.sh(1, "docker exec blog-blog-1 busybox cat /www/index.html")?, &["newest"])
     })
 }

@@ -3,7 +3,6 @@
 use super::*;
 
 const WITH_EXPORTER: &str = "services:
-  web: {networks: [proxy]}
   exporter:
     image: localhost/shop
     restart: always
@@ -11,53 +10,72 @@ const WITH_EXPORTER: &str = "services:
     ports: ['9100:9100']
     environment: [API_TOKEN=CANARY1]
     volumes: ['./data:/data']
-    command: [sh, -c, 'until test -e /data/broken; do sleep 1; done; echo >>/data/crashes; echo expired $$API_TOKEN postgres://a:CANARY2@db; exit 1']
-networks: {proxy: {external: true}}";
+    command: [sh, -c, 'until test -e /data/broken; do sleep 1; done; echo >>/data/crashes; echo expired $$API_TOKEN postgres://a:CANARY2@db; exit 1']";
 
 #[test]
-fn crashing_exporter_a_typo_and_pruning_do_not_prevent_a_failover() -> Result<()> {
-    tell(|cluster, shop| {
-        shop.shows(1, "docker network create --subnet 172.29.0.0/24 proxy && echo made", "made")?;
+fn crashing_exporter_is_restarted_and_moves_the_service_only_if_it_is_needed() -> Result<()> {
+    tell(|_, shop| {
         extend(shop, WITH_EXPORTER)?;
         shop.start_by_hand(1)?;
         adopt(shop)?;
         let web = "docker inspect -f '{{.State.StartedAt}}' shop-web-1";
-        let started = shop.sh(1, web)?;
-        shop.sh(1, &format!("cd {DIRECTORY}; touch data/broken; sed -i s/restart:/restrat:/ compose.yaml"))?;
-        shop.shows(2, PROBLEMS, "restrat")?;
-        shop.shows(2, PROBLEMS, "The container shop-exporter-1 of shop is failing on node1")?;
-        shop.shows(1, &format!("stat -c %U%a {DIRECTORY}/.cluster/last-run.json"), "root600")?;
-
-        let tags = "docker images localhost/cluster --format '{{.Repository}}:{{.Tag}}'";
-        shop.sh(1, &format!("docker rmi $({tags})"))?;
-        shop.sh(2, "docker system prune --all --force")?;
-        [1, 2].into_iter().try_for_each(|host| shop.shows(host, &format!("{tags} | wc -l"), "3"))?;
+        let started = shop.sh(1, &format!("{web}; touch {DIRECTORY}/data/broken"))?;
         shop.shows(1, &format!("[ $(wc -l <{DIRECTORY}/data/crashes) -gt 7 ] && echo many"), "many")?;
         ensure!(shop.sh(1, web)? == started, "the server was restarted");
+        shop.shows(2, PROBLEMS, "The container shop-exporter-1 of shop is failing on node1")?;
         let log = shop.sh(1, "journalctl -q -t compose")?;
         ensure!(log.contains("expired (secret)") && !log.contains("CANARY"), "{log}");
 
-        cluster.lab.power_off(1)?;
+        // The command of the manual.
+        shop.sh(1, &format!("{CCS} --expset rm:service:compose needed=web,exporter max_repairs=1"))?;
+        shop.shows(2, "journalctl -q -u rgmanager", "the container shop-exporter-1 has exited with code 1")
+    })
+}
+
+#[test]
+fn typo_is_reported_and_the_project_that_last_ran_starts() -> Result<()> {
+    tell(|_, shop| {
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        let edit = |script: &str| shop.sh(2, &format!("sed -i '{script}' {DIRECTORY}/compose.yaml"));
+        edit("s/restart:/restrat:/")?;
+        relocate(shop, 2)?;
         expect_orders(shop, ADDRESS, "0")?;
-        shop.shows(2, "docker network inspect proxy", "172.29.0.0/24")?;
+        shop.shows(1, &format!("stat -c %U%a {DIRECTORY}/.cluster/last-run.json"), "root600")?;
 
         // Only Docker refuses this one.
-        shop.sh(2, &format!("cd {DIRECTORY}; rm data/broken; sed -i 's/restrat:.*/runtime: absent/' compose.yaml"))?;
-        shop.shows(2, "clustat -s shop", "started")?;
+        edit("s/restrat:.*/runtime: absent/")?;
         shop.sh(2, "clusvcadm -R shop")?;
         expect_orders(shop, ADDRESS, "0")?;
         shop.shows(2, PROBLEMS, "runtime name: absent")?;
-        shop.sh(2, &format!("sed -i /runtime:/d {DIRECTORY}/compose.yaml"))?;
+        edit("/runtime:/d")?;
         shop.shows(2, PROBLEMS, "No problems.")?;
+        edit("s/ports:/prots:/")?;
+        shop.shows(1, PROBLEMS, "prots")
+    })
+}
 
-        // The command of the manual.
-        shop.sh(
-            1,
-            &format!(
-                "{CCS} --expset rm:service:compose needed=web,exporter max_repairs=1; touch {DIRECTORY}/data/broken"
-            ),
-        )?;
-        shop.shows(2, "journalctl -q -u rgmanager", "after 1 repairs")
+#[test]
+fn pruned_networks_tags_and_images_return() -> Result<()> {
+    tell(|cluster, shop| {
+        for host in [1, 2] {
+            shop.shows(host, "docker network create --subnet 172.29.0.0/24 proxy && echo made", "made")?;
+        }
+        extend(shop, "{services: {web: {networks: [proxy]}}, networks: {proxy: {external: true}}}")?;
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        shop.sh(2, "docker system prune --force")?;
+        relocate(shop, 2)?;
+
+        let tags = "docker images localhost/cluster --format '{{.Repository}}:{{.Tag}}'";
+        shop.sh(2, &format!("docker rmi $({tags})"))?;
+        shop.sh(1, "docker system prune --all --force")?;
+        [2, 1].into_iter().try_for_each(|host| shop.shows(host, &format!("{tags} | wc -l"), "2"))?;
+        shop.sh(2, "docker rmi localhost/shop")?;
+        shop.shows(2, "docker images localhost/shop", "latest")?;
+        cluster.lab.power_off(2)?;
+        expect_orders(shop, ADDRESS, "0")?;
+        shop.shows(1, "docker network inspect proxy", "172.29.0.0/24")
     })
 }
 
@@ -86,7 +104,12 @@ fn migrations_and_a_slow_stop_get_their_time() -> Result<()> {
         // By hand and without a health check, longer than a client check waits.
         shop.build(1, "docker", "45")?;
         compose(shop, 1, "up -d")?;
-        shop.shows(2, PROBLEMS, "The container shop-web-1 of shop is not ready yet on node1")?;
+        let reported =
+            format!("{PROBLEMS} | grep 'shop-web-1 of shop is not ready' || uniq -d {DIRECTORY}/data/begun | grep .");
+        expect_texts(
+            &wait_for("a report or a second migration", shop.limit, || shop.sh(2, &reported).ok())?,
+            &["not ready yet on node1"],
+        )?;
         wait_no_restart_policy(shop, 1)?;
         shop.wait_page("45")?;
 

@@ -1,0 +1,102 @@
+//! What only the newest Compose and the containerd store have. micromamba downloads that Compose.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use lab::cluster::built_programs;
+
+use super::*;
+
+/// Runs a script that fills the folder `$1`, unless an earlier test has.
+pub(super) fn download(name: &str, script: &str) -> Result<PathBuf> {
+    let folder = built_programs()?.with_file_name("downloads").join(name);
+    if !folder.exists() {
+        std::fs::create_dir_all(folder.with_file_name(""))?;
+        let work = tempfile::tempdir_in(folder.with_file_name(""))?;
+        let done = Command::new("sh").args(["-ec", script, "sh"]).arg(work.path().join(name)).output()?;
+        ensure!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+        // Another test may have been faster.
+        drop(std::fs::rename(work.path().join(name), &folder));
+    }
+    Ok(folder)
+}
+
+pub(super) fn newest_tools() -> Result<LabOptions> {
+    let compose = download("compose", r#"micromamba create -qy -c conda-forge --no-deps docker-compose -p "$1""#)?;
+    let hosts = LabOptions::hosts(2).bind(compose.join("bin"), "/usr/local/lib/docker/cli-plugins");
+    Ok(hosts.file("/etc/docker/daemon.json", r#"{"features": {"containerd-snapshotter": true}}"#, 0o644))
+}
+
+/// The root of a host is an overlay itself. On that, Docker copies whole images, and the containerd store fails.
+pub(super) fn tell_with_overlays(
+    hosts: LabOptions,
+    story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>,
+) -> Result<()> {
+    const MOUNT: &str = "[Service]\nExecStartPre=sh -c 'mkdir -p /opt/layers/%H-%N /var/lib/%N; \
+        mountpoint /var/lib/%N || mount --bind /opt/layers/%H-%N /var/lib/%N'\n";
+    let layers = tempfile::tempdir()?;
+    let hosts = hosts
+        .share(layers.path(), "/opt/layers")
+        .file("/etc/systemd/system/containerd.service.d/layers.conf", MOUNT, 0o644)
+        .file("/etc/systemd/system/docker.service.d/layers.conf", MOUNT, 0o644);
+    tell_on(hosts, story)
+}
+
+/// Each hook notes the page of its image.
+const HOOKS: &str = "services:
+  web:
+    pre_start:
+      - {command: [sh, -c, 'read v </www/index.html; echo own-$$v >>/data/hooks']}
+      - {image: localhost/hook, command: [sh, -c, 'read v </www/index.html; echo $$v >>/data/hooks']}
+    post_start: [{command: [sh, -c, 'echo started >>/data/hooks']}]
+    pre_stop: [{command: [sh, -c, 'echo stop >>/data/hooks']}]";
+
+#[test]
+fn hooks_run_with_the_images_that_were_adopted() -> Result<()> {
+    tell_with_overlays(newest_tools()?, |_, shop| {
+        shop.build(1, "docker", "other")?;
+        shop.sh(1, "docker tag localhost/shop localhost/hook")?;
+        extend(shop, HOOKS)?;
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        let hooks = || shop.sh(2, &format!("cd {DIRECTORY}/data; echo [$(cat hooks)]; rm hooks"));
+        hooks()?;
+        shop.build(2, "docker", "unasked")?;
+        relocate(shop, 2)?;
+        expect_texts(&hooks()?, &["[stop own-first other started]"])?;
+
+        // The hook of the new files has run, so the former files must not.
+        let hook = "pre_start: [{command: [sh, -c, 'echo migrated >>/data/hooks']}]";
+        extend(shop, &format!("services: {{web: {{command: absent, {hook}}}, worker: {{depends_on: [web]}}}}"))?;
+        shop.sh(2, "clusvcadm -R shop || true")?;
+        let ran = hooks()?;
+        ensure!(ran.contains("migrated") && !ran.contains("own-first"), "{ran}");
+        Ok(())
+    })
+}
+
+/// node1 keeps the older image store.
+#[test]
+fn incomplete_image_is_refused_and_the_two_image_stores_work_together() -> Result<()> {
+    tell_with_overlays(newest_tools()?, |_, shop| {
+        shop.sh(1, "rm /etc/docker/daemon.json; systemctl restart docker")?;
+        shop.start_by_hand(1)?;
+
+        // Without room to unpack, `docker load` leaves a tag that no container can use.
+        let layers = "/var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots";
+        shop.sh(2, &format!("docker info | grep io.containerd.snapshotter; mount -t tmpfs -o size=64k full {layers}"))?;
+        for _ in 0..2 {
+            expect_texts(&shop.sh(1, &format!("! {} 2>&1", add_app("")))?, &["no space left"])?;
+        }
+        shop.sh(2, &format!("umount {layers}; ! docker images | grep localhost/cluster"))?;
+        adopt(shop)?;
+        relocate(shop, 2)?;
+
+        let id = |host| shop.sh(host, "docker images -q localhost/shop");
+        ensure!(id(1)? != id(2)?, "the stores give the image the same ID");
+        compose(shop, 2, "up -d")?;
+        wait_no_restart_policy(shop, 2)?;
+        relocate(shop, 1)?;
+        expect_orders(shop, ADDRESS, "0")
+    })
+}
