@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use browser::chromium::Script;
 use browser::person::{test, until};
-use browser::stage::{Stage, tell};
+use browser::stage::{CLUSTER, PASSWORD, Stage, USER, tell};
 use lab::LabOptions;
 use lab::shop::{self, ADDRESS, DIRECTORY, Shop};
 
@@ -81,8 +81,12 @@ async fn application_is_adopted_watched_and_updated() -> Result<()> {
         shop.sh(1, "docker exec shop-worker-1 sh -c 'echo postgres://app:CANARY@db password=CANARY >/proc/1/fd/1'")?;
         shop.shows(1, "docker logs shop-worker-1", "CANARY")?;
         window.go(&test("log-worker")).await?;
-        let log = window.read(&test("container-log")).await?;
-        ensure!(log.contains("password=") && !log.contains("CANARY"), "{log}");
+        let console = stage.console()?;
+        console.log_in(USER, PASSWORD).await?;
+        let route = format!("/api/v1/clusters/{CLUSTER}/services/shop/containers/shop-worker-1");
+        for log in [window.read(&test("container-log")).await?, console.page(&route).await?.html] {
+            ensure!(log.contains("password=") && !log.contains("CANARY"), "{log}");
+        }
         ensure!(window.read(&test("container-log")).await?.contains("<b>ready</b>"), "the log is not shown as text");
         window.pictures("application-log").await?;
 

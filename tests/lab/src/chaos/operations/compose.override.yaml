@@ -5,6 +5,19 @@ x-job: &job
   volumes: ["uploads:/uploads", "./dumps:/dumps"]
 
 services:
+  web:
+    command:
+      - sh
+      - -c
+      - |
+        trap exit TERM
+        if test -e /data/migrate; then echo >>/data/migrate; sleep 60; busybox mv /data/migrate /data/migrated; fi
+        httpd -f -p 8080 -h /www & wait
+  worker:
+    stop_grace_period: 5m
+    command: [sh, -c, "trap 'test -e /data/flush && sleep 170 && busybox rm /data/flush; exit' TERM; sleep 99999 & wait"]
+    volumes: ["./data:/data"]
+  certbot: {image: localhost/shop, profiles: [certificates], command: [sh, -c, exit 1]}
   exporter:
     image: localhost/shop
     restart: unless-stopped

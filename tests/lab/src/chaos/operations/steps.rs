@@ -143,6 +143,44 @@ pub(super) const STEPS: &[Step] = &[
     .needs(Application)
     .until(Intended, "clusvcadm -U shop")
     .weight(2),
+    on_owner("run-tool", "compose up $(one_of dump certbot)").needs(Application),
+    on_owner(
+        "migrate-slowly",
+        "cd /srv/shop/data; : >migrate; compose up -d --force-recreate web
+        timeout 200 sh -c 'while test -e migrate; do sleep 1; done' || mv migrate migrated",
+    )
+    .needs(Application)
+    .effect("test $(wc -l </srv/shop/data/migrated) -le 1"),
+    on_owner("stop-slowly", "docker top shop-worker-1; touch /srv/shop/data/flush; clusvcadm -R shop")
+        .needs(Application)
+        .effect("test ! -e /srv/shop/data/flush")
+        .until(Intended, "rm -f /srv/shop/data/flush"),
+    on_owner(
+        "zero-ulimit",
+        r"sed -i '/ulimits:/d; /^x-common/a\  ulimits: {core: 0}' /srv/shop/compose.yaml; clusvcadm -R shop",
+    )
+    .needs(Application),
+    on_owner(
+        "share-network",
+        "docker network create proxy || true
+        sed -i '/^networks/d; /^services/i networks: {default: {name: proxy, external: true}}' /srv/shop/compose.yaml
+        clusvcadm -R shop",
+    )
+    .needs(Application),
+    on_owner(
+        "restore-volumes",
+        "cd /srv/shop; clusvcadm -Z shop; compose stop; tar --numeric-owner -cf /root/shop.tar .
+        find . -mindepth 1 -delete; tar --numeric-owner -xf /root/shop.tar",
+    )
+    .needs(Application)
+    .until(Intended, "clusvcadm -U shop"),
+    on_owner(
+        "log-secret",
+        "docker exec shop-web-1 sh -c 'echo password=CANARY >/proc/1/fd/1'; docker kill shop-web-1
+        timeout 60 sh -c 'until docker top shop-web-1; do sleep 1; done'",
+    )
+    .needs(Application)
+    .effect("! journalctl -q -t compose -t rgmanager | grep CANARY"),
     // A replicated folder
     command("grow-folder", "ccs --growfolder files $((number / 8 + 100))M")
         .needs(Folder)
