@@ -152,7 +152,8 @@ async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
     let kept = record.project.as_ref().map(|project| project.kept()).unwrap_or_default();
     record.notices.extend(volumes::notices(application, &kept, &all).await.unwrap_or_default());
     if let Some(why) = record.files.refusal.clone() {
-        record.notices.push(Notice::FilesRefused { why, has_last_run: Memory::read(application).config.is_some() });
+        let has_last_run = Memory::read(application).config.is_some_and(|it| trial::missing_file(&it).is_none());
+        record.notices.push(Notice::FilesRefused { why, has_last_run });
     }
     if !application.profiles.is_empty() {
         let names = Memory::read(application).withheld(application).join(",");

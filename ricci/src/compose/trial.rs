@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use management::formats::masking::Mask;
 use management::setup::applications::project::{Project, managed};
 use management::setup::applications::selection;
@@ -73,6 +73,11 @@ pub(super) fn refusal(error: &anyhow::Error) -> String {
     Mask::default().hide(&format!("{error:#}")).chars().take(REFUSAL_MAX).collect()
 }
 
+/// The file of a secret or a config that is gone. Compose notices that only when it creates the container.
+pub(super) fn missing_file(config: &Value) -> Option<String> {
+    Project::read(config).files.into_iter().find(|it| Path::new(it).is_absolute() && !Path::new(it).exists())
+}
+
 async fn try_files(application: &Application, record: &mut Record) -> Result<()> {
     let (Prepared { config, project, images }, mut memory) =
         (Prepared::of_files(application).await?, Memory::read(application));
@@ -82,12 +87,13 @@ async fn try_files(application: &Application, record: &mut Record) -> Result<()>
     memory.provide_networks(&project.external_networks).await?;
     images::restore_names(&project, &images).await;
     record.files.services = selection::started(&project, application);
+    let missing = missing_file(&config);
     // 0.4.0 has started the containers, and has noted neither.
     if record.project.is_none() {
         (memory.config, record.project) = (Some(config), Some(project));
     }
     memory.write(application);
-    Ok(())
+    missing.map_or(Ok(()), |path| Err(anyhow!("{path} does not exist")))
 }
 
 /// Tests the files if they have changed, and from time to time.

@@ -50,6 +50,8 @@ fn typo_is_reported_and_the_project_that_last_ran_starts() -> Result<()> {
         shop.shows(2, PROBLEMS, "runtime name: absent")?;
         edit("/runtime:/d")?;
         shop.shows(2, PROBLEMS, "No problems.")?;
+        extend(shop, "{services: {web: {secrets: [key]}}, secrets: {key: {file: ./kye}}}")?;
+        shop.shows(1, PROBLEMS, "/srv/shop/kye does not exist")?;
         edit("s/ports:/prots:/")?;
         shop.shows(1, PROBLEMS, "prots")
     })
