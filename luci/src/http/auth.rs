@@ -52,6 +52,8 @@ pub enum Rule {
     SomeServices(Role),
     /// This role on the cluster of the task in the path parameter `{task}`.
     Task(Role),
+    /// Like `Task` with the role of an administrator, and for the operator who has started the task.
+    OwnTask,
 }
 
 /// A route with its access rule.
@@ -262,7 +264,7 @@ async fn admit(auth: &Door, params: &RawPathParams, parts: &Parts, api: bool) ->
                 _ => check_role(who.role(), needs)?,
             }
         }
-        Rule::Task(needs) => {
+        Rule::Task(_) | Rule::OwnTask => {
             let id = param("task");
             let missing = || AppError::NoSuch { what: "task", name: id.to_owned() };
             let task = auth.app.repo.task(id).await?.ok_or_else(missing)?;
@@ -270,6 +272,10 @@ async fn admit(auth: &Door, params: &RawPathParams, parts: &Parts, api: bool) ->
             if who.role().is_none() {
                 return Err(missing().into());
             }
+            let needs = match auth.rule {
+                Rule::Task(needs) => needs,
+                _ => backend::app::tasks::role_to_cancel(&who, &task),
+            };
             check_role(who.role(), needs)?;
         }
     }

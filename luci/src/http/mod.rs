@@ -160,7 +160,7 @@ fn entrance() -> Vec<Route> {
         get("/tasks/{task}/login", Rule::Task(ADMINISTRATOR), services::templates::login),
         post("/tasks/{task}/confirm", Rule::Task(ADMINISTRATOR), tasks::confirm_task),
         post("/tasks/{task}/retry", Rule::Task(ADMINISTRATOR), tasks::retry_task),
-        post("/tasks/{task}/give-up", Rule::Task(ADMINISTRATOR), tasks::give_up_task),
+        post("/tasks/{task}/give-up", Rule::OwnTask, tasks::give_up_task),
         post("/tasks/{task}/hand-back", Rule::Task(ADMINISTRATOR), tasks::hand_back),
         post("/tasks/{task}/stop", Rule::Task(ADMINISTRATOR), maintenance::stop),
         get("/tasks/{task}/events-stream", Rule::Task(VIEWER), live::task_stream),

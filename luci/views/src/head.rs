@@ -92,8 +92,9 @@ impl HeadPanel {
         let (leading, work) = (all.leading(), told_work(&all));
         let page = |work: &Work| match work.kind {
             WorkKind::Drill => format!("/clusters/{}/drills/{}", part(cluster), work.task),
-            WorkKind::Command => format!("/clusters/{}/events", part(cluster)),
-            WorkKind::Maintenance | WorkKind::FenceTest => format!("/tasks/{}", work.task),
+            // An older ccs sends no copy of its task.
+            WorkKind::Command => "/tasks".to_owned(),
+            WorkKind::Maintenance | WorkKind::FenceTest | WorkKind::Creation => format!("/tasks/{}", work.task),
         };
         let administrator = who.may(Role::Administrator);
         Self {

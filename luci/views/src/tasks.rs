@@ -129,6 +129,9 @@ pub struct TaskPanel {
     pub in_line: Option<Text>,
     pub can_cancel_running: bool,
     pub can_hand_back: bool,
+    pub may_cancel: bool,
+    /// For a task of `ccs`: who runs it, and the commands that continue or cancel it.
+    pub of_ccs: Option<(String, Vec<String>)>,
     /// The label and the address of the next step of the cluster's setup.
     pub next: Option<(Text, String)>,
 }
@@ -159,7 +162,9 @@ impl TaskPanel {
             nodes: progress,
             cluster: cluster.map(str::to_owned),
             csrf: csrf.to_owned(),
-            administrator,
+            administrator: administrator && !task.is_of_ccs(),
+            may_cancel: false,
+            of_ccs: task.is_of_ccs().then(|| (task.user_name.clone(), commands(task, nodes))),
             done_steps: steps.iter().filter(|step| step.state == StepState::Done).count(),
             all_steps: steps.len(),
             service: plan.as_ref().and_then(service_of).map(ToString::to_string),
@@ -224,6 +229,16 @@ impl TaskPanel {
     pub fn is_done(&self) -> bool {
         self.state == TaskState::Done
     }
+}
+
+fn commands(task: &Task, nodes: &[Node]) -> Vec<String> {
+    let options: &[&str] = match task.state {
+        TaskState::Failed => &["--retry", "--canceltask"],
+        TaskState::Running => &["--canceltask"],
+        TaskState::Confirm | TaskState::Done | TaskState::GivenUp => &[],
+    };
+    let host = nodes.iter().find(|node| node.silent_since.is_none()).map_or("localhost", |node| node.name.as_str());
+    options.iter().map(|option| management::formats::commands::line(["ccs", "-h", host, option, &task.id])).collect()
 }
 
 fn outcome(steps: &[Step]) -> Text {

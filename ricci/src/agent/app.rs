@@ -52,6 +52,8 @@ pub(super) struct App {
     pub(super) log_readers: Semaphore,
     pub(super) meter: Meter,
     pub(super) claims: Claims,
+    /// Held while the copy of a task is replaced.
+    pub(super) keeping_task: Mutex<()>,
     pub(super) backups: rgmanager::BackupWork,
     /// Held while a step changes the storage of this node.
     pub(super) storage: Mutex<()>,
@@ -109,6 +111,7 @@ impl App {
             log_readers: Semaphore::new(LOG_READERS_MAX),
             meter: Meter::default(),
             claims: Claims::default(),
+            keeping_task: Mutex::new(()),
             backups: rgmanager::BackupWork::default(),
             storage: Mutex::new(()),
             balancer_tests: Mutex::new(()),

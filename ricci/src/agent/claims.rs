@@ -1,27 +1,40 @@
 //! The leases of procedures on this node (`calls::claims`). ricci only keeps them: it refuses no other call for one.
-//! The lease of a node is also shown to the cluster (`shared::task_marks`).
+//! A lease that is held is also shown to the cluster (`shared::task_marks`).
 
-use std::sync::{Mutex, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest, Leases};
+use calls::tasks::{Progress, TaskCopy};
 use shared::attributes::Change;
 use shared::ids::Time;
 use shared::task_marks::{RENEW_MS, TaskMark};
 
+use super::app::App;
 use super::problem::ApiError;
+
+/// A task can take this long to undo its work after its last lease.
+const REMEMBERED_MS: u64 = 3_600_000;
 
 #[derive(Debug)]
 pub(super) struct Claims {
     leases: Mutex<Leases>,
     started: Instant,
-    /// The last mark that this node has written, and when.
-    marked: Mutex<Option<(TaskMark, Time)>>,
+    /// By task: the last mark that this node has written, and when. `is_running` ends with the lease.
+    marked: Mutex<BTreeMap<String, (TaskMark, Time)>>,
+    /// Keeps the changes of marks in order.
+    publishing: tokio::sync::Mutex<()>,
 }
 
 impl Default for Claims {
     fn default() -> Self {
-        Self { leases: Mutex::default(), started: Instant::now(), marked: Mutex::default() }
+        Self {
+            leases: Mutex::default(),
+            started: Instant::now(),
+            marked: Mutex::default(),
+            publishing: tokio::sync::Mutex::default(),
+        }
     }
 }
 
@@ -29,28 +42,39 @@ impl Claims {
     /// The changes of marks that follow from a request that no other lease is ahead of.
     pub(super) fn marks(&self, LeaseRequest { action, lease }: &LeaseRequest, now: Time) -> Vec<Change> {
         let mut marked = self.marked.lock().unwrap_or_else(PoisonError::into_inner);
-        let mark = match (action, &lease.claim) {
-            (LeaseAction::Ask | LeaseAction::Wait, _) => return Vec::new(),
-            (LeaseAction::Take | LeaseAction::Renew, Claim::Node(node)) => Some(TaskMark {
-                node: node.clone(),
-                id: lease.holder.clone(),
-                title: lease.title.to_string(),
-                origin: lease.origin.clone(),
-                since: lease.since,
-                is_running: true,
-            }),
-            _ => None,
+        marked.retain(|_, (_, at)| now.since_ms(*at) < REMEMBERED_MS);
+        let mark = TaskMark {
+            node: if let Claim::Node(node) = &lease.claim { Some(node.clone()) } else { None },
+            service: None,
+            id: lease.holder.clone(),
+            title: lease.title.to_string(),
+            origin: lease.origin.clone(),
+            since: lease.since,
+            is_running: true,
         };
-        let ended =
-            marked.take_if(|(old, _)| old.id == lease.holder && mark.as_ref().is_none_or(|it| it.node != old.node));
-        let mut changes = Vec::from_iter(ended.map(|(old, _)| TaskMark::end(&old.node)));
-        let is_due =
-            |mark: &TaskMark| marked.as_ref().is_none_or(|(old, at)| old != mark || now.since_ms(*at) >= RENEW_MS);
-        if let Some(mark) = mark.filter(is_due) {
-            changes.push(mark.renewal(now));
-            *marked = Some((mark, now));
+        match (action, marked.get_mut(&mark.id)) {
+            (LeaseAction::Ask | LeaseAction::Wait, _) | (LeaseAction::End, None) => Vec::new(),
+            (LeaseAction::End, Some((old, _))) => {
+                old.is_running = false;
+                vec![TaskMark::end(&mark.id)]
+            }
+            (_, Some((old, at))) if *old == mark && now.since_ms(*at) < RENEW_MS => Vec::new(),
+            _ => {
+                let changes = vec![mark.renewal(now)];
+                marked.insert(mark.id.clone(), (mark, now));
+                changes
+            }
         }
-        changes
+    }
+
+    /// A task of `ccs` that has failed gets its mark back, because its terminal may be closed.
+    pub(super) fn mark_of_stopped(&self, task: &TaskCopy) -> Option<Change> {
+        let marked = self.marked.lock().unwrap_or_else(PoisonError::into_inner);
+        match task.progress {
+            Progress::Running | Progress::Stopping => None,
+            Progress::Failed | Progress::Interrupted => marked.get(&task.id).map(|(mark, _)| mark.renewal(Time(0))),
+            Progress::Done | Progress::GivenUp => Some(TaskMark::end(&task.id)),
+        }
     }
 
     pub(super) fn handle(&self, request: &LeaseRequest) -> Result<Vec<Lease>, ApiError> {
@@ -58,4 +82,13 @@ impl Claims {
         let ahead = self.leases.lock().unwrap_or_else(PoisonError::into_inner).handle(request, now_ms);
         ahead.ok_or_else(|| ApiError::refused("too many tasks are waiting; cancel some of them"))
     }
+}
+
+/// A lease neither needs nor waits for rgmanager, and the other nodes write the same marks.
+pub(super) fn publish(app: &Arc<App>, changes: Vec<Change>) {
+    let app = Arc::clone(app);
+    tokio::spawn(async move {
+        let _in_order = app.claims.publishing.lock().await;
+        drop(super::survival::set_attributes(&app, changes).await);
+    });
 }

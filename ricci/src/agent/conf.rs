@@ -294,6 +294,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
     }
     app.host.set_enabled(false).await.map_err(|error| ApiError::internal(&error))?;
     super::witness::forget(app, who).await?;
+    super::tasks::forget(app).await?;
     if matches!(app.host, Host::Systemd(_)) {
         super::storage::remove_sbd().await?;
     }

@@ -69,9 +69,7 @@ pub(super) async fn alive() -> Json<Alive> {
 pub(super) async fn claim(State(app): Shared, JsonBody(request): JsonBody<LeaseRequest>) -> Answered<Vec<Lease>> {
     let ahead = app.claims.handle(&request)?;
     if ahead.is_empty() || request.action == calls::claims::LeaseAction::End {
-        let changes = app.claims.marks(&request, shared::ids::Time(now_ms()));
-        // A lease neither needs nor waits for rgmanager, and the other nodes write the same marks.
-        tokio::spawn(async move { drop(super::survival::set_attributes(&app, changes).await) });
+        super::claims::publish(&app, app.claims.marks(&request, shared::ids::Time(now_ms())));
     }
     Ok(Json(ahead))
 }

@@ -52,6 +52,7 @@ mod storage;
 mod support;
 mod survival;
 mod take_over;
+mod tasks;
 mod tls;
 mod tokens;
 mod usage;

@@ -26,8 +26,8 @@ use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{accept_risk, fail_service, survival};
 use super::{
-    applications, diagnosis, fence_test, folders, handlers, packages, repair, servers, support, take_over, usage,
-    witness,
+    applications, diagnosis, fence_test, folders, handlers, packages, repair, servers, support, take_over, tasks,
+    usage, witness,
 };
 use node::fingerprint::Fingerprint;
 
@@ -269,6 +269,9 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::PEER_BUNDLE, "This node's part of a bundle, for a node with the same key.", support::peer_bundle)
             .open(),
         route(calls::CLAIM, "Wait for, take, renew or end the claim of a procedure.", handlers::claim).named("Leases"),
+        route(calls::TASKS, "The tasks of ccs of which this node has a copy.", tasks::list).named("TaskCopies"),
+        route(calls::TASK, "The copy of a task of ccs.", tasks::read),
+        route(calls::KEEP_TASK, "Keep a copy of a task of ccs.", tasks::keep).up_to(CONF),
         route(calls::METRICS, "Metrics in the OpenMetrics text format.", handlers::metrics).monitored(),
         route(calls::OPENAPI, "This document.", handlers::openapi),
     ]

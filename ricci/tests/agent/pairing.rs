@@ -9,7 +9,7 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 /// Every path but the liveness check and pairing.
-const PINNED: [(&str, &str); 23] = [
+const PINNED: [(&str, &str); 25] = [
     ("GET", "/v1/node"),
     ("GET", "/v1/status"),
     ("GET", "/v1/status/stream"),
@@ -27,6 +27,8 @@ const PINNED: [(&str, &str); 23] = [
     ("POST", "/v1/cluster/stop"),
     ("POST", "/v1/reboot"),
     ("POST", "/v1/claims"),
+    ("GET", "/v1/tasks"),
+    ("POST", "/v1/tasks"),
     ("POST", "/v1/fence/test"),
     ("POST", "/v1/fence/watchdog-test"),
     ("GET", "/v1/agents/fence"),

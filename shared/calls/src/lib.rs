@@ -8,6 +8,7 @@ mod call;
 pub mod claims;
 mod error;
 mod table;
+pub mod tasks;
 
 pub use call::{Call, Exchange, Spec, Verb, Wait};
 pub use error::RicciError;

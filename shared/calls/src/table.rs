@@ -32,6 +32,7 @@ use shared::why::{Assumption, Explanation, Prediction};
 use crate::Call;
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::claims::{Lease, LeaseRequest};
+use crate::tasks::TaskCopy;
 
 /// A node lets a paused keepalived continue after this time, whatever happens to the client.
 pub const KEEPALIVED_PAUSE_S: u64 = 60;
@@ -170,6 +171,10 @@ pub const METRICS: Call<(), ()> = Call::new(Get, path::METRICS);
 pub const OPENAPI: Call<(), ()> = Call::new(Get, path::OPENAPI);
 /// Returns the leases that the sender must wait for.
 pub const CLAIM: Call<LeaseRequest, Vec<Lease>> = Call::new(Post, "/v1/claims");
+pub const TASKS: Call<(), Vec<TaskCopy>> = Call::new(Get, "/v1/tasks");
+pub const TASK: Call<(), TaskCopy> = Call::new(Get, "/v1/tasks/{name}");
+/// Returns the copy that the node keeps.
+pub const KEEP_TASK: Call<TaskCopy, TaskCopy> = Call::new(Post, "/v1/tasks");
 
 /// The installed agents of a class.
 pub fn agents(class: AgentClass) -> Call<(), Vec<api::AgentSummary>> {

@@ -107,7 +107,8 @@ impl View {
     /// The most serious present failure. Risks, such as untested fencing, are none.
     pub fn failure(&self) -> Option<&Problem> {
         self.problems.iter().find(|problem| {
-            problem.severity == Severity::Error
+            // The task itself must be able to continue.
+            (problem.severity == Severity::Error && problem.kind != Kind::Task)
                 || matches!(
                     problem.kind,
                     Kind::Stopped

@@ -17,6 +17,7 @@ mod guard;
 mod managers;
 mod procedure;
 mod runner;
+mod saved;
 mod service;
 mod task;
 
@@ -45,6 +46,7 @@ pub use cluster::{Boxed, Cluster, Event, View, check_edits};
 pub use failure::{Failure, Result, UnknownName};
 pub use procedure::{AnyProcedure, Pause, Stage};
 pub use runner::{End, admit, cancel, run};
+pub use saved::{SavedTask, StepResult};
 pub use task::{EditConf, Note, Registration, RequestState, StepRecord, StepState, Task, Wish};
 
 plans! {

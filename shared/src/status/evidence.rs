@@ -24,7 +24,7 @@ pub struct ClusterEvidence {
     /// The fence methods of the members that have evidence.
     pub fencing: Vec<FenceEvidence>,
     pub accepted: Vec<AcceptedRisk>,
-    /// The tasks that have taken a node away.
+    /// The tasks that hold a claim, or have stopped and left something behind.
     pub tasks: Vec<TaskMark>,
 }
 

@@ -76,6 +76,9 @@ impl App {
     /// Ends a drill at once: luci causes no failure and moves no service any more. The cluster's recovery continues.
     pub async fn abort_drill(&self, who: &Who, cluster: &Cluster, id: &str) -> Result<(), AppError> {
         let drill = self.drill(cluster, id).await?;
+        if drill.ended_at.is_none() {
+            self.own_task(id).await?;
+        }
         if !self.repo.end_drill(id, DrillResult::Aborted).await? {
             return Err(AppError::Conflict("this drill has already ended".into()));
         }

@@ -26,6 +26,10 @@ pub enum Input {
     Procedure {
         plan: Plan,
     },
+    /// `ccs` runs it.
+    Command {
+        plan: Plan,
+    },
     CreateCluster {
         nodes: Vec<NodeRow>,
     },
@@ -118,7 +122,7 @@ impl Input {
         let names = |rows: Vec<NodeRow>| rows.into_iter().map(name_of).collect();
         let kept = |nodes: Vec<(NodeRow, NodeName)>| nodes.into_iter().map(|(_, name)| name).collect();
         match self {
-            Self::Procedure { plan } => plan,
+            Self::Procedure { plan } | Self::Command { plan } => plan,
             Self::CreateCluster { nodes } => join::CreateCluster { nodes: names(nodes) }.into(),
             Self::ImportCluster { node } => join::ImportCluster { node: name_of(node) }.into(),
             Self::AddNode { node } => join::AddNode { node: name_of(node) }.into(),

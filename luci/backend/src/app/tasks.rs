@@ -22,6 +22,7 @@ use crate::repo::drafts::{Step as DraftStep, StepContent};
 use crate::repo::drills::DrillResult;
 use crate::repo::nodes::{NewNode, Node};
 use crate::repo::tasks::{Step, StepState, Task, TaskKind, TaskState};
+use crate::repo::users::Role;
 
 /// A procedure that a user starts, with its entry in the audit log.
 pub struct Start<'a> {
@@ -71,6 +72,12 @@ pub fn is_correctable(task: &Task, step: &Step) -> bool {
         && matches!(task.kind, TaskKind::CreateCluster | TaskKind::AddNode)
         && step.state == StepState::Failed
         && [join::Step::Contact.name(), join::Step::Pair.name()].contains(&step.step.as_str())
+}
+
+/// Administrators can cancel any task, and operators their own.
+pub fn role_to_cancel(who: &Who, task: &Task) -> Role {
+    // A token with a lower role than its user must not cancel what only an administrator can start.
+    if task.user_name == who.name && task.kind == TaskKind::ProveFencing { Role::Operator } else { Role::Administrator }
 }
 
 /// Applies corrections to the nodes of a cluster, and returns the nodes that changed with their old names.
@@ -208,6 +215,14 @@ impl App {
         self.repo.task(id).await?.ok_or_else(|| AppError::NoSuch { what: "task", name: id.to_owned() })
     }
 
+    /// Fails for a task of `ccs`, which luci only shows.
+    pub(super) async fn own_task(&self, id: &str) -> Result<Task, AppError> {
+        let task = Some(self.stored_task(id).await?).filter(|task| !task.is_of_ccs());
+        task.ok_or_else(|| {
+            AppError::Conflict(sentence!("ccs runs this task; use ccs --retry or ccs --canceltask").into())
+        })
+    }
+
     /// Continues a task whose fingerprints or checks the user has seen.
     pub async fn confirm_task(&self, who: &Who, task: &str) -> Result<(), AppError> {
         if !self.repo.confirm_task(task).await? {
@@ -230,7 +245,7 @@ impl App {
             return Ok(());
         }
         let too_late = || AppError::Conflict("this node can no longer be changed; reload the page".into());
-        let task = self.repo.task(id).await?.ok_or_else(too_late)?;
+        let task = self.own_task(id).await?;
         let steps = self.repo.steps(id).await?;
         if !corrections.iter().all(|(row, _)| steps.iter().any(|step| step.node == *row && is_correctable(&task, step)))
         {
@@ -279,7 +294,7 @@ impl App {
     pub async fn retry_task(&self, who: &Who, task: &str, secrets: Vec<(NodeRow, PairSecret)>) -> Result<(), AppError> {
         let not_failed = || AppError::Conflict("this task has not failed".into());
         let stored =
-            self.repo.task(task).await?.filter(|task| task.state == TaskState::Failed).ok_or_else(not_failed)?;
+            Some(self.own_task(task).await?).filter(|task| task.state == TaskState::Failed).ok_or_else(not_failed)?;
         let (journal, plan) = Journal::open(self, stored).await?;
         Box::pin(procedures::admit(plan.procedure(), &journal.steps().await?, &journal.nodes)).await?;
         for (node, secret) in secrets {
@@ -295,7 +310,7 @@ impl App {
 
     /// Cancels a task that cannot be completed. Completed steps are not undone; the task's page lists them.
     pub async fn give_up_task(&self, who: &Who, task_id: &str) -> Result<(), AppError> {
-        let task = self.stored_task(task_id).await?;
+        let task = self.own_task(task_id).await?;
         let steps = self.repo.steps(task_id).await?;
         let is_running = is_in_line(&task, &steps) || can_cancel_running(&task, &steps);
         if !is_running && !matches!(task.state, TaskState::Failed | TaskState::Confirm) {
@@ -315,7 +330,7 @@ impl App {
 
     /// Lets a maintenance finish its current node and skip the others.
     pub async fn stop_maintenance(&self, who: &Who, id: &str) -> Result<(), AppError> {
-        let task = self.stored_task(id).await?;
+        let task = self.own_task(id).await?;
         if task.kind != TaskKind::Maintenance || !self.repo.request_stop(id).await? {
             return Err(AppError::Conflict("only a running maintenance can be stopped".into()));
         }

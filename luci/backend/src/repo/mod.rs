@@ -9,6 +9,7 @@ pub mod availability;
 mod batches;
 pub mod checks;
 pub mod clusters;
+mod commands;
 mod copy;
 mod db;
 pub mod drafts;

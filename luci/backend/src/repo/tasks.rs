@@ -111,8 +111,15 @@ impl Repo {
             .await?)
     }
 
+    /// Without those of `ccs`.
+    async fn own_tasks(&self, sql: &'static str) -> Result<Vec<Task>> {
+        let mut tasks: Vec<Task> = self.query_as(sql).fetch_all(&self.pool).await?;
+        tasks.retain(|task| !task.is_of_ccs());
+        Ok(tasks)
+    }
+
     pub async fn running_tasks(&self) -> Result<Vec<Task>> {
-        Ok(self.query_as("SELECT * FROM tasks WHERE state = 'running' ORDER BY at, id").fetch_all(&self.pool).await?)
+        self.own_tasks("SELECT * FROM tasks WHERE state = 'running' ORDER BY at, id").await
     }
 
     /// Newest first.
@@ -126,10 +133,7 @@ impl Repo {
 
     /// Tasks that are running or waiting for an operator.
     pub async fn open_tasks(&self) -> Result<Vec<Task>> {
-        Ok(self
-            .query_as("SELECT * FROM tasks WHERE state IN ('running', 'confirm', 'failed') ORDER BY at, id")
-            .fetch_all(&self.pool)
-            .await?)
+        self.own_tasks("SELECT * FROM tasks WHERE state IN ('running', 'confirm', 'failed') ORDER BY at, id").await
     }
 
     pub async fn set_task_state(&self, id: &str, state: TaskState) -> Result<()> {

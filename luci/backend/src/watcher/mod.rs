@@ -3,6 +3,7 @@
 //! for a node. The last known state is stored with its age for the next start of luci.
 
 mod agents;
+mod commands;
 mod follow;
 mod reports;
 mod secrets;
@@ -216,6 +217,7 @@ impl Watchers {
         self.background.spawn_until("reports", &watcher.stop, reports::run(Arc::clone(&watcher)));
         self.background.spawn_until("secrets", &watcher.stop, secrets::run(Arc::clone(&watcher)));
         self.background.spawn_until("unused-secrets", &watcher.stop, unused::run(Arc::clone(&watcher)));
+        self.background.spawn_until("commands", &watcher.stop, commands::run(Arc::clone(&watcher)));
         self.background.spawn_until("agents", &watcher.stop, agents::run(Arc::clone(&watcher)));
         Ok(())
     }

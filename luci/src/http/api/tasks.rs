@@ -33,8 +33,8 @@ pub(super) fn routes() -> Vec<Route> {
                 .takes_as::<SecretsBody>("Secrets")
                 .gives_as::<TaskBody>("TaskState"),
         ),
-        post("/api/v1/tasks/{task}/give-up", Rule::Task(Role::Administrator), give_up)
-            .doc(says("Cancel a task", 202).gives_as::<TaskBody>("TaskState")),
+        post("/api/v1/tasks/{task}/give-up", Rule::OwnTask, give_up)
+            .doc(says("Cancel a task; an operator can cancel only their own", 202).gives_as::<TaskBody>("TaskState")),
         post("/api/v1/tasks/{task}/stop", Rule::Task(Role::Administrator), stop)
             .doc(says("Stop a rolling maintenance after its current node", 202).gives_as::<TaskBody>("TaskState")),
     ]

@@ -17,7 +17,8 @@ pub(in crate::http) async fn drill_panel(
     id: &str,
 ) -> Result<DrillPanel, AppError> {
     let drill = app.drill(cluster, id).await?;
-    let csrf = who.may(Role::Administrator).then(|| who.csrf());
+    let is_of_ccs = app.repo.task(id).await?.is_some_and(|task| task.is_of_ccs());
+    let csrf = (who.may(Role::Administrator) && !is_of_ccs).then(|| who.csrf());
     let incidents = app.incidents_since(cluster, drill.at, INCIDENTS).await?;
     Ok(DrillPanel::new(at(cluster, ""), &drill, &app.repo.steps(id).await?, csrf).with_incident(&drill, &incidents))
 }

@@ -19,7 +19,7 @@ pub(in crate::http) async fn tasks_panel(app: &App, who: &Who) -> Result<TasksPa
     tasks.retain(|task| who.access.on_task(task).is_some());
     let name_of = |task: &Task| clusters.iter().find(|c| Some(c.id) == task.cluster_id).map(|c| c.name.as_str());
     // Tasks that wait for the user come first, the others by time.
-    tasks.sort_by_key(|task| !matches!(task.state, TaskState::Confirm | TaskState::Failed));
+    tasks.sort_by_key(|task| task.is_of_ccs() || !matches!(task.state, TaskState::Confirm | TaskState::Failed));
     Ok(TasksPanel { tasks: tasks.iter().map(|task| TaskLine::new(task, name_of(task))).collect() })
 }
 
@@ -44,6 +44,7 @@ pub(in crate::http) async fn task_panel(app: &App, who: &Who, id: &str) -> Resul
         let conf = app.known_conf(cluster.id).await?;
         panel.next = Guide::new(&at(&cluster, ""), &snapshot(app, &cluster), conf.as_deref()).next_way();
     }
+    panel.may_cancel = !task.is_of_ccs() && who.may(backend::app::tasks::role_to_cancel(who, &task));
     Ok(TaskPanel { stopping: app.repo.is_stop_requested(id).await?, ..panel })
 }
 

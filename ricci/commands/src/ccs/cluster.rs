@@ -1,16 +1,19 @@
 //! A cluster as procedures see it in `ccs`: the ricci of each node, asked again for every status.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use calls::Exchange;
-use management::judgement::health::{Observation, Records, UnprovenMethod, health};
+use calls::tasks::{Progress, TaskCopy, latest};
+use calls::{Call, Exchange};
+use management::judgement::health::{Observation, Records, health};
 use management::wire::api::ProblemCode;
 use procedures::{Boxed, Cluster, Event, Failure, Result, View};
 use shared::conf::load_view;
 use shared::ids::{NodeName, Time};
-use shared::status::{ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict, Phase, StreamItem, Subject};
+use shared::status::{ClusterStatus, Phase, StreamItem, Subject};
 use tokio::sync::Mutex;
+use tokio::task::JoinSet;
 
 use super::fault::Fault;
 use super::home::Home;
@@ -23,10 +26,14 @@ use crate::clock;
 const POLL: Duration = Duration::from_millis(250);
 /// The minimum time between two attempts to connect to a node that was down.
 const REOPEN_PAUSE: Duration = Duration::from_secs(5);
+/// How long a task waits for the nodes to save its copy.
+const COPY_WAIT: Duration = Duration::from_secs(3);
 
 /// The nodes of the cluster of `-h`.
 pub(super) struct Nodes {
     pub(super) host: Remote,
+    /// Its name.
+    pub(super) cluster: Option<String>,
     all: Vec<Node>,
     credentials: Credentials,
     /// The configuration includes the changes that `--defer` has collected.
@@ -46,6 +53,8 @@ struct Node {
     address: String,
     /// With the time of the attempt.
     remote: Mutex<(std::result::Result<Remote, Fault>, Instant)>,
+    /// It has saved the last copy of the task, so the next one is awaited.
+    is_prompt: Arc<AtomicBool>,
 }
 
 impl From<Fault> for Failure {
@@ -70,7 +79,8 @@ impl Nodes {
         let conf = load_view(text).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
         let (home, credentials) = (Home::open()?, options.credentials());
         let addresses = Hosts::new(options, &home, &credentials).nodes(text, Some(&host.address));
-        Self::open(options, host, conf.nodes.into_iter().map(|node| node.name).zip(addresses).collect())
+        let nodes = Self::open(options, host, conf.nodes.into_iter().map(|node| node.name).zip(addresses).collect())?;
+        Ok(Self { cluster: Some(conf.name), ..nodes })
     }
 
     /// A node that cannot be reached is no error yet.
@@ -83,10 +93,11 @@ impl Nodes {
         let all = addresses.into_iter().map(|(name, address)| {
             let remote =
                 if address == host.address { Ok(host.clone()) } else { Remote::open(&home, &address, &credentials) };
-            Node { remote: Mutex::new((remote, Instant::now())), name, address }
+            Node { remote: Mutex::new((remote, Instant::now())), name, address, is_prompt: Arc::new(true.into()) }
         });
         Ok(Self {
             all: all.collect(),
+            cluster: None,
             host,
             credentials,
             uses_draft: false,
@@ -126,6 +137,44 @@ impl Nodes {
             *known = (unblocked(move || Remote::open(&Home::open()?, &address, &credentials)).await, Instant::now());
         }
         Ok(known.0.clone()?)
+    }
+
+    /// Sends the copy of a task to all nodes, and returns what they keep. A node that is down delays it only once.
+    pub(super) async fn keep_task(&self, copy: &TaskCopy) -> Vec<TaskCopy> {
+        let mut awaited = Vec::new();
+        for node in &self.all {
+            let Some(remote) = node.remote.try_lock().ok().and_then(|known| known.0.clone().ok()) else { continue };
+            let (copy, is_prompt) = (copy.clone(), Arc::clone(&node.is_prompt));
+            let sent = tokio::spawn(async move {
+                let kept = remote.ricci.call(calls::KEEP_TASK, &copy).await.ok();
+                is_prompt.store(kept.is_some(), Ordering::Relaxed);
+                kept
+            });
+            awaited.push((node, sent));
+        }
+        let (deadline, mut kept) = (tokio::time::Instant::now() + COPY_WAIT, Vec::new());
+        // The program ends after its last copy.
+        awaited.retain(|(node, _)| node.is_prompt.load(Ordering::Relaxed) || copy.progress != Progress::Running);
+        for (node, sent) in awaited {
+            match tokio::time::timeout_at(deadline, sent).await {
+                Ok(answer) => kept.extend(answer.ok().flatten()),
+                Err(_) => node.is_prompt.store(false, Ordering::Relaxed),
+            }
+        }
+        kept
+    }
+
+    /// The latest copies of tasks on the nodes that respond.
+    pub(super) async fn tasks<A>(&self, call: Call<(), A>) -> Vec<TaskCopy>
+    where
+        A: serde::de::DeserializeOwned + IntoIterator<Item = TaskCopy> + Send + 'static,
+    {
+        let mut asked = JoinSet::new();
+        for node in &self.all {
+            let (Ok(remote), call) = (node.remote.lock().await.0.clone(), call.clone()) else { continue };
+            asked.spawn(async move { remote.ricci.call(call, &()).await.ok() });
+        }
+        latest(asked.join_all().await.into_iter().flatten().flatten())
     }
 
     /// The status of a member with quorum if there is one. Without a status: whether the cluster is stopped.
@@ -172,20 +221,6 @@ impl Nodes {
     }
 }
 
-/// The fence methods for which the members have no valid proof. A single node has no peer to fence it.
-fn unproven(status: &ClusterStatus) -> Vec<UnprovenMethod> {
-    let is_proven = |proof: &FenceProof| {
-        proof.verdict == FenceVerdict::Proven
-            && proof.at.is_some_and(|at| status.at.since_ms(at) <= FENCE_PROOF_LIFE_MS)
-    };
-    let proofs = status.nodes.iter().flat_map(|node| node.fence_proofs.iter().map(move |proof| (node, proof)));
-    let methods = proofs.filter(|(_, proof)| status.nodes.len() > 1 && !is_proven(proof)).map(|(node, proof)| {
-        let failed_at = proof.at.filter(|_| matches!(proof.verdict, FenceVerdict::Failed | FenceVerdict::Disproved));
-        UnprovenMethod { node: node.name.clone(), method: proof.method.clone(), failed_at }
-    });
-    methods.collect()
-}
-
 impl Cluster for Nodes {
     fn nodes(&self) -> Boxed<'_, Result<Vec<NodeName>>> {
         Box::pin(std::future::ready(Ok(self.names())))
@@ -207,8 +242,8 @@ impl Cluster for Nodes {
                 Err(true) => Observation::Stopped { since: now },
                 Err(false) => Observation::Unknown { since: now, why: "no cluster member responded; try again".into() },
             };
-            let unproven = status.iter().flat_map(unproven).collect();
-            let mut problems = health(&observation, &[], &Records { unproven, ..Records::default() }, now).problems;
+            let records = status.as_ref().map(Records::of_members).unwrap_or_default();
+            let mut problems = health(&observation, &[], &records, now).problems;
             problems.retain(|problem| !(self.accepts_risks && problem.kind.can_be_accepted()));
             View { is_stopped: matches!(status, Err(true)), status: status.ok().map(Into::into), problems, revision: 0 }
         })

@@ -1,5 +1,5 @@
 //! A task as its procedure sees it in `ccs`: a file in `~/.ccs` from its first step until it has finished, so that
-//! `--retry` can continue it, and a line for each step.
+//! `--retry` can continue it, a copy on each node, and a line for each step.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use calls::tasks::{Progress, SEND_EVERY_MS, TaskCopy};
 use procedures::{
-    Boxed, Cluster, EditConf, Failure, Note, Plan, Registration, RequestState, Result, StepRecord, StepState, Task,
-    Wish,
+    Boxed, Cluster, EditConf, Failure, Kind, Note, Plan, Registration, RequestState, Result, SavedTask, StepRecord,
+    StepState, Task, Wish,
 };
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shared::conf::load_view;
-use shared::ids::{ConfVersion, NodeName, RequestId, Time};
+use shared::ids::{ConfVersion, RequestId, Time};
 use shared::sentence::Text;
 use shared::status::{Command, Request};
 
@@ -29,25 +29,6 @@ use crate::console::{complain, print};
 
 /// The minimum time between two lines about the progress of one step.
 const LINE_PAUSE: Duration = Duration::from_secs(2);
-
-/// The content of the file.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Saved {
-    pub(super) plan: Plan,
-    /// The nodes with their addresses. They may have no cluster.conf.
-    pub(super) addresses: Vec<(NodeName, String)>,
-    started: Time,
-    steps: Vec<StepRecord>,
-    notes: BTreeMap<String, Value>,
-    requests: BTreeMap<String, RequestState>,
-}
-
-impl Saved {
-    pub(super) fn new(plan: Plan, nodes: &Nodes) -> Self {
-        let (steps, addresses) = (plan.procedure().steps(), nodes.addresses());
-        Self { plan, addresses, started: clock::now(), steps, notes: BTreeMap::new(), requests: BTreeMap::new() }
-    }
-}
 
 /// The file of a task, which only one process may use.
 pub(super) struct TaskFile {
@@ -67,11 +48,9 @@ impl TaskFile {
         Ok(Self { id: id.to_owned(), path, _lock: lock })
     }
 
-    pub(super) fn read(&self) -> std::result::Result<Saved, Fault> {
-        let text = std::fs::read_to_string(&self.path);
-        let text =
-            text.map_err(|_| Fault::new(format!("this user has no unfinished task {} on this machine", self.id)))?;
-        serde_json::from_str(&text).map_err(|error| Fault::new(format!("{} is damaged ({error})", self.path.display())))
+    pub(super) fn read(&self) -> std::result::Result<Option<SavedTask>, Fault> {
+        let saved = std::fs::read_to_string(&self.path).ok().map(|text| SavedTask::parse(&text)).transpose();
+        saved.map_err(|error| Fault::new(format!("{} is damaged ({error})", self.path.display())))
     }
 
     /// A file that stays behind does no harm.
@@ -89,7 +68,7 @@ impl Drop for TaskFile {
 pub(super) struct Journal<'a> {
     pub(super) file: TaskFile,
     nodes: &'a Nodes,
-    saved: Mutex<Saved>,
+    saved: Mutex<SavedTask>,
     secret: Option<String>,
     terms: Terms,
     backs_up: bool,
@@ -100,11 +79,12 @@ pub(super) struct Journal<'a> {
 impl<'a> Journal<'a> {
     pub(super) fn new(
         file: TaskFile,
-        saved: Saved,
+        mut saved: SavedTask,
         nodes: &'a Nodes,
         options: &Options,
         secret: Option<String>,
     ) -> Self {
+        saved.revision.run += 1;
         let terms = Terms { takes_over: matches!(saved.plan, Plan::Keepalived(_)), ..Terms::of(options) };
         Self {
             file,
@@ -117,7 +97,7 @@ impl<'a> Journal<'a> {
         }
     }
 
-    fn saved(&self) -> MutexGuard<'_, Saved> {
+    fn saved(&self) -> MutexGuard<'_, SavedTask> {
         self.saved.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -129,19 +109,63 @@ impl<'a> Journal<'a> {
         self.saved().notes.get(&note.to_string()).cloned()
     }
 
-    fn change(&self, change: impl FnOnce(&mut Saved)) -> Result<()> {
+    fn write(&self, change: impl FnOnce(&mut SavedTask)) -> Result<()> {
         let mut saved = self.saved();
         change(&mut saved);
+        saved.revision.change += 1;
         let text = serde_json::to_string(&*saved).map_err(|error| Failure::Store(error.to_string()))?;
         write(&self.file.path, text.as_bytes(), 0o600).map_err(|fault| Failure::Store(fault.text))
+    }
+
+    async fn change(&self, change: impl FnOnce(&mut SavedTask)) -> Result<()> {
+        self.write(change)?;
+        self.share(Progress::Running).await.map(drop)
+    }
+
+    /// `None` for a task that begins or ends without the cluster.
+    fn copy(&self, progress: Progress) -> Option<TaskCopy> {
+        let mut saved = self.saved();
+        if matches!(saved.plan.kind(), Kind::CreateCluster | Kind::DestroyCluster | Kind::TakeOver | Kind::HandBack) {
+            return None;
+        }
+        saved.revision.change += u64::from(progress != Progress::Running);
+        Some(TaskCopy {
+            id: self.file.id.clone(),
+            title: saved.plan.procedure().title(self.nodes.cluster.as_deref()),
+            origin: origin(),
+            revision: saved.revision,
+            progress,
+            received: clock::now(),
+            saved: serde_json::to_string(&*saved).ok()?,
+        })
+    }
+
+    /// Sends the task to the nodes. Returns whether it is to stop, and fails if another command has continued it.
+    pub(super) async fn share(&self, progress: Progress) -> Result<bool> {
+        let Some(copy) = self.copy(progress) else { return Ok(false) };
+        let kept = self.nodes.keep_task(&copy).await;
+        match kept.iter().find(|other| !other.is_same_run(&copy)) {
+            Some(other) => Err(Failure::Store(format!("{} has taken over the task {}", other.origin, copy.id))),
+            None => Ok(kept.iter().any(|own| own.progress == Progress::Stopping)),
+        }
+    }
+
+    /// Shows the nodes that the task runs, until another command stops it. `may_stop`: otherwise it never succeeds.
+    pub(super) async fn keep_alive(&self, may_stop: bool) -> Result<()> {
+        loop {
+            tokio::time::sleep(Duration::from_millis(SEND_EVERY_MS)).await;
+            if self.share(Progress::Running).await? && may_stop {
+                return Ok(());
+            }
+        }
     }
 
     fn state_of(&self, word: &str) -> RequestState {
         self.saved().requests.get(word).cloned().unwrap_or(RequestState::NotSent)
     }
 
-    fn set_request(&self, word: &str, state: RequestState) -> Result<()> {
-        self.change(|saved| drop(saved.requests.insert(word.to_owned(), state)))
+    async fn set_request(&self, word: &str, state: RequestState) -> Result<()> {
+        self.change(|saved| drop(saved.requests.insert(word.to_owned(), state))).await
     }
 
     fn request_id(&self, word: &str) -> RequestId {
@@ -171,16 +195,20 @@ impl Task for Journal<'_> {
     }
 
     fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, text: &'a Text) -> Boxed<'a, Result<()>> {
-        let result = self.change(|saved| {
-            for own in saved.steps.iter_mut().filter(|own| (own.stage, own.id) == (step.stage, step.id)) {
-                (own.state, own.has_begun) = (state, own.has_begun || state == StepState::Running);
-            }
+        let result = self.write(|saved| {
+            let Some((own, result)) = saved.step_mut(step) else { return };
+            let (begins, now) = (state == StepState::Running, Some(clock::now()));
+            (own.state, own.has_begun, result.text) = (state, own.has_begun || begins, text.clone());
+            (result.started, result.ended) = if begins { (now, None) } else { (result.started, now) };
         });
         if state == StepState::Done {
             let saved = self.saved();
             print(&wording::step_done(&saved.plan, &saved.addresses, step, text));
         }
-        ready(result)
+        Box::pin(async move {
+            result?;
+            self.share(Progress::Running).await.map(drop)
+        })
     }
 
     fn say<'a>(&'a self, step: &'a StepRecord, text: &'a Text) -> Boxed<'a, Result<()>> {
@@ -193,6 +221,12 @@ impl Task for Journal<'_> {
         } else if printed.get(&key).is_none_or(|at| at.elapsed() >= LINE_PAUSE) {
             print(&wording::line(step, text));
             printed.insert(key, Instant::now());
+        }
+        // The next copy carries it.
+        let mut saved = self.saved();
+        saved.revision.change += 1;
+        if let Some((_, result)) = saved.step_mut(step) {
+            result.text = text.clone();
         }
         ready(Ok(()))
     }
@@ -210,7 +244,7 @@ impl Task for Journal<'_> {
     }
 
     fn set_note<'a>(&'a self, note: Note<'a>, value: Value) -> Boxed<'a, Result<()>> {
-        ready(self.change(|saved| drop(saved.notes.insert(note.to_string(), value))))
+        Box::pin(self.change(move |saved| drop(saved.notes.insert(note.to_string(), value))))
     }
 
     fn secret(&self, _: &StepRecord) -> Option<String> {
@@ -240,14 +274,14 @@ impl Task for Journal<'_> {
                 return Ok(());
             }
             // The cluster carries out an ID only once, so the request can be offered to every member.
-            self.set_request(word, RequestState::Sending)?;
+            self.set_request(word, RequestState::Sending).await?;
             let request = Request { id: self.request_id(word), command, origin: origin() };
             let mut last = Failure::unreachable("no cluster member responded; try again");
             for node in self.nodes.reporter_first() {
                 match (self.nodes as &dyn Cluster).call(&node, calls::REQUEST.unread(), &request).await {
-                    Ok(()) => return self.set_request(word, RequestState::Accepted),
+                    Ok(()) => return self.set_request(word, RequestState::Accepted).await,
                     Err(error) if error.is_about_the_node() => last = error,
-                    Err(error) => return self.set_request(word, RequestState::Refused(error.text())),
+                    Err(error) => return self.set_request(word, RequestState::Refused(error.text())).await,
                 }
             }
             Err(last)
@@ -264,7 +298,7 @@ impl Task for Journal<'_> {
             let text = if outcome.text.is_empty() { outcome.code.text().into() } else { outcome.text.into() };
             let state =
                 if outcome.code.exit_status() == 0 { RequestState::Done(text) } else { RequestState::Failed(text) };
-            self.set_request(word, state.clone()).map(|()| state)
+            self.set_request(word, state.clone()).await.map(|()| state)
         })
     }
 

@@ -34,6 +34,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("adddatabase", add_database, false),
     ("addfolder", applications::add_folder, true),
     ("addfromtemplate", add_from_template, true),
+    ("canceltask", super::run::cancel, false),
     ("destroycluster", destroy, false),
     ("growfolder", applications::grow_folder, true),
     ("hand-back", take_over::hand_back, false),

@@ -1,9 +1,7 @@
 //! `--retry` reads the tasks that `ccs` of 0.4.0 saved, and knows each of their steps.
 
-use procedures::StepRecord;
+use procedures::{SavedTask, StepRecord};
 use serde_json::Value;
-
-use super::journal::Saved;
 
 #[path = "../../../../engine/tests/it/kept_json.rs"]
 mod kept_json;
@@ -14,7 +12,7 @@ fn tasks_of_0_4_0_are_read_whole() {
     let text = std::fs::read_to_string(path).unwrap();
     assert!(text.lines().count() > 10);
     for line in text.lines() {
-        let (before, saved): (Value, Saved) =
+        let (before, saved): (Value, SavedTask) =
             (serde_json::from_str(line).unwrap(), serde_json::from_str(line).expect(line));
         kept_json::assert_kept(&before, &serde_json::to_value(&saved).unwrap());
         for step in serde_json::from_value::<Vec<StepRecord>>(before["steps"].clone()).unwrap() {

@@ -1,15 +1,17 @@
 //! Runs any procedure and prints it. A task that fails or is interrupted ends with the command that continues it.
 
+use calls::tasks::{Progress, TaskCopy};
 use procedures::drill::{DrillResult, Record};
-use procedures::{Cluster, End, Note, Plan, Task as _};
+use procedures::{Cluster, End, Note, Plan, SavedTask, Task as _};
 use shared::conf::load_view;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::cluster::Nodes;
 use super::fault::Fault;
-use super::journal::{Journal, Saved, TaskFile};
+use super::journal::{Journal, TaskFile};
 use super::options::Options;
 use super::remote::{Remote, ask_password, runtime};
+use super::tasks::{self, Unfinished};
 use super::wording;
 use crate::console::print;
 
@@ -32,7 +34,7 @@ pub(super) fn start(
 ) -> Result<String, Fault> {
     let file = TaskFile::lock(&uuid::Uuid::new_v4().simple().to_string()[..12])?;
     let plan = plan.into();
-    let saved = Saved::new(plan.clone(), nodes);
+    let saved = SavedTask::new(plan.clone(), nodes.addresses(), crate::clock::now());
     run(&plan, nodes, &Journal::new(file, saved, nodes, options, secret))
 }
 
@@ -44,14 +46,9 @@ pub(super) fn leave_directory() -> Result<(), Fault> {
 /// `--retry`.
 pub(super) fn retry(options: &Options, host: Remote, id: &str) -> Result<String, Fault> {
     let file = TaskFile::lock(id)?;
-    let saved = file.read()?;
-    let (plan, mut nodes) = (saved.plan.clone(), Nodes::open(options, host, saved.addresses.clone())?);
-    // A version is saved through the host.
-    if let Ok(conf) = nodes.host.call(calls::CONF, &())
-        && load_view(&conf.text).is_some_and(|conf| !nodes.names().iter().any(|name| conf.node(name).is_some()))
-    {
-        return Err(Fault::new(format!("{} is not a node of the task {id}", nodes.host.host)));
-    }
+    let Unfinished { saved, mut nodes, .. } = tasks::find(options, host, id, file.read()?)?.stopped()?;
+    let plan = saved.plan.clone();
+    tasks::refuse_own_reboot(&nodes, &tasks::still_rebooted(&saved))?;
     leave_directory()?;
     let mut secret = None;
     if let Plan::Storage(storage) = &plan {
@@ -59,6 +56,42 @@ pub(super) fn retry(options: &Options, host: Remote, id: &str) -> Result<String,
         secret = chap_password(&storage.plan)?;
     }
     run(&plan, &nodes, &Journal::new(file, saved, &nodes, options, secret))
+}
+
+/// `--canceltask`: stops a task that runs or waits, as Ctrl-C does, or ends one that has stopped.
+pub(super) fn cancel(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [id] = words else { return Err(options.misused()) };
+    let file = TaskFile::lock(id);
+    let found = tasks::find(options, host, id, file.as_ref().map_or(Ok(None), TaskFile::read)?)?;
+    if let Some(copy) = found.running.clone().filter(|copy| file.is_err() || copy.origin != super::target::origin()) {
+        let text = format!("Asked {} to stop the task. To see the result, use --lstasks.\n", copy.origin);
+        runtime()?.block_on(found.nodes.keep_task(&TaskCopy { progress: Progress::Stopping, ..copy }));
+        return Ok(text);
+    }
+    let (plan, nodes) = (found.saved.plan.clone(), &found.nodes);
+    let journal = Journal::new(file?, found.saved, nodes, options, None);
+    block_on(journal.share(Progress::Running))?;
+    let undone = block_on(undo(&plan, nodes, &journal));
+    block_on(journal.share(if undone.is_ok() { Progress::GivenUp } else { Progress::Failed }))?;
+    undone?;
+    journal.file.remove();
+    let lines = ["The task is canceled. Its completed steps stay done."].into_iter().chain(aftermath(&plan, &journal)?);
+    Ok(lines.flat_map(|line| [line, "\n"]).collect())
+}
+
+/// A signal ends the wait for the nodes.
+async fn undo(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> procedures::Result<()> {
+    tokio::select! {
+        () = interruption() => Err(procedures::Failure::Canceled),
+        taken_over = journal.keep_alive(false) => taken_over,
+        undone = Box::pin(procedures::cancel(plan.procedure(), nodes, journal)) => undone,
+    }
+}
+
+fn aftermath(plan: &Plan, journal: &Journal<'_>) -> Result<Option<&'static str>, Fault> {
+    let steps = block_on(journal.steps())?;
+    let open = steps.iter().find(|step| step.state != procedures::StepState::Done && journal.has_begun());
+    Ok(open.and_then(|step| wording::aftermath(plan, step)))
 }
 
 pub(super) fn chap_password(plan: &management::setup::storage::Plan) -> Result<Option<String>, Fault> {
@@ -80,6 +113,7 @@ async fn interruption() {
 
 fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Fault> {
     let procedure = plan.procedure();
+    block_on(journal.share(Progress::Running))?;
     let end = runtime()?.block_on(async {
         // A task that ended with its terminal could leave a service stopped.
         let _ignored = signal(SignalKind::hangup());
@@ -87,9 +121,20 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
         tokio::select! {
             biased;
             () = interruption() => None,
+            stopped = journal.keep_alive(true) => stopped.err().map(Err),
             end = Box::pin(procedures::run(procedure, nodes, journal)) => Some(end),
         }
     });
+    let (is_interrupted, mut undone) = (!matches!(end, Some(Ok(End::Done | End::Failed(_)) | Err(_))), Ok(()));
+    if is_interrupted {
+        undone = runtime()?.block_on(undo(plan, nodes, journal));
+    }
+    block_on(journal.share(match end {
+        Some(Ok(End::Done)) => Progress::Done,
+        _ if !journal.has_begun() || !procedure.can_retry() => Progress::GivenUp,
+        _ if is_interrupted => Progress::Interrupted,
+        _ => Progress::Failed,
+    }))?;
     let mut lines = match end {
         Some(Ok(End::Done)) => {
             journal.file.remove();
@@ -112,22 +157,13 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
         }
         Some(Err(error)) => vec![wording::failure(&error)],
         Some(Ok(_)) | None => {
-            // A second signal ends the wait for the nodes.
-            let undone = runtime()?.block_on(async {
-                tokio::select! {
-                    () = interruption() => None,
-                    undone = Box::pin(procedures::cancel(procedure, nodes, journal)) => undone.err(),
-                }
-            });
-            ["interrupted".to_owned()].into_iter().chain(undone.as_ref().map(wording::failure)).collect()
+            ["interrupted".to_owned()].into_iter().chain(undone.as_ref().err().map(wording::failure)).collect()
         }
     };
     if !journal.has_begun() {
         lines.push("Nothing was changed.".to_owned());
     } else if procedure.can_retry() {
-        let steps = block_on(journal.steps())?;
-        let open = steps.iter().find(|step| step.state != procedures::StepState::Done);
-        lines.extend(open.and_then(|step| wording::aftermath(plan, step)).map(str::to_owned));
+        lines.extend(aftermath(plan, journal)?.map(str::to_owned));
         let command = management::formats::commands::line(["ccs", "-h", &nodes.host.host, "--retry", journal.id()]);
         lines.push(format!("The steps above are done. To continue, run: {command}"));
         return Err(Fault::new(lines.join("\n")));

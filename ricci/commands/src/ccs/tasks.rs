@@ -1,7 +1,9 @@
-//! `ccs --lstasks`, and what keeps a command from disturbing a task, including its own.
+//! Lists and finds tasks, and keeps a command from disturbing one, including its own.
 
 use calls::claims::{Claim, Lease};
-use procedures::{Cluster as _, View, claims};
+use calls::tasks::{Progress, TaskCopy};
+use procedures::{Cluster as _, SavedTask, StepState, View, claims, fence_test, maintenance};
+use shared::conf::load_view;
 use shared::ids::NodeName;
 
 use super::cluster::Nodes;
@@ -9,6 +11,7 @@ use super::fault::Fault;
 use super::options::Options;
 use super::remote::Remote;
 use super::run::block_on;
+use super::target::origin;
 use crate::clustat::LIMIT;
 use crate::console::complain;
 use crate::rgmanager_status;
@@ -22,11 +25,84 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
         let state = if leases[..place].iter().any(|it| it.conflicts_with(lease)) { "waiting" } else { "running" };
         lines.push(format!("{holder}  {state:<11}  {title}, started by {origin}\n"));
     }
+    let copies = block_on(async { Ok(nodes.tasks(calls::TASKS).await) })?;
+    let has_lease = |id: &String| leases.iter().any(|lease| lease.holder == *id);
+    for TaskCopy { id, title, origin, progress, .. } in copies.iter().filter(|copy| !has_lease(&copy.id)) {
+        let state = match progress {
+            Progress::Running | Progress::Stopping => "running",
+            Progress::Interrupted => "interrupted",
+            Progress::Failed => "failed",
+            Progress::Done | Progress::GivenUp => continue,
+        };
+        lines.push(format!("{id}  {state:<11}  {title}, started by {origin}\n"));
+    }
     let marks = view.live().into_iter().flat_map(|status| &status.evidence).flat_map(|evidence| &evidence.tasks);
-    for mark in marks.filter(|mark| leases.iter().all(|lease| lease.holder != mark.id)) {
+    for mark in marks.filter(|mark| !has_lease(&mark.id) && copies.iter().all(|copy| copy.id != mark.id)) {
         lines.push(format!("{}  interrupted  {}, started by {}\n", mark.id, mark.title, mark.origin));
     }
-    Ok(if lines.is_empty() { "No task holds or waits for a claim.\n".to_owned() } else { lines.concat() })
+    Ok(if lines.is_empty() { "No task is unfinished.\n".to_owned() } else { lines.concat() })
+}
+
+/// The latest state of a task of `ccs` that has not ended.
+pub(super) struct Unfinished {
+    pub(super) saved: SavedTask,
+    pub(super) nodes: Nodes,
+    /// Set if the nodes have received it a moment ago.
+    pub(super) running: Option<TaskCopy>,
+}
+
+impl Unfinished {
+    /// Fails while it runs on another machine. On this one, the lock of its file shows that.
+    pub(super) fn stopped(self) -> Result<Self, Fault> {
+        match self.running.as_ref().filter(|copy| copy.origin != origin()) {
+            Some(TaskCopy { id, origin, .. }) => Err(Fault::new(format!(
+                "the task {id} is still running ({origin}); if its program has ended, try again in a minute"
+            ))),
+            None => Ok(self),
+        }
+    }
+}
+
+/// `own`: from this user's file. Another machine may have continued the task since.
+pub(super) fn find(options: &Options, host: Remote, id: &str, own: Option<SavedTask>) -> Result<Unfinished, Fault> {
+    let mut nodes = match &own {
+        Some(own) => Nodes::open(options, host, own.addresses.clone())?,
+        None => Nodes::of_host(options, host)?,
+    };
+    // A version is saved through the host.
+    if let Some(conf) = nodes.host.call(calls::CONF, &()).ok().and_then(|conf| load_view(&conf.text)) {
+        if !nodes.names().iter().any(|name| conf.node(name).is_some()) {
+            return Err(Fault::new(format!("{} is not a node of the task {id}", nodes.host.host)));
+        }
+        nodes.cluster = Some(conf.name);
+    }
+    let copy = block_on(async { Ok(nodes.tasks(calls::TASK.of(id).optional()).await.pop()) })?;
+    let saved = match (
+        own.filter(|own| copy.as_ref().is_none_or(|copy| copy.revision < own.revision && !copy.progress.has_ended())),
+        &copy,
+    ) {
+        (Some(own), _) => own,
+        (None, None) => {
+            return Err(Fault::new(format!(
+                "ccs has no unfinished task {id}; see --lstasks. For a task of luci, use luci"
+            )));
+        }
+        (None, Some(copy)) if copy.progress.has_ended() => {
+            return Err(Fault::new(format!("the task {id} has already ended ({})", copy.origin)));
+        }
+        (None, Some(copy)) => {
+            let unknown = |error| Fault::new(format!("cannot read the task {id} ({error}); upgrade ccs"));
+            SavedTask { addresses: nodes.addresses(), ..SavedTask::parse(&copy.saved).map_err(unknown)? }
+        }
+    };
+    Ok(Unfinished { saved, nodes, running: copy.filter(|copy| copy.progress.is_running()) })
+}
+
+/// The nodes that later steps reboot. An interrupted step may have done so already.
+pub(super) fn still_rebooted(saved: &SavedTask) -> Vec<NodeName> {
+    let reboots = [maintenance::Step::Reboot.name(), fence_test::Step::PowerCycle.name()];
+    let steps = saved.steps.iter().filter(|it| it.state != StepState::Running && it.state != StepState::Done);
+    steps.filter(|step| reboots.contains(&step.name.as_str())).filter_map(|step| step.node.clone()).collect()
 }
 
 /// Before a node is stopped. An older ricci has no leases.
@@ -46,6 +122,9 @@ pub(super) fn own_node(view: &View) -> Option<NodeName> {
 
 /// A task that reboots its own machine would end there, with the node in standby.
 pub(super) fn refuse_own_reboot(nodes: &Nodes, rebooted: &[NodeName]) -> Result<(), Fault> {
+    if rebooted.is_empty() {
+        return Ok(());
+    }
     let own = own_node(&block_on(async { Ok(nodes.view().await) })?).filter(|own| rebooted.contains(own));
     own.map_or(Ok(()), |own| {
         Err(Fault::new(format!(

@@ -129,7 +129,7 @@ impl Driver {
         let (now, me) = (Instant::now(), self.own_name());
         self.evidence.due = Some(now + LOOK_EVERY);
         self.release_held();
-        self.forget_ended_tasks();
+        self.update_task_marks();
         let fencing = self.fence_evidence();
         if self.evidence.ledger.members.entry(me).or_default().fencing != fencing {
             self.share(Message::Fencing(fencing));
@@ -153,14 +153,14 @@ impl Driver {
         self.begin_trial();
     }
 
-    /// A task whose program has gone matters only while its node is in standby.
-    fn forget_ended_tasks(&mut self) {
+    fn update_task_marks(&mut self) {
         let status = self.clients.feed.status();
-        let own = status.evidence.iter().filter(|_| status.coordinator == Some(status.local) && status.quorum.quorate);
-        for task in own.flat_map(|evidence| &evidence.tasks) {
-            if !task.is_running && !status.node(&task.node).is_some_and(|node| node.standby) {
-                self.set_attribute(TaskMark::end(&task.node), tokio::sync::oneshot::channel().0);
-            }
+        let decides =
+            status.coordinator == Some(status.local) && status.quorum.quorate && status.phase == Phase::Member;
+        let state = self.engine.replicated().filter(|_| decides);
+        let changes = state.map(|state| TaskMark::upkeep(&state.attributes.kept.cluster, &status));
+        for change in changes.into_iter().flatten() {
+            self.set_attribute(change, tokio::sync::oneshot::channel().0);
         }
     }
 

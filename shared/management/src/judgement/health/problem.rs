@@ -69,7 +69,7 @@ pub enum Kind {
     Connectivity,
     QuorumDevice,
     Locked,
-    /// The program of a task has gone, and has left a node in standby.
+    /// The program of a task has gone, and has left a node in standby or a service disabled.
     Task,
     /// A backup or a test restore has failed, a backup is overdue, or the log is not archived.
     Backup,

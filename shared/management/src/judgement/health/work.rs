@@ -5,6 +5,7 @@ use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::ClusterStatus;
+use shared::text::shell_word;
 
 use super::problem::{Kind, Problem, Severity};
 
@@ -38,14 +39,15 @@ pub enum WorkKind {
 impl Work {
     /// The running task of `ccs`, which only the cluster knows of.
     pub fn of_command(status: &ClusterStatus) -> Option<Self> {
-        let task = status.evidence.as_ref()?.tasks.iter().find(|task| task.is_running && task.of_ccs().is_some())?;
+        let tasks = status.evidence.as_ref()?.tasks.iter().filter(|task| task.is_running && task.is_of_ccs());
+        let (task, node) = tasks.filter_map(|task| Some((task, task.node.as_ref()?))).max_by_key(|it| it.0.since)?;
         Some(Self {
             task: task.id.clone(),
             kind: WorkKind::Command,
-            activity: sentence!("working on {node}", node = task.node).into(),
+            activity: sentence!("working on {node}", node).into(),
             next: sentence!("{title}, started by {origin}", title = task.title, origin = task.origin).into(),
             since: task.since,
-            node: Some(task.node.clone()),
+            node: Some(node.clone()),
             service: None,
         })
     }
@@ -78,20 +80,29 @@ impl Work {
     }
 }
 
-/// Tasks whose program has gone, and whose node is still in standby.
+/// Tasks whose program has gone, and that have left a node in standby or a service disabled.
 pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
     let tasks = status.evidence.iter().flat_map(|evidence| &evidence.tasks);
-    tasks.filter(|task| !task.is_running && status.node(&task.node).is_some_and(|node| node.standby)).map(|task| {
-        let (node, id) = (&task.node, shared::text::shell_word(&task.id));
-        let next = match task.of_ccs() {
-            Some((user, host)) => {
-                sentence!("To continue it, run as {user} on {host}: ccs -h {node} --retry {id}", user, host, node, id)
-            }
-            None => sentence!("luci continues the task when it runs again."),
+    tasks.filter(|task| !task.is_running).filter_map(|task| {
+        let (host, id) = (&status.nodes.iter().find(|node| node.local)?.name, shell_word(&task.id));
+        let problem = if let Some(node) = task.left_in_standby(status) {
+            Problem::of_node(Kind::Task, node, sentence!("An interrupted task has left {node} in standby", node))
+                .advice(sentence!("To undo it, run on any node: clusvcadm --unstandby {node}", node))
+        } else {
+            let service = task.left_disabled(status)?;
+            let summary = sentence!("An interrupted task has left {name} disabled", name = service.bare());
+            let advice = match task.is_of_ccs() {
+                true => sentence!("To undo it, run on any node: ccs -h {host} --canceltask {id}", host, id),
+                false => sentence!("Start luci, or run on any node: clusvcadm -e {word}", word = shell_word(service)),
+            };
+            let problem = Problem::new(Kind::Task, service.as_str(), summary).error().advice(advice);
+            Problem { services: vec![service.clone()], ..problem }
         };
-        Problem::of_node(Kind::Task, node, sentence!("An interrupted task has left {node} in standby", node))
-            .cause(sentence!("{title}, started by {origin}", title = task.title, origin = task.origin))
-            .next(next)
-            .advice(sentence!("To undo it, run on any node: clusvcadm --unstandby {node}", node))
+        let next = match task.is_of_ccs() {
+            true => sentence!("To continue it, run on any node: ccs -h {host} --retry {id}", host, id),
+            false => sentence!("luci continues the task when it runs again."),
+        };
+        let cause = sentence!("{title}, started by {origin}", title = task.title, origin = task.origin);
+        Some(problem.cause(cause).next(next))
     })
 }
