@@ -40,6 +40,15 @@ pub(super) async fn consequences(app: &App, cluster: &Cluster, node: &str, order
     Ok(describe_all(prediction.as_ref().map_or(&[][..], |prediction| prediction.changes.as_slice()), &events))
 }
 
+/// Whether the other nodes would have no quorum after this action.
+pub(super) async fn ends_quorum(app: &App, cluster: &Cluster, node: &str, order: &str) -> bool {
+    if !matches!(order, "leave" | "reboot" | "fence") {
+        return false;
+    }
+    let told = tokio::time::timeout(WAIT, app.predict(cluster, &Assumption::NodeLost { node: node.into() })).await;
+    told.is_ok_and(|told| told.is_ok_and(|told| told.what.steps.iter().any(|step| step.kind == FactKind::QuorumLost)))
+}
+
 /// As `consequences`, for a request about a service. A request that the cluster would refuse gives the reason.
 pub(super) async fn of_request(app: &App, cluster: &Cluster, command: &Command) -> Result<Vec<Text>, AppError> {
     let assumption = Assumption::Request { command: command.clone() };

@@ -539,14 +539,20 @@ async fn an_existing_cluster_is_added_through_one_node_and_the_others_wait_for_p
     assert!(overview.body.contains("/clusters/alpha/nodes/node1/pair"), "{}", overview.body);
     let page = browser.get("/clusters/alpha/nodes").await;
     assert_eq!(page.body.matches("data-state=\"not paired\"").count(), 2, "{}", page.text());
-    for node in [&nodes[0], &nodes[2]] {
-        let (pair, port) = (format!("/clusters/alpha/nodes/{}/pair", node.name), node.address.port().to_string());
-        let fields = [("node-0-host", "127.0.0.1"), ("node-0-port", port.as_str()), ("node-0-secret", PASSWORD)];
-        let task = browser.submit(&pair, &pair, &fields).await.location.expect("task");
-        browser.wait_for(&task, "confirm-pairing").await;
-        press(&mut browser, &task, "confirm").await;
-        browser.wait_for(&task, "task-done").await;
-    }
+    assert!(browser.get(&task).await.text().contains("Pair the other nodes"));
+    let third = luci.app.node(&luci.app.cluster("alpha").await.expect("cluster"), "node3").await.expect("node");
+    luci.app.repo.move_node(third.id, "127.0.0.1", nodes[2].address.port()).await.expect("address");
+    let (pair, port) = ("/clusters/alpha/nodes/node1/pair", nodes[0].address.port().to_string());
+    let fields = [
+        ("node-0-host", "127.0.0.1"),
+        ("node-0-port", port.as_str()),
+        ("node-0-secret", PASSWORD),
+        ("with-others", "on"),
+    ];
+    let task = browser.submit(pair, pair, &fields).await.location.expect("task");
+    assert!(browser.wait_for(&task, "confirm-pairing").await.body.contains("fingerprint-node3"));
+    press(&mut browser, &task, "confirm").await;
+    browser.wait_for(&task, "task-done").await;
     let health = luci.app.health(&luci.app.cluster("alpha").await.expect("cluster")).await.expect("health");
     assert!(health.problems.iter().all(|problem| problem.key != "ricci/unpaired"), "{health:?}");
 }

@@ -211,3 +211,33 @@ async fn maintenance_that_cannot_succeed_is_refused_with_the_cause() {
     assert!(problem.to_string().contains("Services are locked"), "{problem}");
     assert_eq!(done(&fake), [""; 0]);
 }
+
+#[tokio::test]
+async fn operator_cancels_their_own_task_in_line_and_no_other() {
+    let (luci, fake, mut browser) = cluster().await;
+    let (mut olga, mut otto) = (luci.login("olga", Role::Operator).await, luci.login("otto", Role::Operator).await);
+    hold_reboot(&fake);
+    start(&mut browser, &["node1"], &["reboot"]).await;
+    until(&fake, |world| world.boots.contains_key("node1")).await;
+    let form = "/clusters/alpha/nodes/node2/fence-test";
+    let test = olga.submit(form, form, &[("power", "1"), ("type-name", "node2")]).await.location.expect("task");
+    let cancel = format!("{test}/give-up");
+    olga.wait_for(&test, &cancel).await;
+    assert!(!otto.get(&test).await.body.contains(&cancel));
+    assert_eq!(otto.submit(form, &cancel, &[]).await.status, StatusCode::FORBIDDEN);
+    olga.submit(&test, &cancel, &[]).await;
+    browser.wait_for(&test, "data-state=\"canceled\"").await;
+}
+
+#[tokio::test]
+async fn reboot_that_ends_quorum_says_so_and_needs_the_typed_name() {
+    let (_luci, fake, mut browser) = cluster().await;
+    fake.change(|world| world.nodes.get_mut("node3").expect("node3").running = false);
+    let form = "/clusters/alpha/nodes/node2/reboot";
+    let page = browser.wait_for(form, "The cluster loses quorum without node2").await;
+    assert!(!page.text().contains("Services move"), "{}", page.text());
+    assert!(browser.submit(form, form, &[("confirmed", "yes")]).await.location.is_none());
+    assert!(done(&fake).is_empty());
+    browser.submit(form, form, &[("confirmed", "yes"), ("type-name", "node2")]).await;
+    assert_eq!(done(&fake), ["reboot node2"]);
+}

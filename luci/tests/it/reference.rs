@@ -26,6 +26,7 @@ fn reference_lists_every_route_of_the_api() {
             Rule::Owner => "any account, unlimited token",
             Rule::Luci(_) => "administrator of luci",
             Rule::Service(_) | Rule::SomeServices(_) => "operator, also by tag",
+            Rule::OwnTask => "administrator, or its operator",
             Rule::Cluster(role) | Rule::Task(role) => role.name(),
         };
         let group = match path.strip_prefix("clusters/{cluster}/") {

@@ -17,7 +17,7 @@ use shared::status::Membership;
 use super::age::Age;
 use super::badge::{self, Badge, Kind};
 use super::recovery_steps::{Note, Step, steps};
-use super::trouble::Trouble;
+use super::trouble::{Trouble, age_of};
 
 /// Health of a cluster: one badge and one sentence.
 #[derive(Debug, Clone)]
@@ -107,7 +107,7 @@ impl HeadPanel {
             },
             first: leading.map(|problem| Trouble::new(cluster, problem.clone(), snapshot, who)),
             work: work.map(|work| (work.next.clone(), page(work))),
-            age: leading.map_or(work.map(|work| work.since), |problem| problem.since).map(Age::since),
+            age: leading.map_or(work.map(|work| Age::since(work.since)), age_of),
             is_latent: leading.is_some_and(|problem| problem.kind.can_be_accepted()),
             steps: Vec::new(),
             accepted: all.accepted.len(),

@@ -101,8 +101,10 @@ impl Bar {
 fn class(phase: Phase) -> &'static str {
     match phase {
         Phase::Noticed => "detect",
-        Phase::Failed | Phase::Ongoing => "bad",
-        Phase::Waited | Phase::Stopped | Phase::Disabled => "off",
+        Phase::Failed => "bad",
+        Phase::Ongoing => "lasting",
+        Phase::Stopped => "stopping",
+        Phase::Waited | Phase::Disabled => "off",
         Phase::Fenced => "fence",
         Phase::Returned | Phase::Quorum | Phase::Answered => "warn",
         Phase::Started => "busy",

@@ -31,7 +31,7 @@ use super::moves::costs;
 use super::named::Named;
 use super::nodes::{fencing_note, node_badge};
 use super::offers::{Occupancy, Offers};
-use super::service_type::{flatten, service_type};
+use super::service_type::{address, service_type};
 use super::services::owner_text;
 use super::usage::Meters;
 
@@ -58,6 +58,8 @@ pub struct Nodes {
     as_cards: bool,
     /// Whether rows show their last 30 days in place of their state.
     has_days: bool,
+    /// Whether rows show their state.
+    has_states: bool,
     /// The nodes that this user can put in standby.
     drainable: Vec<NodeName>,
 }
@@ -175,6 +177,7 @@ pub struct MatrixPanel {
     /// Problems first.
     pub groups: Vec<Group>,
     pub stale: bool,
+    pub lacks_fencing: bool,
     pub administrator: bool,
 }
 
@@ -195,6 +198,7 @@ impl MatrixPanel {
                 csrf: who.csrf().into(),
                 who,
                 live,
+                snapshot,
                 conf,
                 occupancy: Occupancy::of(status),
                 columns: if as_cards { &[] } else { &status.nodes },
@@ -212,8 +216,17 @@ impl MatrixPanel {
         let active = active.filter(|node| node.member == Membership::Member && !node.standby);
         let drainable = active.map(|node| node.name.clone()).collect();
         let has_days = groups.iter().flat_map(|group| &group.rows).any(|row| row.days.is_some());
-        let nodes = Nodes { cluster: Arc::clone(&cluster), columns, as_cards, has_days, drainable };
-        Self { cluster, nodes, totals, groups, stale: !live, administrator: who.may(Role::Administrator) }
+        let has_states = groups.iter().flat_map(|group| &group.rows).any(|row| row.days.is_none());
+        let nodes = Nodes { has_states, cluster: Arc::clone(&cluster), columns, as_cards, has_days, drainable };
+        Self {
+            cluster,
+            nodes,
+            totals,
+            groups,
+            stale: !live,
+            lacks_fencing: !snapshot.records.unprotected.is_empty(),
+            administrator: who.may(Role::Administrator),
+        }
     }
 
     /// Adds the last 30 days, the cost of each move that is offered, and the nodes on which waiting services start.
@@ -248,7 +261,7 @@ impl MatrixPanel {
         let nodes: Vec<&NodeName> = self.nodes.columns.iter().map(|column| &column.name).collect();
         let causes: Vec<_> = self.groups.iter().map(|group| (&group.cause, group.rows.len())).collect();
         let names: Vec<&str> = self.rows().map(|row| row.name.as_str()).collect();
-        digest(&(nodes, causes, names, self.stale, self.administrator))
+        digest(&(nodes, causes, names, self.stale, self.lacks_fencing, self.administrator))
     }
 
     /// Digest of the whole matrix: the page reports it as its current content.
@@ -326,6 +339,7 @@ fn column(node: &NodeStatus, snapshot: &Snapshot) -> Column {
     // The headline has the details and the times.
     let note = match seen.and_then(|seen| seen.silent_since) {
         _ if live.is_none() => Text::default(),
+        _ if node.fencing.is_some() && live.is_some_and(|it| !it.quorum.quorate) => "Not fenced yet".into(),
         _ if node.fencing.is_some() => "May still be running".into(),
         Some(_) if is_member => "ricci is not responding".into(),
         _ if is_member => fencing_note(node),
@@ -354,6 +368,7 @@ struct Around<'a> {
     csrf: Arc<str>,
     who: &'a Who,
     live: bool,
+    snapshot: &'a Snapshot,
     conf: Option<&'a Conf>,
     occupancy: Occupancy<'a>,
     /// The nodes that have a column.
@@ -361,6 +376,11 @@ struct Around<'a> {
 }
 
 impl Around<'_> {
+    /// Whether a green state may be outdated.
+    fn doubts(&self, service: &ServiceStatus, badge: Badge) -> bool {
+        badge.kind == Kind::Ok && service.owner.as_ref().is_some_and(|owner| self.snapshot.is_unreachable(owner))
+    }
+
     fn may_operate(&self, service: &ServiceStatus) -> bool {
         self.live && self.who.may_operate(self.conf.and_then(|conf| conf.service(&service.name)))
     }
@@ -405,6 +425,7 @@ fn row(
         bare: service.name.bare().to_owned(),
         state: match down {
             _ if !live => badge::UNKNOWN,
+            None if around.doubts(service, state) => badge::UNKNOWN,
             Some(_) => Badge { kind: Kind::Bad, ..state },
             None => state,
         },
@@ -423,12 +444,6 @@ fn row(
         runs,
         offers,
     }
-}
-
-/// The first address, without its prefix length.
-fn address(service: &Service) -> Option<&str> {
-    let ip = flatten(&service.tree).into_iter().find(|resource| resource.kind == "ip")?;
-    ip.attributes.get("address")?.split('/').next()
 }
 
 /// The state of a service on its owner. A running owner of copies with roles is their primary.
@@ -466,7 +481,9 @@ fn cell(service: &ServiceStatus, down: Option<Age>, node: &NodeStatus, around: &
         return make(CellKind::Down(age), why(service), None);
     }
     if service.owner.as_ref() == Some(&node.name) {
-        let badge = if live { owner_badge(service, conf) } else { badge::UNKNOWN };
+        let badge = Some(owner_badge(service, conf))
+            .filter(|it| live && !around.doubts(service, *it))
+            .unwrap_or(badge::UNKNOWN);
         return make(CellKind::Here(badge), why(service), None);
     }
     if !live {
@@ -494,6 +511,9 @@ fn cell(service: &ServiceStatus, down: Option<Age>, node: &NodeStatus, around: &
         let text = sentence!("{node} is not in the cluster", node = node.name);
         return make(replica(service, node).unwrap_or(CellKind::Forbidden), text.into(), None);
     }
+    if service.database.is_some() && around.snapshot.live().is_some_and(|status| !status.quorum.quorate) {
+        return make(CellKind::Word("no quorum"), why(service), None);
+    }
     if let Some(why) = around.occupancy.obstacle(&service.name, node, conf) {
         let kind = if node.standby { CellKind::Word("in standby") } else { CellKind::Allowed };
         return make(replica(service, node).filter(|_| !node.standby).unwrap_or(kind), why, None);
@@ -510,6 +530,7 @@ fn cell(service: &ServiceStatus, down: Option<Age>, node: &NodeStatus, around: &
     };
     let is_ready = service.ready.iter().any(|other| other.node == node.name && other.state == ReadyState::Ready);
     let kind = match (was_here, is_ready) {
+        (true, _) if service.failure.as_ref().is_some_and(|it| it.node == node.name) => CellKind::Word("failed here"),
         (true, _) => CellKind::Word("last ran here"),
         (false, true) => CellKind::Word("ready"),
         (false, false) => CellKind::Allowed,

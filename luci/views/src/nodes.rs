@@ -48,6 +48,8 @@ pub struct NodeLine {
     /// The node is in standby and runs no services.
     pub standby: bool,
     pub can_standby: bool,
+    /// Its ricci responds.
+    pub can_reboot: bool,
 }
 
 /// The list of nodes; updated live.
@@ -116,6 +118,7 @@ fn line(name: NodeName, row: Option<&Node>, snapshot: &Snapshot, conf: Option<&C
         can_leave: running == Some(true) || member == Some(Membership::Member),
         fencing: status.is_some_and(|node| node.fencing.is_some()),
         standby: status.is_some_and(|node| node.standby),
+        can_reboot: seen.is_some_and(|seen| seen.silent_since.is_none()),
         can_standby: member == Some(Membership::Member),
         name: name.0,
     }
@@ -369,6 +372,8 @@ pub struct NodeFormPage {
     pub row: NodeRowForm,
     /// The name cannot be changed.
     pub fixed_name: bool,
+    /// The other unpaired nodes.
+    pub others: String,
     pub errors: FormErrors,
 }
 

@@ -51,7 +51,10 @@ pub(crate) fn steps(problem: &Problem, status: &ClusterStatus, events: &[Event],
         true => sentence!("Requested fencing of {name}", name = node.name),
         false => sentence!("{name} stopped responding", name = node.name),
     };
-    let mut steps = vec![step(Kind::Ok, first, Note::Age), fencing_step(node, fencing, problem.advice.is_some())];
+    let mut steps = vec![
+        step(if problem.planned { Kind::Ok } else { Kind::Warn }, first, Note::Age),
+        fencing_step(node, fencing, problem.advice.is_some()),
+    ];
     steps.extend((!problem.services.is_empty()).then(|| start_step(problem, node, events, starts)));
     steps
 }
@@ -60,7 +63,7 @@ fn retry_steps(problem: &Problem, status: &ClusterStatus) -> Vec<Step> {
     let retries = problem.services.iter().filter_map(|name| Some((status.service(name)?.next_attempt?, name.bare())));
     let Some((at, service)) = retries.min() else { return Vec::new() };
     vec![
-        step(Kind::Ok, sentence!("{service} went down", service), Note::Age),
+        step(Kind::Warn, sentence!("{service} went down", service), Note::Age),
         step(Kind::Bad, sentence!("{service} could not be started", service), Note::Retries(seconds_until(at))),
     ]
 }

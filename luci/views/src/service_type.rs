@@ -62,6 +62,12 @@ fn program(resource: &Resource) -> Option<&str> {
     whole?.rsplit(['/', ':']).next()?.split(['@', '.']).next()
 }
 
+/// The first address, without its prefix length.
+pub(crate) fn address(service: &Service) -> Option<&str> {
+    let ip = flatten(&service.tree).into_iter().find(|resource| resource.kind == "ip")?;
+    ip.attributes.get("address")?.split('/').next()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -72,6 +72,11 @@ fn service_of(plan: &Plan) -> Option<&ServiceName> {
     }
 }
 
+/// The address of the service that a task has created.
+pub fn address_of(task: &Task, conf: &shared::conf::model::Conf) -> Option<String> {
+    super::service_type::address(conf.service(service_of(&outline(task)?)?)?).map(str::to_owned)
+}
+
 fn step_title(step: &str) -> &'static str {
     Plan::all_steps().find(|(name, _)| *name == step).map_or("", |(_, label)| label)
 }

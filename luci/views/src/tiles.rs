@@ -163,8 +163,13 @@ fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> Tile {
     let is_open = |name| records.unprotected.contains(name) || records.unproven.iter().any(|one| one.node == *name);
     let proven = nodes.iter().filter(|node| !is_open(&node.name)).count();
     let untested = records.unproven.iter().filter(|one| one.failed_at.is_none()).count();
-    let value = match untested == nodes.iter().map(|node| node.methods.len()).sum::<usize>() {
+    let methods = nodes.iter().map(|node| node.methods.len()).sum::<usize>();
+    let value = match untested == methods {
         true => "Not tested yet".into(),
+        false if proven < all && methods > all && records.unprotected.is_empty() => {
+            let proven = methods.saturating_sub(records.unproven.len());
+            sentence!("{proven} of {methods} methods proven", proven, methods).into()
+        }
         false => sentence!("{proven} of {all} nodes proven", proven, all).into(),
     };
     match records.unproven.first() {

@@ -81,7 +81,11 @@ impl TroublePanel {
 /// Whether a node may be rebooted for a test of its fencing.
 pub(crate) fn can_test_fencing(snapshot: &Snapshot) -> bool {
     let is_complete = |all: &ClusterStatus| all.nodes.iter().all(|node| node.member == Membership::Member);
-    snapshot.records.work.is_none() && snapshot.live().is_some_and(is_complete)
+    let is_reached = !snapshot.nodes.keys().any(|node| snapshot.is_unreachable(node));
+    is_reached
+        && snapshot.live().and_then(health::Work::of_command).is_none()
+        && snapshot.records.work.is_none()
+        && snapshot.live().is_some_and(is_complete)
 }
 
 impl Trouble {
@@ -131,6 +135,13 @@ impl Trouble {
         if let Some(first) = remedies.first_mut().filter(|_| is_new) {
             *first = Remedy::page(sentence!("Set up fencing"), cluster, "/set-up-fencing");
         }
+        let tests_several = problem.kind == Kind::FencingUntested && problem.nodes.len() > 1;
+        if let Some(first) = remedies.first_mut().filter(|_| tests_several) {
+            *first = Remedy::page(sentence!("Test fencing…"), cluster, "/fence-test");
+        }
+        if problem.kind == Kind::NoQuorum && remedies.is_empty() {
+            remedies.push(Remedy::page(sentence!("Show how to regain quorum"), cluster, "/diagnosis"));
+        }
         if problem.kind == Kind::Stopped && who.may(Role::Operator) {
             remedies.push(Remedy::page(sentence!("Join the nodes"), cluster, "/nodes"));
         }
@@ -149,7 +160,7 @@ impl Trouble {
             class: if problem.severity == Severity::Error { "bad" } else { "warn" },
             text: problem.summary.clone(),
             detail: details.reduce(followed_by).unwrap_or_default(),
-            age: problem.since.map(Age::since),
+            age: age_of(&problem),
             remedies,
             problem,
         }
@@ -159,4 +170,9 @@ impl Trouble {
 /// A cause can be a clause without a full stop.
 fn followed_by(first: Text, rest: Text) -> Text {
     if first.ends_with('.') { sentence!("{first} {rest}", first, rest).into() } else { Text::sentences([first, rest]) }
+}
+
+/// How long a problem has lasted. A failed use of a fence method is an event.
+pub(crate) fn age_of(problem: &Problem) -> Option<Age> {
+    problem.since.filter(|_| problem.kind != Kind::FenceMethodFailed).map(Age::since)
 }

@@ -266,6 +266,8 @@ async fn the_openapi_document_has_every_path() {
         path::PEER_IMAGES,
         path::CONTAINERS,
         calls::CLAIM.spec.path,
+        calls::TASKS.spec.path,
+        calls::TASK.spec.path,
     ];
     for path in all {
         assert!(document["paths"].get(path).is_some(), "{path}");

@@ -55,6 +55,9 @@ pub struct AddNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PairNode {
     pub node: NodeName,
+    /// Further nodes with the same password.
+    #[serde(default)]
+    pub others: Vec<NodeName>,
 }
 
 /// A user must confirm the fingerprints before a node gets credentials.
@@ -126,7 +129,8 @@ impl Procedure for PairNode {
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {
-        [Step::Contact, Step::Pair].map(|step| Stage::at(step, &self.node)).into()
+        let nodes = [std::slice::from_ref(&self.node), &self.others].concat();
+        [Step::Contact, Step::Pair].map(|step| Stage::on(step, &nodes)).into()
     }
 
     fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {

@@ -30,6 +30,12 @@ fn open_failures(incidents: &[Incident]) -> BTreeMap<String, Time> {
     open.map(|(name, from, _)| (name.clone(), clock::time(from))).collect()
 }
 
+/// `incidents` are sorted newest first.
+fn last_losses(incidents: &[Incident]) -> BTreeMap<String, (Time, Time)> {
+    let losses = incidents.iter().rev().flat_map(|incident| &incident.losses);
+    losses.filter_map(|it| Some((it.node.clone(), (clock::time(it.from), clock::time(it.until?))))).collect()
+}
+
 fn device_addresses(conf: &Conf) -> BTreeMap<String, String> {
     let addresses = conf.fence_devices.iter().filter_map(|device| {
         let (_, address) = device.attributes.iter().find(|(name, _)| is_same_argument(name, "ip"))?;
@@ -57,6 +63,7 @@ impl App {
         };
         let findings = self.repo.check_findings(cluster.id).await?.into_iter().filter(|one| one.ended_at.is_none());
         let channels = self.repo.channels().await?.into_iter().filter(|channel| channel.covers(cluster.id));
+        let incidents = self.recent_incidents(cluster).await?;
         let records = Records {
             findings: findings.map(|one| (one.finding, clock::time(one.since_at))).collect(),
             unprotected,
@@ -71,7 +78,8 @@ impl App {
                 })
                 .collect(),
             acceptances: self.repo.acceptances(cluster.id, clock::now_ms()).await?,
-            failures: open_failures(&self.recent_incidents(cluster).await?),
+            failures: open_failures(&incidents),
+            losses: last_losses(&incidents),
             device_addresses: conf.map(device_addresses).unwrap_or_default(),
             work: self.work(cluster, &nodes).await?,
         };
@@ -144,7 +152,7 @@ impl App {
         self.audit(who, Some(&cluster.name), "accept-problem", key, &detail, "done").await?;
         let acceptance = Acceptance { by: who.name.clone(), reason: reason.to_owned(), until: clock::time(until) };
         // The nodes keep what `clustat` shows too, so that a command can withdraw it.
-        let is_of_nodes = kind.is_forecast() || matches!(kind, Kind::Failover | Kind::NoFenceMethod);
+        let is_of_nodes = kind != Kind::Check;
         let is_shared = is_of_nodes
             && self.shared_risks(cluster).is_some()
             && self.share_risk(cluster, key, acceptance.clone()).await.is_ok();

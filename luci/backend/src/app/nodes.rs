@@ -123,15 +123,15 @@ impl App {
         result
     }
 
-    /// Starts pairing a known node that is unpaired or has moved; returns the task ID.
+    /// Starts pairing a known node that is unpaired or has moved; returns the task ID. `with_others`: a password
+    /// also pairs all unpaired nodes.
     pub async fn pair_node(
         &self,
         who: &Who,
         cluster: &Cluster,
-        name: &str,
-        host: &str,
-        port: u16,
+        (name, host, port): (&str, &str, u16),
         secret: Option<PairSecret>,
+        with_others: bool,
     ) -> Result<String, AppError> {
         check_host_name("node-0-host", host).map_err(|field| AppError::Invalid { fields: vec![field] })?;
         let Some(secret) = secret else {
@@ -142,7 +142,15 @@ impl App {
             self.repo.move_node(node.id, host, port).await?;
         }
         self.audit(who, Some(&cluster.name), "pair-node", name, &format!("{host} port {port}"), "begun").await?;
-        self.begin(who, Some(cluster.id), Input::PairNode { node: node.id }, vec![(node.id, Some(secret))]).await
+        let mut others = self.repo.nodes_of(cluster.id).await?;
+        let is_shared = with_others && matches!(secret, PairSecret::Password(_));
+        others.retain(|other| is_shared && other.paired_at.is_none() && other.id != node.id);
+        for other in &others {
+            self.audit(who, Some(&cluster.name), "pair-node", other.name.as_str(), "", "begun").await?;
+        }
+        let secrets = others.iter().chain([&node]).map(|node| (node.id, Some(secret.clone()))).collect();
+        let input = Input::PairNode { node: node.id, others: others.iter().map(|other| other.id).collect() };
+        self.begin(who, Some(cluster.id), input, secrets).await
     }
 
     /// Starts adding a node to a cluster; returns the task ID.

@@ -41,6 +41,8 @@ pub enum Input {
     },
     PairNode {
         node: NodeRow,
+        #[serde(default)]
+        others: Vec<NodeRow>,
     },
     DeleteNode {
         node: NodeRow,
@@ -126,7 +128,7 @@ impl Input {
             Self::CreateCluster { nodes } => join::CreateCluster { nodes: names(nodes) }.into(),
             Self::ImportCluster { node } => join::ImportCluster { node: name_of(node) }.into(),
             Self::AddNode { node } => join::AddNode { node: name_of(node) }.into(),
-            Self::PairNode { node } => join::PairNode { node: name_of(node) }.into(),
+            Self::PairNode { node, others } => join::PairNode { node: name_of(node), others: names(others) }.into(),
             Self::DeleteNode { name, out_of_reach, .. } => leave::DeleteNode { node: name, out_of_reach }.into(),
             Self::DestroyCluster { name, nodes } => leave::DestroyCluster { name, nodes: kept(nodes) }.into(),
             Self::TakeOver { nodes, answers, previewed } => {

@@ -77,7 +77,11 @@ pub fn is_correctable(task: &Task, step: &Step) -> bool {
 /// Administrators can cancel any task, and operators their own.
 pub fn role_to_cancel(who: &Who, task: &Task) -> Role {
     // A token with a lower role than its user must not cancel what only an administrator can start.
-    if task.user_name == who.name && task.kind == TaskKind::ProveFencing { Role::Operator } else { Role::Administrator }
+    if task.user_name == who.name && matches!(task.kind, TaskKind::ProveFencing | TaskKind::Backup) {
+        Role::Operator
+    } else {
+        Role::Administrator
+    }
 }
 
 /// Applies corrections to the nodes of a cluster, and returns the nodes that changed with their old names.

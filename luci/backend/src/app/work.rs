@@ -18,8 +18,13 @@ use crate::repo::tasks::{Step, StepState, Task, TaskKind};
 impl App {
     /// `None` unless a task has taken a node or a service away, or is about to. Claims allow only one such task.
     pub(super) async fn work(&self, cluster: &Cluster, nodes: &[Node]) -> Result<Option<Work>, AppError> {
-        for task in self.repo.running_tasks().await? {
-            let disturbs = matches!(task.kind, TaskKind::Maintenance | TaskKind::ProveFencing | TaskKind::Drill);
+        let mut tasks = self.repo.running_tasks().await?;
+        tasks.sort_by_key(|task| task.kind == TaskKind::CreateService);
+        for task in tasks {
+            let disturbs = matches!(
+                task.kind,
+                TaskKind::Maintenance | TaskKind::ProveFencing | TaskKind::Drill | TaskKind::CreateService
+            );
             if disturbs
                 && task.cluster_id == Some(cluster.id)
                 && let Some(work) = of_task(&task, &self.repo.steps(&task.id).await?, nodes)
@@ -54,6 +59,12 @@ fn of_task(task: &Task, steps: &[Step], nodes: &[Node]) -> Option<Work> {
             let node = node_of_step()?;
             let next = sentence!("luci moves the services back when {node} has rejoined.", node);
             Some(work(WorkKind::FenceTest, of_fence_test(step, node)?, next.into(), Some(node)))
+        }
+        Plan::Database(database) => {
+            let service = database.creation.service.name;
+            let activity = sentence!("making the copies of {name}", name = service.bare());
+            let work = work(WorkKind::Creation, activity.into(), sentence!("luci continues by itself.").into(), None);
+            Some(Work { service: Some(service), ..work })
         }
         Plan::Drill(drill) => {
             let target = &drill.accepted.target;

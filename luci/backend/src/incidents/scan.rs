@@ -180,7 +180,12 @@ impl Scan {
 
     fn node_lost(&mut self, event: &Event) {
         let timing = event.data.timing.unwrap_or_default();
-        let early = Detection::of(&event.said());
+        // After `fence_node`, the usual text is part of a longer one.
+        let by_hand = match event.data.sentence.as_ref().and_then(|sentence| sentence.args.get("loss")) {
+            Some(Value::Sentence(loss)) => Some(Text::from(Sentence::clone(loss))),
+            _ => None,
+        };
+        let early = Detection::of(by_hand.as_ref().unwrap_or(&event.said()));
         let unseen_ms = super::missed::unseen_ms(&event.said());
         let usual_ms = timing.detection_ms.min(unseen_ms.unwrap_or(i64::MAX));
         let from = event.at.saturating_sub(early.map_or(usual_ms, |early| early.after_ms.cast_signed()));
@@ -194,6 +199,9 @@ impl Scan {
                 loss.trace.add(event);
             }
             None => self.begin_loss(event, from, false),
+        }
+        if let Some(index) = self.open_loss(&event.subject) {
+            self.losses[index].requested |= by_hand.is_some();
         }
         if let Some(index) =
             self.open_loss(&event.subject).filter(|index| !self.losses[*index].requested && unseen_ms.is_none())

@@ -123,8 +123,11 @@ impl Follower {
             };
             match next {
                 Some((_, Ok(opened))) if self.is_good(&opened.first) => return Ok(opened),
-                Some((_, Ok(opened))) => {
-                    fallback = Some(opened);
+                Some((node, Ok(opened))) => {
+                    // A node that has just booted sees only itself.
+                    if fallback.is_none() || self.last.as_ref() == Some(&node) {
+                        fallback = Some(opened);
+                    }
                     deadline = Instant::now() + BETTER_WAIT;
                 }
                 Some((_, Err(error)))

@@ -112,6 +112,12 @@ impl Snapshot {
         health(&observation, &riccis.collect::<Vec<_>>(), &self.records, clock::time(clock::now_ms()))
     }
 
+    /// Whether a node may have failed although the cluster has not noticed yet. A refusal comes from a running machine.
+    pub fn is_unreachable(&self, node: &NodeName) -> bool {
+        let why = self.nodes.get(node).and_then(|seen| seen.silent_why.as_ref());
+        why.is_some_and(|why| why.contains("timeout") || why.contains("route"))
+    }
+
     /// Whether the last answer of a node's ricci is from before the node was fenced.
     fn is_outdated(&self, name: &NodeName, seen: &NodeSeen) -> bool {
         let node = self.live().and_then(|status| status.node(name)).filter(|node| !node.online);

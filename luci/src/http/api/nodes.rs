@@ -97,7 +97,7 @@ async fn pair(
     Body(new): Body<NewNodeBody>,
 ) -> Answer<Response> {
     let entry = new.entry();
-    let task = app.pair_node(&who, &cluster, &node, &entry.node.host, entry.node.port, entry.secret).await?;
+    let task = app.pair_node(&who, &cluster, (&node, &entry.node.host, entry.node.port), entry.secret, false).await?;
     Ok(begun(task))
 }
 

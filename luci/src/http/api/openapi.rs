@@ -59,6 +59,7 @@ fn needs(rule: Rule) -> String {
         Rule::Service(role) | Rule::SomeServices(role) => {
             format!("Needs the role {} on the cluster, or for a tag of the service.", role.name())
         }
+        Rule::OwnTask => "Needs the role administrator on the cluster, or operator for an own task.".to_owned(),
         Rule::Cluster(role) | Rule::Task(role) => format!("Needs the role {} on the cluster.", role.name()),
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn routes() -> Vec<Route> {
                 .gives_as::<TaskBody>("TaskState"),
         ),
         post("/api/v1/tasks/{task}/give-up", Rule::OwnTask, give_up)
-            .doc(says("Cancel a task; an operator can cancel only their own", 202).gives_as::<TaskBody>("TaskState")),
+            .doc(says("Cancel a task", 202).gives_as::<TaskBody>("TaskState")),
         post("/api/v1/tasks/{task}/stop", Rule::Task(Role::Administrator), stop)
             .doc(says("Stop a rolling maintenance after its current node", 202).gives_as::<TaskBody>("TaskState")),
     ]

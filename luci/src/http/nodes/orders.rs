@@ -14,7 +14,7 @@ use shared::status::Command;
 use views::confirm::ConfirmPage;
 
 use crate::http::bulk::{Tally, chosen};
-use crate::http::consequences::{consequences, of_joining};
+use crate::http::consequences::{consequences, ends_quorum, of_joining};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, at, follow, form_shell, go, render, render_refused};
 use crate::http::parts::nodes::node_address;
@@ -121,6 +121,10 @@ async fn order_page(
 ) -> Result<ConfirmPage, PageError> {
     let Some((heading, mut paragraphs, button)) = order_words(order, node) else { return Err(PageError::NoSuchPage) };
     app.node(cluster, node).await?;
+    let stops_all = ends_quorum(app, cluster, node, order).await;
+    if stops_all {
+        paragraphs = vec![sentence!("The cluster loses quorum without {node}, and all services stop.", node).into()];
+    }
     paragraphs.extend(consequences(app, cluster, node, order).await?);
     let back = node_address(cluster, node);
     Ok(ConfirmPage {
@@ -130,7 +134,7 @@ async fn order_page(
         action: format!("{back}/{order}"),
         button,
         danger: !matches!(order, "join" | "unstandby"),
-        type_name: matches!(order, "acknowledge-fence" | "delete").then(|| node.to_owned()),
+        type_name: (stops_all || matches!(order, "acknowledge-fence" | "delete")).then(|| node.to_owned()),
         base: None,
         hidden: Vec::new(),
         commands: commands_of(order, node),
@@ -159,7 +163,7 @@ pub(crate) async fn order(
     if !is_harmless && !fields.checked("confirmed") {
         return Ok(Redirect::to(&format!("{back}/{order}")).into_response());
     }
-    if order == "acknowledge-fence"
+    if (order == "acknowledge-fence" || ends_quorum(&app, &cluster, &node, &order).await)
         && let error @ Some(_) = fields.name_error(&node)
     {
         return render_refused(&order_page(&app, who, &cluster, &node, &order, error).await?);

@@ -32,6 +32,7 @@ async fn add_page(
         back: at(cluster, "/nodes"),
         row,
         fixed_name: false,
+        others: String::new(),
         errors,
     })
 }
@@ -58,6 +59,9 @@ async fn pair_page(
     errors: FormErrors,
 ) -> Result<NodeFormPage, PageError> {
     let back = node_address(cluster, &row.name);
+    let nodes = app.repo.nodes_of(cluster.id).await?;
+    let unpaired = nodes.iter().filter(|node| node.paired_at.is_none()).map(|node| node.name.as_str());
+    let others = Vec::from_iter(unpaired.filter(|name| *name != row.name)).join(", ");
     Ok(NodeFormPage {
         shell: form_shell(app, who, cluster, "Pair node", "nodes").await?,
         heading: sentence!("Pair {name} with luci", name = row.name).into(),
@@ -69,6 +73,7 @@ async fn pair_page(
         back,
         row,
         fixed_name: true,
+        others,
         errors,
     })
 }
@@ -93,7 +98,7 @@ pub(crate) async fn pair(
     let result = async {
         let host = fields.optional("node-0-host").unwrap_or_else(|| node.clone());
         let port = fields.number("node-0-port", "the port")?.unwrap_or(management::wire::api::PORT);
-        app.pair_node(&who, &cluster, &node, &host, port, fields.pair_secret(0)).await
+        app.pair_node(&who, &cluster, (&node, &host, port), fields.pair_secret(0), fields.checked("with-others")).await
     };
     let next = result.await.map(|task| Next::task(&task));
     let row = NodeRowForm { name: node.clone(), ..fields.node_row(0) };

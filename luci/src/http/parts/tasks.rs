@@ -43,6 +43,10 @@ pub(in crate::http) async fn task_panel(app: &App, who: &Who, id: &str) -> Resul
     if let Some(cluster) = cluster.filter(|_| panel.is_done() && panel.administrator && panel.sets_up()) {
         let conf = app.known_conf(cluster.id).await?;
         panel.next = Guide::new(&at(&cluster, ""), &snapshot(app, &cluster), conf.as_deref()).next_way();
+        if let Some(node) = app.repo.nodes_of(cluster.id).await?.iter().find(|node| node.paired_at.is_none()) {
+            let form = at(&cluster, &format!("/nodes/{}/pair", backend::url::part(node.name.as_str())));
+            panel.next = Some((shared::sentence!("Pair the other nodes").into(), form));
+        }
     }
     panel.may_cancel = !task.is_of_ccs() && who.may(backend::app::tasks::role_to_cancel(who, &task));
     Ok(TaskPanel { stopping: app.repo.is_stop_requested(id).await?, ..panel })

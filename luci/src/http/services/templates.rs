@@ -18,7 +18,13 @@ use crate::http::session::Posted;
 pub(crate) async fn login(State(app): State<App>, who: Who, Path(task): Path<String>) -> Page {
     let login = app.service_login(&who, &task).await?;
     let shell = task_shell(&app, who, &task, "Login for clients".into()).await?;
-    render(&ServiceLoginPage { shell, task, login })
+    let mut address = None;
+    if let Some(stored) = app.repo.task(&task).await?
+        && let Some(cluster) = stored.cluster_id
+    {
+        address = app.known_conf(cluster).await?.and_then(|conf| views::tasks::address_of(&stored, &conf));
+    }
+    render(&ServiceLoginPage { shell, address, task, login })
 }
 
 pub(crate) async fn rehearse_form(

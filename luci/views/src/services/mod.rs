@@ -46,6 +46,9 @@ use form::ServiceForm;
 #[derive(Debug)]
 pub struct ServiceLine {
     pub name: String,
+    /// What the service is: `PostgreSQL`.
+    pub kind: String,
+    pub address: String,
     pub tags: Vec<String>,
     /// Whether the user can send requests for it.
     pub operable: bool,
@@ -69,6 +72,7 @@ pub struct ServicesPanel {
     /// The tags of all services, and the one that the rows have.
     pub tags: Vec<String>,
     pub tag: String,
+    pub lacks_fencing: bool,
     pub administrator: bool,
 }
 
@@ -92,6 +96,7 @@ impl ServicesPanel {
             services,
             tags: tags.into_iter().collect(),
             tag: tag.trim().to_lowercase(),
+            lacks_fencing: !snapshot.records.unprotected.is_empty(),
             administrator: who.may(Role::Administrator),
         }
     }
@@ -109,6 +114,8 @@ fn service_line(name: &ServiceName, snapshot: &Snapshot, conf: Option<&Conf>, wh
     ServiceLine {
         name: name.to_string(),
         tags: configured.iter().flat_map(|service| service.tags.iter().cloned()).collect(),
+        kind: configured.map(super::service_type::service_type).unwrap_or_default(),
+        address: configured.and_then(super::service_type::address).unwrap_or_default().to_owned(),
         operable: who.may_operate(configured),
         badge: match status {
             Some(status) if live => badge::of_service(status),
@@ -226,7 +233,7 @@ impl ServicePanel {
             why: status.map_or_else(|| "waiting for status from the cluster".into(), why),
             resource_summary: status.filter(|_| live.is_some()).and_then(resource_summary),
             since: status
-                .and_then(|status| status.last_transition)
+                .and_then(|status| state_since(status, snapshot))
                 .map_or_else(|| "never changed".into(), |at| time(i64::try_from(at.0).unwrap_or(0))),
             restarts: status.map_or(0, |status| status.restarts),
             request: status.and_then(|status| status.request.as_ref()).map(|request| {
@@ -242,7 +249,11 @@ impl ServicePanel {
             checks: status.iter().filter(|_| live.is_some()).flat_map(|it| &it.checks).map(CheckResult::new).collect(),
             database: live
                 .and(status)
-                .and_then(|status| Some(CopiesCard::new(cluster, name, status.database.as_deref()?, conf, who))),
+                .and_then(|status| Some(CopiesCard::new(cluster, name, status.database.as_deref()?, conf, who)))
+                .map(|card| match live.is_some_and(|live| live.quorum.quorate) {
+                    true => card,
+                    false => CopiesCard { protection: sentence!("Waiting for quorum").into(), ..card },
+                }),
             folders: folders.map(|folder| FolderCard::new(folder, &path, who.may(Role::Administrator))).collect(),
             targets,
             frozen: status.is_some_and(|status| status.frozen),
@@ -290,6 +301,12 @@ impl ServicePanel {
         let (button, why) = if self.runs { ("Relocate", &self.offers.relocate) } else { ("Start", &self.offers.start) };
         Some((button, why.as_ref().filter(|_| !(self.runs && self.has_copies))?))
     }
+}
+
+/// An outage can begin before the cluster changes the state.
+fn state_since(status: &ServiceStatus, snapshot: &Snapshot) -> Option<shared::ids::Time> {
+    let failing = status.checks.iter().filter_map(|check| check.since).min();
+    snapshot.records.failures.get(status.name.as_str()).copied().or(failing).or(status.last_transition)
 }
 
 fn resource_summary(status: &ServiceStatus) -> Option<Text> {

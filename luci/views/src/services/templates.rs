@@ -190,6 +190,7 @@ pub struct ServiceTemplatePage {
 #[derive(Template)]
 #[template(path = "services/login.html")]
 pub struct ServiceLoginPage {
+    pub address: Option<String>,
     pub shell: Shell,
     pub task: String,
     pub login: ServiceLogin,

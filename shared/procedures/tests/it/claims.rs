@@ -138,7 +138,7 @@ fn repairs_work_without_quorum_and_everything_with_an_older_ricci() {
     fake.world().nodes.values_mut().for_each(|node| node.is_old = true);
     assert!(fake.block_on(Job::new(&fake, "a", reboots(&["n1"])).run()).as_ref().is_some_and(is_done));
     ["n2", "n3"].into_iter().for_each(|node| take_down(&fake, node));
-    let pair = Job::new(&fake, "b", procedures::join::PairNode { node: "n1".into() });
+    let pair = Job::new(&fake, "b", procedures::join::PairNode { node: "n1".into(), others: Vec::new() });
     assert!(fake.block_on(pair.run()).as_ref().is_some_and(is_done));
 }
 

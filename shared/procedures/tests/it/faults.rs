@@ -184,7 +184,11 @@ fn cluster_is_created() {
 #[test]
 fn cluster_is_imported_and_a_node_paired_without_a_change() {
     withstands(three, |_| join::ImportCluster { node: "n1".into() }.into(), |world| world.most_down == 0);
-    withstands(three, |_| join::PairNode { node: "n1".into() }.into(), |world| world.most_down == 0);
+    withstands(
+        three,
+        |_| join::PairNode { node: "n1".into(), others: Vec::new() }.into(),
+        |world| world.most_down == 0,
+    );
 }
 
 #[test]

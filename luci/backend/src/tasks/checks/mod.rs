@@ -26,6 +26,8 @@ use devices::Devices;
 
 /// Polling interval, so that newly added clusters get scheduled.
 const LOOK_EVERY: Duration = Duration::from_secs(600);
+/// A new cluster gets this time for its setup.
+const FIRST_CHECK_MS: i64 = 15 * 60 * 1000;
 /// Retry delay after a database error.
 const RETRY: Duration = Duration::from_secs(60);
 
@@ -72,7 +74,7 @@ async fn begin(app: &App, Checker { running, busy, idle }: &mut Checker) -> Resu
         let due_at = match app.repo.check_schedule(cluster.id).await? {
             Some(schedule) => schedule.due_at,
             None => {
-                let due_at = app.next_check(&cluster, now);
+                let due_at = app.next_check(&cluster, now).min(now + FIRST_CHECK_MS);
                 app.repo.schedule_check(cluster.id, due_at).await?;
                 due_at
             }
