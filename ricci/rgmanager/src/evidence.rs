@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 
 use engine::Outlook;
+use management::judgement::diagnosis::facts::NodeFacts;
+use management::judgement::diagnosis::{hazards, no_heartbeats};
 use serde::{Deserialize, Serialize};
 use shared::agents::sbd;
 use shared::attributes::Values;
@@ -12,7 +14,7 @@ use shared::ids::{ConfVersion, NodeName, ServiceName, Time};
 use shared::risks::AcceptedRisk;
 use shared::sentence;
 use shared::status::{
-    ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceEvidence, FenceState, FenceVerdict, Membership,
+    ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceEvidence, FenceState, FenceVerdict, Hazard, Membership,
     NodeStatus, NodeTrial, ServiceEvidence, ServiceStatus, UNSERVED_LIMIT_MS,
 };
 use shared::task_marks::TaskMark;
@@ -50,6 +52,10 @@ pub(crate) struct Member {
     /// Each with the time of its arrival.
     pub(crate) trials: BTreeMap<ServiceName, (Report, Time)>,
     pub(crate) fencing: Vec<FenceEvidence>,
+    /// From `hazards::gather`.
+    pub(crate) facts: Box<NodeFacts>,
+    /// The members that it watches, and whose heartbeats do not arrive.
+    pub(crate) unheard: Vec<NodeName>,
 }
 
 #[derive(Debug, Default)]
@@ -178,7 +184,8 @@ impl Ledger {
         self.has_task = tasks.iter().any(|task| task.is_running);
         let unprotected = conf.nodes.iter().filter(|node| conf.nodes.len() > 1 && node.methods.is_empty());
         let unprotected = unprotected.map(|node| node.name.clone()).collect();
-        let mut cluster = ClusterEvidence { unprotected, fencing: Vec::new(), accepted, tasks };
+        let mut cluster =
+            ClusterEvidence { unprotected, fencing: Vec::new(), accepted, tasks, hazards: self.hazards(conf) };
         for node in status.nodes.iter().filter(|node| node.member == Membership::Member) {
             let methods = conf.node(&node.name).into_iter().flat_map(|node| &node.methods);
             cluster.fencing.extend(methods.filter_map(|method| self.of_method(node, method, status.at)));
@@ -189,6 +196,18 @@ impl Ledger {
         }
         self.has_begun |= !status.services.is_empty();
         status.evidence = Some(Box::new(cluster));
+    }
+
+    fn hazards(&self, conf: &Conf) -> Vec<Hazard> {
+        let mut all =
+            hazards(&Vec::from_iter(self.members.iter().map(|(node, member)| (node.clone(), &*member.facts))));
+        let port = shared::fast_detection::heartbeat_port(conf).unwrap_or_default();
+        for (node, member) in &self.members {
+            // Members of earlier releases may send none.
+            let unheard = member.unheard.iter().find(|other| self.members.contains_key(*other));
+            all.extend(unheard.map(|other| no_heartbeats(node, other, port)));
+        }
+        all
     }
 
     fn of_method(&self, node: &NodeStatus, method: &FenceMethod, now: Time) -> Option<FenceEvidence> {

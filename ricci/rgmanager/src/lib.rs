@@ -36,6 +36,7 @@ mod fence_note;
 mod file_system_check;
 pub mod files;
 mod group;
+pub mod hazards;
 pub mod hypervisor;
 mod identity;
 pub mod kernel_events;

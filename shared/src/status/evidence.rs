@@ -26,6 +26,17 @@ pub struct ClusterEvidence {
     pub accepted: Vec<AcceptedRisk>,
     /// The tasks that hold a claim, or have stopped and left something behind.
     pub tasks: Vec<TaskMark>,
+    pub hazards: Vec<Hazard>,
+}
+
+/// A state of a member that stops nothing now, but will at its next boot or failure.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Hazard {
+    /// That of its cause in the diagnosis.
+    pub code: String,
+    pub node: NodeName,
+    pub problem: Text,
+    pub advice: Text,
 }
 
 /// What is known about one fence method.

@@ -28,7 +28,7 @@ pub use backups::{BackupFailure, BackupStatus, OpenRestore, RestorablePeriod, Re
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
 pub use databases::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, LocalSetting, Protection};
 pub use evidence::{
-    ClusterEvidence, FenceEvidence, FenceState, NodeTrial, ServiceEvidence, UNSERVED_LIMIT_MS, failed_trial,
+    ClusterEvidence, FenceEvidence, FenceState, Hazard, NodeTrial, ServiceEvidence, UNSERVED_LIMIT_MS, failed_trial,
 };
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{

@@ -24,7 +24,8 @@ pub(super) fn show(ready: bool, tries: bool, json: bool) -> u8 {
     let zone = Zone::local();
     let shown = if tries { try_now() } else { Ok(()) }.and_then(|()| read()).and_then(|(health, status)| {
         let text = if ready { render_ready(&health, &status, zone, json) } else { render(&health, zone, json) };
-        Ok((text?, health.severity()))
+        let notes = if json { String::new() } else { notes(&status, zone) };
+        Ok((text? + &notes, health.severity()))
     });
     match shown {
         Ok((text, severity)) => {
@@ -40,6 +41,18 @@ pub(super) fn show(ready: bool, tries: bool, json: bool) -> u8 {
             EXIT_UNKNOWN
         }
     }
+}
+
+/// Fencing that no power cycle has proven. It leaves the exit code alone, because luci may have a proof that the
+/// members lack.
+fn notes(status: &ClusterStatus, zone: Zone) -> String {
+    let all = health(&Observation::Live(status), &[], &Records::of_members(status), clock::now());
+    let is_shown = |it: &&Problem| is_note(it) && status.evidence.is_some() && !all.is_disturbed();
+    all.problems.iter().filter(is_shown).flat_map(|it| ["\n\n".to_owned(), block(it, zone)]).collect()
+}
+
+fn is_note(problem: &Problem) -> bool {
+    matches!(problem.kind, Kind::FencingUntested | Kind::FenceMethodFailed)
 }
 
 fn try_now() -> Result<(), String> {
@@ -84,7 +97,8 @@ fn read() -> Result<(Health, ClusterStatus), String> {
     }
     let records =
         Records { device_addresses: device_addresses(&facts.status).unwrap_or_default(), ..Records::default() };
-    Ok((health(&Observation::Live(&facts.status), &[], &records, clock::now()), facts.status))
+    let judge = |records: &Records| health(&Observation::Live(&facts.status), &[], records, clock::now());
+    Ok((Health { accepted: judge(&Records::of_members(&facts.status)).accepted, ..judge(&records) }, facts.status))
 }
 
 /// Read only after an attempt to fence a node.
@@ -126,7 +140,11 @@ fn block(problem: &Problem, zone: Zone) -> String {
         ("What to do", problem.advice.as_ref().map(ToString::to_string)),
         ("Risk", problem.kind.can_be_accepted().then(|| problem.key.clone())),
     ];
-    let word = if problem.severity == Severity::Error { "Error" } else { "Warning" };
+    let word = match problem.severity {
+        Severity::Error => "Error",
+        Severity::Warning if is_note(problem) => "Note",
+        Severity::Warning => "Warning",
+    };
     let lines = fields.into_iter().filter_map(|(name, value)| Some(format!("  {name:<12} : {}", value?)));
     std::iter::once(format!("{word}: {}", problem.summary)).chain(lines).collect::<Vec<_>>().join("\n")
 }

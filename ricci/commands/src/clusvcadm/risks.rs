@@ -37,7 +37,7 @@ pub(super) fn run(Wish { risk, reason, days }: Wish, output: Output) -> Result<u
         Unreachable::Other(failed) => failed,
     })?;
     let (status, now, key) = (ask_status(&mut client)?, clock::now(), key.trim().to_owned());
-    let problems = health(&Observation::Live(&status), &[], &Records::default(), now).problems;
+    let problems = health(&Observation::Live(&status), &[], &Records::of_members(&status), now).problems;
     let open = problems.iter().filter(|it| accepts && it.kind.can_be_accepted()).map(|it| &it.key);
     if !status.evidence.iter().flat_map(|it| &it.accepted).map(|it| &it.key).chain(open).any(|known| *known == key) {
         return Err(fail(&format!("unknown risk '{key}'; use the line \"Risk\" of: clustat --ready")));

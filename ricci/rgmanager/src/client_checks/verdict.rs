@@ -64,7 +64,8 @@ pub(super) fn judge(
         None if has_passed(other) || has_passed(own) && situation.observer.is_none() => ClientCheckState::Passed,
         None => ClientCheckState::Waiting,
     };
-    let reaction = failed.map(|(failing, fault)| match own_failure {
+    // Only the owner reacts, and it may have failed.
+    let reaction = failed.filter(|_| own.is_some()).map(|(failing, fault)| match own_failure {
         _ if !counts(check, fault.kind) => Reaction::Report,
         None if passes_despite(own, failing) => Reaction::Report,
         _ if !has_passed(own) => Reaction::NeverPassed,

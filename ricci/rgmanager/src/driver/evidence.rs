@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::Outlook;
+use management::judgement::diagnosis::facts::NodeFacts;
 use node::corosync::{Corosync, Event, Handle};
 use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
-use shared::status::{ClusterStatus, FenceEvidence, Phase};
+use shared::status::{ClusterStatus, FenceEvidence, Hazard, Phase};
 use shared::task_marks::TaskMark;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -27,6 +28,9 @@ const REFRESH: Duration = Duration::from_secs(60);
 const REFRESH_WAITING: Duration = Duration::from_secs(5);
 /// The next prediction waits this many times as long as the last one took, up to `REFRESH`.
 const PAUSE_PER_COST: u32 = 20;
+/// How often the node looks for hazards, and how often while the cluster has one.
+const GATHER_EVERY: Duration = Duration::from_secs(120);
+const GATHER_AGAIN: Duration = Duration::from_secs(10);
 /// Starts and stops have the processors to themselves.
 const CALM: Duration = Duration::from_secs(1);
 /// Short messages do not delay the engine's.
@@ -41,6 +45,10 @@ pub(super) enum Message {
         answers: Vec<String>,
     },
     Fencing(Vec<FenceEvidence>),
+    Facts(Box<NodeFacts>),
+    Unheard(Vec<NodeName>),
+    /// Asks for new facts, and for new answers of the fence devices.
+    Refresh,
     Try {
         id: String,
         wanted: BTreeSet<(NodeName, ServiceName)>,
@@ -54,6 +62,7 @@ pub(super) enum News {
     Predicted(BTreeMap<ServiceName, Outlook>, Duration),
     /// `None`: the trial was canceled, or took too long.
     Tried(Option<Message>),
+    Gathered(Box<NodeFacts>),
 }
 
 #[derive(Default)]
@@ -68,6 +77,8 @@ pub(super) struct Evidence {
     /// `None` while a prediction runs.
     predict_after: Option<Instant>,
     calm_after: Option<Instant>,
+    /// When the last search for hazards began.
+    gathered: Option<Instant>,
     refreshed: Option<Instant>,
     has_news: bool,
     running: Option<(ServiceName, CancellationToken)>,
@@ -78,6 +89,7 @@ pub(super) struct Evidence {
 impl Evidence {
     pub(super) fn follow(&mut self, conf: &Arc<Conf>) {
         self.ledger.follow(self.conf.replace(Arc::clone(conf)).as_deref(), conf);
+        self.gathered = None;
     }
 
     /// A resource starts or stops here. A trial of its service could keep a file system busy.
@@ -131,6 +143,10 @@ impl Driver {
         self.release_held();
         self.update_task_marks();
         let fencing = self.fence_evidence();
+        let unheard = Vec::from_iter(self.detection.unheard.iter().map(|node| self.name_of(*node)));
+        if self.evidence.ledger.members.entry(me.clone()).or_default().unheard != unheard {
+            self.share(Message::Unheard(unheard));
+        }
         if self.evidence.ledger.members.entry(me).or_default().fencing != fencing {
             self.share(Message::Fencing(fencing));
         }
@@ -151,6 +167,26 @@ impl Driver {
             });
         }
         self.begin_trial();
+        self.gather_facts(now);
+    }
+
+    fn gather_facts(&mut self, now: Instant) -> Option<()> {
+        let status = self.clients.feed.status();
+        let evidence = status.evidence.as_ref()?;
+        let is_open = |hazard: &Hazard| evidence.accepted.iter().all(|risk| !risk.key.contains(&hazard.code));
+        let period = if evidence.hazards.iter().any(is_open) { GATHER_AGAIN } else { GATHER_EVERY };
+        let is_due =
+            self.evidence.gathered.is_none_or(|at| now >= at + period) && self.evidence.calm_after <= Some(now);
+        let is_own_system = || self.options.root == std::path::Path::new("/") && crate::systemd::is_running();
+        (is_due && self.is_undisturbed() && is_own_system()).then_some(())?;
+        self.evidence.gathered = Some(now);
+        let (conf, me, done) = (self.evidence.conf.clone()?, self.replication.me, self.beside.clone());
+        self.tasks.spawn(async move {
+            let Some(node) = conf.node_by_id(me) else { return };
+            let facts = Box::new(Box::pin(crate::hazards::gather(&conf, node, None)).await);
+            let _ = done.send(Beside::Evidence(News::Gathered(facts))).await;
+        });
+        Some(())
     }
 
     fn update_task_marks(&mut self) {
@@ -224,6 +260,11 @@ impl Driver {
                 }
             }
             News::Group(_) => {}
+            News::Gathered(facts) => {
+                if self.evidence.ledger.members.entry(me).or_default().facts != facts {
+                    self.share(Message::Facts(facts));
+                }
+            }
             News::Predicted(outlooks, took) => {
                 self.evidence.predict_after = Some(Instant::now() + (took * PAUSE_PER_COST).min(REFRESH));
                 if self.evidence.ledger.outlooks != outlooks {
@@ -242,8 +283,12 @@ impl Driver {
     fn repeat_own(&mut self, me: NodeName) {
         let own = self.evidence.ledger.members.entry(me).or_default();
         let reports = Vec::from_iter(own.trials.iter().map(|(name, (report, _))| (name.clone(), report.clone())));
-        let fencing = Message::Fencing(own.fencing.clone());
-        self.evidence.multicast(&fencing);
+        let rest = [
+            Message::Fencing(own.fencing.clone()),
+            Message::Facts(own.facts.clone()),
+            Message::Unheard(own.unheard.clone()),
+        ];
+        rest.iter().for_each(|message| self.evidence.multicast(message));
         for some in reports.chunks(TRIALS_PER_MESSAGE) {
             self.evidence.multicast(&Message::Trials { reports: some.to_vec(), answers: Vec::new() });
         }
@@ -261,6 +306,13 @@ impl Driver {
         let member = self.evidence.ledger.members.entry(from.clone()).or_default();
         match message {
             Message::Fencing(fencing) => member.fencing = fencing,
+            Message::Facts(facts) => member.facts = facts,
+            Message::Unheard(nodes) => member.unheard = nodes,
+            Message::Refresh => {
+                self.evidence.gathered = None;
+                self.gather_facts(Instant::now());
+                self.fence_checks.query_again();
+            }
             Message::Trials { reports, answers } => {
                 for (service, report) in reports {
                     for held in self.evidence.held.iter_mut().filter(|held| answers.contains(&held.id)) {

@@ -10,6 +10,7 @@ use node::corosync::{Steady, query};
 use shared::conf::corosync::consensus_ms;
 use shared::fast_detection::{self, Detection, Evidence};
 use shared::ids::{NodeId, NodeName};
+use shared::sentence;
 use shared::status::{Fact, FactKind, Subject};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -36,6 +37,8 @@ pub(super) struct FastDetection {
     /// The sequence number and the nodes.
     pub(super) ring: Option<(u64, Vec<NodeId>)>,
     view: Option<View>,
+    /// The watched members whose heartbeats do not arrive.
+    pub(super) unheard: Vec<NodeId>,
     /// Cancelled when the query has ended, or to end it.
     query: Option<CancellationToken>,
     failure: Option<Failure>,
@@ -50,6 +53,7 @@ impl FastDetection {
             steady: Arc::default(),
             ring: None,
             view: None,
+            unheard: Vec::new(),
             query: None,
             failure: None,
             last_report: None,
@@ -79,6 +83,10 @@ impl Driver {
             (new, old) => new.is_none() && old.is_none(),
         };
         if !is_same {
+            let same_ring = view
+                .as_ref()
+                .filter(|new| self.detection.view.as_ref().is_some_and(|old| old.ring_seq == new.ring_seq));
+            self.detection.unheard.retain(|node| same_ring.is_some_and(|view| view.watcher_of(*node) == Some(view.me)));
             self.detection.view.clone_from(&view);
             self.detection.heartbeats.tell(Input::View(view));
         }
@@ -151,7 +159,9 @@ impl Driver {
                  timeout. Check the device with: fence_node -S {0}",
                 self.name_of(node)
             ),
+            Output::Heard { node } => self.detection.unheard.retain(|other| *other != node),
             Output::Unheard { node } => {
+                self.detection.unheard.push(node);
                 let port = self.conf.model.as_deref().and_then(fast_detection::heartbeat_port).unwrap_or_default();
                 tracing::info!(
                     "no fast failure detection: no heartbeats from {}. It runs an earlier release, or UDP port {port} \
@@ -260,13 +270,17 @@ impl Driver {
         self.detection.failure.take_if(|failure| failure.node == node);
     }
 
-    /// Adds to the event of a loss how the failure was detected.
+    /// Adds to the event of a loss how the failure was detected, and whether an operator has caused it.
     pub(super) fn explain_loss(&self, fact: &mut Fact) {
-        let Some(failure) = self.certain_failure().filter(|_| fact.kind == FactKind::NodeLost) else { return };
-        let name = self.name_of(failure.node);
-        if matches!(&fact.subject, Subject::Node(lost) if *lost == name) {
+        let (FactKind::NodeLost, Subject::Node(name)) = (fact.kind, &fact.subject) else { return };
+        if let Some(failure) = self.certain_failure().filter(|failure| self.name_of(failure.node) == *name) {
             let detection = Detection { evidence: failure.evidence, after_ms: fact.at.since_ms(failure.at) };
-            fact.text = detection.sentence(&name).into();
+            fact.text = detection.sentence(name).into();
+        }
+        let mut by_hand = self.engine.replicated().into_iter().flat_map(|state| &state.by_hand);
+        if let Some((_, by)) = by_hand.find(|(victim, _)| self.name_of(**victim) == *name) {
+            fact.text =
+                sentence!("{loss} (fence_node was run on {by})", loss = fact.text, by = self.name_of(*by)).into();
         }
     }
 

@@ -66,12 +66,23 @@ impl FenceChecks {
         Self { due: Some(Instant::now()), note, ..Self::default() }
     }
 
+    /// An administrator asks for new evidence.
+    pub(super) fn query_again(&mut self) {
+        for watched in self.watched.iter_mut().filter(|watched| watched.pause >= QUERY_EVERY) {
+            (watched.due, watched.pause) = (watched.due - watched.pause + CONFIRM_AFTER, CONFIRM_AFTER);
+        }
+    }
+
     pub(super) fn cancel_query(&self) {
         self.query.iter().for_each(CancellationToken::cancel);
     }
 
     fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power, (at, took): (Time, Duration)) {
         for watched in self.watched.iter_mut().filter(|it| it.node == node && it.method == *method) {
+            // Fast detection can query again while the same other session lasts.
+            if power == Power::Unknown && watched.is_silent && Instant::now() < watched.due {
+                continue;
+            }
             watched.result = match power {
                 Power::On => Some((FenceState::Answered, at, took)),
                 Power::Unknown if watched.is_silent => Some((FenceState::Silent, at, took)),
@@ -81,7 +92,8 @@ impl FenceChecks {
                 Power::On => QUERY_EVERY,
                 // The node has failed or the method is disproved, unless a membership change hid the result.
                 Power::Off => LOOK_EVERY * 5,
-                Power::Unknown if !watched.is_silent => CONFIRM_AFTER,
+                // Two members whose queries have collided try again at different times.
+                Power::Unknown if !watched.is_silent => CONFIRM_AFTER + CONFIRM_AFTER / 2 * ((node.0 + 1) % 2),
                 Power::Unknown => (watched.pause * 2).clamp(QUERY_EVERY, PAUSE_MAX),
             };
             (watched.due, watched.is_silent) = (Instant::now() + watched.pause, power == Power::Unknown);

@@ -67,6 +67,7 @@ impl Driver {
     }
 
     pub(super) fn try_all(&mut self, reply: oneshot::Sender<bool>) {
+        self.share(Message::Refresh);
         let mut wanted = BTreeSet::new();
         for service in self.clients.feed.status().services.iter().filter(is_at_rest) {
             let nodes = self.evidence.ledger.standbys(service).chain(&service.owner);

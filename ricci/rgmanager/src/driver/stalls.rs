@@ -145,8 +145,7 @@ impl Driver {
                     sentence!("Configuration version {version} waits for {node}, which is still joining", version, node)
                 }
             };
-            let remedy =
-                sentence!("Its disk may be slow, or its rgmanager may hang. Find the cause with: clustat --diagnose");
+            let remedy = sentence!("Find the cause with: clustat --diagnose");
             (id, Alarm::new(AlarmKind::ChangeWaits, cause, remedy, since))
         });
         alarms.collect()

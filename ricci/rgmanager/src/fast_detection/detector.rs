@@ -52,7 +52,7 @@ pub(crate) struct View {
 }
 
 impl View {
-    fn watcher_of(&self, node: NodeId) -> Option<NodeId> {
+    pub(crate) fn watcher_of(&self, node: NodeId) -> Option<NodeId> {
         self.members.iter().copied().find(|member| *member != node).filter(|_| self.members.contains(&node))
     }
 
@@ -112,6 +112,8 @@ pub(crate) enum Output {
     NotReady { node: NodeId },
     /// No heartbeat of this member has arrived for a long time.
     Unheard { node: NodeId },
+    /// The heartbeats of such a member arrive again.
+    Heard { node: NodeId },
 }
 
 /// The results of the inputs so far.
@@ -343,8 +345,8 @@ impl Detector {
             }
             watched.is_ready = is_ready;
             let is_unheard = now.since_ms(watched.heard.unwrap_or(watched.since)) >= UNHEARD_MS;
-            if !std::mem::replace(&mut watched.is_unheard, is_unheard) && is_unheard {
-                self.out.outputs.push(Output::Unheard { node });
+            if std::mem::replace(&mut watched.is_unheard, is_unheard) != is_unheard {
+                self.out.outputs.push(if is_unheard { Output::Unheard { node } } else { Output::Heard { node } });
             }
         }
     }

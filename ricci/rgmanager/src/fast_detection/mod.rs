@@ -136,7 +136,9 @@ impl Thread {
                 self.detector.query_if_due(now);
             }
             self.send();
-            self.detector.out.outputs.drain(..).for_each(on_output);
+            // Without a socket, silence says nothing about the network.
+            let is_known = |output: &Output| !self.sockets.is_empty() || !matches!(output, Output::Unheard { .. });
+            self.detector.out.outputs.drain(..).filter(is_known).for_each(on_output);
         }
     }
 

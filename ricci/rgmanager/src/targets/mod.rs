@@ -3,7 +3,7 @@
 
 mod arp;
 mod command;
-mod ping;
+pub(crate) mod ping;
 mod tracker;
 
 use std::io;
@@ -126,7 +126,7 @@ async fn ask(target: &Target, patience: Duration) -> io::Result<Option<Duration>
             match target.port {
                 Some(port) => TcpStream::connect((*address, port)).await.map(drop),
                 None if target.arp => arp::request(*address).await,
-                None => ping::ping(*address).await,
+                None => ping::ping(*address, 0).await,
             }
         })
     });

@@ -10,11 +10,11 @@ use tokio::net::UdpSocket;
 const OF_V4: (u8, u8) = (8, 0);
 const OF_V6: (u8, u8) = (128, 129);
 const HEADER: usize = 8;
-/// Longer packets cannot be replies to our request.
+/// The rest of a reply is padding.
 const ANSWER_MAX: usize = 512;
 
-/// Returns when the address responds. Has no timeout.
-pub(super) async fn ping(address: IpAddr) -> io::Result<()> {
+/// Returns when the address responds. Has no timeout. `padding`: the number of further bytes.
+pub(crate) async fn ping(address: IpAddr, padding: usize) -> io::Result<()> {
     let (family, protocol, (request, answer)) = match address {
         IpAddr::V4(_) => (AddressFamily::INET, ipproto::ICMP, OF_V4),
         IpAddr::V6(_) => (AddressFamily::INET6, ipproto::ICMPV6, OF_V6),
@@ -26,7 +26,7 @@ pub(super) async fn ping(address: IpAddr) -> io::Result<()> {
     socket.connect((address, 0)).await?;
     let mark = uuid::Uuid::new_v4().into_bytes();
     // A packet that this node's firewall drops gives EPERM. Unlike a refused socket, that means an unreachable target.
-    socket.send(&echo(request, &mark)).await.map_err(io::Error::other)?;
+    socket.send(&[echo(request, &mark), vec![0; padding]].concat()).await.map_err(io::Error::other)?;
     let mut buffer = [0; ANSWER_MAX];
     loop {
         let length = socket.recv(&mut buffer).await?;
@@ -53,7 +53,7 @@ fn is_answer(packet: &[u8], from: IpAddr, kind: u8, mark: &[u8; 16]) -> bool {
         IpAddr::V6(_) => 0,
     };
     let message = packet.get(header..).unwrap_or_default();
-    message.first() == Some(&kind) && message.get(HEADER..) == Some(mark)
+    message.first() == Some(&kind) && message.get(HEADER..HEADER + mark.len()) == Some(mark)
 }
 
 /// The RFC 1071 checksum of an even number of bytes.

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use node::process::Ended;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use shared::agents::footprint::{Thing, things};
 use shared::sentence;
@@ -39,6 +40,23 @@ pub(super) fn full_folder() -> Option<(Weight, Text)> {
     };
     let path = WRITTEN.into_iter().find(is_full)?;
     Some((Weight::Difference, sentence!("{path} is full or read-only", path).into()))
+}
+
+/// The test of nginx listens on its ports, which would disturb clients and a real start. It ignores ports that are in
+/// use, so systemd reports every port as such.
+async fn run_test(program: &str, arguments: &[&str]) -> Option<Ended> {
+    if !program.ends_with("nginx") {
+        return run(program, arguments).await;
+    }
+    let limits = ["-pSystemCallFilter=~bind:EADDRINUSE", "-pLogLevelMax=crit", "-pRuntimeMaxSec=60"];
+    let line = [&["--quiet", "--wait", "--pipe", "--collect"][..], &limits, &["--", program], arguments].concat();
+    let ended = run("systemd-run", &line).await.filter(|it| it.code == Some(0) || it.stderr.contains("[emerg]"));
+    if ended.is_some() {
+        return ended;
+    }
+    // systemd-run needs D-Bus. Without a network, names do not resolve.
+    let ended = run("unshare", &[&["--net", program][..], arguments].concat()).await;
+    ended.filter(|it| it.stderr.contains("[emerg]") && !it.stderr.contains("host not found"))
 }
 
 impl Step<'_> {
@@ -103,7 +121,7 @@ impl Step<'_> {
         let kept = command.windows(2).filter(|pair| kept.contains(&pair[0])).flatten();
         let arguments =
             Some(Vec::from_iter(test.iter().chain(kept).copied())).filter(|it| !it.concat().contains('$'))?;
-        let output = run(command[0], &arguments).await.filter(|ended| ended.code != Some(0))?.stderr;
+        let output = run_test(command[0], &arguments).await.filter(|ended| ended.code != Some(0))?.stderr;
         // Only the owner has the address and the storage.
         let lacks_address = output.contains("Cannot assign requested address");
         let lacks_storage = self.is_preceded && MISSING.iter().any(|words| output.contains(words));

@@ -10,6 +10,8 @@ use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, USER, tell};
 use browser::suite::RICCI_PASSWORD;
 use lab::{Place, host_name, longest_gap};
 
+use crate::observers::{Observers, nginx};
+
 /// A stop and a start of Apache on a busy machine. A boot or a fencing in between would take longer.
 const MOVE_MAX: Duration = Duration::from_secs(15);
 const WHOLE: Duration = Duration::from_secs(300);
@@ -198,6 +200,56 @@ async fn tasks_of_luci_and_ccs_that_start_together_take_one_node_at_a_time() -> 
         ensure!(on_third("journalctl -u corosync | grep -c ' Members.2.:'")?.trim().parse::<u32>()? >= 4);
         ensure!(watch.overlaps().is_empty(), "{:?}", watch.overlaps());
         Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn planned_work_notifies_nobody_and_a_task_of_ccs_continues_on_another_node() -> Result<()> {
+    tell(Stage::with_service(nginx), async |stage| {
+        let (all, lab, window) = (Observers::new(stage).await?, &stage.suite.lab, &stage.browser);
+        let ccs = format!("ccs -h node3 -p {RICCI_PASSWORD}");
+        let on = |host: usize, script: &str| {
+            let done = lab.exec_within(WHOLE, Place::Host(host), &["sh", "-ec", script])?;
+            ensure!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
+            Ok(done.stdout.trim().to_owned())
+        };
+        let id_of =
+            |state: &str| on(3, &format!("until {ccs} --lstasks | grep ' {state} '; do sleep 1; done | cut -c-12"));
+        all.green(3, FAILOVER).await?;
+        on(3, &format!("clusvcadm -r web; {ccs} --rollingmaintenance reboot nodes=node1"))?;
+        start(stage, false, true).await?;
+        ensure!(succeeds(stage).await?, "the maintenance failed");
+        all.green(3, FAILOVER).await?;
+        ensure!(all.messages().is_empty(), "{:#?}", all.messages());
+
+        // The program hangs as soon as node1 is in standby, so the second task stays in line.
+        let (boot, run) = (lab.boot_id(1)?, format!("systemd-run --setenv=HOME=/root --unit=task {ccs}"));
+        on(2, &format!("{run} --rollingmaintenance reboot nodes=node1"))?;
+        on(2, "until clustat | grep -i 'node1.*standby'; do sleep 0.1; done; systemctl kill --signal=STOP task")?;
+        on(3, &format!("{run} --runfencetest node2 powercycle"))?;
+        on(3, &format!("{ccs} --canceltask {}; while systemctl is-active task; do sleep 1; done", id_of("waiting")?))?;
+        let id = id_of("interrupted")?;
+        window.visit(&format!("{}/tasks/{id}", browser::suite::Suite::inner_url())).await?;
+        window.wait_within("[data-test=task-failed]", FAILOVER).await?;
+        window.pictures("task-of-ccs").await?;
+        ensure!(!window.has("[data-test=retry]").await);
+        on(3, &format!("{ccs} --retry {id}"))?;
+        window.wait_within("[data-test=task-done]", FAILOVER).await?;
+        let rebooted = lab.boot_id(1)?;
+        on(2, "systemctl kill --signal=CONT task; until journalctl -u task | grep 'has taken over'; do sleep 1; done")?;
+        all.green(3, FAILOVER).await?;
+        ensure!(boot != rebooted && lab.boot_id(1)? == rebooted, "node1 must reboot once");
+        ensure_no_fencing(stage)?;
+
+        on(3, &format!("{ccs} --rundrill service=web"))?;
+        window.visit(&stage.cluster_url("")).await?;
+        window.go("[data-test=last-drill]").await?;
+        window.wait_text("did what was predicted").await?;
+        window.pictures("drill-of-ccs").await?;
+        window.visit(&format!("{}/tasks", browser::suite::Suite::inner_url())).await?;
+        window.wait_text("root with ccs on node3").await?;
+        window.pictures("tasks-of-ccs").await
     })
     .await
 }

@@ -64,6 +64,13 @@ fn troubles_of_web(cluster: &Cluster) {
         shows(cluster, 1, "clustat --problems --try", "No problems.");
     }
 
+    sh(cluster, 2, "systemctl enable nginx");
+    shows(cluster, 1, "clustat --problems --try", "node2 starts nginx.service at boot");
+    // A socket that is bound changes its folder.
+    sh(cluster, 2, "mkdir /srv/bound; echo 'server { listen unix:/srv/bound/a; }' >/etc/nginx/conf.d/typo.conf");
+    sh(cluster, 2, "touch -d @1 /srv/bound; systemctl disable nginx");
+    shows(cluster, 1, "clustat --problems --try", "No problems.");
+    assert_eq!(sh(cluster, 2, "stat -c %Y /srv/bound").trim(), "1");
     let server = sh(cluster, 1, "cat /run/nginx.pid");
     sh(cluster, 2, "echo 'lisen 80;' >/etc/nginx/conf.d/typo.conf");
     shows(cluster, 1, "clustat --problems", "node2 cannot take over web");
@@ -154,6 +161,7 @@ fn tasks_of_ccs_are_known_to_the_cluster_and_a_drill_returns_the_primary() {
     sh(cluster, other, "clustat --problems | grep -o 'clusvcadm --unstandby .*' | head -n 1 | sh -e");
     db.healthy().unwrap();
     no_problem(cluster);
+    sh(cluster, other, &format!("{ccs} --canceltask $({ccs} --lstasks | cut -c-12)"));
     shows(cluster, other, &format!("{ccs} --lstasks"), "No task");
 
     db.cluster.options.fence_password = "wrong".to_owned();
@@ -164,5 +172,29 @@ fn tasks_of_ccs_are_known_to_the_cluster_and_a_drill_returns_the_primary() {
     db.cluster.put_conf(1, 3).unwrap();
     for command in ["clustat --problems", "clustat --diagnose"] {
         shows(&db.cluster, 1, command, "No fence method for node1, node2");
+    }
+}
+
+#[test]
+fn hazards_are_in_the_problems_and_in_the_diagnosis() {
+    let cluster = &Cluster::boot(ClusterOptions { token_ms: 10_000, ..ClusterOptions::web(2) }).unwrap();
+    cluster.formed().unwrap();
+    no_problem(cluster);
+    shows(cluster, 1, "clustat --problems", "Note: Fencing is untested on node1, node2");
+    sh(cluster, 1, "clusvcadm --accept-risk 'fencing-untested/node1, node2' --reason lab");
+    shows(cluster, 2, "clustat --ready", "Accepted: Fencing is untested");
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let (wall, open) =
+        (|packets| format!("nft '{chain}; add rule inet t c {packets} drop'"), "nft delete table inet t");
+    for (damage, words, repair) in [
+        ("systemctl disable rgmanager".to_owned(), "node2 does not rejoin", "systemctl enable rgmanager"),
+        (wall("udp dport 5404"), "Allow UDP port 5404 from node1 to node2", open),
+        (wall("iifname eth0 meta length > 1480"), "Large packets get lost between", open),
+    ] {
+        sh(cluster, 2, &damage);
+        shows(cluster, 1, "clustat --problems --try", words);
+        shows(cluster, 1, "clustat --diagnose", words);
+        sh(cluster, 2, repair);
+        no_problem(cluster);
     }
 }

@@ -54,6 +54,19 @@ fn delete_service(hosts: Shop<'_>) -> Result<String> {
 }
 
 #[test]
+fn task_that_is_killed_while_its_service_is_stopped_is_undone_from_the_other_node() -> Result<()> {
+    let folder = plain()?;
+    let hosts = folder.hosts();
+    hosts.sh(1, &format!("{SLOW_COPY}; touch /run/hold-stopped"))?;
+    refused(hosts, &while_held(ADD, "kill -KILL $!"), "")?;
+    hosts.shows(2, "clustat --problems", "An interrupted task has left files disabled")?;
+    hosts.sh(2, "HOME=/root $(clustat --problems | grep -o 'ccs -h .* --canceltask .*') -p westos")?;
+    hosts.sh(1, "systemctl is-active app; grep old /srv/files/ledger")?;
+    refused(hosts, &format!("{CCS} --retry $(cd /root/.ccs; ls task-*.json | cut -c6-17)"), "has already ended")
+        .map(drop)
+}
+
+#[test]
 fn interrupted_copy_starts_the_service_and_its_retry_brings_the_last_contents() -> Result<()> {
     let folder = plain()?;
     let hosts = folder.hosts();

@@ -5,11 +5,11 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use management::judgement::diagnosis::facts::{Lack, LackFault};
 use rgmanager::fence::FenceAgents;
+use rgmanager::hazards::output;
 use shared::agents::mapping::{self, Runner};
 use shared::conf::model::{Conf, Node};
 use shared::ids::ServiceName;
 
-use super::system::output;
 use super::within;
 
 const OCF_AGENTS: &str = "/usr/lib/ocf/resource.d";

@@ -1,7 +1,6 @@
 //! Gathers the facts for `management::judgement::diagnosis`, for `clustat --diagnose` and for ricci. Needs neither rgmanager nor
 //! corosync. Changes nothing, and every source has a time limit.
 
-mod boot;
 mod files;
 mod lacks;
 mod names;
@@ -118,13 +117,13 @@ pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
         files.conf.as_ref().and_then(|conf| Some((conf, conf.node(&name)?))).filter(|_| places.systemd)
     {
         let address = facts.addresses.iter().find(|it| it.node == name).and_then(|it| it.known.clone());
-        let (started_at_boot, lacks, interface, starts_at_boot) = tokio::join!(
-            Box::pin(boot::started_at_boot(conf, node)),
-            Box::pin(lacks::find(conf, node)),
-            system::interface(address),
-            boot::is_cluster_enabled(),
-        );
-        facts = NodeFacts { lacks: [started_at_boot, lacks].concat(), interface, starts_at_boot, ..facts };
+        let (hazards, lacks) =
+            tokio::join!(Box::pin(rgmanager::hazards::gather(conf, node, address)), Box::pin(lacks::find(conf, node)));
+        let NodeFacts { lacks: at_boot, interface, starts_at_boot, lose_large_packets, .. } = hazards;
+        facts = NodeFacts { lacks: [at_boot, lacks].concat(), interface, starts_at_boot, lose_large_packets, ..facts };
+        if conf.qdevice.is_some() && facts.ring.as_ref().is_some_and(|ring| !ring.device_votes) {
+            facts.qdevice_log = system::qdevice_log().await;
+        }
     }
     (facts, files.conf)
 }

@@ -1,27 +1,21 @@
 //! Facts from the operating system: units, the packet filter, the interface, and disks that cannot be written.
 
-use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use management::judgement::diagnosis::facts::{Firewall, Interface, OtherManager, Unit, Units, Unwritable};
-use node::process::capture;
+use management::judgement::diagnosis::facts::{Firewall, OtherManager, Unit, Units, Unwritable};
+use rgmanager::hazards::output;
 use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use serde_json::Value;
 
-use super::{LIMIT, Places};
+use super::Places;
 
 /// corosync saves the number of each membership here, and exits if it cannot.
 const COROSYNC_STATE: &str = "/var/lib/corosync";
 /// corosync puts the buffers of each client here, and refuses clients if it cannot.
 const SHARED_MEMORY: &str = "/dev/shm";
 const BUFFERS_BYTES: u64 = 4 << 20;
-
-/// The output of a program; empty if it is missing or too slow.
-pub(super) async fn output(program: &str, arguments: &[&str]) -> String {
-    capture(program, arguments, LIMIT).await.map(|ended| ended.stdout).unwrap_or_default()
-}
 
 pub(super) async fn units(places: &Places) -> Units {
     if !places.systemd {
@@ -96,19 +90,10 @@ fn accepted_ports(ruleset: &Value, iptables: &str) -> Vec<RangeInclusive<u16>> {
     accepting.flatten().filter_map(of_statement).chain(iptables.lines().filter_map(of_line)).collect()
 }
 
-/// The interface that has an address.
-pub(super) async fn interface(address: Option<String>) -> Option<Interface> {
-    let address: IpAddr = address?.parse().ok()?;
-    let shown = output("ip", &["-json", "address", "show", "to", &address.to_string()]).await;
-    let links: Value = serde_json::from_str(&shown).ok()?;
-    let link = links.as_array()?.iter().find(|link| link.get("ifname").is_some())?;
-    let prefix = link["addr_info"].as_array()?.iter().find_map(|it| u32::try_from(it["prefixlen"].as_u64()?).ok())?;
-    let (bits, length) = match address {
-        IpAddr::V4(address) => (u128::from(address.to_bits()), 32_u32),
-        IpAddr::V6(address) => (address.to_bits(), 128),
-    };
-    let subnet = format!("{:x}/{prefix}", bits.checked_shr(length.checked_sub(prefix)?)?);
-    Some(Interface { name: link["ifname"].as_str()?.to_owned(), mtu: link["mtu"].as_u64()?.try_into().ok()?, subnet })
+/// The last lines of corosync-qdevice, which repeats its error at each attempt.
+pub(super) async fn qdevice_log() -> Vec<String> {
+    let options = ["--quiet", "--boot", "--output=cat", "--lines=4", "_SYSTEMD_UNIT=corosync-qdevice.service"];
+    output("journalctl", &options).await.lines().map(str::to_owned).collect()
 }
 
 /// The input chains of those tables that drop or reject anything, from libnftables-json(5).

@@ -88,6 +88,10 @@ pub struct NodeFacts {
     /// What the node would need for its next boot, to take over a service, or to fence.
     pub lacks: Vec<Lack>,
     pub silent_devices: Vec<SilentDevice>,
+    /// The members that answer small echo requests, but none that fill the MTU.
+    pub lose_large_packets: Vec<NodeName>,
+    /// What corosync-qdevice has last logged, if the quorum device does not vote.
+    pub qdevice_log: Vec<String>,
     /// Whether rgmanager is enabled.
     pub starts_at_boot: Option<bool>,
     /// `None`: corosync does not respond.

@@ -1,12 +1,18 @@
 //! Causes that stop nothing now, but will at the next boot, move or fencing.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use shared::ids::NodeName;
 use shared::sentence;
+use shared::sentence::Text;
+use shared::status::{FenceState, Hazard};
 
 use super::facts::{Interface, Lack, LackFault, NodeFacts, Peer, SilentDevice};
 use super::{Cause, Cluster, word};
+
+const NO_HEARTBEATS: &str = "no-heartbeats";
+pub(super) const LARGE_PACKETS_LOST: &str = "large-packets-lost";
 
 /// Those of working members. Other nodes have a more urgent cause, unless it is their MTU.
 pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
@@ -15,11 +21,56 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
         causes.extend(facts.lacks.iter().filter_map(|lack| of_lack(node, lack)));
     }
     for (node, facts) in cluster.known.iter().filter(|(_, facts)| facts.working().is_some()) {
-        causes.extend(facts.silent_devices.iter().map(|device| of_device(node, device)));
+        // A single failure can be a collision with another query.
+        let evidence = facts.status.as_ref().and_then(|status| status.evidence.as_ref());
+        let is_confirmed = |device: &&SilentDevice| {
+            evidence
+                .is_none_or(|all| all.fencing.iter().any(|it| it.node == device.node && it.state == FenceState::Silent))
+        };
+        causes.extend(facts.silent_devices.iter().filter(is_confirmed).map(|device| of_device(node, device)));
     }
-    causes.extend(mtus(cluster));
-    causes.extend(not_enabled(cluster));
+    causes.extend(packet_sizes(&cluster.known));
+    causes.extend(not_enabled(&Vec::from_iter(cluster.known.iter().filter(|it| it.1.working().is_some()).cloned())));
     causes.extend(unchecked(cluster));
+    // Only rgmanager can find these.
+    let evidence = cluster.facts.local.working().and_then(|status| status.evidence.as_ref());
+    for hazard in evidence.into_iter().flat_map(|it| &it.hazards).filter(|it| it.code == NO_HEARTBEATS) {
+        let Hazard { code, node, problem, advice } = hazard.clone();
+        causes.push(Cause { code, node: Some(node), service: None, problem, advice, command: None, run_on: None });
+    }
+    causes
+}
+
+/// The causes that rgmanager adds to the status. It gathers only the facts that they need.
+pub fn hazards(members: &[(NodeName, &NodeFacts)]) -> Vec<Hazard> {
+    let lacks = members.iter().flat_map(|(node, facts)| facts.lacks.iter().filter_map(move |lack| of_lack(node, lack)));
+    let hazard = |Cause { code, node, problem, advice, command, .. }: Cause| {
+        let whole = command.map(|command| Text::from(sentence!("{advice} {command}", advice, command)));
+        Some(Hazard { code, node: node?, problem, advice: whole.unwrap_or(advice) })
+    };
+    lacks.chain(packet_sizes(members)).chain(not_enabled(members)).filter_map(hazard).collect()
+}
+
+/// `node` watches `other`, a member whose release sends heartbeats.
+pub fn no_heartbeats(node: &NodeName, other: &NodeName, port: u16) -> Hazard {
+    let problem = sentence!("{node} receives no heartbeats from {other}, so a failover takes longer.", node, other);
+    let advice = sentence!("Allow UDP port {port} from {other} to {node} in all firewalls.", port, other, node);
+    Hazard { code: NO_HEARTBEATS.to_owned(), node: node.clone(), problem: problem.into(), advice: advice.into() }
+}
+
+/// Different MTUs explain lost packets. Otherwise the node that is part of most losses stands for them.
+fn packet_sizes(known: &[(NodeName, &NodeFacts)]) -> Vec<Cause> {
+    let mut causes = mtus(known);
+    let losses = known.iter().flat_map(|(from, facts)| facts.lose_large_packets.iter().map(move |to| [from, to]));
+    let losses = Vec::from_iter(losses.filter(|_| causes.is_empty()));
+    let of = |node: &NodeName| Vec::from_iter(losses.iter().filter(|pair| pair.contains(&node)).flatten().copied());
+    if let Some(node) = losses.iter().flatten().copied().max_by_key(|node| of(node).len()) {
+        let others = super::list(BTreeSet::from_iter(of(node).into_iter().filter(|other| *other != node)));
+        let problem =
+            sentence!("Large packets get lost between {node} and {others}, while small ones arrive.", node, others);
+        let advice = sentence!("Compare the MTU of the nodes with that of the switches and tunnels between them.");
+        causes.push(Cause::of_node(LARGE_PACKETS_LOST, node, problem).advise(advice));
+    }
     causes
 }
 
@@ -75,16 +126,17 @@ fn in_fstab(node: &NodeName, path: &str, field: &str) -> Cause {
 }
 
 /// Some administrators start all nodes by hand, so only a difference counts.
-fn not_enabled(cluster: &Cluster<'_>) -> Vec<Cause> {
-    let members = || cluster.known.iter().filter(|(_, facts)| facts.working().is_some());
-    let Some((other, _)) = members().find(|(_, facts)| facts.starts_at_boot == Some(true)) else { return Vec::new() };
+fn not_enabled(members: &[(NodeName, &NodeFacts)]) -> Vec<Cause> {
+    let Some((other, _)) = members.iter().find(|(_, facts)| facts.starts_at_boot == Some(true)) else {
+        return Vec::new();
+    };
     let cause = |(node, facts): &(NodeName, &NodeFacts)| {
         let problem = sentence!("Unlike {other}, {node} does not rejoin the cluster after a reboot.", other, node);
         let witness = facts.outline().and_then(|it| it.qdevice.as_ref()).map_or("", |_| " corosync-qdevice");
         Cause::of_node("not-enabled", node, problem)
             .run_on(node, format!("systemctl enable corosync rgmanager{witness}"))
     };
-    members().filter(|(_, facts)| facts.starts_at_boot == Some(false)).map(cause).collect()
+    members.iter().filter(|(_, facts)| facts.starts_at_boot == Some(false)).map(cause).collect()
 }
 
 /// Members whose faults the diagnosis cannot see.
@@ -119,9 +171,8 @@ fn of_device(by: &NodeName, SilentDevice { node, device }: &SilentDevice) -> Cau
 }
 
 /// A node drops frames that are larger than its MTU. The most frequent value of a subnet counts, else the lowest.
-fn mtus(cluster: &Cluster<'_>) -> Vec<Cause> {
-    let mut all =
-        Vec::from_iter(cluster.known.iter().filter_map(|(node, facts)| Some((node, facts.interface.as_ref()?))));
+fn mtus(known: &[(NodeName, &NodeFacts)]) -> Vec<Cause> {
+    let mut all = Vec::from_iter(known.iter().filter_map(|(node, facts)| Some((node, facts.interface.as_ref()?))));
     all.sort_by_key(|(node, _)| *node);
     let cause = |&(node, own): &(&NodeName, &Interface)| {
         let near = || all.iter().filter(|(_, other)| other.subnet == own.subnet);

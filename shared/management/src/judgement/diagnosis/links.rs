@@ -243,19 +243,24 @@ fn joining(cluster: &Cluster<'_>, node: &NodeName, facts: &NodeFacts) -> Cause {
 fn quorum_device(node: &NodeName, facts: &NodeFacts) -> Option<Cause> {
     let host = facts.outline()?.qdevice.as_ref()?;
     facts.ring.as_ref().filter(|ring| !ring.device_votes)?;
-    let witness = sentence!(
-        "A witness that was installed again needs new certificates: ccs -h {node} --setwitness {host}",
-        node,
-        host
-    );
-    let with_hint = |problem: Sentence| sentence!("{advice} {command}", advice = problem, command = witness);
+    if let Some(line) = facts.qdevice_log.iter().rfind(|line| line.to_lowercase().contains("certificate")) {
+        let problem =
+            sentence!("The quorum device has no vote. corosync-qdevice on {node} reports: {line}", node, line);
+        let advice = sentence!(
+            "Create a new certificate on {host}: cluster-witness certificate {cluster}. Then run: ccs -h {node} --setwitness {host} certificate=FILE",
+            host,
+            cluster = word(&facts.outline()?.cluster),
+            node
+        );
+        return Some(Cause::of_node("qdevice-certificate", node, problem).advise(advice));
+    }
     if facts.units.qdevice != Unit::Running {
         let problem = sentence!("The quorum device has no vote: corosync-qdevice is not running on {node}.", node);
-        let cause = Cause::of_node("qdevice-stopped", node, with_hint(problem));
+        let cause = Cause::of_node("qdevice-stopped", node, problem);
         return Some(cause.run_on(node, "systemctl start corosync-qdevice".to_owned()));
     }
     let problem = sentence!("The quorum device on {host} does not vote for {node}.", host, node);
-    let cause = Cause::of_node("qdevice-silent", node, with_hint(problem));
+    let cause = Cause::of_node("qdevice-silent", node, problem);
     let host = NodeName(host.clone());
     let advice = sentence!("If it does not vote for other nodes either, run on {host}:", host);
     Some(cause.run_on(&host, "systemctl start corosync-qnetd".to_owned()).advise(advice))

@@ -25,6 +25,7 @@ use crate::judgement::health::{Kind, Observation, Problem, Records, health};
 use crate::judgement::prerequisites::{Lack, lacks};
 pub use facts::Facts;
 use facts::{NodeFacts, Peer};
+pub use latent::{hazards, no_heartbeats};
 pub use links::waiting;
 
 /// What is wrong, as one node sees it.
@@ -171,6 +172,8 @@ pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
         }
     }
     found.extend(latent.into_iter().filter(|_| service.is_none()));
+    // It stalls changes and joins, whose own causes would mislead.
+    found.sort_by_key(|cause| cause.code != latent::LARGE_PACKETS_LOST);
     // What an operator has ordered must not hide a fault.
     found.sort_by_key(|cause| matches!(cause.code.as_str(), "service-disabled" | "service-frozen" | "service-busy"));
     let mut causes: Vec<Cause> = Vec::new();
@@ -191,7 +194,10 @@ fn add_unexplained(status: &ClusterStatus, causes: &mut Vec<Cause>) {
         return;
     }
     let is_owner = |node: &NodeName| status.services.iter().any(|service| service.owner.as_ref() == Some(node));
-    let problems = health(&Observation::Live(status), &[], &Records::default(), status.at).problems.into_iter();
+    // The facts are more recent than the hazards.
+    let mut current = status.clone();
+    current.evidence.iter_mut().for_each(|evidence| evidence.hazards.clear());
+    let problems = health(&Observation::Live(&current), &[], &Records::default(), status.at).problems.into_iter();
     let problems = problems.filter(|it| it.kind != Kind::NoFenceMethod || it.nodes.iter().any(is_owner));
     causes.extend(problems.map(|Problem { kind, summary, nodes, services, cause, advice, .. }| {
         let plain = Cause::new(kind.key(), sentence!("{^text}.", text = summary));

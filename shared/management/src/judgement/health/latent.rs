@@ -1,12 +1,13 @@
 //! Problems that the status does not show and that matter at the next failure: findings of the scheduled checks,
 //! missing or unproven fencing, and notifications that do not arrive.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use shared::ids::{NodeName, Time};
 use shared::risks::AcceptedRisk;
 use shared::sentence;
-use shared::status::ClusterEvidence;
+use shared::sentence::Text;
+use shared::status::{ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict};
 
 use super::problem::{Acceptance, Kind, Problem, Remedy, list};
 use super::work::Work;
@@ -27,6 +28,8 @@ pub struct Records {
     pub acceptances: BTreeMap<String, Acceptance>,
     /// When the failures of the open incidents began, by node or service. A loss of quorum has the empty name.
     pub failures: BTreeMap<String, Time>,
+    /// When the last failure of each node began, and when the node was fenced.
+    pub losses: BTreeMap<String, (Time, Time)>,
     /// The addresses of the fence devices, by name.
     pub device_addresses: BTreeMap<String, String>,
     /// For `Health::during`.
@@ -34,6 +37,21 @@ pub struct Records {
 }
 
 impl Records {
+    /// The fence methods for which the members have no valid proof. A single node has no peer to fence it.
+    pub fn of_members(status: &ClusterStatus) -> Self {
+        let is_proven = |proof: &FenceProof| {
+            proof.verdict == FenceVerdict::Proven
+                && proof.at.is_some_and(|at| status.at.since_ms(at) <= FENCE_PROOF_LIFE_MS)
+        };
+        let proofs = status.nodes.iter().flat_map(|node| node.fence_proofs.iter().map(move |proof| (node, proof)));
+        let methods = proofs.filter(|(_, proof)| status.nodes.len() > 1 && !is_proven(proof)).map(|(node, proof)| {
+            let failed_at =
+                proof.at.filter(|_| matches!(proof.verdict, FenceVerdict::Failed | FenceVerdict::Disproved));
+            UnprovenMethod { node: node.name.clone(), method: proof.method.clone(), failed_at }
+        });
+        Self { unproven: methods.collect(), ..Self::default() }
+    }
+
     /// Adds what the cluster itself has recorded.
     pub(super) fn with(&self, evidence: &ClusterEvidence) -> Self {
         let mut records = Self { unprotected: evidence.unprotected.clone(), ..self.clone() };
@@ -62,7 +80,12 @@ pub struct FailingChannel {
 }
 
 /// `present`: the problems in the status. Fencing that is failing right now, or has an alarm, is not reported twice.
-pub(super) fn problems(records: &Records, present: &[Problem], now: Time) -> Vec<Problem> {
+pub(super) fn problems(
+    status: Option<&ClusterStatus>,
+    records: &Records,
+    present: &[Problem],
+    now: Time,
+) -> Vec<Problem> {
     let is_of_fencing = |problem: &&Problem| {
         problem.kind == Kind::NodeFailed || matches!(problem.remedies[..], [Remedy::TestFencing { .. }])
     };
@@ -81,22 +104,43 @@ pub(super) fn problems(records: &Records, present: &[Problem], now: Time) -> Vec
     }
     let mut untested = Vec::new();
     for UnprovenMethod { node, method, failed_at } in records.unproven.iter().filter(|one| !has_failed(&one.node)) {
-        match failed_at {
-            Some(at) => problems.push(method_failed(node, method, *at)),
+        match failed_at.filter(|at| !status.is_some_and(|status| has_recovered(status, node, method, *at))) {
+            Some(at) => problems.push(method_failed(node, method, at)),
             None if untested.contains(node) => {}
             None => untested.push(node.clone()),
         }
     }
     for untested in by_acceptance(Kind::FencingUntested, untested, records, now) {
         let (first, nodes) = (&untested[0], list(&untested));
-        let problem = Problem::new(Kind::FencingUntested, &nodes, sentence!("Fencing is untested on {nodes}", nodes))
-            .advice(sentence!("Test fencing on the page of each node."))
+        let open = || records.unproven.iter().filter(|one| untested.contains(&one.node));
+        let all = untested.iter().filter_map(|node| status?.node(node)).flat_map(|node| &node.fence_proofs);
+        let method = Vec::from_iter(BTreeSet::from_iter(open().map(|one| one.method.as_str()))).join(", ");
+        let summary = match all.count() > open().count() {
+            true => sentence!("Fence method {method} is untested on {nodes}", method, nodes),
+            false => sentence!("Fencing is untested on {nodes}", nodes),
+        };
+        let failed = open().filter(|one| one.failed_at.is_some()).map(|UnprovenMethod { node, method, .. }| {
+            Text::from(sentence!("{method} failed at the last fencing of {node}", method, node))
+        });
+        let problem = Problem::new(Kind::FencingUntested, &nodes, summary)
+            .cause(Text::clauses(failed))
+            .advice(sentence!("Test fencing with a power cycle. Services move to other nodes first."))
             .remedies([Remedy::TestFencing { node: first.clone() }]);
         problems.push(Problem { nodes: untested, ..problem });
     }
     problems.extend(unpaired(&records.unpaired));
     problems.extend(records.channels.iter().map(channel));
     problems
+}
+
+/// Whether a method failed while its node was down, and answers again: a board loses power with its node.
+fn has_recovered(status: &ClusterStatus, node: &NodeName, method: &str, failed_at: Time) -> bool {
+    let mut answers = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
+    status
+        .node(node)
+        .and_then(|own| own.last_fenced.as_ref())
+        .is_some_and(|it| it.at >= failed_at && it.witnessed_reboot != Some(false))
+        && answers.any(|it| it.node == *node && it.method == method && it.works() && it.at > Some(failed_at))
 }
 
 /// Whether the key of a risk of several nodes names this node.

@@ -33,6 +33,9 @@ pub use services::{is_down, why};
 pub use unanswered::trial_key;
 pub use work::{Work, WorkKind};
 
+/// Two members record the same event within this time.
+const CLOCKS_APART_MS: u64 = 10_000;
+
 /// What is known about the state of a cluster.
 #[derive(Debug, Clone)]
 pub enum Observation<'a> {
@@ -141,7 +144,7 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
                 .advice(sentence!("Check the nodes and the network. To start ricci, run: systemctl start ricci")),
         ],
     };
-    let latent = latent::problems(records, &problems, now);
+    let latent = latent::problems(status, records, &problems, now);
     problems.extend(latent);
     let unanswered = status.map(|status| unanswered::problems(status, records, &problems, now));
     problems.extend(unanswered.into_iter().flatten());
@@ -171,7 +174,14 @@ fn covers(key: &str, problem: &Problem) -> bool {
 fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {
     let mut problems = nodes::problems(status, riccis, records);
     services::add_problems(status, &mut problems);
-    problems.extend(client_checks::problems(status));
+    // The failure of its node explains why a service does not answer.
+    let is_explained = |check: &Problem| {
+        problems
+            .iter()
+            .any(|it| it.kind == Kind::NodeFailed && check.services.iter().all(|name| it.services.contains(name)))
+    };
+    let checks = Vec::from_iter(client_checks::problems(status).filter(|check| !is_explained(check)));
+    problems.extend(checks);
     databases::add_problems(status, &mut problems);
     folders::add_problems(status, &mut problems);
     problems.extend(work::abandoned(status));
@@ -185,7 +195,11 @@ fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) ->
 fn recorded_begin(problem: &Problem, records: &Records) -> Option<Time> {
     let begin = |subject: &str| records.failures.get(subject).copied();
     match problem.kind {
-        Kind::NoQuorum => begin(""),
+        Kind::NoQuorum => problem.services.iter().map(|one| one.as_str()).chain([""]).filter_map(begin).min(),
+        Kind::NodeAbsent => {
+            let (from, fenced) = records.losses.get(problem.nodes.first()?.as_str())?;
+            (problem.since?.0.abs_diff(fenced.0) < CLOCKS_APART_MS).then_some(*from)
+        }
         Kind::NodeFailed => begin(problem.nodes.first()?.as_str()),
         Kind::ServiceDown | Kind::ClientCheck => problem.services.iter().filter_map(|one| begin(one.as_str())).min(),
         _ => None,

@@ -4,8 +4,8 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{
-    Alarm, AlarmKind, ClusterStatus, FenceVerdict, FencingStatus, FencingStep, Membership, NodeStatus, Reason,
-    ServiceStatus, fencing_advice,
+    Alarm, AlarmKind, ClusterStatus, FenceVerdict, FencedHow, FencingStatus, FencingStep, Membership, NodeStatus,
+    Reason, ServiceStatus, fencing_advice,
 };
 
 use super::problem::{Kind, Problem, Remedy, list};
@@ -64,7 +64,13 @@ fn membership(node: &NodeStatus, status: &ClusterStatus, riccis: &[Ricci<'_>], r
             None if !node.online => offline(node, status),
             join => {
                 let summary = sentence!("The cluster software is not running on {name}", name);
-                let advice = sentence!("Join {name}, or run there: systemctl start rgmanager", name);
+                let advice = match node.last_fenced.as_ref().is_some_and(|fenced| fenced.witnessed_reboot.is_none()) {
+                    true => sentence!(
+                        "{name} is up again. If it has not joined after its boot, run there: systemctl start rgmanager",
+                        name
+                    ),
+                    false => sentence!("Join {name}, or run there: systemctl start rgmanager", name),
+                };
                 Problem::of_node(Kind::NodeAbsent, name, summary).advice(advice).remedies(join)
             }
         }),
@@ -100,9 +106,12 @@ fn offline(node: &NodeStatus, status: &ClusterStatus) -> Problem {
         [only] => sentence!("{name} is offline; {service} moved to {nodes}", name, service = only.name.bare(), nodes),
         all => sentence!("{name} is offline; {count} services moved to {nodes}", name, count = all.len(), nodes),
     };
-    Problem::of_node(Kind::NodeAbsent, name, summary)
-        .since(fenced.at)
-        .advice(sentence!("{name} was fenced. If it does not return by itself, power it on.", name))
+    Problem::of_node(Kind::NodeAbsent, name, summary).since(fenced.at).advice(match &fenced.how {
+        FencedHow::Acknowledged { origin } => {
+            sentence!("{origin} confirmed that {name} is off. Power it on when it is repaired.", origin, name)
+        }
+        _ => sentence!("{name} was fenced. If it does not return by itself, power it on.", name),
+    })
 }
 
 fn is_taken_from(reason: &Reason, failed: &NodeName) -> bool {

@@ -303,3 +303,53 @@ fn backups_are_a_warning_until_a_restore_has_passed_or_tests_are_declined() {
     assert_eq!(judged(json!({ "checked": 5, "tested": 4 })), (Verdict::Yes, vec![]));
     assert_eq!(judged(json!({ "checked": 5, "tested": 4, "has_hole": true })), (Verdict::No, vec![Kind::Backup]));
 }
+
+#[test]
+fn task_that_left_a_service_disabled_is_a_problem_also_after_a_restart() {
+    use shared::attributes::Attributes;
+    use shared::task_marks::TaskMark;
+    let origin = "root with ccs on node2";
+    let mark = json!({ "id": "a1", "title": "Restore", "origin": origin, "since": 5, "is_running": true });
+    let mut kept = Attributes::default();
+    kept.apply(&serde_json::from_value::<TaskMark>(mark).unwrap().renewal(Time(5))).unwrap();
+    let by = |origin| json!({ "code": "requested", "verb": "disable", "origin": origin });
+    for (at, state, reason, problems) in [
+        (10, "disabled", by(origin), 0),
+        (99_000, "disabled", json!({ "code": "kept-disabled" }), 1),
+        (99_000, "started", by("anna"), 0),
+        (99_000, "disabled", by("anna"), 0),
+    ] {
+        let status = status(|all| {
+            set(all, &json!({ "at": at, "evidence": { "tasks": TaskMark::all(&kept.kept.cluster, Time(at)) } }));
+            set(&mut all["services"][0], &json!({ "state": state, "reason": reason, "last_transition": 9 }));
+        });
+        let expected = vec![(Severity::Error, "An interrupted task has left db disabled"); problems];
+        assert_eq!(summaries(&evaluate(&status, &[], &Records::default())), expected, "{state} {reason}");
+        for change in TaskMark::upkeep(&kept.kept.cluster, &status) {
+            kept.apply(&change).unwrap();
+        }
+    }
+    assert!(kept.is_empty());
+}
+
+#[test]
+fn confirmed_node_keeps_the_time_of_its_failure_and_its_board_is_untested_once_it_answers() {
+    let fenced = json!({ "at": 900, "how": { "how": "acknowledged", "origin": "anna" }, "witnessed_gone": true });
+    let records = Records {
+        losses: [("node3".to_owned(), (Time(100), Time(901)))].into(),
+        unproven: vec![UnprovenMethod { node: "node3".into(), method: "power".into(), failed_at: Some(Time(800)) }],
+        ..Records::default()
+    };
+    let off =
+        status(|all| set(&mut all["nodes"][2], &json!({ "online": false, "member": "absent", "last_fenced": fenced })));
+    let problems = evaluate(&off, &[], &records).problems;
+    assert_eq!((problems[0].since, problems[1].kind), (Some(Time(100)), Kind::FenceMethodFailed));
+    assert!(problems[0].advice.as_ref().unwrap().starts_with("anna confirmed that node3 is off"));
+    let back = status(|all| {
+        let proofs = ["power", "watchdog"].map(|method| json!({ "method": method, "verdict": "failed" }));
+        set(&mut all["nodes"][2], &json!({ "last_fenced": fenced, "fence_proofs": proofs }));
+        let answer = json!({ "node": "node3", "method": "power", "devices": "bmc", "state": "answered", "at": 950 });
+        all["evidence"] = json!({ "fencing": [answer] });
+    });
+    assert_eq!(&*evaluate(&back, &[], &records).headline, "Fence method power is untested on node3");
+}

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
-use shared::status::{ClusterStatus, FenceEvidence, FenceState, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS};
+use shared::status::{ClusterStatus, FenceEvidence, FenceState, Hazard, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS};
 use shared::survival::{WeakPoint, Weakness};
 use shared::text::{ServiceState, shell_word};
 
@@ -27,6 +27,8 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     let methods = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
     found.extend(methods.filter(|it| it.state == FenceState::Silent && !is_found_by_luci(&it.node)).map(silent));
 
+    found.extend(status.evidence.iter().flat_map(|evidence| &evidence.hazards).map(hazard));
+    found.dedup_by(|one, other| one.key == other.key);
     let lacks_reserve = has(&[Kind::NodeAbsent, Kind::QuorumDevice, Kind::Locked, Kind::Connectivity, Kind::Task]);
     let degraded = known.iter().filter(|it| matches!(it.kind, Kind::Replication | Kind::ServiceDegraded));
     let degraded: BTreeSet<&ServiceName> = degraded.flat_map(|problem| &problem.services).collect();
@@ -83,6 +85,15 @@ fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
         services: vec![service.name.clone()],
         ..problem.cause(served(service).evidence).since(since).advice(advice)
     })
+}
+
+/// A second owner after a boot can destroy data, so it causes a notification.
+fn hazard(Hazard { code, node, problem, advice }: &Hazard) -> Problem {
+    let kind =
+        if matches!(code.as_str(), "unit-enabled" | "mounted-at-boot") { Kind::Failover } else { Kind::WeakPoint };
+    let thing = problem.sentence().and_then(|it| it.args.get("unit").or(it.args.get("path")));
+    let subject = format!("{code}/{node}{}", thing.map(|thing| format!("/{thing}")).unwrap_or_default());
+    Problem { nodes: vec![node.clone()], ..Problem::new(kind, &subject, problem.clone()).advice(advice.clone()) }
 }
 
 fn silent(evidence: &FenceEvidence) -> Problem {

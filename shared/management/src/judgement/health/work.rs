@@ -32,6 +32,8 @@ pub enum WorkKind {
     Maintenance,
     FenceTest,
     Drill,
+    /// A new database, whose standbys are being copied.
+    Creation,
     /// Any task of `ccs` that takes a node away.
     Command,
 }
@@ -58,6 +60,7 @@ impl Work {
             WorkKind::Maintenance => sentence!("Maintenance: {what}", what),
             WorkKind::FenceTest => sentence!("Fencing test: {what}", what),
             WorkKind::Drill => sentence!("Drill: {what}", what),
+            WorkKind::Creation => sentence!("New database: {what}", what),
             WorkKind::Command => sentence!("Task of ccs: {what}", what),
         }
         .into()
@@ -69,6 +72,7 @@ impl Work {
         let is_of_service = self.service.as_ref().is_some_and(|service| problem.services.contains(service));
         let (is_recovering, is_warning) = (problem.advice.is_none(), problem.severity == Severity::Warning);
         match problem.kind {
+            kind if self.kind == WorkKind::Creation => kind == Kind::Replication && is_of_service,
             Kind::NodeAbsent | Kind::Ricci | Kind::ServiceDegraded => is_of_node && is_warning,
             Kind::Replication | Kind::WeakPoint | Kind::NoEvidence => self.node.is_some() && is_warning,
             // A maintenance stops its node cleanly.

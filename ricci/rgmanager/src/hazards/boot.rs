@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use management::judgement::diagnosis::facts::{Lack, LackFault};
-use rgmanager::systemd;
 use shared::agents::mapping::{self, Runner};
 use shared::conf::model::{Conf, Node};
 
-use super::system::output;
-use super::{LIMIT, within};
+use super::{LIMIT, output};
+use crate::systemd;
 
 /// A second mount destroys these.
 const EXCLUSIVE_TYPES: [&str; 5] = ["btrfs", "ext2", "ext3", "ext4", "xfs"];
@@ -35,8 +34,8 @@ pub(super) async fn started_at_boot(conf: &Conf, node: &Node) -> Vec<Lack> {
         }
     }
     let enabled = tokio::time::timeout(LIMIT, Box::pin(systemd::unsuitable(Path::new("systemctl"), &units)));
-    let (enabled, fstab) = tokio::join!(enabled, within(|| std::fs::read("/etc/fstab").unwrap_or_default()));
-    let (enabled, fstab) = (enabled.unwrap_or_default(), fstab.unwrap_or_default());
+    let (enabled, fstab) = tokio::join!(enabled, tokio::time::timeout(LIMIT, tokio::fs::read("/etc/fstab")));
+    let (enabled, fstab) = (enabled.unwrap_or_default(), fstab.ok().and_then(Result::ok).unwrap_or_default());
     let fstab = String::from_utf8_lossy(&fstab);
     let mounts = directories.into_iter().filter_map(|path| {
         let field = entry_for_boot(&fstab, &path)?.to_owned();
