@@ -95,6 +95,16 @@ impl Writer {
         Ok(gaps.max().unwrap_or_default())
     }
 
+    /// The acknowledgement that has ended that time.
+    pub fn end_of_gap(&self, since: SystemTime) -> Option<SystemTime> {
+        let commits = self.shared.commits();
+        let pairs = commits.windows(2).map(|pair| (pair[0].acknowledged, pair[1].acknowledged));
+        pairs
+            .filter(|(_, end)| *end > since)
+            .max_by_key(|(start, end)| end.duration_since(*start).ok())
+            .map(|(_, end)| end)
+    }
+
     /// The numbers that were acknowledged so far.
     pub fn acknowledged(&self) -> BTreeSet<u64> {
         self.shared.commits().iter().map(|commit| commit.number).collect()

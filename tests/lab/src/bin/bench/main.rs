@@ -17,6 +17,7 @@ mod pacemaker;
 mod patroni;
 mod phases;
 mod relocate;
+mod restore;
 mod stamps;
 
 use anyhow::{Context, Result};
@@ -50,6 +51,8 @@ enum What {
     Detect(Runs),
     /// Write gaps of a replicated PostgreSQL, beside those of Patroni.
     Database(database::Wanted),
+    /// A restore of PostgreSQL, beside one with pgBackRest by hand.
+    Restore(restore::Wanted),
     /// Failover of a Compose application, beside its start by hand.
     Application(Count),
     /// Synced writes to a replicated folder, beside those to DRBD that was set up by hand.
@@ -130,6 +133,7 @@ fn main() -> Result<()> {
             println!("{}", load());
             Ok(())
         }
+        What::Restore(wanted) => restore::measure(&wanted),
         What::Application(Count { runs }) => application::failover(runs),
         What::FolderOutage(Count { runs }) => application::outage(runs),
         What::Folder(Count { runs }) => application::writes(runs),
