@@ -97,11 +97,16 @@ pub(crate) async fn find_rival(
 ) -> Option<Writer> {
     let earlier = backups::other_writer(reports)?;
     let (node, facts) = reports.iter().find_map(|report| Some((&report.node, report.facts.as_ref().ok()?)))?;
-    let left_ms = Writer::GONE_AFTER_MS.saturating_sub(facts.now.0.saturating_sub(earlier.at.0));
+    let is_unrecorded = earlier.lineage == Writer::UNRECORDED;
+    let gone_after_ms = if is_unrecorded { Writer::UNRECORDED_GONE_AFTER_MS } else { Writer::GONE_AFTER_MS };
+    let left_ms = gone_after_ms.saturating_sub(facts.now.0.saturating_sub(earlier.at.0));
     let deadline = cluster.deadline(Duration::from_millis(left_ms));
     while !deadline.has_passed(cluster) {
         cluster.wait(deadline.left(cluster).min(LOOK_EVERY * 3), None).await;
         let catalog = cluster.call(node, calls::INSPECT_REPOSITORY, query).await.ok().and_then(|facts| facts.catalog);
+        if is_unrecorded && catalog.as_ref().is_some_and(|it| it.unrecorded_write > Some(earlier.at)) {
+            return Some(earlier);
+        }
         let mut writers = catalog.into_iter().flat_map(|catalog| catalog.writers);
         if let Some(rival) = writers.find(|it| it.lineage == earlier.lineage && it.at != earlier.at) {
             return Some(rival);

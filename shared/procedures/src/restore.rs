@@ -10,7 +10,7 @@ use calls::claims::Claim;
 use management::formats::period::Clock;
 use management::setup::databases::backups::{
     self, Configuration, RepositoryQuery, RestoreEntries, RestoreOptions, RestoreReview, Restoring, Setup, Work,
-    WorkKind,
+    WorkKind, Writer,
 };
 use management::setup::databases::words;
 use serde::{Deserialize, Serialize};
@@ -114,19 +114,25 @@ impl Restore {
         let (node, others) = nodes.split_first().ok_or_else(none)?;
         let query = RepositoryQuery { only_reads: is_test || is_clone, ..setup.query(entries.backup.secrets()) };
         let reports = inspect(cluster, &nodes, &query).await;
-        let rival = if query.only_reads { None } else { find_rival(cluster, &reports, &query).await };
+        // Our last primary may be out of service, with the only data.
+        let is_own =
+            |it: &Writer| setup.is_repository_of(configured) && absent.iter().any(|node| node.as_str() == it.node);
+        let other_writer = backups::other_writer(&reports);
+        let former_writer =
+            other_writer.as_ref().filter(|it| !query.only_reads && !is_own(it)).map(|it| (it.lineage, it.at));
+        let rival = if former_writer.is_some() { find_rival(cluster, &reports, &query).await } else { None };
         // Reinstalled nodes have the repository in cluster.conf, but an empty database.
         let mut answers = reports.iter().filter_map(|report| report.facts.as_ref().ok());
         let has_other =
             answers.any(|it| it.system.as_ref().zip(it.catalog.as_ref()).is_some_and(|(own, it)| *own != it.system));
         let is_archiving = primary.is_some() && setup.is_repository_of(configured) && !has_other;
-        let former_writer = backups::other_writer(&reports).filter(|_| !query.only_reads).map(|it| (it.lineage, it.at));
         let catches_up = is_archiving && !is_test && target_us.is_none();
         let options = RestoreOptions { is_clone, catches_up, stay_s, former_writer };
         // Machines from one image have the same system identifier.
         let last_writer =
             reports.iter().find_map(|report| report.facts.as_ref().ok()?.catalog.as_ref()?.writers.last());
-        let is_of_others = !setup.is_repository_of(configured) && last_writer == backups::other_writer(&reports);
+        let is_of_others =
+            !setup.is_repository_of(configured) && last_writer.is_none_or(|it| Some(it) == other_writer.as_ref());
         let is_fresh =
             has_other || is_of_others || status.is_some_and(|it| it.term == 0 && configured.backup().is_none());
         let restoring = Restoring {
@@ -183,6 +189,23 @@ impl Restore {
         Ok(carry_out(ctx, &self.node, &self.work(kind)).await?.0)
     }
 
+    async fn on_primary(&self, ctx: &Context<'_>, kind: WorkKind) -> Result<Text> {
+        Ok(carry_out(ctx, &primary(ctx.cluster, &self.service).await?, &self.work(kind)).await?.0)
+    }
+
+    /// Ends when the status no longer shows the times that the test has found damaged.
+    async fn test(&self, ctx: &Context<'_>) -> Result<Text> {
+        let result = self.on_node(ctx, WorkKind::Test { target_us: self.target_us }).await;
+        if self.options.stay_s.is_some() || matches!(result, Err(Failure::Store(_) | Failure::Canceled)) {
+            return result;
+        }
+        match self.on_primary(ctx, WorkKind::Survey).await {
+            Err(error @ (Failure::Store(_) | Failure::Canceled)) => Err(error),
+            // A primary also finds the result by itself, a little later.
+            _ => result,
+        }
+    }
+
     /// Whether the data is replaced already. Fails if a later restore has replaced it.
     fn is_saved(&self, text: &str) -> Result<bool> {
         let restored = backups::find(&model(text)?, &self.service)?.1.restored();
@@ -194,10 +217,8 @@ impl Restore {
 
     /// A broken primary is a reason for a restore. The restore itself finds out whether its target is archived.
     async fn flush(&self, ctx: &Context<'_>) -> Result<Text> {
-        let flush =
-            async { carry_out(ctx, &primary(ctx.cluster, &self.service).await?, &self.work(WorkKind::Flush)).await };
-        match flush.await {
-            Ok((text, _)) => Ok(text),
+        match self.on_primary(ctx, WorkKind::Flush).await {
+            Ok(text) => Ok(text),
             Err(error @ (Failure::Store(_) | Failure::Canceled)) => Err(error),
             Err(error) if self.target_us.is_none() => Err(error),
             Err(error) => Ok(sentence!("continuing with the archive as it is: {why}", why = error.text()).into()),
@@ -274,6 +295,8 @@ impl Restore {
         }
         let (version, deadline) = (model(&text)?.version, cluster.deadline(limit));
         let (mut pause, mut patience) = (cluster.deadline(Duration::ZERO), cluster.deadline(FAILURE_WAIT));
+        // Of the last request.
+        let mut is_enable = false;
         let mut state = Text::from("waiting for status from the cluster");
         while !deadline.has_passed(cluster) && !patience.has_passed(cluster) {
             let view = cluster.view().await;
@@ -305,8 +328,9 @@ impl Restore {
                     _ => None,
                 };
                 // The status shows what comes of it.
-                if let Some(command) = command.filter(|_| pause.has_passed(cluster)) {
-                    let is_enable = matches!(command, Command::Enable { .. });
+                let is_next = is_enable && database.can_accept_loss;
+                if let Some(command) = command.filter(|_| is_next || pause.has_passed(cluster)) {
+                    is_enable = matches!(command, Command::Enable { .. });
                     ctx.task.send(&ctx.new_word(&command), command).await?;
                     pause = cluster.deadline(if is_enable { LOOK_EVERY } else { REQUEST_EVERY });
                 }
@@ -358,7 +382,7 @@ impl Procedure for Restore {
                 store_key(ctx, &self.setup, &[&self.others[..], std::slice::from_ref(&self.node)].concat()).await
             }
             Step::Flush => self.flush(ctx).await,
-            Step::Test => self.on_node(ctx, WorkKind::Test { target_us }).await,
+            Step::Test => self.test(ctx).await,
             Step::Restore => self.on_node(ctx, WorkKind::Restore { target_us }).await,
             Step::Replace => match self.replace(ctx).await {
                 Err(error) if !matches!(error, Failure::Store(_) | Failure::Canceled) => {

@@ -88,6 +88,13 @@ impl Reporter {
     pub(super) fn note_disk(&self, error: Option<String>, low_space_bytes: Option<u64>) {
         let mut inner = self.lock();
         (inner.disk_error, inner.figures.low_space_bytes) = (error, low_space_bytes);
+        drop(inner);
+        self.send_figures();
+    }
+
+    /// Repeats the last observation, if its figures have changed.
+    pub(super) fn send_figures(&self) {
+        let mut inner = self.lock();
         if let Some((_, last)) = inner.last.clone() {
             self.send(&mut inner, last, true);
         }

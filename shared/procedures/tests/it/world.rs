@@ -469,7 +469,7 @@ impl World {
                 backups.released = Some((name.clone(), work.number));
             }
             WorkKind::Discard => backups.released = None,
-            WorkKind::Flush | WorkKind::Restore { .. } => {}
+            WorkKind::Flush | WorkKind::Survey | WorkKind::Restore { .. } => {}
         }
         self.changed();
         WorkState::Done { text: "done".into(), at: now }

@@ -30,8 +30,12 @@ systemd-run --quiet --unit=s3 --working-directory="$PWD" /opt/weed server -dir=.
 cat cert"#;
 
 pub(crate) fn boot(hosts: usize, lab: impl FnOnce(LabOptions) -> LabOptions) -> Result<Replicated> {
+    boot_with(POSTGRESQL.options(hosts), lab)
+}
+
+pub(crate) fn boot_with(options: ClusterOptions, lab: impl FnOnce(LabOptions) -> LabOptions) -> Result<Replicated> {
     // Backups and restores keep a small machine busy.
-    let options = ClusterOptions { token_ms: 10_000, ..POSTGRESQL.options(hosts) };
+    let (hosts, options) = (options.hosts, ClusterOptions { token_ms: 10_000, ..options });
     let cluster = Cluster::boot_named(options, |hosts| lab(LabOptions::hosts(hosts)))?;
     let db = Replicated { limit: Duration::from_secs(240), ..Replicated::new(cluster, POSTGRESQL) };
     for host in 1..=hosts {
@@ -264,6 +268,9 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
         db.explained(wait_for("the release", db.limit, || lab.sh_ok(Place::Host(host), &wipe).ok()))?;
     }
     ccs(&db, 1, "--adddatabase db type=postgresql address=10.77.0.83/24")?;
+    let restore = format!("--restoredatabase db time=latest repository=ssh://postgres@10.77.0.201{FOLDER}");
+    refused(&db, 1, &format!("{restore} passphrase=wrong"), "the passphrase is wrong. Enter the passphrase")?;
+    refused(&db, 1, &restore, "needs its passphrase")?;
     refused(&db, 1, &format!("--setbackup db {repository}"), "has the backups of another database")?;
     let said = ccs(&db, 1, &format!("--restoredatabase db time=latest {repository}"))?;
     ensure!(said.contains("A client got an answer"), "{said}");

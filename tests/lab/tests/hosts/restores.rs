@@ -1,13 +1,16 @@
 //! Restores of PostgreSQL when something is wrong: with the repository, its files, its other users, or the terminal.
 
+use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
+use lab::cluster::{ClusterOptions, FIRST_DAEMON, OLD_DAEMON, released_daemon};
 use lab::database::{POSTGRESQL, Replicated, numbers};
 use lab::{Place, wait_for};
 
 use crate::backups::{
-    DATA, FOLDER, boot, boot_with_folder, ccs, client, command, refused, run_long, time, wait_backup, wait_problem,
+    DATA, FOLDER, boot, boot_with, boot_with_folder, ccs, client, command, refused, run_long, time, wait_backup,
+    wait_problem,
 };
 
 /// Comes before the real program in the path, and counts the copies of backups.
@@ -164,6 +167,11 @@ fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
     let staging = boot(1, |lab| lab.share(folder.path(), FOLDER))?;
     let restore = format!("--restoredatabase db time=latest repository={FOLDER}");
     refused(&staging, 1, &restore, "only reads the repository, add clone=yes")?;
+    live.sh(1, "clusvcadm -d db")?;
+    refused(&staging, 1, &restore, "run there: ccs --rmbackup db")?;
+    live.sh(1, "clusvcadm -e db")?;
+    insert(&live, 1)?;
+    archive(&live, 1)?;
     let list = || live.sh(1, &format!("ls {FOLDER}/archive/db/*/ {FOLDER}/backup/db | grep -v tmp"));
     let listed = list()?;
     ccs(&staging, 1, &format!("{restore} clone=yes"))?;
@@ -219,4 +227,124 @@ fn database_whose_wal_has_filled_all_disks_recovers_when_the_repository_is_back(
         wait_sh(&db, 1, &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst"))?;
     }
     Ok(())
+}
+
+#[test]
+fn period_ends_at_the_last_commit_before_a_hole_as_soon_as_a_test_has_found_it() -> Result<()> {
+    let (_folder, db) = boot_with_folder(1)?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER}"))?;
+    refused(&db, 1, "--lsbackups db passphrase=unused", "created without a passphrase")?;
+    let deleted = insert(&db, 1)?;
+    back_up(&db, "--runbackup db")?;
+    db.local(1, "alter database template1 set statement_timeout = 1;")?;
+
+    // Both files reach the repository after the commit that the second one takes into the hole.
+    db.sh(1, &format!("chmod 0 {FOLDER}"))?;
+    let last = insert(&db, 2)?;
+    db.local(1, "select pg_switch_wal(), pg_sleep(2);")?;
+    insert(&db, 3)?;
+    let lost = db.local(1, "select pg_walfile_name(pg_switch_wal());")?;
+    db.sh(1, &format!("chmod 700 {FOLDER}"))?;
+    back_up(&db, "--runbackup db")?;
+    db.sh(1, &format!("truncate -s 0 {FOLDER}/archive/db/*/*/{lost}-* {FOLDER}/archive/db/*/*.history"))?;
+    db.sh(1, &format!("rm -r $(ls -d {FOLDER}/backup/db/*F | head -n 1)"))?;
+    refused(&db, 1, &format!("--testrestore db {}", insert(&db, 4)?), &format!("damaged in the repository: {lost}"))?;
+    let periods = db.status(1).and_then(|status| Some(status.backup()?.periods.clone())).context("no status")?;
+    let [from, until] = [periods[0].from, periods[0].until].map(|at| format!("time={}", at.0));
+    ensure!(periods.len() == 2 && deleted < from && from < until && until < last, "{periods:?}, {deleted}, {last}");
+
+    ensure!(ccs(&db, 1, &format!("--restoredatabase db {last}"))?.contains("no commit after that time"));
+    expect_rows(&db, &[1, 2])?;
+    ensure!(!ccs(&db, 1, &format!("--restoredatabase db {until}"))?.contains("warning"));
+    expect_rows(&db, &[1])?;
+
+    wait_backup(&db, 1, "the backup after the restore", |it| it.next > it.checked)?;
+    wait_sh(&db, 1, &format!("rm -rf {FOLDER}/*"))?;
+    refused(&db, 1, "--runbackup db", "")?;
+    wait_backup(&db, 1, "an empty repository", |it| it.periods.is_empty())
+}
+
+#[test]
+fn weekly_test_is_repeated_and_scratch_folders_leave_the_room_to_the_copy() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    let standby = 3 - db.healthy()?;
+    db.use_small_disk(standby)?;
+    db.sh(standby, &format!("mount -o remount,size=1g $(realpath {DATA}/..)"))?;
+    db.healthy()?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER}"))?;
+    ensure!(db.healthy()? != standby, "the primary has moved");
+    let is_gone = format!("! ls -d $(realpath {DATA}).restore-open && ! systemctl is-active cluster-restore-open-db");
+    ccs(&db, 1, "--testrestore db stay=1m")?;
+    wait_backup(&db, 1, "the first test", |backup| backup.tested.is_some())?;
+    wait_sh(&db, standby, &is_gone)?;
+
+    ccs(&db, 1, "--testrestore db stay=1h")?;
+    db.fill_small_disk(standby, Some(150))?;
+    wait_sh(&db, standby, &is_gone)?;
+
+    // A week has passed. After a change of the options, the standby looks at once instead of within 10 minutes.
+    let week_ago = time(SystemTime::now() - Duration::from_secs(7 * 24 * 3600))?.replace("time=", "");
+    db.sh(1, &format!("sed -i -E 's/[0-9]{{13}}/{week_ago}/' {FOLDER}/archive/db/*/rgmanager-test.json"))?;
+    ccs(&db, 1, "--setbackup db keep=8d")?;
+    wait_problem(&db, 1, "here is no room beside", true)?;
+    db.fill_small_disk(standby, None)?;
+    ccs(&db, 1, "--setbackup db keep=9d")?;
+    db.wait(1, "the second test", |it| it.restore_test().filter(|(_, test)| test.failure.is_none()).map(drop))?;
+    wait_problem(&db, 1, "test restore", false)
+}
+
+#[test]
+fn power_cut_during_a_restore_keeps_the_data_and_frees_the_room() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
+    let (primary, lab, before) = (db.healthy()?, &db.cluster.lab, insert(&db, 1)?);
+    let other = 3 - primary;
+    insert(&db, 2)?;
+    let stalled = COUNTER.replace("' restore '*) echo >> /tmp/restores", "archive-get*) touch /tmp/replays; sleep 600");
+    lab.put(primary, "/usr/local/bin/pgbackrest", stalled, 0o755)?;
+    let restore = format!("--restoredatabase db {before}");
+    db.sh(primary, &format!("systemd-run --quiet sh -c '{}'", command(primary, &restore)))?;
+    wait_sh(&db, primary, &format!("rm /tmp/replays && rm /usr/local/bin/pgbackrest && test -d {DATA}.restored"))?;
+    lab.power_off(primary)?;
+    db.wait_copies(&[other])?;
+    expect_rows(&db, &[1, 2])?;
+    wait_for("the host to be on", db.limit, || lab.restore(primary).ok().map(drop))?;
+    db.healthy()?;
+    wait_sh(&db, primary, &format!("! ls -d {DATA}.restored*"))?;
+    // The claim of the lost task has to expire.
+    let repeat = ["sh", "-c", &command(other, &restore)];
+    let is_done = || lab.exec_within(db.limit, Place::Host(other), &repeat).ok()?.ok().then_some(());
+    db.explained(wait_for("the second restore", db.limit, is_done))?;
+    expect_rows(&db, &[1])
+}
+
+#[test]
+fn repository_of_release_0_4_0_is_not_taken_over_while_in_use_and_heals_after_the_upgrade() -> Result<()> {
+    let (daemon, package, folder) = (released_daemon("535cb9a9")?, tempfile::tempdir()?, tempfile::tempdir()?);
+    let deb = daemon.with_file_name("ricci.deb");
+    ensure!(Command::new("dpkg-deb").arg("-x").arg(deb).arg(package.path()).status()?.success());
+    let options = ClusterOptions { daemons: vec![(1, OLD_DAEMON.to_owned())], ..POSTGRESQL.options(1) };
+    let db = boot_with(options, |lab| {
+        lab.bind(daemon, OLD_DAEMON).share(package.path(), "/srv/released").share(folder.path(), FOLDER)
+    })?;
+    db.sh(1, &format!("install -d -o postgres {FOLDER} /srv/first"))?;
+    for repository in ["/srv/first", FOLDER] {
+        let set_up = command(1, &format!("--setbackup db repository={repository}"));
+        run_long(&db, 1, &set_up.replace("ccs", "/srv/released/usr/sbin/ccs"), true)?;
+    }
+    let history = format!("ls {FOLDER}/archive/db/*/*.history");
+    db.sh(1, &format!("! {history}"))?;
+
+    let staging = boot(1, |lab| lab.share(folder.path(), FOLDER))?;
+    let before = insert(&db, 1)?;
+    archive(&db, 1)?;
+    insert(&db, 2)?;
+    refused(&staging, 1, &format!("--restoredatabase db time=latest repository={FOLDER}"), "still writes")?;
+    drop(staging);
+
+    db.sh(1, &format!("rm {FIRST_DAEMON} && systemctl daemon-reload && systemctl reload rgmanager"))?;
+    wait_sh(&db, 1, &history)?;
+    wait_sh(&db, 1, "clustat | grep 'Restorable.*untested'")?;
+    ccs(&db, 1, &format!("--restoredatabase db {before}"))?;
+    expect_rows(&db, &[1])
 }

@@ -2,6 +2,7 @@
 //! no state of its own, so the next primary continues from what the repository has.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use management::setup::databases::backups::Writer;
@@ -15,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
 use super::records::{VERDICT, Verdict};
-use super::{CONFIG, REQUEST, Task, now};
+use super::{CONFIG, REQUEST, SURVEY_REQUEST, Task, now};
 use crate::databases::postgresql::files::Files;
 use crate::databases::postgresql::session::{Row, Session};
 use crate::databases::postgresql::{ANSWER_WAIT, history, open};
@@ -139,6 +140,10 @@ pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Arch
         return Err(format!("another cluster writes to {repository}, from {}", rival.node));
     }
     archive.own = Some(timeline);
+    if archive.histories.get(&timeline).is_some_and(|theirs| history::forks(theirs).is_empty()) {
+        // The file is damaged, and is archived again.
+        archive.timelines.remove(&timeline);
+    }
     archive.histories.insert(timeline, own);
     let unarchived = program.files.unarchived();
     program.fill(&mut archive, timeline, |name| !unarchived.contains(name)).await?;
@@ -223,10 +228,46 @@ impl Duty {
 
     /// Updates the status from the repository.
     async fn survey(&self, archiver: &Row) -> Outcome<Due> {
+        let files = &self.program.files;
+        let request = files.generated(SURVEY_REQUEST);
+        let result = Box::pin(self.read_repository(archiver)).await;
+        if result.as_ref().is_err_and(|why| *why == self.program.missing()) {
+            self.note(|status| (status.periods, status.last, status.tested) = (Vec::new(), None, None));
+        }
+        self.reporter.send_figures();
+        if files.generated(SURVEY_REQUEST) == request {
+            drop(std::fs::remove_file(files.run.join(SURVEY_REQUEST)));
+        }
+        result
+    }
+
+    /// Whether a test has ended since the survey that gave `due`.
+    async fn is_tested(&self, due: Option<&Due>, polled: &mut Instant) -> bool {
+        let Some(due) = due.filter(|_| polled.elapsed() >= VERDICT_EVERY) else {
+            return self.program.files.run.join(SURVEY_REQUEST).exists();
+        };
+        let verdict = self.program.load::<Verdict>(&due.id, VERDICT).await;
+        *polled = Instant::now();
+        verdict.is_some_and(|it| it.at != due.tested)
+    }
+
+    /// Keeps the status true during a backup, which can take hours.
+    async fn follow_tests(&self, archiver: &Row, mut due: Option<Due>) -> Infallible {
+        let mut polled = Instant::now();
+        loop {
+            sleep(LOOK_EVERY).await;
+            if self.is_tested(due.as_ref(), &mut polled).await {
+                due = self.survey(archiver).await.ok().or(due);
+            }
+        }
+    }
+
+    async fn read_repository(&self, archiver: &Row) -> Outcome<Due> {
         self.program.configure()?;
         let mut coming = self.program.files.unarchived();
-        let archive = survey(&self.program, archiver).await?;
+        let mut archive = survey(&self.program, archiver).await?;
         coming.extend(self.program.files.unarchived());
+        self.program.date_holes(&mut archive).await;
         let duty = self.clone();
         Ok(off_loop(move || duty.judge(&archive, &coming)).await)
     }
@@ -270,11 +311,7 @@ impl Duty {
                 sleep(LOOK_EVERY).await;
                 continue;
             };
-            let mut is_tested = false;
-            if let Some(due) = due.as_ref().filter(|_| polled.elapsed() >= VERDICT_EVERY) {
-                is_tested = self.program.load(&due.id, VERDICT).await.is_some_and(|it: Verdict| it.at != due.tested);
-                polled = Instant::now();
-            }
+            let is_tested = self.is_tested(due.as_ref(), &mut polled).await;
             let pause = SURVEY_EVERY[usize::from(due.as_ref().is_none_or(|due| due.has_hole))];
             let requested = Time(self.program.files.generated(REQUEST).parse().unwrap_or_default());
             if is_tested || surveyed.is_none_or(|at| at.elapsed() >= pause) || (due.is_none() && requested > attempted)
@@ -286,15 +323,20 @@ impl Duty {
             let is_met =
                 due.as_ref().and_then(|due| due.started).is_some_and(|started| started.0 / 1000 >= requested.0 / 1000);
             let is_requested = requested > attempted && requested <= now() && !is_met;
-            let is_scheduled = due.as_ref().is_some_and(|due| due.next <= now())
-                && (is_tested || now().since_ms(attempted) >= PAUSE_MS);
+            let is_new = |due: &Due| is_tested || (attempted..now()).contains(&due.tested);
+            let is_scheduled = due
+                .as_ref()
+                .is_some_and(|due| due.next <= now() && (is_new(due) || now().since_ms(attempted) >= PAUSE_MS));
             let is_due = retry.map_or(is_scheduled, |(at, pause)| at.elapsed() >= pause);
             if archiver.is_true(0) && (is_requested || is_due) {
                 attempted = now();
                 let full =
                     due.as_ref().and_then(|due| due.full).filter(|full| attempted.since_ms(*full) < FULL_EVERY_MS);
                 let fault = faults.borrow().clone();
-                let has_failed = self.back_up(is_requested || full.is_none(), fault).await.is_err();
+                let has_failed = tokio::select! {
+                    result = self.back_up(is_requested || full.is_none(), fault) => result.is_err(),
+                    never = Box::pin(self.follow_tests(&archiver, due.clone())) => match never {},
+                };
                 let pause = retry.map_or(RETRY[0], |(_, pause)| (pause * 2).min(RETRY[1]));
                 (retry, surveyed) = (has_failed.then(|| (Instant::now(), pause)), None);
                 self.note(|status| (status.running_since, status.percent) = (None, None));

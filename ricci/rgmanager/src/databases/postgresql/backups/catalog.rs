@@ -117,6 +117,8 @@ pub(super) struct Archive {
     pub(super) own: Option<u64>,
     /// A WAL file that its primary has archived.
     pub(super) archived: String,
+    /// By the name of the file before a hole: the last commit up to there.
+    pub(super) last_commits: BTreeMap<String, Time>,
 }
 
 /// A timeline with those that lead to it.
@@ -133,6 +135,7 @@ pub(super) fn read_output(text: &str) {
         Archive::read(text).ok().flatten().unwrap_or_else(|| Archive { segment_bytes: 1 << 24, ..Archive::default() });
     drop(archive.read_files(text));
     archive.histories.insert(archive.newest(), text.to_owned());
+    drop(archive.files_before_holes());
     drop((archive.periods(), archive.head().has_hole(&[]), archive.line_for(Some(Time(1))).candidates(None)));
 }
 
@@ -308,22 +311,60 @@ impl Archive {
         self.verdict.damaged.iter().any(|label| placed.backup.label.starts_with(label))
     }
 
-    /// A period ends when its last file was archived, which is a little after its last commit.
-    pub(super) fn periods(&self) -> Vec<RestorablePeriod> {
+    pub(super) fn has_file(&self, name: &str) -> bool {
+        history::segment(name, self.segment_bytes).is_some_and(|segment| self.segments.contains_key(&segment))
+    }
+
+    /// When WAL last arrived.
+    pub(super) fn last_write(&self) -> Option<Time> {
+        self.segments.values().copied().max()
+    }
+
+    /// Each history, with the beginning and the end of its time.
+    fn eras(&self) -> Vec<(Line<'_>, Time, Time)> {
         let turns: BTreeSet<Time> = self.departures().map(|(_, at)| at).chain([Time(0), Time(u64::MAX)]).collect();
+        turns.iter().zip(turns.iter().skip(1)).map(|(&begin, &end)| (self.line_at(begin), begin, end)).collect()
+    }
+
+    /// For each hole that ends a period: the file before it, and earlier ones at growing distances.
+    pub(super) fn files_before_holes(&self) -> Vec<Vec<String>> {
+        let mut holes = Vec::new();
+        for (line, ..) in self.eras() {
+            let mut reached = 0;
+            for placed in line.backups() {
+                if placed.start < reached {
+                    continue;
+                }
+                reached = line.end_after(placed);
+                let starts = (0..16).filter_map(|step| reached.checked_sub(self.segment_bytes << step));
+                let files = starts.filter(|at| at + self.segment_bytes > placed.start).map(|at| line.file_at(at));
+                let files: Vec<String> = files.collect();
+                if line.continues_after(reached) && !holes.contains(&files) {
+                    holes.push(files);
+                }
+            }
+        }
+        holes
+    }
+
+    /// A period ends at its entry in `last_commits`, or else when its last file was archived.
+    pub(super) fn periods(&self) -> Vec<RestorablePeriod> {
         let mut periods: Vec<RestorablePeriod> = Vec::new();
-        for (&begin, &end) in turns.iter().zip(turns.iter().skip(1)) {
-            let (line, mut reached) = (self.line_at(begin), 0);
+        for (line, begin, end) in self.eras() {
+            let mut reached = 0;
             for placed in line.backups().filter(|placed| placed.backup.finished < end) {
                 let is_continuous = placed.start < reached;
                 if !is_continuous {
                     reached = line.first_missing(placed.start, &[]);
                 }
-                let last = reached.saturating_sub(self.segment_bytes);
-                let archived = self.segments.get(&(line.timeline_of(last), last));
-                let Some(&archived) = archived.filter(|at| reached >= placed.stop && **at >= begin) else { continue };
+                let archived = line.archived_before(reached);
+                let Some(archived) = archived.filter(|at| reached >= placed.stop && *at >= begin) else { continue };
+                let committed = self.last_commits.get(&line.file_at(reached.saturating_sub(1))).copied();
                 let from = placed.backup.finished.max(begin);
-                let until = archived.min(end).max(from);
+                if committed.is_some_and(|at| at < begin) {
+                    continue;
+                }
+                let until = committed.unwrap_or(archived).min(end).max(from);
                 match periods
                     .last_mut()
                     .filter(|period| from <= period.until || (is_continuous && archived <= period.until))
@@ -413,7 +454,18 @@ impl Line<'_> {
     pub(super) fn has_hole(&self, coming: &[String]) -> bool {
         let Some(last) = self.backups().last() else { return false };
         let missing = self.first_missing(last.start, coming);
-        missing < last.stop || self.timeline_of(missing) != self.timeline || Some(missing) <= self.last_archived()
+        missing < last.stop || self.continues_after(missing)
+    }
+
+    /// Whether the history goes on after the start of this missing file.
+    fn continues_after(&self, missing: u64) -> bool {
+        self.timeline_of(missing) != self.timeline || Some(missing) <= self.last_archived()
+    }
+
+    /// When the file that ends at this offset was archived.
+    pub(super) fn archived_before(&self, end: u64) -> Option<Time> {
+        let last = end.saturating_sub(self.archive.segment_bytes);
+        self.archive.segments.get(&(self.timeline_of(last), last)).copied()
     }
 }
 

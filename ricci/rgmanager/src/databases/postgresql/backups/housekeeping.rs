@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use management::setup::databases::backups::Writer;
 use node::secrets::Secrets;
 use shared::conf::database::Database;
 use tokio::time::sleep;
@@ -21,7 +22,7 @@ const REPLACEMENT_USUALLY: Duration = Duration::from_secs(25);
 
 pub(super) fn start(ctx: &Context, files: &Files) -> Task {
     let (database, secrets) = (ctx.job.database.clone(), ctx.surroundings.secrets.clone());
-    let (files, reporter) = (files.clone(), ctx.reporter.clone());
+    let (files, reporter, node) = (files.clone(), ctx.reporter.clone(), ctx.job.node.1.clone());
     Task(tokio::spawn(async move {
         let archiving = async {
             loop {
@@ -32,7 +33,15 @@ pub(super) fn start(ctx: &Context, files: &Files) -> Task {
                 }
             }
         };
-        tokio::join!(archiving, watch_scratch_folders(&files, &reporter));
+        let renewing = async {
+            loop {
+                sleep(Duration::from_millis(Writer::RENEWED_EVERY_MS)).await;
+                if let Ok(program) = Pgbackrest::new(&files, &database, &secrets, CONFIG) {
+                    drop(Box::pin(program.renew_stopped(&node)).await);
+                }
+            }
+        };
+        tokio::join!(archiving, renewing, watch_scratch_folders(&files, &reporter));
     }))
 }
 
@@ -55,6 +64,9 @@ async fn watch_scratch_folders(files: &Files, reporter: &Reporter) {
             tracing::warn!("cannot delete a test restore: {why}");
             None
         });
+        if let Err(why) = files.sweep_restore().await {
+            tracing::warn!("cannot delete an interrupted restore: {why}");
+        }
         let waits = files.is_left(Purpose::Restore) && files.postmaster().is_none();
         waits_since = waits.then(|| waits_since.unwrap_or_else(Instant::now));
         reporter.note(|figures| {

@@ -5,6 +5,7 @@ mod archivist;
 mod backlog;
 mod catalog;
 mod deputy;
+mod holes;
 mod housekeeping;
 mod pgbackrest;
 mod records;
@@ -34,6 +35,8 @@ use crate::databases::server::{Context, Outcome};
 /// In the folder of generated files: the configuration of pgBackRest, and the time of the last request for a backup.
 const CONFIG: &str = "pgbackrest.conf";
 const REQUEST: &str = "backup-request";
+/// The same for reading the repository. The archivist deletes it when the status has the result.
+const SURVEY_REQUEST: &str = "survey-request";
 /// The text of a history file that only keeps its number from being used.
 const TAKEN: &str = "# rgmanager: another history has this timeline\n";
 const TAKEN_MAX: u64 = 1000;

@@ -23,6 +23,10 @@ const REPOSITORY_WAIT: Duration = Duration::from_secs(600);
 /// Makes it write a line for each file.
 const VERBOSE: &str = "--log-level-stderr=detail";
 const CIPHER: &str = "aes-256-cbc";
+const CRYPTO_ERROR: &str = "[095]";
+const WRONG_PASSPHRASE: &str = "the passphrase is wrong";
+/// Each process of a restore has its own connection to the repository.
+const PROCESSES_MAX: usize = 4;
 /// Gives the passphrase in the configuration `$0` to a command. As an argument, every user could see it.
 const SEND_PASSPHRASE: &str = "sed -n 's/^repo1-cipher-pass=//p' \"$0\" | \"$@\"";
 const RECEIVE_PASSPHRASE: &str =
@@ -153,7 +157,7 @@ impl Pgbackrest {
         own.into_iter().chain(arguments.iter().map(|argument| (*argument).to_owned())).collect()
     }
 
-    async fn run(&self, command: &[String]) -> Outcome<String> {
+    pub(super) async fn run(&self, command: &[String]) -> Outcome<String> {
         let command: Vec<&str> = command.iter().map(String::as_str).collect();
         self.files.account.run_unabridged(&command, REPOSITORY_WAIT).await
     }
@@ -215,7 +219,29 @@ impl Pgbackrest {
 
     /// Without the files of the log.
     pub(super) async fn info(&self) -> Outcome<Option<Archive>> {
-        Archive::read(&self.run(&self.command(&["info", "--output=json"])).await?)
+        match self.run(&self.command(&["info", "--output=json"])).await.and_then(|info| Archive::read(&info)) {
+            Err(why) => Err(Box::pin(self.cipher_fault(&why)).await.map_or(why, str::to_owned)),
+            read => read,
+        }
+    }
+
+    /// With the wrong cipher, `info` quotes random bytes in its error, or crashes on them.
+    async fn cipher_fault(&self, why: &str) -> Option<&'static str> {
+        ["CryptoError", "FormatError", "Segmentation", "unexpected output"].iter().find(|sign| why.contains(**sign))?;
+        match self.run(&self.command(&["repo-get", &format!("archive/{}/archive.info", self.stanza)])).await {
+            Ok(text) if text.starts_with("Salted__") => Some("it is encrypted, and needs its passphrase"),
+            Ok(text) if self.backup.passphrase.is_some() && !text.starts_with("[backrest]") => Some(WRONG_PASSPHRASE),
+            Err(why) if why.contains("cipher header invalid") => Some("it was created without a passphrase"),
+            Err(why) if why.contains(CRYPTO_ERROR) => Some(WRONG_PASSPHRASE),
+            _ => None,
+        }
+    }
+
+    /// The labels of backups whose folder was deleted by hand. `info` still lists them, and `verify` passes over them.
+    pub(super) async fn deleted_backups(&self, archive: &Archive) -> Outcome<Vec<String>> {
+        let folders = self.run(&self.command(&["repo-ls", &format!("backup/{}", self.stanza)])).await?;
+        let labels = archive.backups.iter().map(|placed| placed.backup.label.clone());
+        Ok(labels.filter(|label| !folders.lines().any(|folder| folder == label)).collect())
     }
 
     /// The error for a repository that should have been set up.
@@ -245,7 +271,12 @@ impl Pgbackrest {
         let mut archive = node::files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
         self.read_records(&mut archive, listed).await;
         while let Some(timeline) = archive.unread_history() {
-            archive.histories.insert(timeline, self.get(&archive.id, &format!("{timeline:08X}.history")).await?);
+            let text = match self.get(&archive.id, &format!("{timeline:08X}.history")).await {
+                // The primary replaces a damaged one.
+                Err(why) if why.contains(CRYPTO_ERROR) => String::new(),
+                read => read?,
+            };
+            archive.histories.insert(timeline, text);
         }
         Ok(Some(archive))
     }
@@ -335,7 +366,9 @@ impl Pgbackrest {
         let (set, data) = (format!("--set={label}"), format!("--pg1-path={}", into.data()));
         let tablespaces = format!("--tablespace-map-all={}", word(tablespaces));
         // From 2.55 on, it would refuse a backup that does not lead to the newest timeline.
-        let restore = self.command(&["restore", &set, &data, &tablespaces, "--target-timeline=current", VERBOSE]);
+        let mut restore = self.command(&["restore", &set, &data, &tablespaces, "--target-timeline=current", VERBOSE]);
+        let processors = std::thread::available_parallelism().ok().filter(|_| self.priority.is_empty());
+        restore.extend(processors.map(|count| format!("--process-max={}", count.get().min(PROCESSES_MAX))));
         // A test must not lock out a restore.
         let own_lock = vec!["env".to_owned(), format!("PGBACKREST_LOCK_PATH={}", word(&into.run))];
         self.run_long(&[own_lock, restore].concat(), progress).await

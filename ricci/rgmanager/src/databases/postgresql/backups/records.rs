@@ -7,7 +7,7 @@ use std::time::Duration;
 use management::setup::databases::backups::{Configuration, Writer};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use shared::ids::Time;
+use shared::ids::{NodeName, Time};
 
 use super::archivist::ask_archiver;
 use super::catalog::Archive;
@@ -64,7 +64,25 @@ impl Pgbackrest {
         archive.archived = writer.filter(|it| it.at <= listed).map(|it| it.archived.clone()).unwrap_or_default();
     }
 
-    fn has_data_of(&self, archive: &Archive) -> bool {
+    /// A stopped database still uses its repository, so the node of its last primary goes on renewing the record.
+    pub(super) async fn renew_stopped(&self, node: &NodeName) -> Outcome<()> {
+        let data = &self.files.layout.data;
+        if self.files.postmaster().is_some() || !folder::is_current(data, self.restored) {
+            return Ok(());
+        }
+        self.configure()?;
+        let last = self.outline().await?.and_then(|mut archive| archive.writers.pop());
+        match last.filter(|it| it.node == node.as_str() && Some(it.lineage) == folder::lineage(data)) {
+            Some(writer) => self.store_writer(&Writer { at: now(), ..writer }).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn store_writer(&self, writer: &Writer) -> Outcome<()> {
+        self.store(&format!("{PREFIX}writer-{}.json", writer.lineage), writer).await
+    }
+
+    pub(super) fn has_data_of(&self, archive: &Archive) -> bool {
         self.is_configured && self.files.system().as_ref() == Some(&archive.system)
     }
 
@@ -88,7 +106,7 @@ pub(super) fn start_renewals(ctx: &Context, files: &Files) -> Task {
             let Ok(row) = ask_archiver(&mut None, &files).await else { continue };
             let Ok(program) = Pgbackrest::new(&files, &job.database, &secrets, CONFIG) else { continue };
             (writer.at, writer.timeline) = (now(), row.number(3).unwrap_or(1));
-            if let Err(why) = program.store(&format!("{PREFIX}writer-{lineage}.json"), &writer).await {
+            if let Err(why) = program.store_writer(&writer).await {
                 tracing::debug!("database {}: cannot renew its record in the repository: {why}", job.database.name);
             }
             // One renewal late, because the clock of a reader may differ.

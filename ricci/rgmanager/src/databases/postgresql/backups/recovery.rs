@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use management::setup::databases::backups::RestoreOptions;
-use node::databases::MARK;
+use management::setup::databases::backups::{RestoreOptions, Writer};
+use node::databases::{MARK, beside};
 use serde::{Deserialize, Serialize};
 use shared::conf::backup::ARCHIVE_SETTINGS;
 use shared::conf::database::Database;
@@ -13,8 +13,8 @@ use shared::sentence::Sentence;
 
 use super::catalog::{Archive, Line, Placed};
 use super::pgbackrest::Pgbackrest;
-use super::replay::Goal;
-use super::scratch::Purpose;
+use super::replay::{ENDS_EARLY, Goal};
+use super::scratch::{Purpose, UNFINISHED};
 use crate::databases::folder::{self, RELEASED, text};
 use crate::databases::postgresql::alter_system::AUTO_CONF;
 use crate::databases::postgresql::files::{Files, word};
@@ -103,6 +103,9 @@ impl<'a> Recovery<'a> {
         if let Some(rival) = archive.writers.iter().find(|writer| has_written(writer.lineage, writer.at)) {
             return Err(format!("another cluster has written to the repository again, from {}", rival.node));
         }
+        if archive.last_write().is_some_and(|at| has_written(Writer::UNRECORDED, at)) {
+            return Err("another cluster has written to the repository again".into());
+        }
         let used = archive.line_for(self.target()).timeline;
         match self.program.local_history(&archive).filter(|(own, text)| *own == used && archive.contradicts(used, text))
         {
@@ -132,6 +135,7 @@ impl<'a> Recovery<'a> {
             Ok(recovered) => self.files().save(RECORD, &serde_json::to_string(recovered).map_err(text)?).await?,
             Err(_) => self.remove().await?,
         }
+        folder::remove(beside(&self.files().layout.data, UNFINISHED)).await?;
         result
     }
 
@@ -158,7 +162,17 @@ impl<'a> Recovery<'a> {
             copied.warnings.extend(Box::pin(self.replay(&self.files(), true)).await?.warnings);
             return Ok(Recovered { paused_at: Some(line.file_at(end - 1)), ..copied });
         }
-        let first = self.finish(archive, &line, copied.clone(), self.target_us.map_or(Goal::End, Goal::Time)).await?;
+        // The repository has whole seconds.
+        let archived = line.archived_before(end).max(Some(candidates[0].backup.finished)).map(|at| at.plus_ms(1000));
+        let goal = self.target_us.map_or(Goal::End, Goal::Time);
+        let first = match self.finish(archive, &line, copied.clone(), goal).await {
+            // PostgreSQL stops only at a later commit, and there was none until the last file was archived.
+            Err(why) if why.starts_with(ENDS_EARLY) && self.target() < archived => {
+                copied.warnings.push(ENDS_EARLY.to_owned());
+                self.finish(archive, &line, copied.clone(), Goal::End).await?
+            }
+            result => result?,
+        };
         if first.half_dropped.is_empty() || self.target_us.is_none() {
             return Ok(first);
         }
@@ -204,6 +218,7 @@ impl<'a> Recovery<'a> {
         let (files, label) = (self.files(), placed.backup.label.clone());
         self.remove().await?;
         files.account.create_folder(&files.layout.data)?;
+        files.account.write(&beside(&files.layout.data, UNFINISHED), "")?;
         files.account.create_folder(&files.run)?;
         let copied = |percent| (self.progress)(sentence!("{percent} % copied", percent));
         let mut warnings = self.program.restore(&label, &files, &self.tablespaces(), copied).await?;

@@ -28,10 +28,12 @@ use crate::databases::{folder, tablespaces};
 
 const QUERY_WAIT: Duration = Duration::from_secs(600);
 
+pub(super) const ENDS_EARLY: &str = "the archive has no commit after that time, so it may lack some before it";
+
 const FIXED: &str = "listen_addresses = ''\nhot_standby = off\nautovacuum = off\nmax_worker_processes = 0\n\
     max_logical_replication_workers = 0\nmax_wal_senders = 0\nmax_connections = 100\nwal_log_hints = on\n\
     restart_after_crash = off\nlc_messages = 'C'\nlog_line_prefix = ''\nlog_timezone = 'UTC'\n\
-    recovery_target_action = promote\nport = 5432\ninclude 'recovery.conf'\n";
+    recovery_target_action = promote\nport = 5432\nmax_replication_slots = 1000\ninclude 'recovery.conf'\n";
 
 /// Settings that the data depends on, with their names in `pg_controldata`.
 const OF_DATA: [(&str, &str); 3] = [
@@ -215,14 +217,17 @@ impl Recovery<'_> {
         let silence = if self.purpose == Purpose::Restore { SILENCE_MAX } else { READ_WAIT };
         let query = async { if pauses { Ok(Replayed::default()) } else { Box::pin(self.query_and_stop(files)).await } };
         let ended = tokio::try_join!(files.account.run_long_after(before, &command, silence, each), query);
-        let ((), mut replayed) = ended.map_err(|why| match why.contains("recovery ended before configured recovery target") {
-            true => format!(
-                "the archive has no commit after that time, so it may lack some before it; its last one is from {}. \
-                Enter an earlier time, or latest",
-                last.as_deref().unwrap_or("before the end of the backup")
-            ),
-            false => why,
-        })?;
+        let ((), mut replayed) =
+            ended.map_err(|why| match why.contains("recovery ended before configured recovery target") {
+                true => format!(
+                    "{ENDS_EARLY}; its last one is from {}. Enter an earlier time, or latest",
+                    last.as_deref().unwrap_or("before the end of the backup")
+                ),
+                false if why.contains("could not restore file") => {
+                    format!("{why}. If that file is damaged, run a test restore; then latest restores up to it")
+                }
+                false => why,
+            })?;
         replayed.warnings.extend(warnings);
         for link in entries(&files.layout.data.join("pg_tblspc")) {
             if let Some((empty, _)) = covers.iter().find(|(_, path)| link.canonicalize().is_ok_and(|it| it == *path)) {
@@ -239,7 +244,7 @@ impl Recovery<'_> {
             let postmaster = files.read("postmaster.pid").and_then(|text| Postmaster::read(&text));
             match postmaster.filter(|postmaster| postmaster.status == "ready") {
                 Some(postmaster) => break postmaster.socket,
-                None => tokio::time::sleep(SLOW_POLL).await,
+                None => tokio::time::sleep(SLOW_POLL / 10).await,
             }
         };
         let query = async {

@@ -25,6 +25,8 @@ const RESERVE_BYTES: u64 = 256 << 20;
 const WAIT: Duration = Duration::from_secs(600);
 /// A generated file with the `Stay`.
 const STAY: &str = "stay.json";
+/// Beside the folder of a restore that has no result yet. An administrator may have a folder of the same name.
+pub(super) const UNFINISHED: &str = "unfinished";
 const TESTS: [Purpose; 3] = [Purpose::Test, Purpose::WeeklyTest, Purpose::Open];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,7 +81,8 @@ impl Files {
         if purpose == Purpose::Open {
             unit::stop(&unit).await?;
         }
-        for path in [layout.data.join(RELEASED), self.scratch_tablespaces(purpose, number), layout.data, run] {
+        let note = beside(&layout.data, UNFINISHED);
+        for path in [layout.data.join(RELEASED), self.scratch_tablespaces(purpose, number), layout.data, note, run] {
             // The processes of a killed server write for another moment.
             if folder::remove(path.clone()).await.is_err() {
                 sleep(SLOW_POLL * 5).await;
@@ -179,6 +182,18 @@ impl Files {
             self.remove_scratch(purpose, 0).await?;
         }
         Ok(open)
+    }
+
+    /// Deletes a restore that was interrupted before it had a result. A retry begins anew, and needs the room.
+    pub(super) async fn sweep_restore(&self) -> Outcome<()> {
+        let data = self.scratch(Purpose::Restore).layout.data;
+        let is_useless = || beside(&data, UNFINISHED).exists() && !data.join(RELEASED).exists();
+        let lock = is_useless().then(|| self.try_lock(Purpose::Restore)).flatten();
+        if lock.is_some() && is_useless() {
+            tracing::info!("deleting {}: its restore was interrupted", word(&data));
+            self.remove_scratch(Purpose::Restore, 0).await?;
+        }
+        Ok(())
     }
 
     /// The database leaves this node.

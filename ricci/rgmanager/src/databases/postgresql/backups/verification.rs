@@ -26,7 +26,9 @@ pub(super) const READ_WAIT: Duration = Duration::from_secs(48 * 3600);
 const WARNINGS_MAX: usize = 8;
 
 /// `pg_amcheck` ends with 2 if it finds corruption. It needs an extension, without which a dump reads the tables.
-const READ_DATABASES: &str = "export PGHOST=\"$1\" PGPORT=5432; \
+/// The options override those of `ALTER DATABASE`; a prepared transaction never releases its locks.
+const READ_DATABASES: &str = "export PGHOST=\"$1\" PGPORT=5432 \
+    PGOPTIONS='-c statement_timeout=0 -c lock_timeout=1min -c default_transaction_read_only=off'; \
     said=$(\"$0/pg_amcheck\" --all --install-missing 2>&1); code=$?; \
     if [ $code = 2 ]; then echo \"$said\" | head -n 3 >&2; exit 1; fi; \
     echo \"$said\"; [ $code = 0 ] || \"$0/pg_dumpall\" > /dev/null";
@@ -124,7 +126,9 @@ impl Recovery<'_> {
 
     /// Damage fails the test that finds it. Afterwards, its times are no longer shown as restorable.
     async fn examine(&self, damaged: &mut Option<BTreeSet<String>>, warnings: &mut Vec<String>) -> Outcome<Recovered> {
-        let size = self.program.info().await?.and_then(|archive| Some(archive.backups.last()?.backup.size_bytes));
+        let listed = self.program.info().await?.ok_or_else(|| self.program.missing())?;
+        let size = listed.backups.last().map(|placed| placed.backup.size_bytes);
+        let deleted = self.program.deleted_backups(&listed).await?;
         self.remove().await?;
         self.program.files.check_room(self.purpose, size.unwrap_or_default())?;
         (self.progress)(sentence!("verifying the repository"));
@@ -136,8 +140,9 @@ impl Recovery<'_> {
 
         let mut archive = self.archive().await?;
         let damaged = damaged.insert(read_damage(&log));
-        // A backup may have expired meanwhile.
-        damaged.retain(|name| !name.contains('-') || archive.backups.iter().any(|it| it.backup.label == *name));
+        damaged.extend(deleted);
+        // Backups and their WAL may have expired meanwhile.
+        damaged.retain(|name| archive.has_file(name) || archive.backups.iter().any(|it| it.backup.label == *name));
         let known = std::mem::replace(&mut archive.verdict.damaged, damaged.clone());
         self.hole(&archive).map_or(Ok(()), Err)?;
         let mut recovered = self.ensure(&archive, false).await?;

@@ -22,7 +22,7 @@ use super::archivist::{ask_archiver, survey};
 use super::pgbackrest::Pgbackrest;
 use super::recovery::{Recovered, Recovery};
 use super::scratch::Purpose;
-use super::{CONFIG, REQUEST, now};
+use super::{CONFIG, REQUEST, SURVEY_REQUEST, now};
 use crate::databases::folder::{self, text};
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::session::Row;
@@ -35,6 +35,8 @@ const CALL_WAIT: Duration = Duration::from_secs(3);
 const INSPECTION_WAIT: Duration = Duration::from_secs(100);
 /// A result that nobody has fetched in this time may be out of date.
 const RESULT_KEPT_MS: u64 = 60_000;
+/// A new primary reads the repository within this time.
+const SURVEY_WAIT: Duration = Duration::from_secs(45);
 /// For each file of the log.
 const ARCHIVE_WAIT: Duration = Duration::from_secs(90);
 
@@ -172,6 +174,7 @@ fn place(kind: WorkKind) -> &'static str {
         WorkKind::Prepare => "repository",
         WorkKind::BackUp => "request",
         WorkKind::Flush => "archiver",
+        WorkKind::Survey => "survey",
         WorkKind::Test { .. } => "test",
         WorkKind::Restore { .. } | WorkKind::Release { .. } | WorkKind::Discard => "restore",
     }
@@ -223,8 +226,13 @@ impl Subject {
         if !only_reads {
             self.program.check_access().await?;
         }
-        let archive = self.program.archive().await?;
-        let catalog = |archive: super::catalog::Archive| Catalog {
+        let Some(archive) = self.program.archive().await? else { return Ok(None) };
+        let (archived_periods, mut archive) = off_loop(move || (archive.periods(), archive)).await;
+        self.program.date_holes(&mut archive).await;
+        let is_unrecorded = archive.writers.is_empty() && !self.program.has_data_of(&archive);
+        let catalog = move || Catalog {
+            archived_periods,
+            unrecorded_write: archive.last_write().filter(|_| is_unrecorded),
             periods: archive.periods(),
             has_hole: archive.head().has_hole(&[]),
             foreign_timeline: Some(archive.newest()).filter(|newest| *newest > archive.head().timeline),
@@ -239,7 +247,7 @@ impl Subject {
             system: archive.system,
             version: archive.version,
         };
-        Ok(off_loop(move || archive.map(catalog)).await)
+        Ok(Some(off_loop(catalog).await))
     }
 
     /// The password that clients and client checks use now.
@@ -269,6 +277,7 @@ impl Subject {
                 return self.program.files.generate(REQUEST, &at.0.to_string()).map(|_| (Text::default(), at));
             }
             WorkKind::Flush => self.flush(options.catches_up, progress).await.map(|()| Text::default())?,
+            WorkKind::Survey => self.request_survey().await.map(|()| Text::default())?,
             WorkKind::Test { target_us } => match options.stay_s {
                 Some(stay_s) => self.open(&recovery(Purpose::Open, target_us), stay_s).await?,
                 None => summary(&recovery(Purpose::Test, target_us).test().await?),
@@ -296,6 +305,17 @@ impl Subject {
             recovery.remove().await?;
         }
         Ok((Text::default(), now()))
+    }
+
+    async fn request_survey(&self) -> Outcome<()> {
+        let (files, begun) = (&self.program.files, Instant::now());
+        if self.program.is_configured {
+            files.generate(SURVEY_REQUEST, &now().0.to_string())?;
+            while files.run.join(SURVEY_REQUEST).exists() && begun.elapsed() < SURVEY_WAIT {
+                sleep(SLOW_POLL).await;
+            }
+        }
+        Ok(())
     }
 
     /// The administrator waits for a table, so nothing is verified, and this does not count as a test.
@@ -338,7 +358,7 @@ impl Subject {
             } else if changed.elapsed() > ARCHIVE_WAIT {
                 return Err(format!("the primary has archived nothing for {} s", ARCHIVE_WAIT.as_secs()));
             }
-            sleep(SLOW_POLL).await;
+            sleep(SLOW_POLL / 5).await;
         }
     }
 }

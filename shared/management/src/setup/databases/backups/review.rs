@@ -65,12 +65,21 @@ fn writers(reports: &[RepositoryReport]) -> &[Writer] {
 }
 
 /// The last writer of the repository whose data none of these nodes has.
-pub fn other_writer(reports: &[RepositoryReport]) -> Option<&Writer> {
-    writers(reports).iter().rfind(|writer| answers(reports).all(|(_, facts)| facts.lineage != Some(writer.lineage)))
+pub fn other_writer(reports: &[RepositoryReport]) -> Option<Writer> {
+    let is_other = |writer: &&Writer| answers(reports).all(|(_, facts)| facts.lineage != Some(writer.lineage));
+    writers(reports).iter().rfind(is_other).cloned().or_else(|| {
+        let writes: Option<Vec<Time>> = answers(reports).map(|(_, it)| it.catalog.as_ref()?.unrecorded_write).collect();
+        Some(Writer { lineage: Writer::UNRECORDED, at: writes?.into_iter().max()?, ..Writer::default() })
+    })
 }
 
-fn still_written(setup: &Setup, Writer { node, .. }: &Writer) -> Sentence {
-    sentence!("Another cluster still writes to {repository}, from {node}", repository = setup.repository(), node)
+fn still_written(setup: &Setup, Writer { node, lineage, .. }: &Writer) -> Sentence {
+    let repository = setup.repository();
+    if *lineage == Writer::UNRECORDED {
+        sentence!("Another cluster still writes to {repository}", repository)
+    } else {
+        sentence!("Another cluster still writes to {repository}, from {node}", repository, node)
+    }
 }
 
 /// An older ricci would ignore the option.
@@ -111,7 +120,7 @@ fn check_nodes(setup: &Setup, reports: &[RepositoryReport]) -> Vec<Finding> {
         let cipher = sentence!(
             "Enter the passphrase with which the repository was created. To change the encryption, choose a new folder."
         );
-        let is_cipher = ["CryptoError", "FormatError"].iter().any(|kind| why.contains(kind));
+        let is_cipher = why.contains("passphrase");
         findings.push(error(text, if is_cipher { cipher } else { remedy.clone() }));
     }
     findings.extend(too_old(reports).filter(|_| setup.attributes.contains_key(PASSPHRASE)));
@@ -191,27 +200,33 @@ fn of_target(restoring: Restoring<'_>, catalog: &Catalog, now: Time) -> Option<F
     let (target_us, last) = (restoring.target_us?, catalog.periods.last()?);
     let (at, time) = (Time(target_us / 1000), words::exact_time(target_us));
     let possible = sentence!("Choose one of these times: {periods}.", periods = words::periods(&catalog.periods));
+    // The repository has whole seconds.
+    let covers = |all: &[RestorablePeriod]| all.iter().any(|it| (it.from..it.until.plus_ms(1000)).contains(&at));
     if at > now {
         Some(error(sentence!("{time} is in the future", time), sentence!("Check the time zone, or enter latest.")))
+    } else if covers(&catalog.periods) {
+        None
+    } else if covers(&catalog.archived_periods) {
+        Some(hole_warning(restoring, catalog))
     } else if at > last.until {
         let text = sentence!("The archive ends at {until}", until = words::time(last.until));
         let remedy = sentence!("The restore fails unless the archive has a later commit. Otherwise enter latest.");
-        (!restoring.is_archiving).then(|| warning(text, remedy))
+        (!restoring.is_archiving || catalog.has_hole).then(|| warning(text, remedy))
     } else {
-        // The repository has whole seconds.
-        let is_covered = catalog.periods.iter().any(|period| (period.from..period.until.plus_ms(1000)).contains(&at));
-        (!is_covered).then(|| error(sentence!("{time} cannot be restored", time), possible))
+        Some(error(sentence!("{time} cannot be restored", time), possible))
     }
+}
+
+fn hole_warning(restoring: Restoring<'_>, catalog: &Catalog) -> Finding {
+    let (name, periods) = (&restoring.database.name, words::periods(&catalog.periods));
+    let remedy = sentence!("The commits after the hole are left out. These times can be restored: {periods}.", periods);
+    warning(sentence!("The archive of {name} has a hole", name), remedy)
 }
 
 /// What the repository has, but a restore does not reach.
 fn of_gaps(restoring: Restoring<'_>, catalog: &Catalog) -> impl Iterator<Item = Finding> {
-    let (name, periods) = (&restoring.database.name, words::periods(&catalog.periods));
-    let hole = (catalog.periods.is_empty() || (catalog.has_hole && restoring.target_us.is_none())).then(|| {
-        let remedy =
-            sentence!("The commits after the hole are left out. These times can be restored: {periods}.", periods);
-        warning(sentence!("The archive of {name} has a hole", name), remedy)
-    });
+    let ends_early = catalog.periods.is_empty() || (catalog.has_hole && restoring.target_us.is_none());
+    let hole = ends_early.then(|| hole_warning(restoring, catalog));
     let foreign = catalog.foreign_timeline.map(|timeline| {
         let text = sentence!("Another server has archived the timeline {timeline} in this repository", timeline);
         warning(text, sentence!("The restore ignores its commits. Make sure that it no longer archives there."))
@@ -268,7 +283,8 @@ fn of_catalog(restoring: Restoring<'_>, reports: &[RepositoryReport], own: &Repo
     }
     if let Some(rival) = restoring.rival {
         let remedy = sentence!(
-            "For a copy that only reads the repository, add clone=yes. To take it over, stop that database first."
+            "For a copy that only reads the repository, add clone=yes. To take it over, stop that cluster, or run there: ccs --rmbackup {name}",
+            name
         );
         findings.push(error(still_written(restoring.setup, rival), remedy));
     } else if !restoring.is_test && !restoring.options.is_clone && !restoring.setup.is_repository_of(restoring.database)

@@ -55,6 +55,8 @@ pub struct Catalog {
     /// Oldest first.
     pub backups: Vec<StoredBackup>,
     pub periods: Vec<RestorablePeriod>,
+    /// The same, but each lasts until its last WAL file was archived. Commits of that last part may be in a hole.
+    pub archived_periods: Vec<RestorablePeriod>,
     /// WAL is missing or damaged after the last backup.
     pub has_hole: bool,
     /// A later timeline that another server has archived. No restore follows it.
@@ -63,6 +65,8 @@ pub struct Catalog {
     pub damaged: Vec<String>,
     /// The latest last.
     pub writers: Vec<Writer>,
+    /// Without `writers`, as with release 0.4.0: when another server last archived WAL.
+    pub unrecorded_write: Option<Time>,
 }
 
 /// A cluster that archives in a repository, or did so. Its primary stores this there, again and again.
@@ -83,6 +87,10 @@ impl Writer {
     pub const RENEWED_EVERY_MS: u64 = 20_000;
     /// Without a renewal for this long, the cluster no longer writes.
     pub const GONE_AFTER_MS: u64 = 50_000;
+    /// The lineage of a server that is known only by its WAL.
+    pub const UNRECORDED: u64 = 0;
+    /// Such a server archives at least once a minute while it has commits.
+    pub const UNRECORDED_GONE_AFTER_MS: u64 = 75_000;
 }
 
 /// What cluster.conf has about a server, without passwords.
@@ -135,6 +143,8 @@ pub enum WorkKind {
     BackUp,
     /// On the primary: archive everything up to now.
     Flush,
+    /// On the primary: bring the status up to date with the repository.
+    Survey,
     /// Restore into a scratch folder, record the result, and delete the folder.
     Test { target_us: Option<u64> },
     /// Restore into a folder beside the data.
