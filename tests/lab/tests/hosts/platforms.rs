@@ -109,6 +109,7 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     fresh.refuses(1, &setup("ssl_insecure=1").replace(PASSWORD, "wrong"), "rejects the login");
     fresh.refuses(1, &setup("ssl_insecure=1"), "by their names: plug=101,102");
     fresh.refuses(1, &setup("ssl_insecure=1 plug=101,109"), "101 (node1, host1), 102 (node2, host2)");
+    fresh.refuses(1, &setup("plug=101,102").replace(".13 ", ".13:8006 "), "a port as ipport=");
     fresh.refuses(1, &setup("ssl_insecure=1 plug=102,101"), "guest 102 has the name of node2");
     on_hypervisor(&fresh, "touch audit-only one-host");
     fresh.refuses(1, &setup("ssl_insecure=1 plug=101,102"), "VM.PowerMgmt");

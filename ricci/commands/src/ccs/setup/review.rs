@@ -76,6 +76,7 @@ impl Review {
             }
             let creation = CreateCluster { nodes: wanted.nodes.clone() };
             let (problems, slowest) = block_on(async { Ok(creation.query_devices(&nodes, &planned).await) })?;
+            refuse(Vec::from_iter(wanted.pasted_url().filter(|_| !problems.is_empty())))?;
             refuse(guests.explain(problems.iter().map(ToString::to_string).collect()))?;
             warning = wanted.slow_device(slowest);
         }

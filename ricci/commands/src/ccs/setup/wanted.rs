@@ -88,6 +88,13 @@ impl Wanted {
         swapped.chain(lacking).collect()
     }
 
+    /// Explains a failed query if an address has a scheme, a port or a path.
+    pub(super) fn pasted_url(&self) -> Option<String> {
+        let mut addresses = self.devices.iter().filter_map(|device| device.attributes.get("ip"));
+        let url = addresses.find(|ip| ip.contains('/') || ip.matches(':').count() == 1)?;
+        Some(format!("{url} is not a host name or an IP address; give the host as ip=, and a port as ipport="))
+    }
+
     /// The warning about devices whose slowest query took this time.
     pub(super) fn slow_device(&self, query: Duration) -> Option<String> {
         let PowerDevice { agent, attributes, .. } = self.devices.first().filter(|_| query >= SLOW_QUERY)?;
