@@ -26,7 +26,7 @@ use super::file_system_check;
 use super::leftover;
 use super::links;
 use super::masking::{mask, mask_log};
-use super::{mounts, ports, systemd, vacancy};
+use super::{address_probe, mounts, ports, systemd};
 use node::guests::choose_definition;
 use node::process::{self, Finished, How, Program};
 use node::secrets::{SecretError, Secrets};
@@ -117,7 +117,7 @@ pub struct RunSpec {
     /// The run fails, whatever the agent reports, if the link with this address is down (`monitor_link`).
     pub link_of: Option<IpAddr>,
     /// The agent is not run if another machine responds at this address.
-    pub vacant: Option<IpAddr>,
+    pub address_to_probe: Option<IpAddr>,
     /// For a stop: the service is ready on the next node.
     pub hands_over: bool,
     /// For a VM: the possible paths of its definition.
@@ -314,14 +314,14 @@ impl Inner {
         };
         // Regular checks must detect later changes to an address. A separate run stops what they find.
         if spec.interval_ms == 0
-            && let Some(address) = vacancy::address_of(&spec)
-            && vacancy::is_of_corosync(address).await
+            && let Some(address) = address_probe::address_of(&spec)
+            && address_probe::is_of_corosync(address).await
         {
-            let (code, output) = vacancy::leave_alone(spec.operation, address);
+            let (code, output) = address_probe::leave_alone(spec.operation, address);
             return spec.refused(code, output);
         }
-        if let (Some(address), Some(ping)) = (spec.vacant, &self.places.ping)
-            && vacancy::is_taken(ping, address, abort.clone()).await
+        if let (Some(address), Some(ping)) = (spec.address_to_probe, &self.places.ping)
+            && address_probe::is_taken(ping, address, abort.clone()).await
         {
             let advice = "use an unused address, or remove it from the other machine";
             return spec

@@ -15,6 +15,7 @@
 //! services run.
 
 mod address;
+pub mod address_probe;
 mod admission;
 pub mod agents;
 mod alarms;
@@ -69,7 +70,6 @@ pub mod take_over;
 mod targets;
 mod times;
 mod trial;
-pub mod vacancy;
 pub mod validation;
 mod waiting;
 mod warm_up;

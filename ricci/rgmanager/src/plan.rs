@@ -56,7 +56,7 @@ pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         variables: if mapping::uses_crm_tools(resource) { crm_tools::variables() } else { Vec::new() },
         // A probe checks whether the resource runs here, a stop only whether it is gone.
         link_of: mapping::monitored_link(resource).filter(|_| is_check || run.operation == Operation::Start),
-        vacant: things(resource).into_iter().filter(|_| run.is_first).find_map(|thing| match thing {
+        address_to_probe: things(resource).into_iter().filter(|_| run.is_first).find_map(|thing| match thing {
             Thing::Address(address) => Some(address),
             _ => None,
         }),
@@ -206,10 +206,10 @@ mod tests {
     #[test]
     fn the_address_of_a_service_that_has_never_run_must_be_free() {
         let mut run = run("ip", &[("address", "10.0.0.1/24")], Operation::Start);
-        let vacant = |run: &Run| plan(RunId(1), run, false, &Times::default()).unwrap().vacant;
-        assert_eq!(vacant(&run), None);
+        let address_to_probe = |run: &Run| plan(RunId(1), run, false, &Times::default()).unwrap().address_to_probe;
+        assert_eq!(address_to_probe(&run), None);
         run.is_first = true;
-        assert_eq!(vacant(&run), Some("10.0.0.1".parse().unwrap()));
+        assert_eq!(address_to_probe(&run), Some("10.0.0.1".parse().unwrap()));
     }
 
     #[test]

@@ -88,7 +88,7 @@ fn spec(operation: Operation) -> RunSpec {
         depth: 0,
         peer: None,
         link_of: None,
-        vacant: None,
+        address_to_probe: None,
         hands_over: false,
         action: None,
         variables: Vec::new(),
@@ -119,7 +119,7 @@ fn lives(pid: u32) -> bool {
 async fn an_address_that_another_machine_has_is_not_started() {
     let mut stage = Stage::new();
     stage.agent("echo started > DIR/started; exit 0");
-    let first = RunSpec { vacant: Some("192.0.2.7".parse().unwrap()), ..spec(Operation::Start) };
+    let first = RunSpec { address_to_probe: Some("192.0.2.7".parse().unwrap()), ..spec(Operation::Start) };
     stage.program("ping", "[ \"$7\" = 192.0.2.7 ]");
     let finished = stage.run(first.clone()).await;
     assert_eq!(finished.code, Some(1));

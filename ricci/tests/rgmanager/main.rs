@@ -1,6 +1,7 @@
 //! rgmanager with real processes, files and corosync.
 #![expect(clippy::unwrap_used, reason = "test helpers may panic, like the tests themselves")]
 
+mod address_probe;
 mod agents;
 mod control;
 mod corosync;
@@ -10,7 +11,6 @@ mod daemon;
 mod fence;
 mod files;
 mod released;
-mod vacancy;
 mod validation;
 mod verdict;
 

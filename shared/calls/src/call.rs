@@ -53,7 +53,7 @@ pub struct Spec {
     pub limit_s: u64,
     pub wait: Wait,
     /// No other node can do the work, and a closed connection would interrupt it.
-    pub is_patient: bool,
+    pub tolerates_stalls: bool,
     pub answer_max_bytes: usize,
     /// Completes the sentence "ricci is too old and cannot …".
     pub ability: &'static str,
@@ -91,26 +91,26 @@ impl<Q, A> Call<Q, A> {
             path,
             limit_s: 10,
             wait: Wait::Briefly,
-            is_patient: false,
+            tolerates_stalls: false,
             answer_max_bytes: 8 * 1024 * 1024,
             ability: "process this request",
         };
         Self { spec, address: None, types: PhantomData }
     }
 
-    pub(crate) const fn within(mut self, seconds: u64) -> Self {
+    pub(crate) const fn server_timeout_s(mut self, seconds: u64) -> Self {
         self.spec.limit_s = seconds;
-        self.waiting(seconds + MARGIN_S)
+        self.client_timeout_s(seconds + MARGIN_S)
     }
 
-    /// Comes after `within`.
-    pub(crate) const fn patient(mut self) -> Self {
-        self.spec.is_patient = true;
+    /// Comes after `server_timeout_s`.
+    pub(crate) const fn tolerate_stalls(mut self) -> Self {
+        self.spec.tolerates_stalls = true;
         let seconds = self.spec.limit_s + MARGIN_S;
-        self.waiting(if seconds < PATIENT_S_MIN { PATIENT_S_MIN } else { seconds })
+        self.client_timeout_s(if seconds < PATIENT_S_MIN { PATIENT_S_MIN } else { seconds })
     }
 
-    pub(crate) const fn to(mut self, ability: &'static str) -> Self {
+    pub(crate) const fn ability(mut self, ability: &'static str) -> Self {
         self.spec.ability = ability;
         self
     }
@@ -121,21 +121,21 @@ impl<Q, A> Call<Q, A> {
     }
 
     /// For a caller that cannot wait as long as ricci may need.
-    pub const fn waiting(mut self, seconds: u64) -> Self {
+    pub const fn client_timeout_s(mut self, seconds: u64) -> Self {
         self.spec.wait = Wait::For(Duration::from_secs(seconds));
         self
     }
 
     /// For a caller that has another node to try.
-    pub const fn impatient(mut self) -> Self {
-        self.spec.is_patient = false;
+    pub const fn fail_on_stall(mut self) -> Self {
+        self.spec.tolerates_stalls = false;
         self
     }
 
     /// For a caller that polls.
-    pub const fn briefly(mut self) -> Self {
+    pub const fn short_timeout(mut self) -> Self {
         self.spec.wait = Wait::Briefly;
-        self.impatient()
+        self.fail_on_stall()
     }
 
     /// Fills in the name in the path.

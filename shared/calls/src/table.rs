@@ -1,4 +1,4 @@
-//! Every call of ricci. Without `within`, ricci responds in 10 s. ricci's table of routes says what each call does.
+//! Every call of ricci. Without `server_timeout_s`, ricci responds in 10 s. ricci's table of routes says what each call does.
 
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
@@ -42,131 +42,153 @@ const WITH_SYSTEMD_S: u64 = 55;
 pub const COPY_S: u64 = 12 * 3600;
 
 pub const ALIVE: Call<(), api::Alive> = Call::new(Get, path::ALIVE);
-pub const PAIR: Call<api::PairRequest, api::Paired> = Call::new(Post, path::PAIR).within(20).patient();
+pub const PAIR: Call<api::PairRequest, api::Paired> =
+    Call::new(Post, path::PAIR).server_timeout_s(20).tolerate_stalls();
 pub const UNPAIR: Call<(), ()> = Call::new(Delete, path::PAIR);
-pub const NODE: Call<(), api::NodeReport> = Call::new(Get, path::NODE).within(WITH_SYSTEMD_S).patient();
-pub const HEALTH: Call<(), api::NodeHealth> = Call::new(Get, path::HEALTH).to("report its disk space, clock and links");
-pub const DIAGNOSIS: Call<(), Diagnosis> = Call::new(Get, path::DIAGNOSIS).within(30);
+pub const NODE: Call<(), api::NodeReport> =
+    Call::new(Get, path::NODE).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls();
+pub const HEALTH: Call<(), api::NodeHealth> =
+    Call::new(Get, path::HEALTH).ability("report its disk space, clock and links");
+pub const DIAGNOSIS: Call<(), Diagnosis> = Call::new(Get, path::DIAGNOSIS).server_timeout_s(30);
 pub const PEER_FACTS: Call<PeerQuestion, PeerAnswer> = Call::new(Post, path::PEER_FACTS);
-pub const REPAIR_NODE: Call<RepairNode, Repaired> = Call::new(Post, path::CLUSTER_REPAIR).within(310).patient();
+pub const REPAIR_NODE: Call<RepairNode, Repaired> =
+    Call::new(Post, path::CLUSTER_REPAIR).server_timeout_s(310).tolerate_stalls();
 pub const STORAGE: Call<(), NodeStorage> =
-    Call::new(Get, path::STORAGE).within(WITH_SYSTEMD_S).patient().to("manage storage");
+    Call::new(Get, path::STORAGE).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls().ability("manage storage");
 pub const STORAGE_TARGETS: Call<(), Vec<String>> =
-    Call::new(Get, path::STORAGE_TARGETS).within(40).to("manage storage");
+    Call::new(Get, path::STORAGE_TARGETS).server_timeout_s(40).ability("manage storage");
 pub const INSPECT_STORAGE: Call<Inspect, Inspection> =
-    Call::new(Post, path::STORAGE_INSPECTION).within(120).patient().to("manage storage");
+    Call::new(Post, path::STORAGE_INSPECTION).server_timeout_s(120).tolerate_stalls().ability("manage storage");
 pub const STORAGE_STEP: Call<StepRequest, StepDone> =
-    Call::new(Post, path::STORAGE_STEP).within(120).patient().to("manage storage");
+    Call::new(Post, path::STORAGE_STEP).server_timeout_s(120).tolerate_stalls().ability("manage storage");
 pub const INSPECT_SERVER: Call<InspectServer, ServerFacts> =
-    Call::new(Post, path::SERVER_INSPECTION).within(40).to("check or prepare servers");
+    Call::new(Post, path::SERVER_INSPECTION).server_timeout_s(40).ability("check or prepare servers");
 pub const SERVER_STEP: Call<ServerStep, StepDone> =
-    Call::new(Post, path::SERVER_STEP).within(3600).patient().to("check or prepare servers");
+    Call::new(Post, path::SERVER_STEP).server_timeout_s(3600).tolerate_stalls().ability("check or prepare servers");
 pub const INSPECT_FOLDER: Call<FolderQuery, FolderFacts> =
-    Call::new(Post, path::FOLDER_INSPECTION).within(280).patient().to("replicate folders");
+    Call::new(Post, path::FOLDER_INSPECTION).server_timeout_s(280).tolerate_stalls().ability("replicate folders");
 pub const FOLDER_DATA: Call<FolderQuery, FolderData> =
-    Call::new(Post, path::FOLDER_DATA).within(120).patient().to("replicate folders");
+    Call::new(Post, path::FOLDER_DATA).server_timeout_s(120).tolerate_stalls().ability("replicate folders");
 pub const FOLDER_STEP: Call<FolderStep, StepDone> =
-    Call::new(Post, path::FOLDER_STEP).within(COPY_S).patient().to("replicate folders");
+    Call::new(Post, path::FOLDER_STEP).server_timeout_s(COPY_S).tolerate_stalls().ability("replicate folders");
 pub const READ_PROJECT: Call<ProjectQuery, ProjectFacts> =
-    Call::new(Post, path::PROJECT).within(280).patient().to("run Compose applications");
+    Call::new(Post, path::PROJECT).server_timeout_s(280).tolerate_stalls().ability("run Compose applications");
 pub const INSPECT_APPLICATION: Call<HostNeeds, HostFacts> =
-    Call::new(Post, path::APPLICATION_INSPECTION).within(120).to("run Compose applications");
-pub const APPLICATION_STEP: Call<ApplicationStep, ApplicationDone> =
-    Call::new(Post, path::APPLICATION_STEP).within(COPY_S).patient().to("run Compose applications");
-pub const PEER_IMAGES: Call<ImagesQuestion, ()> = Call::new(Post, path::PEER_IMAGES).within(60);
-pub const CONTAINERS: Call<(), Vec<ContainerStatus>> = Call::new(Get, path::CONTAINERS).to("run Compose applications");
+    Call::new(Post, path::APPLICATION_INSPECTION).server_timeout_s(120).ability("run Compose applications");
+pub const APPLICATION_STEP: Call<ApplicationStep, ApplicationDone> = Call::new(Post, path::APPLICATION_STEP)
+    .server_timeout_s(COPY_S)
+    .tolerate_stalls()
+    .ability("run Compose applications");
+pub const PEER_IMAGES: Call<ImagesQuestion, ()> = Call::new(Post, path::PEER_IMAGES).server_timeout_s(60);
+pub const CONTAINERS: Call<(), Vec<ContainerStatus>> =
+    Call::new(Get, path::CONTAINERS).ability("run Compose applications");
 pub const INSPECT_COPY: Call<CopyQuery, CopyFacts> =
-    Call::new(Post, path::COPY_INSPECTION).within(40).to("replicate databases");
+    Call::new(Post, path::COPY_INSPECTION).server_timeout_s(40).ability("replicate databases");
 pub const SET_COPY_ASIDE: Call<CopyQuery, StepDone> =
-    Call::new(Post, path::COPY_SET_ASIDE).within(600).patient().to("replicate databases");
+    Call::new(Post, path::COPY_SET_ASIDE).server_timeout_s(600).tolerate_stalls().ability("replicate databases");
 pub const INSPECT_REPOSITORY: Call<RepositoryQuery, RepositoryFacts> =
-    Call::new(Post, path::BACKUP_INSPECTION).within(120).to("back up databases");
+    Call::new(Post, path::BACKUP_INSPECTION).server_timeout_s(120).ability("back up databases");
 pub const BACKUP_WORK: Call<Work, WorkState> =
-    Call::new(Post, path::BACKUP_WORK).within(120).patient().to("back up databases");
-pub const BALANCER: Call<(), KernelTable> = Call::new(Get, path::BALANCER).to("report or test load balancers");
+    Call::new(Post, path::BACKUP_WORK).server_timeout_s(120).tolerate_stalls().ability("back up databases");
+pub const BALANCER: Call<(), KernelTable> = Call::new(Get, path::BALANCER).ability("report or test load balancers");
 pub const TEST_BALANCER: Call<api::TestBalancer, Vec<TestedServer>> =
-    Call::new(Post, path::BALANCER_TEST).within(70).to("report or test load balancers");
+    Call::new(Post, path::BALANCER_TEST).server_timeout_s(70).ability("report or test load balancers");
 pub const BALANCER_NETWORK: Call<(), NodeNetwork> =
-    Call::new(Get, path::BALANCER_NETWORK).to("report or test load balancers");
-pub const HEARTBEAT_FILES: Call<(), HeartbeatFiles> = Call::new(Get, path::HEARTBEAT).to("read the files of Heartbeat");
-pub const PACEMAKER_FILES: Call<(), PacemakerFiles> = Call::new(Get, path::PACEMAKER).to("read the files of Pacemaker");
+    Call::new(Get, path::BALANCER_NETWORK).ability("report or test load balancers");
+pub const HEARTBEAT_FILES: Call<(), HeartbeatFiles> =
+    Call::new(Get, path::HEARTBEAT).ability("read the files of Heartbeat");
+pub const PACEMAKER_FILES: Call<(), PacemakerFiles> =
+    Call::new(Get, path::PACEMAKER).ability("read the files of Pacemaker");
 pub const PACEMAKER_FORECAST: Call<(), PacemakerForecast> =
-    Call::new(Get, path::PACEMAKER_FORECAST).within(280).patient();
+    Call::new(Get, path::PACEMAKER_FORECAST).server_timeout_s(280).tolerate_stalls();
 pub const TAKE_OVER_RECORD: Call<(), TakeOverRecord> = Call::new(Get, path::TAKE_OVER);
 pub const INSPECT_TAKE_OVER: Call<api::CheckConf, TakeOverFacts> =
-    Call::new(Post, path::TAKE_OVER_INSPECTION).within(280).patient();
+    Call::new(Post, path::TAKE_OVER_INSPECTION).server_timeout_s(280).tolerate_stalls();
 pub const ADOPTION_FORECAST: Call<Adoption, AdoptionForecast> =
-    Call::new(Post, path::TAKE_OVER_FORECAST).within(280).patient();
-pub const TAKE_OVER_STEP: Call<TakeOverStep, StepDone> = Call::new(Post, path::TAKE_OVER_STEP).within(280).patient();
+    Call::new(Post, path::TAKE_OVER_FORECAST).server_timeout_s(280).tolerate_stalls();
+pub const TAKE_OVER_STEP: Call<TakeOverStep, StepDone> =
+    Call::new(Post, path::TAKE_OVER_STEP).server_timeout_s(280).tolerate_stalls();
 pub const STATUS: Call<(), ClusterStatus> = Call::new(Get, path::STATUS);
-pub const STATUS_STREAM: Call<(), StreamItem> = Call::new(Get, path::STATUS_STREAM).within(15);
+pub const STATUS_STREAM: Call<(), StreamItem> = Call::new(Get, path::STATUS_STREAM).server_timeout_s(15);
 pub const REQUEST: Call<status::Request, Answer> = Call::new(Post, path::REQUESTS);
 /// No body while the request is in progress: see `Call::optional`.
-pub const OUTCOME: Call<(), Outcome> = Call::new(Get, path::REQUEST).within(25);
+pub const OUTCOME: Call<(), Outcome> = Call::new(Get, path::REQUEST).server_timeout_s(25);
 pub const CONF: Call<(), api::ConfDocument> = Call::new(Get, path::CONF);
-pub const PUT_CONF: Call<api::PutConf, api::ConfAccepted> = Call::new(Put, path::CONF).within(310).patient();
-pub const CHECK_CONF: Call<api::CheckConf, api::Checked> = Call::new(Post, path::CONF_CHECK).within(20);
-pub const PREVIEW_CONF: Call<api::CheckConf, api::ConfPreview> = Call::new(Post, path::CONF_PREVIEW).within(20);
+pub const PUT_CONF: Call<api::PutConf, api::ConfAccepted> =
+    Call::new(Put, path::CONF).server_timeout_s(310).tolerate_stalls();
+pub const CHECK_CONF: Call<api::CheckConf, api::Checked> = Call::new(Post, path::CONF_CHECK).server_timeout_s(20);
+pub const PREVIEW_CONF: Call<api::CheckConf, api::ConfPreview> =
+    Call::new(Post, path::CONF_PREVIEW).server_timeout_s(20);
 pub const WHY: Call<(), Explanation> = Call::new(Get, path::WHY);
 pub const NODE_WHY: Call<(), Vec<Explanation>> = Call::new(Get, path::NODE_WHY);
 pub const PREDICT: Call<Assumption, Prediction> = Call::new(Post, path::PREDICT);
 pub const SURVIVAL: Call<SurvivalQuery, Survival> =
-    Call::new(Post, path::SURVIVAL).within(20).to("search for weak points");
+    Call::new(Post, path::SURVIVAL).server_timeout_s(20).ability("search for weak points");
 pub const ACCEPT_RISK: Call<shared::risks::AcceptedRisk, ()> = Call::new(Post, path::RISKS);
 pub const FAIL_SERVICE: Call<api::FailService, Answer> = Call::new(Post, path::FAIL_SERVICE);
 /// It disables up to four units, and systemd reloads its files for each.
-pub const FORGET_CLUSTER: Call<(), ()> = Call::new(Delete, path::CLUSTER).within(4 * WITH_SYSTEMD_S).patient();
-pub const FENCE_KEY: Call<(), api::FenceKey> = Call::new(Get, path::FENCE_KEY).to("store the fence_xvm key");
-pub const PUT_FENCE_KEY: Call<api::FenceKey, ()> = Call::new(Put, path::FENCE_KEY).to("store the fence_xvm key");
+pub const FORGET_CLUSTER: Call<(), ()> =
+    Call::new(Delete, path::CLUSTER).server_timeout_s(4 * WITH_SYSTEMD_S).tolerate_stalls();
+pub const FENCE_KEY: Call<(), api::FenceKey> = Call::new(Get, path::FENCE_KEY).ability("store the fence_xvm key");
+pub const PUT_FENCE_KEY: Call<api::FenceKey, ()> = Call::new(Put, path::FENCE_KEY).ability("store the fence_xvm key");
 pub const MAKE_FENCE_KEY: Call<api::MakeFenceKey, api::FenceKey> =
-    Call::new(Post, path::FENCE_KEY).to("store the fence_xvm key");
-pub const WITNESS_CERTIFICATE: Call<(), WitnessCertificate> = Call::new(Get, path::WITNESS).to("use a witness");
+    Call::new(Post, path::FENCE_KEY).ability("store the fence_xvm key");
+pub const WITNESS_CERTIFICATE: Call<(), WitnessCertificate> = Call::new(Get, path::WITNESS).ability("use a witness");
 pub const PUT_WITNESS_CERTIFICATE: Call<WitnessCertificate, ()> =
-    Call::new(Put, path::WITNESS).within(120).patient().to("use a witness");
-pub const DELETE_WITNESS_CERTIFICATE: Call<(), ()> = Call::new(Delete, path::WITNESS).patient().to("use a witness");
+    Call::new(Put, path::WITNESS).server_timeout_s(120).tolerate_stalls().ability("use a witness");
+pub const DELETE_WITNESS_CERTIFICATE: Call<(), ()> =
+    Call::new(Delete, path::WITNESS).tolerate_stalls().ability("use a witness");
 pub const PROBE_WITNESS: Call<ProbeWitness, WitnessProbe> =
-    Call::new(Post, path::WITNESS_PROBE).within(20).patient().to("use a witness");
+    Call::new(Post, path::WITNESS_PROBE).server_timeout_s(20).tolerate_stalls().ability("use a witness");
 pub const WITNESS_VOTE: Call<(), WitnessVote> =
-    Call::new(Get, path::WITNESS_VOTE).within(WITH_SYSTEMD_S).patient().to("use a witness");
-pub const SECRET_NAMES: Call<(), api::SecretNames> = Call::new(Get, path::SECRETS).to("store passwords");
-pub const SECRET: Call<(), api::Secret> = Call::new(Get, path::SECRET).to("store passwords");
-pub const PUT_SECRET: Call<api::Secret, ()> = Call::new(Put, path::SECRET).to("store passwords");
-pub const DELETE_SECRET: Call<(), ()> = Call::new(Delete, path::SECRET).to("store passwords");
+    Call::new(Get, path::WITNESS_VOTE).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls().ability("use a witness");
+pub const SECRET_NAMES: Call<(), api::SecretNames> = Call::new(Get, path::SECRETS).ability("store passwords");
+pub const SECRET: Call<(), api::Secret> = Call::new(Get, path::SECRET).ability("store passwords");
+pub const PUT_SECRET: Call<api::Secret, ()> = Call::new(Put, path::SECRET).ability("store passwords");
+pub const DELETE_SECRET: Call<(), ()> = Call::new(Delete, path::SECRET).ability("store passwords");
 pub const COROSYNC_TIMES: Call<(), api::RunningTimes> =
-    Call::new(Get, path::COROSYNC_TIMES).to("prepare for work on the network");
+    Call::new(Get, path::COROSYNC_TIMES).ability("prepare for work on the network");
 pub const COROSYNC_KEY: Call<(), api::CorosyncKey> = Call::new(Get, path::COROSYNC_KEY);
 pub const PUT_COROSYNC_KEY: Call<api::CorosyncKey, ()> =
-    Call::new(Put, path::COROSYNC_KEY).within(WITH_SYSTEMD_S).patient();
+    Call::new(Put, path::COROSYNC_KEY).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls();
 pub const MAKE_COROSYNC_KEY: Call<(), api::CorosyncKey> =
-    Call::new(Post, path::COROSYNC_KEY).within(WITH_SYSTEMD_S).patient();
-pub const START_CLUSTER: Call<api::StartCluster, ()> = Call::new(Post, path::CLUSTER_START).patient();
-pub const STOP_CLUSTER: Call<api::StopCluster, ()> = Call::new(Post, path::CLUSTER_STOP).patient();
-pub const REBOOT: Call<(), ()> = Call::new(Post, path::REBOOT).patient();
-pub const PACKAGES: Call<(), NodePackages> = Call::new(Get, path::PACKAGE_UPDATE).to("update packages");
+    Call::new(Post, path::COROSYNC_KEY).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls();
+pub const START_CLUSTER: Call<api::StartCluster, ()> = Call::new(Post, path::CLUSTER_START).tolerate_stalls();
+pub const STOP_CLUSTER: Call<api::StopCluster, ()> = Call::new(Post, path::CLUSTER_STOP).tolerate_stalls();
+pub const REBOOT: Call<(), ()> = Call::new(Post, path::REBOOT).tolerate_stalls();
+pub const PACKAGES: Call<(), NodePackages> = Call::new(Get, path::PACKAGE_UPDATE).ability("update packages");
 pub const UPDATE_PACKAGES: Call<UpdatePackages, ()> =
-    Call::new(Post, path::PACKAGE_UPDATE).patient().to("update packages");
-pub const TEST_FENCE: Call<api::FenceTest, api::FenceTested> = Call::new(Post, path::FENCE_TEST).within(70);
+    Call::new(Post, path::PACKAGE_UPDATE).tolerate_stalls().ability("update packages");
+pub const TEST_FENCE: Call<api::FenceTest, api::FenceTested> = Call::new(Post, path::FENCE_TEST).server_timeout_s(70);
 pub const FENCE_HARDWARE: Call<(), api::FenceHardware> =
-    Call::new(Get, path::FENCE_HARDWARE).within(30).to("report its management board");
-pub const FENCE_GUESTS: Call<GuestQuery, GuestList> = Call::new(Post, path::FENCE_GUESTS).within(70).to("list guests");
+    Call::new(Get, path::FENCE_HARDWARE).server_timeout_s(30).ability("report its management board");
+pub const FENCE_GUESTS: Call<GuestQuery, GuestList> =
+    Call::new(Post, path::FENCE_GUESTS).server_timeout_s(70).ability("list guests");
 pub const TEST_WATCHDOG: Call<api::WatchdogTest, api::FenceTested> =
-    Call::new(Post, path::WATCHDOG_TEST).within(1800).patient().to("test a watchdog");
-pub const RESOURCE_AGENTS: Call<(), Vec<api::AgentSummary>> = Call::new(Get, path::RESOURCE_AGENTS).within(25);
-pub const FENCE_AGENTS: Call<(), Vec<api::AgentSummary>> = Call::new(Get, path::FENCE_AGENTS).within(25);
+    Call::new(Post, path::WATCHDOG_TEST).server_timeout_s(1800).tolerate_stalls().ability("test a watchdog");
+pub const RESOURCE_AGENTS: Call<(), Vec<api::AgentSummary>> =
+    Call::new(Get, path::RESOURCE_AGENTS).server_timeout_s(25);
+pub const FENCE_AGENTS: Call<(), Vec<api::AgentSummary>> = Call::new(Get, path::FENCE_AGENTS).server_timeout_s(25);
 pub const RESOURCE_AGENT_METADATA: Call<(), api::AgentMetadata> =
-    Call::new(Get, path::RESOURCE_AGENT_METADATA).within(25);
-pub const FENCE_AGENT_METADATA: Call<(), api::AgentMetadata> = Call::new(Get, path::FENCE_AGENT_METADATA).within(25);
-pub const RESOURCE_AGENT_SCHEMA: Call<(), AgentSchema> = Call::new(Get, path::RESOURCE_AGENT_SCHEMA).within(25);
-pub const FENCE_AGENT_SCHEMA: Call<(), AgentSchema> = Call::new(Get, path::FENCE_AGENT_SCHEMA).within(25);
+    Call::new(Get, path::RESOURCE_AGENT_METADATA).server_timeout_s(25);
+pub const FENCE_AGENT_METADATA: Call<(), api::AgentMetadata> =
+    Call::new(Get, path::FENCE_AGENT_METADATA).server_timeout_s(25);
+pub const RESOURCE_AGENT_SCHEMA: Call<(), AgentSchema> =
+    Call::new(Get, path::RESOURCE_AGENT_SCHEMA).server_timeout_s(25);
+pub const FENCE_AGENT_SCHEMA: Call<(), AgentSchema> = Call::new(Get, path::FENCE_AGENT_SCHEMA).server_timeout_s(25);
 pub const VALIDATE_AGENT: Call<api::ValidateAgent, api::Validated> =
-    Call::new(Post, path::RESOURCE_AGENT_VALIDATE).within(40);
+    Call::new(Post, path::RESOURCE_AGENT_VALIDATE).server_timeout_s(40);
 pub const LOG: Call<(), Vec<api::LogLine>> = Call::new(Get, path::LOG);
 pub const LOGS: Call<LogQuery, NodeLog> =
-    Call::new(Post, path::LOGS).within(10).answers_up_to(PART_MAX_BYTES).to("read its journal");
-pub const USAGE: Call<(), NodeUsage> = Call::new(Get, path::USAGE).to("report its usage");
-pub const BUNDLE: Call<Period, BundlePart> =
-    Call::new(Post, path::BUNDLE).within(40).patient().answers_up_to(PART_MAX_BYTES).to("create a support bundle");
-pub const PEER_BUNDLE: Call<PeerBundleQuestion, PeerBundleAnswer> = Call::new(Post, path::PEER_BUNDLE).within(40);
+    Call::new(Post, path::LOGS).server_timeout_s(10).answers_up_to(PART_MAX_BYTES).ability("read its journal");
+pub const USAGE: Call<(), NodeUsage> = Call::new(Get, path::USAGE).ability("report its usage");
+pub const BUNDLE: Call<Period, BundlePart> = Call::new(Post, path::BUNDLE)
+    .server_timeout_s(40)
+    .tolerate_stalls()
+    .answers_up_to(PART_MAX_BYTES)
+    .ability("create a support bundle");
+pub const PEER_BUNDLE: Call<PeerBundleQuestion, PeerBundleAnswer> =
+    Call::new(Post, path::PEER_BUNDLE).server_timeout_s(40);
 pub const METRICS: Call<(), ()> = Call::new(Get, path::METRICS);
 pub const OPENAPI: Call<(), ()> = Call::new(Get, path::OPENAPI);
 /// Returns the leases that the sender must wait for.

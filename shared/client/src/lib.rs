@@ -150,7 +150,7 @@ impl Ricci {
         // A connection of its own survives short stalls of the node. Closing a connection cancels its requests, which
         // would interrupt a mkfs or the stop of corosync.
         let Pool { client, tls, timeouts } = &self.pool;
-        let client = if spec.is_patient { &build(tls, *timeouts, PATIENT_PING_TIMEOUT)? } else { client };
+        let client = if spec.tolerates_stalls { &build(tls, *timeouts, PATIENT_PING_TIMEOUT)? } else { client };
         let request = client.request(method, url);
         Ok(match body {
             Some(body) => request.header(CONTENT_TYPE, "application/json").body(body.clone()),

@@ -247,7 +247,7 @@ async fn await_member(ctx: &Context<'_>) -> Result<Text> {
             return Ok("member of the cluster".into());
         }
         // The start is accepted immediately; a failure appears in the node's report.
-        let operation = ctx.call(calls::NODE.briefly(), &()).await.ok().and_then(|report| report.operation);
+        let operation = ctx.call(calls::NODE.short_timeout(), &()).await.ok().and_then(|report| report.operation);
         let ours = operation.filter(|it| it.kind == HostOperationKind::Start && it.since_ms >= ctx.task.started().0);
         if let Some(failure) = ours.and_then(|operation| operation.failure) {
             let text = sentence!("the cluster software failed to start on {name}: {failure}", name, failure);

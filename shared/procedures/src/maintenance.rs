@@ -195,7 +195,7 @@ impl Turn<'_> {
         let old = self.request_reboot().await?;
         let deadline = ctx.cluster.deadline(BOOT_WAIT);
         while !deadline.has_passed(ctx.cluster) {
-            if let Ok(report) = ctx.call(calls::NODE.briefly(), &()).await {
+            if let Ok(report) = ctx.call(calls::NODE.short_timeout(), &()).await {
                 if report.boot_id != old {
                     return Ok("the node has rebooted".into());
                 }

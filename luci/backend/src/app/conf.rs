@@ -359,7 +359,7 @@ impl App {
 async fn put_conf(ricci: &Ricci, put: &PutConf, wait: Option<Duration>) -> Result<ConfAccepted, RicciError> {
     let Some(wait) = wait else { return ricci.call(calls::PUT_CONF, put).await };
     let saving = |_| Err(RicciError::Saving { node: ricci.node().clone() });
-    tokio::time::timeout(wait, ricci.call(calls::PUT_CONF.impatient(), put)).await.unwrap_or_else(saving)
+    tokio::time::timeout(wait, ricci.call(calls::PUT_CONF.fail_on_stall(), put)).await.unwrap_or_else(saving)
 }
 
 fn has_code(error: &RicciError, code: ProblemCode) -> bool {

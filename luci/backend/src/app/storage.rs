@@ -51,7 +51,8 @@ impl App {
     }
 
     pub(super) async fn storage_of(&self, node: Node) -> NodeFacts {
-        let storage = async { self.clients.paired(&node)?.call(calls::STORAGE.waiting(LISTING_S), &()).await }.await;
+        let storage =
+            async { self.clients.paired(&node)?.call(calls::STORAGE.client_timeout_s(LISTING_S), &()).await }.await;
         NodeFacts { storage: storage.map_err(|error: RicciError| error.to_string()), name: node.name }
     }
 

@@ -70,7 +70,7 @@ async fn ask_all(watcher: &Watcher, asking: &mut HashSet<NodeRow>, calls: &mut J
         let ricci = watcher.clients.paired(&node);
         calls.spawn(async move {
             let report = match ricci {
-                Ok(ricci) => ricci.call(calls::NODE.briefly(), &()).await,
+                Ok(ricci) => ricci.call(calls::NODE.short_timeout(), &()).await,
                 Err(error) => Err(error),
             };
             (node, report)

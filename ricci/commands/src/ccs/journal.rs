@@ -293,7 +293,7 @@ impl Task for Journal<'_> {
             let (state, reporter) = (self.state_of(word), self.nodes.reporter_first().into_iter().next());
             let (RequestState::Accepted, Some(node)) = (&state, reporter) else { return Ok(state) };
             // ricci responds only when the request has ended.
-            let call = calls::OUTCOME.of(self.request_id(word).as_str()).optional().waiting(2);
+            let call = calls::OUTCOME.of(self.request_id(word).as_str()).optional().client_timeout_s(2);
             let Ok(Some(outcome)) = (self.nodes as &dyn Cluster).call(&node, call, &()).await else { return Ok(state) };
             let text = if outcome.text.is_empty() { outcome.code.text().into() } else { outcome.text.into() };
             let state =

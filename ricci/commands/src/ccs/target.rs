@@ -289,7 +289,7 @@ impl Target {
                 Reply::Prediction { prediction } => *prediction,
                 _ => return Err(unexpected()),
             },
-            Self::Host(remote) => match remote.call(calls::PREDICT.waiting(60), &assumption) {
+            Self::Host(remote) => match remote.call(calls::PREDICT.client_timeout_s(60), &assumption) {
                 Err(error) if error.code() == Some(ProblemCode::ClusterNotRunning) => return Ok(()),
                 result => result.map_err(|error| remote.fault(&error))?,
             },

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::latecomers::Latecomers;
 use super::agents::{AGENT_STATE, RunSpec, essentials};
-use super::{netlink, vacancy};
+use super::{address_probe, netlink};
 use node::process::{self, How, Program};
 
 /// Time for responses that the server has started. New connections wait meanwhile.
@@ -48,7 +48,7 @@ const PARAMETERS: [&str; 3] = ["ip", "cidr_netmask", "nic"];
 
 fn address_of(spec: &RunSpec) -> Option<Ipv4Addr> {
     let is_plain = spec.parameters.keys().all(|name| PARAMETERS.contains(&name.as_str()));
-    match vacancy::address_of(spec).filter(|_| is_plain)? {
+    match address_probe::address_of(spec).filter(|_| is_plain)? {
         IpAddr::V4(address) => Some(address),
         IpAddr::V6(_) => None,
     }
@@ -94,7 +94,7 @@ fn announcements() -> MutexGuard<'static, BTreeMap<Ipv4Addr, Announcement>> {
 /// Ends this daemon's announcements of an address that leaves the node. The agent cannot do that on Enterprise Linux:
 /// its `send_arp` writes no PID file, ignores the interval, and runs for 5 s.
 pub(super) async fn end_announcements(spec: &RunSpec) {
-    if let Some(IpAddr::V4(address)) = vacancy::address_of(spec) {
+    if let Some(IpAddr::V4(address)) = address_probe::address_of(spec) {
         end_announcement(address).await;
     }
 }

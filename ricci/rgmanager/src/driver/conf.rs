@@ -15,7 +15,7 @@ use super::connection::count_votes;
 use super::{Beside, Driver};
 use crate::disk::Done;
 use crate::waiting::Accepted;
-use crate::{qdevice, reload, systemd, vacancy};
+use crate::{address_probe, qdevice, reload, systemd};
 
 /// The active configuration; empty before the engine has booted.
 #[derive(Default)]
@@ -187,7 +187,7 @@ impl Driver {
             let present = present.as_ref().map(|conf| conf.text.as_str());
             let taken = async {
                 match &places.ping {
-                    Some(ping) => vacancy::taken_addresses(ping, &text, present).await,
+                    Some(ping) => address_probe::taken_addresses(ping, &text, present).await,
                     None => Vec::new(),
                 }
             };

@@ -226,7 +226,7 @@ pub(super) async fn fence(ctx: &Context<'_>, word: &str) -> Result<Text> {
 
 /// The node's boot ID, and whether it will join the cluster by itself.
 async fn boot_seen(ctx: &Context<'_>, name: &NodeName) -> Option<(String, bool)> {
-    if let Ok(report) = ctx.call(calls::NODE.briefly(), &()).await {
+    if let Ok(report) = ctx.call(calls::NODE.short_timeout(), &()).await {
         return Some((report.boot_id.to_string(), report.rgmanager.running || report.rgmanager.enabled_at_boot));
     }
     let view = ctx.cluster.view().await;

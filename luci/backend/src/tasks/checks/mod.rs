@@ -137,7 +137,7 @@ async fn collect(app: &App, cluster: &Cluster, devices: &mut Devices) -> Result<
 
 /// Queries a node's report.
 async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
-    let report = async { app.clients.paired(node)?.call(calls::NODE.briefly(), &()).await };
+    let report = async { app.clients.paired(node)?.call(calls::NODE.short_timeout(), &()).await };
     // This opens the connection, so the next response time excludes connection setup.
     let report = report.await.map_err(|error: RicciError| error.to_string());
     let health = async {
