@@ -19,6 +19,9 @@ pub const SOCKET_PATH: &str = "/run/cluster/rgmanager.sk";
 /// Timeout for all members to check and save a new configuration. Slow agents and disks delay it.
 pub const STORE_LIMIT: Duration = Duration::from_secs(300);
 
+/// Timeout for `Ask::CheckConf`, which runs agents.
+pub const CHECK_LIMIT: Duration = Duration::from_secs(60);
+
 /// Timeout for `Ask::VerifyOff`: a query of slow devices, and a failure that corosync has not noticed yet.
 pub const VERIFY_LIMIT: Duration = Duration::from_secs(90);
 
@@ -48,6 +51,8 @@ pub enum Ask {
         #[serde(default)]
         despite_agents: bool,
     },
+    /// The checks that `PutConf` makes on this member, without a change → `Reply::Findings`.
+    CheckConf { text: String },
     /// Explain the state of a service → `Reply::Explanation`, or `Reply::Error` if the service does not exist.
     Explain { service: ServiceName },
     /// Explain all services for this node only → `Reply::Explanations`.
@@ -107,6 +112,9 @@ pub enum Reply {
     },
     PutConf {
         result: PutConf,
+    },
+    Findings {
+        findings: Vec<crate::conf::Finding>,
     },
     Explanation {
         explanation: Box<Explanation>,

@@ -67,6 +67,10 @@ pub enum Question {
         despite_agents: bool,
         reply: oneshot::Sender<PutConf>,
     },
+    CheckConf {
+        text: String,
+        reply: oneshot::Sender<Vec<shared::conf::Finding>>,
+    },
     Explain {
         service: ServiceName,
         reply: oneshot::Sender<Option<Explanation>>,
@@ -305,6 +309,13 @@ impl House {
                 };
                 Ok(or_ended(result.map(|result| Reply::PutConf { result })))
             }
+            Ask::CheckConf { text } => {
+                let findings = tokio::select! {
+                    findings = self.ask(client, late, |reply| Question::CheckConf { text, reply }) => findings?,
+                    () = self.driver_is_stuck() => None,
+                };
+                Ok(or_ended(findings.map(|findings| Reply::Findings { findings })))
+            }
             Ask::Explain { service } => {
                 let asked = service.clone();
                 let explained = self.ask(client, soon, |reply| Question::Explain { service, reply }).await?;
@@ -485,6 +496,7 @@ fn needs_root(ask: &Ask) -> bool {
         | Ask::Attributes
         | Ask::SetAttribute { .. }
         | Ask::PutConf { .. }
+        | Ask::CheckConf { .. }
         | Ask::FenceNode { .. }
         | Ask::VerifyOff { .. }
         | Ask::Leave => true,

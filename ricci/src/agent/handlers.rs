@@ -302,6 +302,17 @@ pub(super) async fn check_conf(State(app): Shared, JsonBody(check): JsonBody<Che
     Ok(Json(Checked { findings }))
 }
 
+pub(super) async fn try_conf(State(app): Shared, JsonBody(check): JsonBody<CheckConf>) -> Answered<Checked> {
+    conf::check_length(&check.text)?;
+    match app.rgmanager.ask(&Ask::CheckConf { text: check.text }, shared::socket::CHECK_LIMIT).await {
+        Ok(Reply::Findings { findings }) => Ok(Json(Checked { findings })),
+        Ok(other) => Err(unexpected(&other).into()),
+        // An earlier rgmanager does not know the request.
+        Err(SocketError::Told(text)) => Err(ApiError::new(ProblemCode::NotFound, text)),
+        Err(error) => Err(error.into()),
+    }
+}
+
 pub(super) async fn preview_conf(State(app): Shared, JsonBody(check): JsonBody<CheckConf>) -> Answered<ConfPreview> {
     conf::check_length(&check.text)?;
     let Json(present) = conf(State(app)).await?;

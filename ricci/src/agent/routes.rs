@@ -207,6 +207,7 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::CONF, "cluster.conf.", handlers::conf),
         route(calls::PUT_CONF, "A new cluster.conf.", handlers::put_conf).up_to(CONF).status(202),
         route(calls::CHECK_CONF, "Check a cluster.conf.", handlers::check_conf).up_to(CONF),
+        route(calls::TRY_CONF, "Ask agents and the network about a change.", handlers::try_conf).up_to(CONF),
         route(calls::PREVIEW_CONF, "Predict how a cluster.conf would affect services.", handlers::preview_conf)
             .up_to(CONF),
         route(calls::WHY, "Why a service is in its state, with every check.", handlers::explain),

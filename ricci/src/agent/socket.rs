@@ -147,6 +147,7 @@ pub(super) fn unexpected(reply: &Reply) -> SocketError {
         Reply::Outcome { .. } => "outcome",
         Reply::Conf { .. } => "conf",
         Reply::PutConf { .. } => "put-conf",
+        Reply::Findings { .. } => "findings",
         Reply::Explanation { .. } => "explanation",
         Reply::Explanations { .. } => "explanations",
         Reply::Prediction { .. } => "prediction",

@@ -204,6 +204,7 @@ async fn the_openapi_document_has_every_path() {
         path::REQUEST,
         path::CONF,
         path::CONF_CHECK,
+        path::CONF_TRY,
         path::CONF_PREVIEW,
         path::WHY,
         path::NODE_WHY,

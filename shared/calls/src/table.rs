@@ -117,6 +117,7 @@ pub const CONF: Call<(), api::ConfDocument> = Call::new(Get, path::CONF);
 pub const PUT_CONF: Call<api::PutConf, api::ConfAccepted> =
     Call::new(Put, path::CONF).server_timeout_s(310).tolerate_stalls();
 pub const CHECK_CONF: Call<api::CheckConf, api::Checked> = Call::new(Post, path::CONF_CHECK).server_timeout_s(20);
+pub const TRY_CONF: Call<api::CheckConf, api::Checked> = Call::new(Post, path::CONF_TRY).server_timeout_s(70);
 pub const PREVIEW_CONF: Call<api::CheckConf, api::ConfPreview> =
     Call::new(Post, path::CONF_PREVIEW).server_timeout_s(20);
 pub const WHY: Call<(), Explanation> = Call::new(Get, path::WHY);

@@ -89,6 +89,7 @@ impl Driver {
             Question::PutConf { text, origin, despite_agents, reply } => {
                 self.validate(text, origin, despite_agents, reply);
             }
+            Question::CheckConf { text, reply } => self.check(text, reply),
             Question::Explain { service, reply } => {
                 drop(reply.send(self.engine.explain(self.clock.now(), &service)));
             }

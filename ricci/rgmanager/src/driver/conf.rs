@@ -173,17 +173,10 @@ impl Driver {
         }
     }
 
-    /// Has the agents validate a new configuration before it is sent to the other members.
-    pub(super) fn validate(
-        &mut self,
-        text: String,
-        origin: String,
-        despite_agents: bool,
-        reply: oneshot::Sender<PutConf>,
-    ) {
-        let (done, present) = (self.beside.clone(), self.conf.text.clone());
-        let (places, ring_seq) = (self.options.places.clone(), self.connection.ring_seq());
-        self.tasks.spawn(async move {
+    /// What the agents and the network say about a new configuration.
+    fn ask_outside(&self, text: String) -> impl Future<Output = Vec<Finding>> + use<> {
+        let (present, places) = (self.conf.text.clone(), self.options.places.clone());
+        async move {
             let present = present.as_ref().map(|conf| conf.text.as_str());
             let taken = async {
                 match &places.ping {
@@ -192,8 +185,38 @@ impl Driver {
                 }
             };
             let validated = crate::validation::validate(&places.ocf_root, &places.secrets, &text, present);
-            let (mut findings, taken) = tokio::join!(validated, taken);
-            findings.extend(taken);
+            let (findings, taken) = tokio::join!(validated, taken);
+            [findings, taken].concat()
+        }
+    }
+
+    fn refused_while_running(&self, text: &str) -> Vec<Finding> {
+        let Some(present) = &self.conf.text else { return Vec::new() };
+        let services = self.engine.replicated().map(|state| &state.services);
+        let is_held = |name: &ServiceName| {
+            services.and_then(|services| services.get(name)).is_some_and(|record| record.owner.is_some())
+        };
+        let links = shared::conf::links::changes_refused(&present.text, text);
+        links.into_iter().chain(shared::conf::handover::refused(&present.text, text, is_held)).collect()
+    }
+
+    /// The findings of `validate`, without a change.
+    pub(super) fn check(&mut self, text: String, reply: oneshot::Sender<Vec<Finding>>) {
+        let (refused, asked) = (self.refused_while_running(&text), self.ask_outside(text));
+        self.tasks.spawn(async move { drop(reply.send([asked.await, refused].concat())) });
+    }
+
+    /// Has the agents validate a new configuration before it is sent to the other members.
+    pub(super) fn validate(
+        &mut self,
+        text: String,
+        origin: String,
+        despite_agents: bool,
+        reply: oneshot::Sender<PutConf>,
+    ) {
+        let (done, ring_seq, asked) = (self.beside.clone(), self.connection.ring_seq(), self.ask_outside(text.clone()));
+        self.tasks.spawn(async move {
+            let findings = asked.await;
             // The engine refuses a change that costs quorum, and a quorum device can lose its vote without an event.
             if let Some(ring_seq) = ring_seq {
                 count_votes(ring_seq, done.clone()).await;
@@ -207,14 +230,7 @@ impl Driver {
         if despite_agents {
             validation::overrule(&mut findings);
         }
-        if let Some(present) = &self.conf.text {
-            findings.extend(shared::conf::links::changes_refused(&present.text, &text));
-            let services = self.engine.replicated().map(|state| &state.services);
-            let is_held = |name: &ServiceName| {
-                services.and_then(|services| services.get(name)).is_some_and(|record| record.owner.is_some())
-            };
-            findings.extend(shared::conf::handover::refused(&present.text, &text, is_held));
-        }
+        findings.extend(self.refused_while_running(&text));
         for finding in &findings {
             tracing::warn!("the configuration of {origin}, line {}: {}", finding.place.line, finding.text);
         }

@@ -368,6 +368,7 @@ fn told(ask: &Ask) -> Option<String> {
         | Ask::Survival { .. }
         | Ask::FailService { .. }
         | Ask::Try
+        | Ask::CheckConf { .. }
         | Ask::VerifyOff { .. }
         | Ask::ExplainNode { .. }
         | Ask::Predict { .. } => None,
@@ -420,6 +421,7 @@ fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
             Ask::Survival { query } => Reply::Survival { survival: Box::new(survival(query.pairs)) },
             Ask::Predict { assumption } => Reply::Prediction { prediction: Box::new(prediction(&status, assumption)) },
             Ask::FenceNode { node, operation } => Reply::Fence { attempts: fenced(node, *operation) },
+            Ask::CheckConf { .. } => Reply::Findings { findings: Vec::new() },
             Ask::VerifyOff { .. } | Ask::Try => Reply::Done,
             Ask::Attributes => Reply::Attributes { attributes: Box::default() },
             Ask::Leave | Ask::SetAttribute { .. } => Reply::Done,
@@ -463,6 +465,9 @@ fn judging(part: Part) -> Part {
             return Say::Reply(Reply::PutConf { result: PutConf::Refused { findings } });
         }
         match part(ask) {
+            Say::Reply(Reply::Findings { .. }) => {
+                Say::Reply(Reply::Findings { findings: vec![refusal(Severity::Error)] })
+            }
             Say::Reply(Reply::PutConf { result: PutConf::Accepted { version, digest, .. } }) => {
                 let findings = vec![refusal(Severity::Warning)];
                 Say::Reply(Reply::PutConf { result: PutConf::Accepted { version, digest, findings } })

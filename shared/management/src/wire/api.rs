@@ -108,6 +108,7 @@ pub mod path {
     pub const CONF: &str = "/v1/conf";
     /// POST `CheckConf` → `Checked`.
     pub const CONF_CHECK: &str = "/v1/conf/check";
+    pub const CONF_TRY: &str = "/v1/conf/try";
     /// POST `CheckConf` → `ConfPreview`: the effect on services. Nothing is saved.
     pub const CONF_PREVIEW: &str = "/v1/conf/preview";
     /// GET `/v1/services/{service}/why` → `shared::why::Explanation`; name as `service:web`.

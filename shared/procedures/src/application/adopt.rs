@@ -198,7 +198,7 @@ impl AddApplication {
         Ok((review, Some(plan)))
     }
 
-    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+    pub fn edits(&self, text: &str) -> Result<Vec<Edit>> {
         let document = Document::parse(text).0;
         Ok(match self.joins {
             Some(_) => edits::join(&document, &self.service)?,

@@ -137,7 +137,7 @@ impl Creation {
         later.any(|step| step != Step::Start && step.name() == open.name)
     }
 
-    fn edits(&self, text: &str) -> Vec<Edit> {
+    pub fn edits(&self, text: &str) -> Vec<Edit> {
         match &self.folder {
             Some(layout) => {
                 folders::edits::add_service(&Document::parse(text).0, self.service.clone(), &layout.nodes())
