@@ -54,6 +54,7 @@ const TOOLCHAIN: &[&str] = &[
 
 const HOSTS: &[&str] = &[
     "mmdebstrap",
+    "python3-venv",
     "corosync",
     "resource-agents",
     "fence-agents",

@@ -6,6 +6,7 @@
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::process;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 static IS_OUTPUT_OPTIONAL: AtomicBool = AtomicBool::new(false);
 
@@ -14,8 +15,25 @@ pub(crate) fn outlive_terminal() {
     IS_OUTPUT_OPTIONAL.store(true, Ordering::Relaxed);
 }
 
+fn captured() -> MutexGuard<'static, Option<String>> {
+    static CAPTURED: Mutex<Option<String>> = Mutex::new(None);
+    CAPTURED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns what `work` prints, which goes to stderr meanwhile.
+pub(crate) fn capture<T>(work: impl FnOnce() -> T) -> (T, String) {
+    *captured() = Some(String::new());
+    let result = work();
+    (result, captured().take().unwrap_or_default())
+}
+
 /// Writes data to stdout. Exits on errors.
 pub fn print(text: &str) {
+    if let Some(captured) = captured().as_mut() {
+        captured.push_str(text);
+        let _ = io::stderr().write_all(text.as_bytes());
+        return;
+    }
     let mut stdout = io::stdout().lock();
     let Err(error) = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) else { return };
     if IS_OUTPUT_OPTIONAL.load(Ordering::Relaxed) {

@@ -24,6 +24,72 @@ pub struct OptionDefinition {
     pub help: &'static str,
     /// Accepted but not documented, for compatibility or internal use.
     pub hidden: bool,
+    /// Sentences that follow `help` where one option is explained.
+    pub about: &'static str,
+    pub keys: Keys,
+    pub examples: &'static [&'static str],
+}
+
+/// The `key=value` operands of an option.
+#[derive(Debug, Clone, Copy)]
+pub enum Keys {
+    /// Those of these lists; the parser refuses others.
+    Only(&'static [&'static [Key]]),
+    /// These, and others that the command checks itself.
+    Open(&'static [Key]),
+    /// The attributes of this element of cluster.conf.
+    Element(&'static str),
+    /// The attributes of the resource type that the argument with this index names.
+    OfType(usize),
+}
+
+/// One `key=value` operand.
+#[derive(Debug, Clone, Copy)]
+pub struct Key {
+    pub name: &'static str,
+    /// A placeholder such as `NODE,...`, or choices such as `yes|no`. It also selects the completion.
+    pub value: &'static str,
+    /// Choices from another table; they replace `value`.
+    pub words: &'static [&'static str],
+    pub help: &'static str,
+    pub default: &'static str,
+    pub is_required: bool,
+}
+
+pub(super) const fn key(name: &'static str, value: &'static str, help: &'static str) -> Key {
+    Key { name, value, words: &[], help, default: "", is_required: false }
+}
+
+impl Key {
+    pub(super) const fn required(self) -> Self {
+        Self { is_required: true, ..self }
+    }
+
+    pub(super) const fn by_default(self, default: &'static str) -> Self {
+        Self { default, ..self }
+    }
+
+    /// The placeholder, or the choices: `sync|async`.
+    pub fn values(&self) -> String {
+        if self.words.is_empty() { self.value.to_owned() } else { self.words.join("|") }
+    }
+
+    /// They would not fit on a line, so the description lists them.
+    fn has_many_choices(&self) -> bool {
+        self.values().len() > 36
+    }
+
+    /// `mode=sync|async`.
+    pub fn form(&self) -> String {
+        format!("{}={}", self.name, if self.has_many_choices() { "WORD".to_owned() } else { self.values() })
+    }
+
+    pub fn description(&self) -> String {
+        let required = if self.is_required { "Required. " } else { "" };
+        let default = if self.default.is_empty() { String::new() } else { format!(" Default: {}.", self.default) };
+        let choices = self.has_many_choices().then(|| format!(" One of {}.", self.values().replace('|', ", ")));
+        format!("{required}{}{}{default}", self.help, choices.unwrap_or_default()).trim().to_owned()
+    }
 }
 
 /// The value of an option.
@@ -43,6 +109,8 @@ pub enum Completes {
     Words(&'static [&'static str]),
     /// Names of the live cluster, or of this node's cluster.conf.
     Live(Live),
+    /// What `PROGRAM complete WORDS…` prints for the line so far.
+    Asked,
 }
 
 /// Names that are available from the cluster.
@@ -84,9 +152,21 @@ pub enum Operands {
     Words(&'static [&'static str], Completes),
 }
 
+const BLANK: OptionDefinition = OptionDefinition {
+    letter: None,
+    long: None,
+    value: None,
+    then: "",
+    help: "",
+    hidden: false,
+    about: "",
+    keys: Keys::Open(&[]),
+    examples: &[],
+};
+
 /// A short option without a value.
 pub(super) const fn flag(letter: char, help: &'static str) -> OptionDefinition {
-    OptionDefinition { letter: Some(letter), long: None, value: None, then: "", help, hidden: false }
+    OptionDefinition { letter: Some(letter), help, ..BLANK }
 }
 
 /// `-h`, `--help`.
@@ -104,19 +184,12 @@ pub(super) const fn value(
     completes: Completes,
     help: &'static str,
 ) -> OptionDefinition {
-    OptionDefinition {
-        letter: Some(letter),
-        long: None,
-        value: Some(Value { name, completes }),
-        then: "",
-        help,
-        hidden: false,
-    }
+    OptionDefinition { letter: Some(letter), value: Some(Value { name, completes }), help, ..BLANK }
 }
 
 /// A long option without a value.
 pub(super) const fn long(long: &'static str, help: &'static str) -> OptionDefinition {
-    OptionDefinition { letter: None, long: Some(long), value: None, then: "", help, hidden: false }
+    OptionDefinition { long: Some(long), help, ..BLANK }
 }
 
 /// A long option with a value.
@@ -126,14 +199,7 @@ pub(super) const fn long_value(
     completes: Completes,
     help: &'static str,
 ) -> OptionDefinition {
-    OptionDefinition {
-        letter: None,
-        long: Some(long),
-        value: Some(Value { name, completes }),
-        then: "",
-        help,
-        hidden: false,
-    }
+    OptionDefinition { long: Some(long), value: Some(Value { name, completes }), help, ..BLANK }
 }
 
 impl OptionDefinition {
@@ -141,6 +207,18 @@ impl OptionDefinition {
     pub(super) const fn then(mut self, words: &'static str) -> Self {
         self.then = words;
         self
+    }
+
+    pub(super) const fn about(self, about: &'static str) -> Self {
+        Self { about, ..self }
+    }
+
+    pub(super) const fn keys(self, keys: Keys) -> Self {
+        Self { keys, ..self }
+    }
+
+    pub(super) const fn examples(self, examples: &'static [&'static str]) -> Self {
+        Self { examples, ..self }
     }
 
     /// Adds a short option.

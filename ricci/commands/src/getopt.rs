@@ -7,7 +7,8 @@
 
 use std::collections::VecDeque;
 
-use super::definition::{Definition, OptionDefinition};
+use super::definition::{Completes, Definition, OptionDefinition};
+use super::likeness::suggestion;
 
 /// Characters that web pages and word processors substitute for `-`. No name that a command takes begins with one.
 const DASHES: [char; 7] = ['\u{2010}', '\u{2011}', '\u{2012}', '\u{2013}', '\u{2014}', '\u{2015}', '\u{2212}'];
@@ -106,12 +107,26 @@ impl Getopt {
         }
         match beginnings[..] {
             [one] => Ok(one),
-            [] => Err(format!("unrecognized option '--{typed}'")),
+            [] => {
+                let advice = self.suggest(typed).map(|option| format!("; did you mean '{option}'?"));
+                Err(format!("unrecognized option '--{typed}'{}", advice.unwrap_or_default()))
+            }
             _ => {
                 let names: Vec<String> = beginnings.iter().map(|(name, _)| format!("'--{name}'")).collect();
                 Err(format!("option '--{typed}' is ambiguous; possibilities: {}", names.join(" ")))
             }
         }
+    }
+
+    /// A similar long option, or the option that has this word as a value: `-o json` for `--json`.
+    fn suggest(&self, typed: &str) -> Option<String> {
+        let offered = || self.options.iter().filter(|option| !option.hidden);
+        let with_value = offered().find_map(|option| match (option.letter?, option.value?.completes) {
+            (letter, Completes::Words(words)) if words.contains(&typed) => Some(format!("-{letter} {typed}")),
+            _ => None,
+        });
+        with_value
+            .or_else(|| suggestion(typed, offered().filter_map(|option| option.long)).map(|name| format!("--{name}")))
     }
 
     fn letter(&mut self, letter: char) -> Item {
@@ -171,7 +186,7 @@ pub fn process_arguments() -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::definition::{Completes, Operands, flag, long, long_value, value};
+    use crate::definition::{Operands, flag, long, long_value, value};
 
     const DEFINITION: Definition = Definition {
         program: "example",
@@ -218,7 +233,7 @@ mod tests {
         assert_eq!(read(&["-z"]).0, [Item::Unknown("invalid option -- 'z'".into())]);
         assert_eq!(read(&["-:"]).0, [Item::Unknown("invalid option -- ':'".into())]);
         assert_eq!(read(&["-s"]).0, [Item::Unknown("option requires an argument -- 's'".into())]);
-        assert_eq!(read(&["--whz"]).0, [Item::Unknown("unrecognized option '--whz'".into())]);
+        assert_eq!(read(&["--whz"]).0, [Item::Unknown("unrecognized option '--whz'; did you mean '--why'?".into())]);
         assert_eq!(read(&["-?"]).0, [Item::Flag('?')]);
     }
 

@@ -41,6 +41,14 @@ pub fn closest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Clo
     }
 }
 
+/// The word of a command line that was probably meant, whatever its letter case.
+pub fn suggestion<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    match closest(&typed.to_lowercase(), known) {
+        Closest::One(one) => Some(one),
+        Closest::None | Closest::Several => None,
+    }
+}
+
 fn is_host_of(name: &str, typed: &str) -> bool {
     !name.is_empty() && typed.strip_prefix(name).is_some_and(|rest| rest.starts_with('.'))
 }

@@ -111,8 +111,8 @@ fn the_manual_pages_of_the_daemons_name_what_their_help_prints() {
 #[test]
 fn usage_lists_all_visible_options_and_no_unknown_ones() {
     for definition in ALL {
-        let help = if definition.program == "ccs" { "--help" } else { "-h" };
-        let usage = crate::fake::run(definition.program, &[help], Path::new("/nonexistent/rgmanager.sk"), "").out;
+        let help = if definition.program == "ccs" { &["help", "all"][..] } else { &["-h"] };
+        let usage = crate::fake::run(definition.program, help, Path::new("/nonexistent/rgmanager.sk"), "").out;
         let (named, known) = (named_in_usage(&usage), known(definition));
         let strangers: Vec<_> = named.difference(&known).collect();
         assert!(strangers.is_empty(), "{} does not read {strangers:?}\n{usage}", definition.program);
@@ -135,7 +135,13 @@ fn shown(option: &OptionDefinition) -> Shown {
 fn the_lists_of_options_in_manual_pages_are_made_from_the_options() {
     for definition in ALL {
         let options: Vec<Shown> = definition.options.iter().map(shown).collect();
-        crate::pages::holds(definition.program, &options);
+        if definition.program == "ccs" {
+            let path = root().join("docs/man/ccs.8");
+            let page = crate::ccs_help::with_commands(&std::fs::read_to_string(&path).unwrap());
+            expect_file![path].assert_eq(&crate::pages::render(&page, &options));
+        } else {
+            crate::pages::holds(definition.program, &options);
+        }
     }
     crate::pages::holds("ricci", &crate::pages::of_clap(Arguments::command()));
 }
@@ -257,8 +263,12 @@ fn completion_names_fall_back_to_the_file_without_error_messages() {
 fn shell(fake: &FakeRgmanager, program: &str, script: &str) -> String {
     let programs = Path::new(env!("CARGO_BIN_EXE_clustat")).parent().unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+    let home = fake.socket().with_file_name("home");
+    std::fs::create_dir_all(home.join(".ccs")).unwrap();
+    std::fs::write(home.join(".ccs/task-0123abcd.json"), "").unwrap();
     let ran = Command::new(program)
         .args(["-c", script])
+        .env("HOME", home)
         .current_dir(root().join("packaging/completions"))
         .env("RGMANAGER_SOCKET", fake.socket())
         .env("PATH", path)
@@ -281,6 +291,16 @@ const LINES: &[(&str, &str)] = &[
     ("rg_test no", "noop"),
     ("ccs -h node1 --lsfailover", "--lsfailoverdomain"),
     ("ccs --rmservice d", "db"),
+    ("ccs --addfromtemplate web temp", "template="),
+    ("ccs --addfromtemplate web template=ng", "template=nginx"),
+    ("ccs --setup prod agent=fence_pv", "agent=fence_pve"),
+    ("ccs --setservice web depend_mode=s", "depend_mode=soft"),
+    ("ccs --adddatabase db nodes=node1,node2", "nodes=node1,node2"),
+    ("ccs --addsubservice web fs mountp", "mountpoint="),
+    ("ccs --addmethod power ", "node1 node2 node3"),
+    ("ccs --rollingmaintenance reb", "reboot"),
+    ("ccs --retry ", "0123abcd"),
+    ("ccs help fenc", "fencing"),
     ("clustat -i ", ""),
 ];
 
@@ -306,7 +326,9 @@ fn bash_completes_members_services_and_words() {
         shell(&fake, "bash", &script)
     };
     for (line, expected) in LINES {
-        assert_eq!(complete(line).trim_end(), *expected, "{line}");
+        // bash begins a new word after `=`.
+        let expected = expected.split_once('=').filter(|_| line.contains('=')).map_or(*expected, |(_, value)| value);
+        assert_eq!(complete(line).trim_end(), expected, "{line}");
     }
     assert_eq!(complete("clusvcadm -e vm:g").trim_end(), "guest1", "bash has taken 'vm:' already");
     assert_eq!(complete("clusvcadm -e $").trim_end(), "\\$\\(touch\\ pwned\\)", "quoted and not run");

@@ -3,6 +3,7 @@
 
 mod bad_input;
 mod ccs;
+mod ccs_help;
 mod ccs_host;
 mod clustat;
 mod clustat_layout;

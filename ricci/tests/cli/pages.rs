@@ -10,7 +10,7 @@ use clap_complete::Shell;
 use expect_test::expect_file;
 
 /// Precedes each generated list.
-const MARK: &str = ".\\\" The heads of this list are made from the definitions of the options.";
+pub(crate) const MARK: &str = ".\\\" The heads of this list are made from the definitions of the options.";
 
 /// An option as a page shows it.
 pub(crate) struct Shown {

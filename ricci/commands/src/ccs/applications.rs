@@ -28,8 +28,8 @@ fn carry_out(
     wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
     print(&wording::changes(&review.changes));
     match plan {
-        Some(plan) if !options.dry_run => start(options, nodes, plan, None),
-        _ => Ok("Nothing was changed.\n".to_owned()),
+        Some(plan) => start(options, nodes, plan, None),
+        None => Ok("Nothing was changed.\n".to_owned()),
     }
 }
 
@@ -119,7 +119,9 @@ pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<S
             ("size", if data.is_empty() { size } else { data }),
         ])?;
     }
-    let done = carry_out(options, &nodes, block_on(AddApplication::plan(&nodes, &entries))?)?;
+    let (review, plan) = block_on(AddApplication::plan(&nodes, &entries))?;
+    plan.iter().try_for_each(|plan| super::plans::refuse_used_addresses(options, &nodes, |text| plan.edits(text)))?;
+    let done = carry_out(options, &nodes, (review, plan))?;
     let host = options.host.as_deref().unwrap_or_default();
     Ok(if options.dry_run {
         done

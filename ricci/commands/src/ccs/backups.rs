@@ -15,6 +15,7 @@ use shared::ids::ServiceName;
 
 use super::cluster::Nodes;
 use super::fault::Fault;
+use super::json;
 use super::options::{Options, take};
 use super::plans::announce;
 use super::remote::{Remote, ask_password};
@@ -92,7 +93,7 @@ pub(super) fn set(options: &Options, host: Remote, words: &[String]) -> Result<S
     let (entries, nodes) = (entries("setbackup", rest)?, Nodes::of_host(options, host)?.without_draft()?);
     let (review, plan) = block_on(BackUp::plan(&nodes, &ServiceName::parse(name), &entries))?;
     announce(&review)?;
-    match plan.filter(|_| !options.dry_run) {
+    match plan {
         Some(plan) => start(options, &nodes, plan, entries.secrets()),
         None => Ok("Nothing was changed.\n".to_owned()),
     }
@@ -126,7 +127,7 @@ pub(super) fn restore(options: &Options, host: Remote, words: &[String]) -> Resu
         print(&format!("Can be restored: {}\n", words::periods(&review.periods)));
     }
     announce(&review.review)?;
-    match plan.filter(|_| !options.dry_run) {
+    match plan {
         Some(plan) => start(options, &nodes, plan, entries.backup.secrets()),
         None => Ok("Nothing was changed.\n".to_owned()),
     }
@@ -159,6 +160,9 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
 }
 
 fn listing(repository: &str, catalog: &backups::Catalog) -> String {
+    json::extend("items", &catalog.backups);
+    json::extend("periods", &catalog.periods);
+    json::extend("damaged", &catalog.damaged);
     let mut text = format!("Repository: {repository}\nCan be restored: {}\n", words::periods(&catalog.periods));
     for backup in &catalog.backups {
         let (kind, size) = (if backup.is_full { "full" } else { "differential" }, bytes_text(backup.size_bytes));

@@ -9,6 +9,7 @@ use shared::conf::{Document, load_view};
 use shared::ids::{ConfVersion, NodeName, ServiceName};
 
 use super::fault::Fault;
+use super::json;
 use super::options::{Options, attributes, take};
 use super::remote::QUICK;
 use super::target::{Source, Target, Terms};
@@ -60,13 +61,24 @@ pub(super) fn edit(command: &str, options: &Options) -> Result<String, Fault> {
             let [clients, mode] = take(command, rest, ["clients", "mode"])?;
             vec![edits::change(document, conf, &name, &Change { clients, mode, ..Change::default() })?]
         }
-        ("setparameter", []) => return Ok(edits::write_settings(&edits::find(conf, &name)?.1.settings)),
+        ("setparameter", []) => {
+            let settings = &edits::find(conf, &name)?.1.settings;
+            json::extend(
+                "items",
+                settings.iter().map(|(name, value)| serde_json::json!({"name": name, "value": value})),
+            );
+            return Ok(edits::write_settings(settings));
+        }
         ("setparameter", _) => {
             let given = attributes(rest)?.into_iter();
             let settings = given.map(|(name, value)| (name, Some(value).filter(|value| !value.is_empty()))).collect();
             vec![edits::change(document, conf, &name, &Change { settings, ..Change::default() })?]
         }
-        ("lsaccess", []) => return Ok(edits::write_access(&edits::find(conf, &name)?.1.access)),
+        ("lsaccess", []) => {
+            let rules = &edits::find(conf, &name)?.1.access;
+            json::extend("items", rules);
+            return Ok(edits::write_access(rules));
+        }
         ("setaccess", [_, ..]) => {
             vec![edits::change(document, conf, &name, &Change { access: Some(rest.join("\n")), ..Change::default() })?]
         }

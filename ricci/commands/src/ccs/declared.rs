@@ -78,7 +78,7 @@ fn change(
 /// One line for each change.
 pub(super) fn in_words(before: &str, after: &str) -> String {
     let changes = load_view(before).zip(load_view(after)).map(|(before, after)| diff::diff(&before, &after));
-    changes.into_iter().flatten().map(|change| format!("- {change}\n")).collect()
+    super::wording::changes(&Vec::from_iter(changes.into_iter().flatten().map(|change| change.to_string().into())))
 }
 
 /// A password that was moved out of cluster.conf stays there, if the file has the same one.

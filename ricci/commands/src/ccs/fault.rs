@@ -2,6 +2,8 @@
 
 use shared::conf::EditError;
 
+const USAGE: u8 = 2;
+
 /// An error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Fault {
@@ -18,7 +20,16 @@ impl Fault {
 
     /// An invalid command line.
     pub(super) fn usage(text: impl Into<String>) -> Self {
-        Self { text: format!("{}\nTry 'ccs --help'.", text.into()), code: 2, is_silent: false }
+        Self { text: text.into(), code: USAGE, is_silent: false }
+    }
+
+    /// The line for stderr. An invalid command line names the help of its command.
+    pub(super) fn message(&self, command: Option<&str>) -> String {
+        match command {
+            _ if self.code != USAGE => format!("ccs: {}", self.text),
+            Some(command) => format!("ccs: {}\nTry 'ccs --{command} --help'.", self.text),
+            None => format!("ccs: {}\nTry 'ccs --help'.", self.text),
+        }
     }
 }
 

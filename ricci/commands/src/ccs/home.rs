@@ -142,6 +142,16 @@ impl Home {
         self.folder.join(format!("task-{}.json", file_name(id)))
     }
 
+    /// Of the tasks that have a file.
+    pub(super) fn task_ids(&self) -> Vec<String> {
+        let files = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        files
+            .filter_map(|file| {
+                Some(file.file_name().to_str()?.strip_prefix("task-")?.strip_suffix(".json")?.to_owned())
+            })
+            .collect()
+    }
+
     /// Saves a backup named by version and time. Returns its path.
     pub(super) fn back_up(&self, text: &str) -> Result<PathBuf, Fault> {
         let folder = self.folder.join("backup");

@@ -188,7 +188,7 @@ pub(super) fn fence_agent_here(home: &Home, name: &str) -> Result<String, Fault>
 }
 
 fn list_agents(agents: &[AgentSummary]) -> String {
-    agents.iter().map(|agent| format!("{} - {}\n", agent.name, agent.short)).collect()
+    super::list::titles(&Vec::from_iter(agents.iter().map(|agent| (agent.name.as_str(), agent.short.as_str()))))
 }
 
 fn check_agent_name(name: &str) -> Result<(), Fault> {

@@ -1,8 +1,8 @@
-//! Output of the `--ls…` options, in the RHEL 6 format. Pure: a document in, text out. Passwords are masked;
-//! `--getconf` shows the file as it is.
+//! Output of the `--ls…` options, in the RHEL 6 format. Passwords are masked; `--getconf` shows the file as it is.
 
 use std::fmt::Write as _;
 
+use serde_json::json;
 use shared::agents::kinds::Kind;
 use shared::agents::mapping;
 use shared::conf::elements::find;
@@ -10,6 +10,21 @@ use shared::conf::secret::{MASK, holds_secret, shown};
 use shared::conf::{Document, ElementId};
 
 use super::fault::Fault;
+use super::json;
+
+/// The sections of `--lsmisc`, with their titles.
+pub(super) const MISC: [(&str, &str); 10] = [
+    ("totem", "Totem"),
+    ("uidgid", "UID/GID"),
+    ("dlm", "DLM"),
+    ("rm", "Resource Manager"),
+    ("cman", "CMAN"),
+    ("multicast", "Multicast"),
+    ("altmulticast", "Alt Multicast"),
+    ("fence_daemon", "Fence Daemon"),
+    ("logging", "Logging"),
+    ("logging_daemon", "  Logging Daemon"),
+];
 
 /// The output of one option; `None` if it is not a list option.
 pub(super) fn render(command: &str, words: &[String], document: &Document) -> Option<Result<String, Fault>> {
@@ -21,34 +36,22 @@ pub(super) fn render(command: &str, words: &[String], document: &Document) -> Op
         "lsservices" => services(document),
         "lsrules" => super::placement::list(document),
         "lsquorum" => tags(document, &[("quorumd", "Quorumd"), ("heuristic", "  heuristic")]),
-        "lsmisc" => tags(
-            document,
-            &[
-                ("totem", "Totem"),
-                ("uidgid", "UID/GID"),
-                ("dlm", "DLM"),
-                ("rm", "Resource Manager"),
-                ("cman", "CMAN"),
-                ("multicast", "Multicast"),
-                ("altmulticast", "Alt Multicast"),
-                ("fence_daemon", "Fence Daemon"),
-                ("logging", "Logging"),
-                ("logging_daemon", "  Logging Daemon"),
-            ],
-        ),
+        "lsmisc" => tags(document, &MISC),
         _ => return None,
     }))
 }
 
+pub(super) fn masked_attributes(document: &Document, id: ElementId) -> impl Iterator<Item = (&str, &str)> {
+    document.attributes(id).iter().map(move |(name, value)| {
+        let is_masked = name == "value" && holds_secret(name, |other| document.attribute(id, other));
+        (name.as_str(), if is_masked { MASK } else { shown(name, value) })
+    })
+}
+
 /// `a=b, c=d`.
 fn attributes(document: &Document, id: ElementId, without: &str) -> String {
-    let listed = document.attributes(id).iter().filter(|(name, _)| name != without);
-    let is_masked = |name: &str| name == "value" && holds_secret(name, |other| document.attribute(id, other));
-    let pair = |(name, value): &(String, String)| {
-        format!("{name}={}", if is_masked(name) { MASK } else { shown(name, value) })
-    };
-    let listed: Vec<String> = listed.map(pair).collect();
-    listed.join(", ")
+    let listed = masked_attributes(document, id).filter(|(name, _)| *name != without);
+    Vec::from_iter(listed.map(|(name, value)| format!("{name}={value}"))).join(", ")
 }
 
 fn name(document: &Document, id: ElementId) -> &str {
@@ -136,10 +139,9 @@ pub(super) fn render_kinds(command: &str, only: Option<&str>) -> Result<String, 
     let of_services = command == "lsserviceopts";
     let wanted = |kind: &&Kind| of_services == (kind.name == "vm");
     let Some(only) = only else {
-        let service = if of_services { "service - A group of resources\n" } else { "" };
-        let kinds = mapping::kinds().iter().filter(wanted);
-        let listed: String = kinds.map(|kind| format!("{} - {}\n", kind.name, kind.title)).collect();
-        return Ok(format!("{service}{listed}"));
+        let service = of_services.then_some(("service", "A group of resources"));
+        let kinds = mapping::kinds().iter().filter(wanted).map(|kind| (kind.name, kind.title));
+        return Ok(titles(&Vec::from_iter(service.into_iter().chain(kinds))));
     };
     if of_services && only == "service" {
         // `<service>` runs nothing itself and is not a resource type.
@@ -153,8 +155,19 @@ pub(super) fn render_kinds(command: &str, only: Option<&str>) -> Result<String, 
     Ok(options_of(&format!("{} - {}", kind.name, kind.title), kind.primary, optional))
 }
 
+/// Types or agents, each with its title.
+pub(super) fn titles(all: &[(&str, &str)]) -> String {
+    json::extend("items", all.iter().map(|(name, title)| json!({"name": name, "title": title})));
+    all.iter().map(|(name, title)| format!("{name} - {title}\n")).collect()
+}
+
 fn options_of(title: &str, primary: &str, optional: impl Iterator<Item = &'static str>) -> String {
-    let optional: String = optional.map(|name| format!("    {name}\n")).collect();
+    let optional: Vec<&str> = optional.collect();
+    json::extend(
+        "items",
+        [primary].iter().chain(&optional).map(|name| json!({"name": name, "required": *name == primary})),
+    );
+    let optional: String = optional.iter().map(|name| format!("    {name}\n")).collect();
     format!("{title}\n  Required Options:\n    {primary}\n  Optional Options:\n{optional}")
 }
 
@@ -177,6 +190,7 @@ pub(super) fn render_fence_agent(agent: &str, metadata: &str) -> Result<String, 
         let _ = writeln!(out, "  {title} Options:");
         for id in parameters.iter().filter(|id| (document.attribute(**id, "required") == Some("1")) == required) {
             let default = document.child(*id, "content").and_then(|content| document.attribute(content, "default"));
+            json::extend("items", [json!({"name": name(&document, *id), "required": required, "default": default})]);
             let default = default.map(|default| format!(" (default {default})")).unwrap_or_default();
             let _ = writeln!(out, "    {}{default}", name(&document, *id));
         }

@@ -7,20 +7,27 @@
 mod applications;
 mod backups;
 mod cluster;
+mod completion;
 mod databases;
 mod declared;
+mod definition;
 mod edit;
 mod fault;
 mod fence_secrets;
+pub mod help;
 mod home;
 mod hosts;
 mod import;
 mod journal;
+mod json;
+mod keys;
 mod list;
+mod list_items;
 mod network_work;
 mod options;
 mod placement;
 mod plans;
+mod progress;
 #[cfg(test)]
 mod released_tasks;
 mod remote;
@@ -42,69 +49,70 @@ use management::wire::api::HostOperationKind;
 use shared::conf::{Document, Severity, load};
 use shared::status::{Membership, NodeStatus};
 
+pub use self::definition::{DEFINITION, TOPICS, Topic};
 use self::fault::Fault;
 use self::home::Home;
 use self::hosts::Hosts;
-pub use self::options::DEFINITION;
-use self::options::{Options, Parsed, USAGE, parse};
+pub use self::keys::keys_of;
+use self::options::{Options, Parsed, parse};
 use self::remote::{QUICK, Remote};
 use self::target::{Target, Terms};
 use super::conf_file::render_findings;
-use super::console::{complain, print};
-use super::{VERSION, getopt, rgmanager_status};
+use super::console::{capture, complain, print};
+use super::{getopt, rgmanager_status};
 
 /// Runs the command.
 pub fn main() -> ExitCode {
-    match run() {
-        Ok(text) => {
-            print(&text);
-            ExitCode::SUCCESS
-        }
-        Err(fault) => {
-            complain(&format!("ccs: {}", fault.text));
-            ExitCode::from(fault.code)
-        }
+    let mut options = Options::default();
+    let (result, printed) = match parse(&mut options, getopt::process_arguments()) {
+        Ok(Parsed::Run) if options.json => capture(|| run(&options)),
+        Ok(Parsed::Run) => (run(&options), String::new()),
+        Ok(Parsed::Print(text)) => (Ok(text), String::new()),
+        Err(fault) => (Err(fault), String::new()),
+    };
+    if options.json {
+        print(&json::render(printed, &result));
+    } else if let Ok(text) = &result {
+        print(text);
     }
+    let Err(fault) = result else { return ExitCode::SUCCESS };
+    complain(&fault.message(options.command));
+    ExitCode::from(fault.code)
 }
 
 /// Returns the output for stdout.
-fn run() -> Result<String, Fault> {
-    let options = match parse(getopt::process_arguments())? {
-        Parsed::Run(options) => options,
-        Parsed::Help => return Ok(USAGE.to_owned()),
-        Parsed::Version => return Ok(format!("ccs {VERSION}\n")),
-    };
+fn run(options: &Options) -> Result<String, Fault> {
     if options.defer && options.command.is_some_and(is_immediate) {
         return Err(Fault::usage("--defer requires a command that only edits the configuration"));
     }
     let can_predict =
         |command| command == "setup" || plans::has_dry_run(command) || !(is_immediate(command) || command == "discard");
     if options.dry_run && !options.command.is_some_and(can_predict) {
-        return Err(Fault::usage("--dry-run requires a command that only edits the configuration"));
+        return Err(Fault::usage("--dry-run cannot be used with this command"));
     }
     let said = match options.command {
-        None if options.backup => target(&options)?.back_up().map(|()| String::new())?,
+        None if options.backup => target(options)?.back_up().map(|()| String::new())?,
         None => String::new(),
         Some("lsserviceopts" | "lsresourceopts") => {
             return list::render_kinds(options.command.unwrap_or_default(), options.words.first().map(String::as_str));
         }
-        Some("lsfenceopts") => fence_options(&options)?,
-        Some("setup") => setup::run(&options)?,
-        Some("setconf") => set_conf(&options)?,
-        Some("apply") => declared::run(&options)?,
-        Some("export") => declared::export(&options)?,
-        Some("discard") => discard(&options)?,
-        Some("checkconf") => check_conf(&options)?,
-        Some("movesecrets") => move_secrets(&options)?,
-        Some(command) if plans::is_known(command) => plans::run(command, &options)?,
-        Some(command) if databases::EDITS.contains(&command) => databases::edit(command, &options)?,
-        Some(command) if let Some(format) = import::format_of(command) => import::run(command, format, &options)?,
-        Some(command @ ("start" | "stop" | "startall" | "stopall")) => operate(command, &options)?,
-        Some(command) => on_configuration(command, &options)?,
+        Some("lsfenceopts") => fence_options(options)?,
+        Some("setup") => setup::run(options)?,
+        Some("setconf") => set_conf(options)?,
+        Some("apply") => declared::run(options)?,
+        Some("export") => declared::export(options)?,
+        Some("discard") => discard(options)?,
+        Some("checkconf") => check_conf(options)?,
+        Some("movesecrets") => move_secrets(options)?,
+        Some(command) if plans::is_known(command) => plans::run(command, options)?,
+        Some(command) if databases::EDITS.contains(&command) => databases::edit(command, options)?,
+        Some(command) if let Some(format) = import::format_of(command) => import::run(command, format, options)?,
+        Some(command @ ("start" | "stop" | "startall" | "stopall")) => operate(command, options)?,
+        Some(command) => on_configuration(command, options)?,
     };
-    let is_activated = options.activate && activate(&options)?;
+    let is_activated = options.activate && activate(options)?;
     if options.sync {
-        sync(&options)?;
+        sync(options)?;
     } else if options.activate && options.command.is_none() && !is_activated {
         complain("ccs: nothing to do: a running cluster activates every change immediately");
     }
@@ -113,8 +121,11 @@ fn run() -> Result<String, Fault> {
 
 /// Whether a command changes more than the configuration, so that it cannot be deferred.
 fn is_immediate(command: &str) -> bool {
-    let others = ["movesecrets", "setup", "start", "stop", "startall", "stopall"];
-    plans::is_known(command) || others.contains(&command) || import::format_of(command).is_some()
+    needs_host(command) || command == "setup" || import::format_of(command).is_some()
+}
+
+fn needs_host(command: &str) -> bool {
+    plans::is_known(command) || ["movesecrets", "start", "stop", "startall", "stopall"].contains(&command)
 }
 
 /// The name of the draft for the selected cluster; `None` for a file.
@@ -202,6 +213,9 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
     }
     let masked = command.starts_with("lsfence").then(|| fence_secrets::masked(target.host(), &document));
     if let Some(listed) = list::render(command, &options.words, masked.as_ref().unwrap_or(&document)) {
+        if options.json {
+            json::extend("items", list_items::of(command, &options.words, masked.as_ref().unwrap_or(&document)));
+        }
         return listed;
     }
     let Some(edited) = edit::edit(command, options, &document) else {
@@ -242,6 +256,7 @@ fn check_conf(options: &Options) -> Result<String, Fault> {
     let text = target.read()?.text;
     let name = options.file.as_ref().map_or("cluster.conf".to_owned(), |file| file.display().to_string());
     let loaded = load(&text);
+    json::findings(&loaded.findings);
     let findings = render_findings(&name, &loaded.findings, Severity::Warning);
     if !findings.is_empty() {
         complain(findings.trim_end());

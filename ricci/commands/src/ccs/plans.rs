@@ -13,14 +13,16 @@ use procedures::rolling_restart::RollingRestart;
 use procedures::template::{self, ServiceTemplate, Wanted};
 use procedures::{Cluster as _, Plan};
 use serde_json::Value;
+use shared::conf::Document;
+use shared::conf::edit::{Edit, apply_all};
 use shared::ids::{NodeName, ServiceName};
 
 use super::cluster::Nodes;
 use super::fault::Fault;
-use super::options::{Options, take};
+use super::options::{Options, attributes, take};
 use super::remote::Remote;
-use super::run::{admit, block_on, retry, start};
-use super::target::host_conf;
+use super::run::{admit, block_on, predict, retry, start};
+use super::target::{Target, host_conf, refuse_errors};
 use super::{applications, backups, storage, take_over, tasks, witness, wording};
 use crate::console::{complain, print};
 
@@ -30,8 +32,8 @@ type Command = fn(&Options, Remote, &[String]) -> Result<String, Fault>;
 /// The option of each command, and whether it supports `--dry-run`.
 const COMMANDS: &[(&str, Command, bool)] = &[
     ("addapp", applications::add, true),
-    ("addcopy", add_copy, false),
-    ("adddatabase", add_database, false),
+    ("addcopy", add_copy, true),
+    ("adddatabase", add_database, true),
     ("addfolder", applications::add_folder, true),
     ("addfromtemplate", add_from_template, true),
     ("canceltask", super::run::cancel, false),
@@ -41,16 +43,16 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("lsbackups", backups::list, false),
     ("lstasks", tasks::list, false),
     ("networkwork", super::network_work::run, true),
-    ("rehearse", rehearse, false),
-    ("restartdatabase", restart_database, false),
+    ("rehearse", rehearse, true),
+    ("restartdatabase", restart_database, true),
     ("restoredatabase", backups::restore, true),
     ("retry", continue_task, false),
     ("rmfolder", applications::remove_folder, true),
     ("rmwitness", witness::remove, false),
-    ("rollingmaintenance", maintain, false),
-    ("runbackup", backups::run, false),
+    ("rollingmaintenance", maintain, true),
+    ("runbackup", backups::run, true),
     ("rundrill", run_drill, true),
-    ("runfencetest", test_fencing, false),
+    ("runfencetest", test_fencing, true),
     ("setbackup", backups::set, true),
     ("setwitness", witness::set, false),
     ("take-over", take_over::take_over, true),
@@ -64,7 +66,8 @@ pub(super) fn is_known(command: &str) -> bool {
 }
 
 pub(super) fn has_dry_run(command: &str) -> bool {
-    COMMANDS.iter().any(|(name, _, has_dry_run)| *name == command && *has_dry_run)
+    (storage::COMMANDS.contains(&command) && command != "lsstorage")
+        || COMMANDS.iter().any(|(name, _, has_dry_run)| *name == command && *has_dry_run)
 }
 
 pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
@@ -110,6 +113,21 @@ pub(super) fn announce(review: &Review) -> Result<(), Fault> {
     Ok(())
 }
 
+/// The cluster would refuse them only when the service is saved, after the nodes were prepared. Its other findings can
+/// be about what does not exist yet.
+pub(super) fn refuse_used_addresses(
+    options: &Options,
+    nodes: &Nodes,
+    edits: impl FnOnce(&str) -> procedures::Result<Vec<Edit>>,
+) -> Result<(), Fault> {
+    let text = block_on(nodes.conf())?;
+    let mut document = Document::parse(&text).0;
+    apply_all(&mut document, &edits(&text)?).map_err(|(_, error)| error)?;
+    let mut findings = Target::Host(nodes.host.clone()).objections(&document.print(), options.despite_agents)?;
+    findings.retain(|finding| ["address-in-use", "address-taken"].contains(&finding.rule.as_str()));
+    refuse_errors(&findings)
+}
+
 fn add_database(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let names = ["type", "address", "probe_port", "clients", "nodes", "source", "read_address", "mode", "replace"];
@@ -135,7 +153,9 @@ fn add_database(options: &Options, host: Remote, words: &[String]) -> Result<Str
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, database) = block_on(AddDatabase::plan(&nodes, &entries))?;
     announce(&review)?;
-    start(options, &nodes, database.ok_or_else(|| Fault::new("no node can hold the database"))?, None)
+    let database = database.ok_or_else(|| Fault::new("no node can hold the database"))?;
+    refuse_used_addresses(options, &nodes, |_| Ok(database.creation.edits.clone()))?;
+    start(options, &nodes, database, None)
 }
 
 fn add_copy(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
@@ -156,41 +176,23 @@ fn restart_database(options: &Options, host: Remote, words: &[String]) -> Result
 
 /// The options have the names of the API's fields.
 fn wanted(name: &str, words: &[String]) -> Result<Wanted, Fault> {
-    const NAMES: [&str; 18] = [
-        "template",
-        "domain",
-        "address",
-        "interface",
-        "cloud",
-        "route_table",
-        "probe_port",
-        "device",
-        "size",
-        "space",
-        "mountpoint",
-        "source",
-        "unit",
-        "file",
-        "port",
-        "target",
-        "options",
-        "xmlfile",
-    ];
-    let values = take("addfromtemplate", words, NAMES)?;
-    if values[0].as_deref().and_then(|id| ServiceTemplate::parse(&id.to_lowercase())).is_none() {
+    let given = attributes(words)?;
+    if !given.iter().any(|(key, id)| key == "template" && ServiceTemplate::parse(&id.to_lowercase()).is_some()) {
         let all: Vec<&str> = ServiceTemplate::ALL.iter().map(|template| template.id()).collect();
         return Err(Fault::usage(format!("template= must be one of {}", all.join(", "))));
     }
     let mut fields = serde_json::Map::from_iter([("name".to_owned(), name.into())]);
-    for (key, value) in NAMES.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))) {
-        let value: Value = match key {
+    for (key, value) in given {
+        let value: Value = match key.as_str() {
             "port" | "probe_port" => {
                 value.parse::<u16>().map_err(|_| Fault::usage(format!("{key}= requires a port, not '{value}'")))?.into()
             }
             "template" | "cloud" => value.to_lowercase().into(),
             _ => value.into(),
         };
-        fields.insert(key.to_owned(), value);
+        if fields.insert(key.clone(), value).is_some() {
+            return Err(Fault::usage(format!("{key}= is given twice")));
+        }
     }
     serde_json::from_value(fields.into()).map(Wanted::trimmed).map_err(|error| Fault::usage(error.to_string()))
 }
@@ -202,8 +204,9 @@ fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Resul
     let review = block_on(async { template::review(&nodes, &wanted, &nodes.conf().await?).await })?;
     wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
     print(&wording::changes(&review.corrections));
+    refuse_used_addresses(options, &nodes, |text| Ok(review.creation.edits(text)))?;
     if options.dry_run {
-        return Ok("The service can be created. Nothing was changed.\n".to_owned());
+        return Ok(format!("The service can be created. {}", predict(&nodes, &review.creation.into())?));
     }
     start(options, &nodes, review.creation, None)
 }

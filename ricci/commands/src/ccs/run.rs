@@ -12,7 +12,7 @@ use super::journal::{Journal, TaskFile};
 use super::options::Options;
 use super::remote::{Remote, ask_password, runtime};
 use super::tasks::{self, Unfinished};
-use super::wording;
+use super::{progress, wording};
 use crate::console::print;
 
 /// Waits for a review.
@@ -25,15 +25,18 @@ pub(super) fn admit(nodes: &Nodes, plan: &Plan) -> Result<bool, Fault> {
     block_on(procedures::admit(plan.procedure(), &plan.procedure().steps(), nodes))
 }
 
-/// Returns the last lines of the output. `secret` is not saved.
+/// Returns the last lines of the output. With `--dry-run`, it only checks. `secret` is not saved.
 pub(super) fn start(
     options: &Options,
     nodes: &Nodes,
     plan: impl Into<Plan>,
     secret: Option<String>,
 ) -> Result<String, Fault> {
-    let file = TaskFile::lock(&uuid::Uuid::new_v4().simple().to_string()[..12])?;
     let plan = plan.into();
+    if options.dry_run {
+        return predict(nodes, &plan);
+    }
+    let file = TaskFile::lock(&uuid::Uuid::new_v4().simple().to_string()[..12])?;
     let saved = SavedTask::new(plan.clone(), nodes.addresses(), crate::clock::now());
     run(&plan, nodes, &Journal::new(file, saved, nodes, options, secret))
 }
@@ -41,6 +44,12 @@ pub(super) fn start(
 /// The stop of a service ends the programs that use its folder, and that could be this one.
 pub(super) fn leave_directory() -> Result<(), Fault> {
     std::env::set_current_dir("/").map_err(|error| Fault::new(format!("cannot change to /: {error}")))
+}
+
+/// `--dry-run`: runs the checks that come before the first step.
+pub(super) fn predict(nodes: &Nodes, plan: &Plan) -> Result<String, Fault> {
+    let waits = if admit(nodes, plan)? { "The task would wait for another one. " } else { "" };
+    Ok(format!("{waits}Nothing was changed.\n"))
 }
 
 /// `--retry`.
@@ -123,6 +132,7 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
             () = interruption() => None,
             stopped = journal.keep_alive(true) => stopped.err().map(Err),
             end = Box::pin(procedures::run(procedure, nodes, journal)) => Some(end),
+            never = progress::name_long_steps(journal) => match never {},
         }
     });
     let (is_interrupted, mut undone) = (!matches!(end, Some(Ok(End::Done | End::Failed(_)) | Err(_))), Ok(()));
@@ -135,6 +145,7 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
         _ if is_interrupted => Progress::Interrupted,
         _ => Progress::Failed,
     }))?;
+    progress::note_steps(journal.id(), &block_on(journal.steps())?);
     let mut lines = match end {
         Some(Ok(End::Done)) => {
             journal.file.remove();
@@ -149,8 +160,7 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
         }
         Some(Ok(End::Failed(failures))) => {
             let lines = failures.iter().map(|(step, error)| {
-                let label = Plan::all_steps().find(|(name, _)| *name == step.name).map_or("", |(_, label)| label);
-                let place = step.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+                let (label, place) = (wording::label(step), wording::place(step));
                 wording::titled(&format!("\"{label}\" failed{place}"), &wording::failure(error))
             });
             lines.collect()

@@ -15,7 +15,7 @@ use super::remote::Remote;
 use super::run::{block_on, chap_password, start};
 use super::storage_plan::plan;
 use super::target::Target;
-use super::wording;
+use super::{json, wording};
 
 pub(super) const COMMANDS: [&str; 9] = [
     "lsstorage",
@@ -49,12 +49,15 @@ fn targets(host: &Remote, portal: &str) -> Result<String, Fault> {
         return Err(Fault::usage(format!("'{portal}' is not an address")));
     }
     let found = host.fetch(calls::STORAGE_TARGETS.with("portal", portal), &())?;
+    json::extend("items", &found);
     Ok(found.iter().map(|target| format!("{target}\n")).collect())
 }
 
 fn render(nodes: &[NodeFacts], conf: &Conf) -> String {
     let mut text = String::new();
     for node in nodes {
+        let (found, error) = (node.storage.as_ref().ok(), node.storage.as_ref().err().map(ToString::to_string));
+        json::extend("items", [serde_json::json!({"node": node.name, "storage": found, "error": error})]);
         let storage = match &node.storage {
             Ok(storage) => storage,
             Err(why) => {

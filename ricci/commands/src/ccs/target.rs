@@ -6,19 +6,20 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use management::wire::api::{ConfAccepted, ConfDocument, ProblemCode, Secret};
+use management::wire::api::{CheckConf, ConfAccepted, ConfDocument, ProblemCode, Secret};
 use node::secrets::Secrets;
 use shared::conf::check::data::{GENERATION, check_data};
 use shared::conf::check::is_unfinished;
 use shared::conf::diff::line_diff;
 use shared::conf::{Document, Finding, Severity, digest, drop_known_errors, load};
 use shared::ids::ConfVersion;
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{Ask, CHECK_LIMIT, PutConf, Reply};
 use shared::why::{Assumption, Prediction};
 
 use super::declared::in_words;
 use super::fault::Fault;
 use super::home::{Draft, Home, write};
+use super::json;
 use super::options::Options;
 use super::remote::{QUICK, Remote};
 use crate::client::{AskError, Client, socket_path};
@@ -271,7 +272,7 @@ impl Target {
         }
     }
 
-    /// `--dry-run`: prints the changes, and what a running cluster would do. The agents are not asked.
+    /// `--dry-run`: prints the changes, and what a running cluster would do.
     fn predict(&mut self, present: &str, text: &str, terms: Terms) -> Result<(), Fault> {
         if !terms.ignore {
             refuse_new_errors(text, present)?;
@@ -279,7 +280,9 @@ impl Target {
         if !matches!(self, Self::File(_)) {
             announce_data(present, text, terms)?;
         }
-        complain_of("cluster.conf", &news_of(text, present, &[]));
+        let objections = self.objections(text, terms.despite_agents)?;
+        refuse_errors(&objections)?;
+        complain_of("cluster.conf", &news_of(text, present, &objections));
         print(&in_words(present, text));
         line_diff(present, text).iter().for_each(|hunk| print(&hunk.to_string()));
         let assumption = Assumption::Conf { text: text.to_owned() };
@@ -299,6 +302,31 @@ impl Target {
         }
         print(&render_course(&prediction));
         Ok(())
+    }
+
+    /// What a running cluster finds when it gets this version: it asks the agents, and pings new addresses. Earlier
+    /// releases cannot say that beforehand.
+    pub(super) fn objections(&mut self, text: &str, despite_agents: bool) -> Result<Vec<Finding>, Fault> {
+        let text = text.to_owned();
+        let mut findings = match self {
+            Self::File(_) => Vec::new(),
+            Self::Local(client) => match client.ask(&Ask::CheckConf { text }, CHECK_LIMIT) {
+                Ok(Reply::Findings { findings }) => findings,
+                Ok(_) => Vec::new(),
+                Err(error) => return Err(Fault::new(shared::chain(&error))),
+            },
+            Self::Host(remote) => match remote.call(calls::TRY_CONF, &CheckConf { text, agents: true }) {
+                Ok(checked) => checked.findings,
+                Err(error) if matches!(error.code(), Some(ProblemCode::ClusterNotRunning | ProblemCode::NotFound)) => {
+                    Vec::new()
+                }
+                Err(error) => return Err(remote.fault(&error)),
+            },
+        };
+        if despite_agents {
+            shared::conf::validation::overrule(&mut findings);
+        }
+        Ok(findings)
     }
 
     /// Keeps a version until `--activate`. Errors are only printed, because a later change may correct them.
@@ -371,6 +399,7 @@ fn announce_data(present: &str, text: &str, terms: Terms) -> Result<(), Fault> {
 
 /// Prints the findings of an accepted version on stderr.
 pub(super) fn complain_of(name: &str, findings: &[Finding]) {
+    json::findings(findings);
     let told = render_findings(name, findings, Severity::Warning);
     if !told.is_empty() {
         complain(told.trim_end());
@@ -417,7 +446,13 @@ pub(super) fn refuse_new_errors(text: &str, before: &str) -> Result<(), Fault> {
     if errors.is_empty() { Ok(()) } else { Err(refused(&errors.iter().collect::<Vec<_>>(), "")) }
 }
 
+pub(super) fn refuse_errors(findings: &[Finding]) -> Result<(), Fault> {
+    let errors = Vec::from_iter(findings.iter().filter(|finding| finding.severity == Severity::Error));
+    if errors.is_empty() { Ok(()) } else { Err(refused(&errors, overruling(findings))) }
+}
+
 fn refused(findings: &[&Finding], what_to_do: &str) -> Fault {
+    json::findings(findings.iter().copied());
     let told: Vec<String> = findings.iter().map(|finding| format!("{}; {}", finding.text, finding.hint)).collect();
     Fault::new(format!("nothing was changed: {}{what_to_do}", told.join("\n")))
 }

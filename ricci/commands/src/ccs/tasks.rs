@@ -8,6 +8,7 @@ use shared::ids::NodeName;
 
 use super::cluster::Nodes;
 use super::fault::Fault;
+use super::json;
 use super::options::Options;
 use super::remote::Remote;
 use super::run::block_on;
@@ -21,9 +22,10 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
     let nodes = Nodes::of_host(options, host)?;
     let (leases, view) = block_on(async { Ok((claims::all(&nodes).await?, nodes.view().await)) })?;
     let mut lines = Vec::new();
+    json::set("items", serde_json::json!([]));
     for (place, lease @ Lease { holder, title, origin, .. }) in leases.iter().enumerate() {
         let state = if leases[..place].iter().any(|it| it.conflicts_with(lease)) { "waiting" } else { "running" };
-        lines.push(format!("{holder}  {state:<11}  {title}, started by {origin}\n"));
+        lines.push(row(holder, state, title.as_str(), origin));
     }
     let copies = block_on(async { Ok(nodes.tasks(calls::TASKS).await) })?;
     let has_lease = |id: &String| leases.iter().any(|lease| lease.holder == *id);
@@ -34,13 +36,18 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
             Progress::Failed => "failed",
             Progress::Done | Progress::GivenUp => continue,
         };
-        lines.push(format!("{id}  {state:<11}  {title}, started by {origin}\n"));
+        lines.push(row(id, state, title.as_str(), origin));
     }
     let marks = view.live().into_iter().flat_map(|status| &status.evidence).flat_map(|evidence| &evidence.tasks);
     for mark in marks.filter(|mark| !has_lease(&mark.id) && copies.iter().all(|copy| copy.id != mark.id)) {
-        lines.push(format!("{}  interrupted  {}, started by {}\n", mark.id, mark.title, mark.origin));
+        lines.push(row(&mark.id, "interrupted", mark.title.as_str(), &mark.origin));
     }
     Ok(if lines.is_empty() { "No task is unfinished.\n".to_owned() } else { lines.concat() })
+}
+
+fn row(id: &str, state: &str, title: &str, origin: &str) -> String {
+    json::extend("items", [serde_json::json!({"id": id, "state": state, "title": title, "origin": origin})]);
+    format!("{id}  {state:<11}  {title}, started by {origin}\n")
 }
 
 /// The latest state of a task of `ccs` that has not ended.

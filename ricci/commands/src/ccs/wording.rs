@@ -13,9 +13,19 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::fault::Fault;
+use super::json;
 use super::remote::describe;
 use crate::conf_file::render_findings;
 use crate::console::complain;
+
+pub(super) fn label(step: &StepRecord) -> &'static str {
+    Plan::all_steps().find(|(name, _)| *name == step.name).map_or("", |(_, label)| label)
+}
+
+/// " on node1", or nothing for the cluster as a whole.
+pub(super) fn place(step: &StepRecord) -> String {
+    step.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default()
+}
 
 /// Empty for an empty text.
 pub(super) fn line(step: &StepRecord, text: &Text) -> String {
@@ -117,6 +127,11 @@ impl From<Failure> for Fault {
 /// Prints the warnings of a review; fails with its errors. Each finding is its severity, its text and its remedy.
 pub(super) fn findings<'a>(all: impl Iterator<Item = (Severity, &'a Text, &'a Text)>) -> Result<(), Fault> {
     let mut errors = Vec::new();
+    let all = Vec::from_iter(all);
+    json::extend(
+        "findings",
+        all.iter().map(|(severity, text, remedy)| json::finding(severity, text.as_str(), remedy.as_str())),
+    );
     for (severity, text, remedy) in all {
         match severity {
             Severity::Error => errors.push(format!("{text}. {remedy}")),
@@ -127,7 +142,13 @@ pub(super) fn findings<'a>(all: impl Iterator<Item = (Severity, &'a Text, &'a Te
 }
 
 pub(super) fn changes(changes: &[Text]) -> String {
-    changes.iter().map(|change| format!("- {change}\n")).collect()
+    bullets("changes", changes)
+}
+
+/// `field`: the name of the list in JSON.
+pub(super) fn bullets(field: &'static str, lines: &[Text]) -> String {
+    json::extend(field, lines.iter().map(Text::as_str));
+    lines.iter().map(|line| format!("- {line}\n")).collect()
 }
 
 fn effect(service: &DrillService, effect: &DrillEffect) -> String {
@@ -140,12 +161,14 @@ fn effect(service: &DrillService, effect: &DrillEffect) -> String {
 }
 
 pub(super) fn prediction(report: &DrillReport) -> String {
+    json::set("drill", serde_json::json!(report));
     let lines =
         report.services.iter().map(|it| format!("Prediction: {} {}.\n", it.name.bare(), effect(it, &it.predicted)));
     if report.services.is_empty() { "Prediction: no service is affected.\n".to_owned() } else { lines.collect() }
 }
 
 pub(super) fn observation(report: &DrillReport) -> String {
+    json::set("drill", serde_json::json!(report));
     let seconds = |ms: i64| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
     let detected = report
         .detected_ms

@@ -18,7 +18,9 @@ const HEAD: &str = r#"    local line=${COMP_LINE:0:COMP_POINT} current word name
 
 const TAIL: &str = r#"    while read -r word; do
         [[ -n $word && $word == "$current"* ]] || continue
-        printf -v word %q "$word"
+        [[ $word == *= ]] && compopt -o nospace +o filenames 2>/dev/null
+        [[ $word == *[^[:alnum:]=,._-]* ]] && printf -v word %q "$word"
+        [[ $current == *=* && $COMP_WORDBREAKS == *=* ]] && word=${word#*=}
         [[ $current == *:* && $COMP_WORDBREAKS == *:* ]] && word=${word#"${current%:*}:"}
         COMPREPLY+=("$word")
     done <<< "$names"
@@ -66,6 +68,7 @@ pub(crate) fn render(definition: &Definition) -> String {
 fn names(completes: Completes) -> String {
     match completes {
         Completes::Nothing => "return".to_owned(),
+        Completes::Asked => r#"names=$("${before[0]}" complete "${before[@]:1}" "$current" 2>/dev/null)"#.to_owned(),
         Completes::File => "names=$(compgen -f -- \"$current\")".to_owned(),
         Completes::Words(words) => format!("names=$'{}'", words.join("\\n")),
         Completes::Live(live) => format!("names=$(clustat --complete {} 2>/dev/null)", live.name()),

@@ -13,7 +13,7 @@ pub(crate) fn render(definition: &Definition) -> String {
     for option in offered(definition) {
         let letter = option.letter.map(|letter| format!(" -s {letter}")).unwrap_or_default();
         let long = option.long.map(|long| format!(" -l {long}")).unwrap_or_default();
-        let value = option.value.map(|value| format!(" {}", argument(value.completes))).unwrap_or_default();
+        let value = option.value.map(|value| format!(" {}", argument(program, value.completes))).unwrap_or_default();
         let help = option.help.replace('\'', "\\'");
         writeln!(out, "complete -c {program}{letter}{long}{value} -d '{help}'").unwrap();
     }
@@ -33,16 +33,20 @@ pub(crate) fn render(definition: &Definition) -> String {
     match rest {
         Completes::Nothing => {}
         Completes::File => writeln!(out, "complete -c {program}{condition} -F").unwrap(),
-        Completes::Words(_) | Completes::Live(_) => {
-            writeln!(out, "complete -c {program}{condition} {}", argument(rest).trim_start_matches("-x ")).unwrap();
+        Completes::Words(_) | Completes::Live(_) | Completes::Asked => {
+            writeln!(out, "complete -c {program}{condition} {}", argument(program, rest).trim_start_matches("-x "))
+                .unwrap();
         }
     }
     out
 }
 
-fn argument(completes: Completes) -> String {
+fn argument(program: &str, completes: Completes) -> String {
     match completes {
         Completes::Nothing => "-x".to_owned(),
+        Completes::Asked => {
+            format!("-x -a '({program} complete (commandline -opc)[2..] (commandline -ct) 2>/dev/null)'")
+        }
         Completes::File => "-r -F".to_owned(),
         Completes::Words(words) => format!("-x -a '{}'", words.join(" ")),
         Completes::Live(live) => format!("-x -a '(clustat --complete {} 2>/dev/null)'", live.name()),

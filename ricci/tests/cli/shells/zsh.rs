@@ -6,10 +6,23 @@ use commands::definition::{Completes, Definition, Operands};
 
 use super::{offered, spellings, words};
 
+/// No space follows `key=`.
+const ASK_PROGRAM: &str = r#"_cluster_words() {
+    local -a all=(${(f)"$($words[1] complete ${words[2,CURRENT-1]} "$PREFIX" 2>/dev/null)"})
+    compadd -S '' -- ${(M)all:#*=}
+    compadd -- ${all:#*=}
+    (( $#all ))
+}
+
+"#;
+
 pub(crate) fn render(definition: &Definition) -> String {
     let program = definition.program;
     let mut out =
         format!("#compdef {program}\n# zsh completion for {program}; made from the options of the command\n\n");
+    if definition.operands == Operands::Each(Completes::Asked) {
+        out.push_str(ASK_PROGRAM);
+    }
     out.push_str("_arguments -s -S \\\n");
     for option in offered(definition) {
         let argument = option.value.map(|value| format!(":{}:{}", value.name, action(value.completes)));
@@ -32,6 +45,7 @@ pub(crate) fn render(definition: &Definition) -> String {
 fn action(completes: Completes) -> String {
     match completes {
         Completes::Nothing => " ".to_owned(),
+        Completes::Asked => "_cluster_words".to_owned(),
         Completes::File => "_files".to_owned(),
         Completes::Words(words) => format!("({})", words.join(" ")),
         Completes::Live(live) => {

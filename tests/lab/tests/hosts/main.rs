@@ -26,6 +26,7 @@ mod folder_data;
 mod fresh;
 mod guests;
 mod heartbeat;
+mod help;
 mod identity;
 mod installation;
 mod leftovers;

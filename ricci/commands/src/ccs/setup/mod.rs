@@ -122,7 +122,7 @@ fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, Fault> {
     }
     let members = wording::list(conf.nodes.iter().map(|node| &node.name).filter(|name| view.is_member(name)));
     let state = format!("The cluster {} is running on {members}.", conf.name);
-    let missing = wording::changes(&missing.into_iter().map(Into::into).collect::<Vec<_>>());
+    let missing = wording::bullets("missing", &missing.into_iter().map(Into::into).collect::<Vec<_>>());
     match view.live() {
         None => Err(Fault::new("no cluster member responded; find the cause on a node with: clustat --diagnose")),
         Some(_) if missing.is_empty() => Ok(format!("{state} Nothing is missing for a failover.\n")),

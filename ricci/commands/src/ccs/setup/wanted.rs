@@ -14,6 +14,7 @@ use shared::ids::NodeName;
 
 use crate::ccs::fault::Fault;
 use crate::ccs::options::attributes;
+use crate::likeness::suggestion;
 
 const OWN_OPTIONS: [&str; 5] = ["nodes", "agent", "watchdog", "witness", "certificate"];
 /// Devices usually answer within a second or two.
@@ -43,7 +44,12 @@ impl Wanted {
                     || is_known_argument(name)
                     || schema.is_some_and(|it| it.parameter(name).is_some())
             });
-            let unknown = || Fault::usage(format!("{key}= is not an option of --setup or of a fence agent"));
+            let unknown = || {
+                let known = Vec::from_iter(OWN_OPTIONS.into_iter().chain(shared::agents::fence_names::arguments()));
+                let meant = suggestion(&key, OWN_OPTIONS).or_else(|| suggestion(&key, known));
+                let advice = meant.map(|name| format!("; did you mean {name}=?")).unwrap_or_default();
+                Fault::usage(format!("{key}= is not an option of --setup or of a fence agent{advice}"))
+            };
             if given.insert(known.ok_or_else(unknown)?, value).is_some() {
                 return Err(Fault::usage(format!("{key}= is given twice")));
             }

@@ -2,7 +2,6 @@
 
 use shared::ids::NodeName;
 use shared::sentence;
-use shared::sentence::Sentence;
 use shared::status::{AlarmKind, Membership};
 
 use super::facts::{Firewall, KeyFile, NodeFacts, Peer, Unit};
