@@ -60,6 +60,10 @@ impl Run<'_> {
             return Vec::new();
         };
         let failure = json!({"kind": kind, "node": host_name(placed.node)});
+        if self.harm() == Harm::Latent {
+            // Otherwise the standbys would see the damage only at their next trial, some minutes later.
+            self.site.any_clustat(&["--ready", "--try"]);
+        }
         let survival = self.site.any_clustat(&["--survival"]).unwrap_or_default();
         if items(&survival["survived"]).any(|survived| *survived == failure) { self.served.clone() } else { Vec::new() }
     }

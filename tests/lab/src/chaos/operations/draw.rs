@@ -27,7 +27,11 @@ pub fn draw(seed: u64, wanted: &[Part]) -> Script {
         let is_disturbed = line.len() > 1 || line[0].interruption.is_some();
         harm = harm.max(if is_disturbed { Harm::Outage } else { line[0].step.harm });
         previous = Some(line[0]);
+        let sequel = allowed.iter().find(|step| line.iter().any(|one| one.step.sequel == Some(step.name)));
         script.lines.push(line);
+        if let Some(step) = sequel {
+            script.lines.push(vec![operation(&mut chance, &script, step)]);
+        }
         let repairs_in_four = match harm {
             Harm::Nothing => 0,
             Harm::Latent => 1,

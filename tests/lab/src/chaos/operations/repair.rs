@@ -101,6 +101,10 @@ impl Run<'_> {
                 self.note_end(&done);
             }
         }
+        if problems.contains(".cluster/replaced") {
+            // Of two sets of data, the clients have seen the one that is served.
+            site.administer(Place::Luci, "rm -rf /srv/shop/.cluster/replaced/*")?;
+        }
         for _ in 0..if also_retries { self.tasks.len() } else { 0 } {
             let retry = self.next_retry();
             self.attempt(Vec::from_iter(retry))?;

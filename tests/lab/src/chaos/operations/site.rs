@@ -1,8 +1,11 @@
 //! The hosts of a script, set up as the manual says, and the administrator's machine with `ccs`, luci and the witness.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_change, unmount};
+use rustix::thread::UnshareFlags;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -35,7 +38,7 @@ pub(super) struct Site {
     pub lab: Lab,
     pub patience: Duration,
     /// The repository and the application's directory. They outlive the lab.
-    _shares: [TempDir; 2],
+    shares: [TempDir; 2],
 }
 
 /// An operation with the nodes that its roles meant when it began.
@@ -59,6 +62,7 @@ impl Placed {
 impl Site {
     pub(super) fn create(script: &Script, token_ms: Option<u64>) -> Result<Self> {
         let shares = [tempfile::tempdir()?, tempfile::tempdir()?];
+        limit_room(shares[0].path())?;
         let mut options = LabOptions::hosts(2 + usize::from(script.has(Part::ThirdNode))).with_console();
         if script.has(Part::Folder) {
             ensure!(script.services() == [Service::Files], "a cluster with a folder can have no other service");
@@ -72,7 +76,7 @@ impl Site {
             options = options.with_docker()?;
         }
         let lab = Lab::create(options)?;
-        let site = Self { patience: PATIENCE * if lab.has_kernels { 3 } else { 1 }, lab, _shares: shares };
+        let site = Self { patience: PATIENCE * if lab.has_kernels { 3 } else { 1 }, lab, shares };
         for host in site.hosts() {
             before_the_test(site.lab.sh_ok(Place::Host(host), "echo ricci:westos | chpasswd"))?;
         }
@@ -193,6 +197,19 @@ impl Site {
         let of = |host| self.lab.sh(Place::Host(host), line).map(|done| done.stdout).unwrap_or_default();
         self.running().into_iter().map(|host| format!("--- {}\n{}", host_name(host), of(host))).collect()
     }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        let _ = unmount(self.shares[0].path(), UnmountFlags::DETACH);
+    }
+}
+
+/// Lets a step fill this folder. Only this thread and what it starts see the mount, so it ends with them.
+fn limit_room(folder: &Path) -> Result<()> {
+    crate::netns::unshare(UnshareFlags::NEWNS)?;
+    mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
+    Ok(mount("repository", folder, "tmpfs", MountFlags::empty(), Some(c"size=500m,mode=755"))?)
 }
 
 /// The items of a list in JSON; none if it is missing.

@@ -61,6 +61,8 @@ pub(super) struct Step {
     pub failure: Option<&'static str>,
     /// The step returns the database to `$time`, a moment that is shown as restorable.
     pub restores: bool,
+    /// The name of the step that always follows, because it tests what this one has claimed.
+    pub sequel: Option<&'static str>,
     /// How often it is drawn. 0: it creates the part that it needs, once, at the beginning.
     pub weight: usize,
 }
@@ -77,6 +79,7 @@ pub(super) const fn step(name: &'static str, act: Act) -> Step {
         repair: None,
         failure: None,
         restores: false,
+        sequel: None,
         weight: 1,
     }
 }
@@ -128,6 +131,10 @@ impl Step {
 
     pub(super) const fn restores(self) -> Self {
         Self { restores: true, ..self }
+    }
+
+    pub(super) const fn followed_by(self, step: &'static str) -> Self {
+        Self { sequel: Some(step), ..self }
     }
 
     pub(super) const fn weight(self, weight: usize) -> Self {

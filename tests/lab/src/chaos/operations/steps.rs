@@ -74,6 +74,11 @@ pub(super) const STEPS: &[Step] = &[
     on_node("restart-daemon", "systemctl restart $(one_of rgmanager corosync ricci)").harms(Outage),
     on_node("reload-rgmanager", "systemctl daemon-reload; systemctl reload rgmanager"),
     on_node("stop-rgmanager", "systemctl stop rgmanager").until(Outage, "systemctl start rgmanager").weight(2),
+    on_node(
+        "edit-token",
+        "sed -i '/ consensus:/d; s/ token: .*/ token: 20000/' /etc/corosync/corosync.conf; corosync-cfgtool -R",
+    )
+    .harms(Latent),
     on_node("reboot", "systemctl reboot; sleep infinity").harms(Outage),
     // A web server
     command("remove-web", "ccs --rmservice web --sync --activate").needs(Template).until(Intended, ADD_WEB),
@@ -106,20 +111,25 @@ pub(super) const STEPS: &[Step] = &[
     )
     .needs(Database),
     // Backups
-    command("restore", "ccs --restoredatabase db time=$time").needs(Backups).restores().weight(5),
+    command("restore", "ccs --restoredatabase db time=$time").needs(Backups).restores().weight(2),
     command("back-up", "ccs --runbackup db").needs(Backups).weight(2),
-    command("test-restore", "ccs --testrestore db").needs(Backups),
+    command("test-restore", "ccs --testrestore db").needs(Backups).followed_by("restore").weight(2),
     command("new-repository", SET_BACKUP).needs(Backups).weight(3),
     command("change-keep", "ccs --setbackup db keep=$((number % 30 + 1))d").needs(Backups),
     command("lose-repository", "chmod 0 /srv/backup")
         .needs(Backups)
         .until(Latent, "chmod 755 /srv/backup; ccs --runbackup db; ccs --testrestore db"),
+    command("fill-repository", "cat /dev/zero >>/srv/backup/other || ccs --runbackup db || true")
+        .needs(Backups)
+        .until(Latent, "rm -f /srv/backup/other; ccs --runbackup db; ccs --testrestore db"),
     command("damage-backup", "truncate -s 9 $(one_of $(repository)/backup/db/latest/*/*[0-9t]); check_backups")
         .needs(Backups)
-        .until(Nothing, RENEW_BACKUP),
+        .until(Nothing, RENEW_BACKUP)
+        .followed_by("restore"),
     command("delete-wal", "rm $(one_of $(repository)/archive/db/*/*/*.zst); check_backups")
         .needs(Backups)
-        .until(Nothing, RENEW_BACKUP),
+        .until(Nothing, RENEW_BACKUP)
+        .followed_by("restore"),
     // An application
     command("update-application", "ccs --updateapp shop images=$(one_of local same former)").needs(Application),
     command("remove-application", "ccs --rmapp shop").needs(Application).until(Intended, ADD_SHOP),
