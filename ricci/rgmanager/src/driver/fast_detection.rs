@@ -176,6 +176,10 @@ impl Driver {
         let (heartbeats, abort) = (self.detection.heartbeats.clone(), CancellationToken::new());
         let method = self.conf.model.as_ref().and_then(|conf| conf.node_by_id(node)?.methods.first());
         let Some(method) = method else { return heartbeats.tell(Input::Power(Power::Unknown)) };
+        if self.conf.model.as_ref().is_some_and(|conf| self.fence_checks.is_too_slow(node, conf)) {
+            // Its last answer, which leaves the detection to corosync.
+            return heartbeats.tell(Input::Power(Power::On));
+        }
         self.fence_checks.cancel_query();
         let check = self.check_power(node, method, abort.clone(), move |power| {
             tracing::debug!("power of node ID {node}: {power:?}");

@@ -31,6 +31,8 @@ const QUERY_EVERY: Duration = Duration::from_secs(15 * 60);
 const CONFIRM_AFTER: Duration = Duration::from_secs(20);
 /// The pause after a failed query doubles up to this, because failed logins can lock an account.
 const PAUSE_MAX: Duration = Duration::from_secs(6 * 3600);
+/// A busy node alone does not make a query this slow.
+const SLOW_MIN: Duration = Duration::from_secs(7);
 const BOARD_EVERY: Duration = Duration::from_secs(3600);
 /// How much the clocks of two nodes may differ.
 const CLOCKS_MS: u64 = 60_000;
@@ -64,6 +66,14 @@ struct Watched {
 impl FenceChecks {
     pub(super) fn new(note: Option<Note>) -> Self {
         Self { due: Some(Instant::now()), note, ..Self::default() }
+    }
+
+    /// Whether a query of a silent node would outlast the token timeout. It would gain nothing, and could keep a device
+    /// with one session from fencing.
+    pub(super) fn is_too_slow(&self, node: NodeId, conf: &Conf) -> bool {
+        let limit = Duration::from_millis(conf.totem.token_ms).max(SLOW_MIN);
+        let first = self.watched.iter().find(|watched| watched.node == node).and_then(|watched| watched.result);
+        first.is_some_and(|(state, _, took)| state == FenceState::Answered && took > limit)
     }
 
     /// An administrator asks for new evidence.

@@ -66,6 +66,9 @@ impl Driver {
         // A fencing in progress may be using the same device.
         let state = self.engine.replicated().filter(|state| state.lost.is_empty() && state.by_hand.is_empty());
         if let (Some(conf), Some(state), Some(corosync)) = (self.conf.model.clone(), state, &self.connection.handle) {
+            if state.members_with_state().any(|node| self.fence_checks.is_too_slow(node, &conf)) {
+                return;
+            }
             let silence =
                 Silence { conf, me: corosync.local().node, members: state.members_with_state().collect(), late_ms };
             let done = self.beside.clone();

@@ -92,7 +92,7 @@ fn accepted_ports(ruleset: &Value, iptables: &str) -> Vec<RangeInclusive<u16>> {
 
 /// The last lines of corosync-qdevice, which repeats its error at each attempt.
 pub(super) async fn qdevice_log() -> Vec<String> {
-    let options = ["--quiet", "--boot", "--output=cat", "--lines=4", "_SYSTEMD_UNIT=corosync-qdevice.service"];
+    let options = ["--quiet", "--boot", "--output=cat", "--lines=2", "_SYSTEMD_UNIT=corosync-qdevice.service"];
     output("journalctl", &options).await.lines().map(str::to_owned).collect()
 }
 

@@ -242,11 +242,12 @@ fn joining(cluster: &Cluster<'_>, node: &NodeName, facts: &NodeFacts) -> Cause {
 fn quorum_device(node: &NodeName, facts: &NodeFacts) -> Option<Cause> {
     let host = facts.outline()?.qdevice.as_ref()?;
     facts.ring.as_ref().filter(|ring| !ring.device_votes)?;
-    if let Some(line) = facts.qdevice_log.iter().rfind(|line| line.to_lowercase().contains("certificate")) {
-        let problem =
-            sentence!("The quorum device has no vote. corosync-qdevice on {node} reports: {line}", node, line);
+    // corosync-qdevice 3.0 reports a failed TLS handshake only as an error of reading.
+    let is_of_tls = |line: &&String| line.contains("certificate") || line.contains("error when reading from server");
+    if let Some(line) = facts.qdevice_log.iter().rfind(is_of_tls) {
+        let problem = sentence!("{node} reaches the quorum device, but the connection fails: {line}", node, line);
         let advice = sentence!(
-            "Create a new certificate on {host}: cluster-witness certificate {cluster}. Then run: ccs -h {node} --setwitness {host} certificate=FILE",
+            "If the certificates of {host} have changed, run there: cluster-witness certificate {cluster}. Then run: ccs -h {node} --setwitness {host} certificate=FILE",
             host,
             cluster = word(&facts.outline()?.cluster),
             node

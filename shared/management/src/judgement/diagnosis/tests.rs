@@ -307,3 +307,18 @@ fn member_that_has_lost_its_address_is_named() {
     all[0].addresses[0].local = false;
     assert_eq!(first(&seen_by(1, all)).problem.as_str(), "No network interface of node1 has its address 10.0.0.1.");
 }
+
+#[test]
+fn certificate_is_advised_only_if_the_witness_is_reached() {
+    for (line, code) in [
+        ("Unhandled error when reading from server. Disconnecting from server", "qdevice-certificate"),
+        ("Connect timeout", "qdevice-silent"),
+    ] {
+        let mut all = [1, 2, 3].map(|local| machine(local, &[1, 2, 3]));
+        for facts in &mut all {
+            facts.conf = ConfFile::Usable(Outline { qdevice: Some("w".into()), ..facts.outline().unwrap().clone() });
+            (facts.units.qdevice, facts.qdevice_log) = (Unit::Running, vec![line.to_owned()]);
+        }
+        assert_eq!(first(&seen_by(1, all)).code, code);
+    }
+}

@@ -114,10 +114,10 @@ pub(super) fn problems(
         let (first, nodes) = (&untested[0], list(&untested));
         let open = || records.unproven.iter().filter(|one| untested.contains(&one.node));
         let all = untested.iter().filter_map(|node| status?.node(node)).flat_map(|node| &node.fence_proofs);
-        let method = Vec::from_iter(BTreeSet::from_iter(open().map(|one| one.method.as_str()))).join(", ");
-        let summary = match all.count() > open().count() {
-            true => sentence!("Fence method {method} is untested on {nodes}", method, nodes),
-            false => sentence!("Fencing is untested on {nodes}", nodes),
+        let methods = BTreeSet::from_iter(open().map(|one| one.method.as_str()));
+        let summary = match methods.first().filter(|_| methods.len() == 1 && all.count() > open().count()) {
+            Some(&method) => sentence!("Fence method {method} is untested on {nodes}", method, nodes),
+            None => sentence!("Fencing is untested on {nodes}", nodes),
         };
         let failed = open().filter(|one| one.failed_at.is_some()).map(|UnprovenMethod { node, method, .. }| {
             Text::from(sentence!("{method} failed at the last fencing of {node}", method, node))
