@@ -100,3 +100,35 @@ fn incomplete_image_is_refused_and_the_two_image_stores_work_together() -> Resul
         expect_orders(shop, ADDRESS, "0")
     })
 }
+
+/// A second build with BuildKit leaves this state. The hosts have no buildx.
+#[test]
+fn advice_works_for_a_container_whose_image_is_gone() -> Result<()> {
+    tell_with_overlays(newest_tools()?, |_, shop| {
+        shop.start_by_hand(1)?;
+        shop.sh(1, "ctr -n moby images rm --sync localhost/shop:latest")?;
+        shop.build(1, "docker", "first")?;
+        let said = shop.sh(1, &format!("! {}", add_app("--dry-run 2>&1")))?;
+        expect_texts(&said, &["does not have the image", "docker compose up -d --force-recreate"])?;
+        compose(shop, 1, "up -d --force-recreate")?;
+        adopt(shop)
+    })
+}
+
+/// These hosts cannot run a container in a user namespace, so only the owner is checked.
+#[test]
+fn added_volume_belongs_to_the_root_of_userns_remap() -> Result<()> {
+    let hosts = LabOptions::hosts(2)
+        .file("/etc/docker/daemon.json", r#"{"userns-remap": "daemon"}"#, 0o644)
+        .file("/etc/subuid", "daemon:100000:65536\n", 0o644)
+        .file("/etc/subgid", "daemon:100000:65536\n", 0o644);
+    tell_with_overlays(hosts, |_, shop| {
+        let services = "services:\n  worker: {userns_mode: host}\n  web:\n    userns_mode: host";
+        extend(shop, services)?;
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        extend(shop, &format!("{services}\n    volumes: ['more:/more']\nvolumes: {{more: }}"))?;
+        relocate(shop, 2)?;
+        expect_texts(&shop.sh(2, &format!("stat -c %u {DIRECTORY}/.cluster/volumes/shop_more"))?, &["100000"])
+    })
+}
