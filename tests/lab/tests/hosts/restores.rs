@@ -207,6 +207,7 @@ fn database_whose_wal_has_filled_all_disks_recovers_when_the_repository_is_back(
     insert(&db, 0)?;
     let mut files = vec![db.local(first, "select pg_walfile_name(pg_switch_wal());")?];
     wait_problem(&db, 1, &format!("the disk of node{first} is full in about"), true)?;
+    wait_problem(&db, 1, "Permission denied", true)?;
     let mut rows = std::collections::BTreeSet::from([0]);
     for (host, numbers) in [(first, 1..100), (3 - first, 100..200)] {
         db.wait_answer(host, "select pg_is_in_recovery();", "f")?;

@@ -202,7 +202,13 @@ impl Duty {
                 if !row.is_true(0) || age < Duration::from_millis(STUCK_MS[usize::from(!row.is_true(1))]) {
                     complaint = None;
                 } else if complaint.is_none() && row.is_true(1) {
-                    complaint = Some(unit::last_words(&files.unit, &["ERROR: [", "LOG:  archive command"]).await);
+                    complaint = Some(
+                        unit::last_words(
+                            &files.unit,
+                            &["ERROR: [", "repo1: [", "OpenError: ", "LOG:  archive command"],
+                        )
+                        .await,
+                    );
                 } else if complaint.is_none() {
                     complaint = Some(format!("a file has been waiting for {} minutes", STUCK_MS[1] / 60_000));
                 }

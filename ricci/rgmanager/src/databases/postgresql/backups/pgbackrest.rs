@@ -23,10 +23,8 @@ const REPOSITORY_WAIT: Duration = Duration::from_secs(600);
 /// Makes it write a line for each file.
 const VERBOSE: &str = "--log-level-stderr=detail";
 const CIPHER: &str = "aes-256-cbc";
-const CRYPTO_ERROR: &str = "[095]";
-const WRONG_PASSPHRASE: &str = "the passphrase is wrong";
-/// Each process of a restore has its own connection to the repository.
-const PROCESSES_MAX: usize = 4;
+/// For a restore. They mostly wait: for the repository, and for the sync of each file.
+const PROCESSES: &str = "--process-max=4";
 /// Gives the passphrase in the configuration `$0` to a command. As an argument, every user could see it.
 const SEND_PASSPHRASE: &str = "sed -n 's/^repo1-cipher-pass=//p' \"$0\" | \"$@\"";
 const RECEIVE_PASSPHRASE: &str =
@@ -52,6 +50,12 @@ pub(super) struct Pgbackrest {
 pub(super) fn percent(line: &str) -> Option<u8> {
     let number = line.rsplit_once("%)")?.0.rsplit_once(", ")?.1;
     number.split('.').next()?.parse().ok().filter(|percent| *percent <= 100)
+}
+
+/// Whether the error is that of a file that cannot be decrypted. Over SSH, version 2.45 crashes on one.
+fn is_unreadable(why: &str) -> bool {
+    let signs = ["[095]", "CryptoError", "FormatError", "unexpected output", "client state", "Segmentation", "Aborted"];
+    signs.iter().any(|sign| why.contains(sign))
 }
 
 fn hostname() -> String {
@@ -225,16 +229,22 @@ impl Pgbackrest {
         }
     }
 
-    /// With the wrong cipher, `info` quotes random bytes in its error, or crashes on them.
+    /// Explains an error of `info`, if the encryption has caused it.
     async fn cipher_fault(&self, why: &str) -> Option<&'static str> {
-        ["CryptoError", "FormatError", "Segmentation", "unexpected output"].iter().find(|sign| why.contains(**sign))?;
-        match self.run(&self.command(&["repo-get", &format!("archive/{}/archive.info", self.stanza)])).await {
-            Ok(text) if text.starts_with("Salted__") => Some("it is encrypted, and needs its passphrase"),
-            Ok(text) if self.backup.passphrase.is_some() && !text.starts_with("[backrest]") => Some(WRONG_PASSPHRASE),
-            Err(why) if why.contains("cipher header invalid") => Some("it was created without a passphrase"),
-            Err(why) if why.contains(CRYPTO_ERROR) => Some(WRONG_PASSPHRASE),
-            _ => None,
+        let path = is_unreadable(why).then(|| format!("archive/{}/archive.info", self.stanza))?;
+        let stored = self.run(&self.command(&["repo-get", "--raw", &path])).await.ok()?;
+        if self.backup.passphrase.is_none() {
+            return stored.starts_with("Salted__").then_some("it is encrypted, and needs its passphrase");
         }
+        if !stored.starts_with("Salted__") {
+            return stored.starts_with("[backrest]").then_some("it was created without a passphrase");
+        }
+        let fits = self.run(&self.command(&["repo-get", &path])).await.is_ok_and(|it| it.starts_with("[backrest]"));
+        Some(if fits {
+            "pgBackRest cannot read backup.info; if it is damaged, replace it with backup.info.copy"
+        } else {
+            "the passphrase is wrong"
+        })
     }
 
     /// The labels of backups whose folder was deleted by hand. `info` still lists them, and `verify` passes over them.
@@ -273,7 +283,7 @@ impl Pgbackrest {
         while let Some(timeline) = archive.unread_history() {
             let text = match self.get(&archive.id, &format!("{timeline:08X}.history")).await {
                 // The primary replaces a damaged one.
-                Err(why) if why.contains(CRYPTO_ERROR) => String::new(),
+                Err(why) if is_unreadable(&why) => String::new(),
                 read => read?,
             };
             archive.histories.insert(timeline, text);
@@ -367,8 +377,7 @@ impl Pgbackrest {
         let tablespaces = format!("--tablespace-map-all={}", word(tablespaces));
         // From 2.55 on, it would refuse a backup that does not lead to the newest timeline.
         let mut restore = self.command(&["restore", &set, &data, &tablespaces, "--target-timeline=current", VERBOSE]);
-        let processors = std::thread::available_parallelism().ok().filter(|_| self.priority.is_empty());
-        restore.extend(processors.map(|count| format!("--process-max={}", count.get().min(PROCESSES_MAX))));
+        restore.extend(self.priority.is_empty().then(|| PROCESSES.to_owned()));
         // A test must not lock out a restore.
         let own_lock = vec!["env".to_owned(), format!("PGBACKREST_LOCK_PATH={}", word(&into.run))];
         self.run_long(&[own_lock, restore].concat(), progress).await
