@@ -86,6 +86,7 @@ impl CopyFiles {
 
     fn mirror(&self, scan: &Scan, copied: &Versions) -> Result<()> {
         let kept_bytes = changes::correct(&self.source, &self.target, scan, copied)?;
+        self.report(CopyProgress { done_bytes: kept_bytes.min(scan.bytes), total_bytes: scan.bytes });
         let (output, writer) = std::io::pipe()?;
         // The final slash selects the contents of a directory.
         let mut rsync = Command::new("rsync")
