@@ -16,7 +16,7 @@ use super::cluster::Nodes;
 use super::fault::Fault;
 use super::options::{Options, take};
 use super::remote::Remote;
-use super::run::{block_on, leave_directory, start};
+use super::run::{block_on, outside_directory, start};
 use super::wording;
 use crate::console::print;
 
@@ -28,7 +28,7 @@ fn carry_out(
     wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
     print(&wording::changes(&review.changes));
     match plan {
-        Some(plan) => start(options, nodes, plan, None),
+        Some(plan) => outside_directory(|| start(options, nodes, plan, None)),
         None => Ok("Nothing was changed.\n".to_owned()),
     }
 }
@@ -39,9 +39,7 @@ fn require(entries: &[(&str, &String)]) -> Result<(), Fault> {
 }
 
 fn nodes(options: &Options, host: Remote) -> Result<Nodes, Fault> {
-    let nodes = Nodes::of_host(options, host)?.without_draft()?;
-    leave_directory()?;
-    Ok(nodes)
+    Nodes::of_host(options, host)?.without_draft()
 }
 
 pub(super) fn add_folder(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {

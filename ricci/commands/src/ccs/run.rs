@@ -1,5 +1,7 @@
 //! Runs any procedure and prints it. A task that fails or is interrupted ends with the command that continues it.
 
+use std::os::unix::fs::MetadataExt as _;
+
 use calls::tasks::{Progress, TaskCopy};
 use procedures::drill::{DrillResult, Record};
 use procedures::{Cluster, End, Note, Plan, SavedTask, Task as _};
@@ -42,8 +44,18 @@ pub(super) fn start(
 }
 
 /// The stop of a service ends the programs that use its folder, and that could be this one.
-pub(super) fn leave_directory() -> Result<(), Fault> {
-    std::env::set_current_dir("/").map_err(|error| Fault::new(format!("cannot change to /: {error}")))
+/// A new folder leaves the user's shell among the originals, where no edit has an effect.
+pub(super) fn outside_directory(task: impl FnOnce() -> Result<String, Fault>) -> Result<String, Fault> {
+    let directory = std::env::current_dir().unwrap_or_default();
+    let device = || std::fs::metadata(&directory).ok().map(|about| about.dev());
+    let before = device();
+    std::env::set_current_dir("/").map_err(|error| Fault::new(format!("cannot change to /: {error}")))?;
+    let done = task();
+    if device() != before {
+        let command = management::formats::commands::line(["cd", &directory.to_string_lossy()]);
+        crate::console::complain(&format!("Your shell is still in the former directory. Run: {command}"));
+    }
+    done
 }
 
 /// `--dry-run`: runs the checks that come before the first step.
@@ -58,13 +70,12 @@ pub(super) fn retry(options: &Options, host: Remote, id: &str) -> Result<String,
     let Unfinished { saved, mut nodes, .. } = tasks::find(options, host, id, file.read()?)?.stopped()?;
     let plan = saved.plan.clone();
     tasks::refuse_own_reboot(&nodes, &tasks::still_rebooted(&saved))?;
-    leave_directory()?;
     let mut secret = None;
     if let Plan::Storage(storage) = &plan {
         nodes.uses_draft = true;
         secret = chap_password(&storage.plan)?;
     }
-    run(&plan, &nodes, &Journal::new(file, saved, &nodes, options, secret))
+    outside_directory(|| run(&plan, &nodes, &Journal::new(file, saved, &nodes, options, secret)))
 }
 
 /// `--canceltask`: stops a task that runs or waits, as Ctrl-C does, or ends one that has stopped.

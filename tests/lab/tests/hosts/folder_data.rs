@@ -151,10 +151,12 @@ fn service_that_is_added_again_gets_its_folder_and_never_the_originals() -> Resu
 
 #[test]
 fn shell_in_the_folder_is_ended_and_named_but_not_a_retry() -> Result<()> {
-    let folder = replicated()?;
+    let folder = plain()?;
     let hosts = folder.hosts();
+    let said = hosts.sh(1, &format!("cd /srv/files; {CCS} {ADD} 2>&1; echo new >/srv/files/ledger"))?;
     hosts.sh(1, &format!("{OPEN_SHELL}; clusvcadm -r files -m node2; clusvcadm -r files -m node1"))?;
     hosts.shows(1, "journalctl -u rgmanager | grep bash", "keeps /srv/files busy; killing it")?;
+    assert!(said.contains("Run: cd /srv/files"), "{said}");
 
     let retry = refused(hosts, &format!("clusvcadm -Z files; {CCS} --rmfolder files"), "unfreeze")?;
     hosts.sh(1, &format!("clusvcadm -U files; env -C /srv/files {CCS} {retry}; systemctl is-active app"))?;
