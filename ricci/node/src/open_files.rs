@@ -42,19 +42,33 @@ pub fn written() -> BTreeSet<(u64, u64)> {
     files.map(|file| (makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino)).collect()
 }
 
+/// The IDs of the mounts at and below a directory.
+fn mounts_below(directory: &Path) -> BTreeSet<u64> {
+    let id = |line: &str| {
+        let (id, place) = (line.split(' ').next()?, line.split(' ').nth(4)?);
+        id.parse().ok().filter(|_| Path::new(place).starts_with(directory))
+    };
+    String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").unwrap_or_default()).lines().filter_map(id).collect()
+}
+
 /// The processes that keep the mount at this directory busy, with their names. None if nothing is mounted there.
 pub fn holders(directory: &Path) -> Vec<(u32, String)> {
-    let mount = |path: &Path| status(path).map(|file| file.stx_mnt_id);
+    let mount =
+        |path: &Path| status(path).map(|file| (file.stx_mnt_id, makedev(file.stx_dev_major, file.stx_dev_minor)));
     let Ok(directory) = directory.canonicalize() else { return Vec::new() };
     let (Some(own), Some(above)) = (mount(&directory), directory.parent().and_then(mount)) else { return Vec::new() };
     let prefix = format!(" {}/", directory.display());
+    let below = mounts_below(&directory);
+    // In the mount namespace of a sandboxed unit, the same mount has another ID.
+    let is_ours =
+        |(id, device): (u64, u64)| id == own.0 || below.contains(&id) || (device == own.1 && device != above.1);
     let is_inside = |link: PathBuf| {
-        fs::read_link(&link).is_ok_and(|file| file.starts_with(&directory)) && mount(&link) == Some(own)
+        fs::read_link(&link).is_ok_and(|file| file.starts_with(&directory)) && mount(&link).is_some_and(is_ours)
     };
     let holder = |(pid, process): (u32, PathBuf)| {
         let places = ["cwd", "root"].map(|name| process.join(name));
         places.into_iter().chain(links(&process, &|line| line.contains(&prefix))).any(is_inside).then_some(())?;
         Some((pid, String::from_utf8_lossy(&fs::read(process.join("comm")).ok()?).trim_end().to_owned()))
     };
-    if own == above { Vec::new() } else { processes().filter_map(holder).collect() }
+    if own.0 == above.0 { Vec::new() } else { processes().filter_map(holder).collect() }
 }

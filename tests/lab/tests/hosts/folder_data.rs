@@ -158,6 +158,14 @@ fn shell_in_the_folder_is_ended_and_named_but_not_a_retry() -> Result<()> {
     hosts.shows(1, "journalctl -u rgmanager | grep bash", "keeps /srv/files busy; killing it")?;
     assert!(said.contains("Run: cd /srv/files"), "{said}");
 
+    let nested = OPEN_SHELL.replace("/srv/files", "/srv/files/sub");
+    let sandboxed = OPEN_SHELL.replace("exec bash", "exec unshare -m --propagation slave bash");
+    hosts.sh(
+        1,
+        &format!("mkdir /srv/files/sub; mount -t tmpfs none /srv/files/sub; {nested}; {sandboxed}; clusvcadm -R files"),
+    )?;
+    hosts.shows(1, "pgrep -f '^bash --norc' || echo none", "none")?;
+
     let retry = refused(hosts, &format!("clusvcadm -Z files; {CCS} --rmfolder files"), "unfreeze")?;
     hosts.sh(1, &format!("clusvcadm -U files; env -C /srv/files {CCS} {retry}; systemctl is-active app"))?;
     assert_eq!(hosts.sh(1, "cat /srv/files/ledger; ls /srv")?, "new\nfiles\nfiles.original\n");
