@@ -10,7 +10,7 @@ const LENGTH: usize = 20;
 /// Emulated hosts take minutes for a step.
 const LENGTH_ON_KERNELS: usize = 6;
 
-/// The script of a seed. If `wanted` names services, the cluster has no others.
+/// The script of a seed. If `wanted` names services, the cluster has no others. Its steps come more often.
 pub fn draw(seed: u64, wanted: &[Part]) -> Script {
     let mut chance = Chance { seed, drawn: 0 };
     let mut script = Script { parts: draw_parts(&mut chance, wanted), lines: Vec::new() };
@@ -20,7 +20,8 @@ pub fn draw(seed: u64, wanted: &[Part]) -> Script {
     }
     // Each seed leaves out half of the general steps, so that the others meet more often.
     let kept = allowed.iter().filter(|step| step.service.is_some() || step.weight > 2 || chance.below(2) == 0);
-    let urn = Vec::from_iter(kept.flat_map(|step| std::iter::repeat_n(*step, step.weight)));
+    let share = |step: &Step| if step.needs.is_some_and(|part| wanted.contains(&part)) { 3 } else { 1 };
+    let urn = Vec::from_iter(kept.flat_map(|step| std::iter::repeat_n(*step, step.weight * share(step))));
     let (mut harm, mut previous) = (Harm::Nothing, None);
     for _ in 0..if script.has(Part::Folder) { LENGTH_ON_KERNELS } else { LENGTH } {
         let line = draw_line(&mut chance, &script, &urn, previous);

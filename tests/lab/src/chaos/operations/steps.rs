@@ -196,11 +196,11 @@ pub(super) const STEPS: &[Step] = &[
         .needs(Folder)
         .at(Owner)
         .effect("test $(df -m --output=size /srv/files | tail -1) -ge $(((number / 8 + 100) * 3 / 4))")
-        .weight(8),
-    command("remove-folder", "ccs --rmfolder files").needs(Folder).until(Latent, ADD_FOLDER).weight(8),
+        .weight(3),
+    command("remove-folder", "ccs --rmfolder files").needs(Folder).until(Latent, ADD_FOLDER).weight(3),
     on_owner("shell-in-folder", "systemd-run --working-directory=/srv/files sh -c 'trap \"\" TERM; sleep infinity'")
         .needs(Folder)
-        .weight(8),
+        .weight(3),
 ];
 
 #[cfg(test)]
