@@ -193,6 +193,8 @@ impl<'a> Run<'a> {
         match operation.step.act {
             Act::Command(line) if operation.step.restores => {
                 let target = self.restorable(operation.number);
+                let rows = target.as_ref().map(|target| format!("to a time with {} rows", target.rows.len()));
+                (self.say)(&format!("    # {}", rows.as_deref().unwrap_or("no known time is shown as restorable")));
                 Attempt {
                     line: target.as_ref().map(|target| format!("time={}; {line}", target.at_ms)),
                     target,
@@ -216,13 +218,14 @@ impl<'a> Run<'a> {
         let look = || {
             let status: shared::status::ClusterStatus = serde_json::from_value(self.site.any_clustat(&[])?).ok()?;
             let database = status.services.iter().find_map(|service| service.database.as_ref())?;
-            // The damage that a test has found leaves the periods when the repository is read next.
-            let tested = database.restore_test().map(|(_, test)| test.at).filter(|_| !self.damage.is_empty());
-            let periods = &database.backup().filter(|backup| backup.checked > tested)?.periods;
+            let periods = &database.backup()?.periods;
+            if periods.is_empty() && !self.damage.is_empty() {
+                return Some(None);
+            }
             let is_shown = |at_ms| periods.iter().any(|period| (period.from.0..=period.until.0).contains(&at_ms));
             let ledger = self.database()?.ledger();
             let shown = Vec::from_iter(ledger.snapshots.iter().filter(|snapshot| is_shown(snapshot.at_ms)));
-            Some(shown[number.checked_rem(shown.len())?].clone())
+            Some(Some(shown[number.checked_rem(shown.len())?].clone()))
         };
         // The archive follows the commits once a minute.
         wait_for(
@@ -230,7 +233,7 @@ impl<'a> Run<'a> {
             if self.harm() == Harm::Nothing { self.site.patience } else { Duration::ZERO },
             look,
         )
-        .ok()
+        .ok()?
     }
 
     /// Runs operations at once, and notes what they leave.

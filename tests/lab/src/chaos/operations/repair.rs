@@ -51,7 +51,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Newest first. A repair that fails is repeated when all nodes are members.
+    /// Newest first. A repair that fails is repeated when the cluster has recovered.
     fn take_back_damage(&mut self) {
         let site = self.site;
         let mut open = Vec::from_iter(self.damage.iter().rev().map(|placed| placed.uninterrupted()));
@@ -63,6 +63,9 @@ impl Run<'_> {
             let all_members =
                 |status: &serde_json::Value| items(&status["nodes"]).all(|node| node["member"] == "member");
             let _ = wait_for("all members", site.patience / 2, || site.clustat(1, &[]).filter(all_members));
+            let since = Instant::now();
+            let can_repeat = || open.is_empty() || self.clients.iter().all(|client| client.is_served_since(since));
+            let _ = wait_for("clients", site.patience / 2, || can_repeat().then_some(()));
         }
     }
 
