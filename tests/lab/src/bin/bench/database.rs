@@ -121,7 +121,6 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
 fn boot() -> Result<Replicated> {
     let mut options = POSTGRESQL.options(3);
     options.power_wait_s = None;
-    options.fence_extra = vec![" action=\"off\"".to_owned(); 3];
     Ok(Replicated { cluster: Cluster::boot(options)?, dialect: POSTGRESQL, limit: LIMIT })
 }
 
