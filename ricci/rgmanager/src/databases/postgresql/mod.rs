@@ -622,6 +622,8 @@ impl Server for Postgresql {
         self.frozen = None;
         self.set_part(ctx, &files, Part::Follows(source.clone()), &Self::stream_from(ctx, &files, source)).await?;
         (self.catches_up, self.has_dropped_slots) = (theirs.is_standby, false);
+        // Another primary sets the password with a new salt, which is no change by an administrator.
+        self.accounts = None;
         let History { timeline, end, .. } = theirs.history;
         Ok(Fit::Follows { behind: theirs.is_standby.then_some(Position { timeline, offset: end }) })
     }
