@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use management::setup::folders::contents::{COPYING, SUPERBLOCK, WORK};
-use management::setup::folders::{Contents, DataState, parse_size};
+use management::setup::folders::{Contents, DataState, parse_size, render};
 use shared::conf::load;
 
 #[test]
@@ -41,6 +41,14 @@ fn sizes_are_read_as_people_write_them() {
     {
         assert!(parse_size(text).is_err_and(|invalid| invalid.text.to_string().contains(why)), "{text}");
     }
+}
+
+#[test]
+fn copy_to_a_new_disk_is_not_held_to_the_default_rate_of_drbd() {
+    let host = |id| serde_json::json!({"hostname": format!("node{id}"), "address": format!("192.0.2.{id}"), "disk": "/dev/a/b"});
+    let definition = serde_json::json!({"resource": "shop", "minor": 0, "port": 7788, "hosts": [host(1), host(2)]});
+    let file = render(&serde_json::from_value(definition).unwrap(), "/srv/shop", "secret").unwrap();
+    assert!(file.contains("c-max-rate 2G;"), "{file}");
 }
 
 #[test]
