@@ -10,9 +10,10 @@ use serde::{Deserialize, Serialize};
 use shared::agents::sbd;
 use shared::attributes::Values;
 use shared::conf::model::{Conf, FenceMethod, Service};
-use shared::ids::{ConfVersion, NodeName, ServiceName, Time};
+use shared::ids::{ConfVersion, NodeName, ResourceName, ServiceName, Time};
 use shared::risks::AcceptedRisk;
 use shared::sentence;
+use shared::sentence::Text;
 use shared::status::{
     ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceEvidence, FenceState, FenceVerdict, Hazard, Membership,
     NodeStatus, NodeTrial, ServiceEvidence, ServiceStatus, UNSERVED_LIMIT_MS,
@@ -64,6 +65,8 @@ struct Tracked {
     changed_in: ConfVersion,
     /// The last trial on this node.
     tried: Option<(Role, Time)>,
+    /// The resource whose last real start on this node has failed.
+    failed_start: Option<ResourceName>,
     unserved_since: Option<Time>,
     incomplete_since: Option<Time>,
 }
@@ -86,7 +89,7 @@ impl Ledger {
         for service in &conf.services {
             let tracked = self.services.entry(service.name.clone()).or_default();
             if before.is_some_and(|before| before.service(&service.name) != Some(service)) {
-                (tracked.changed_in, tracked.tried) = (conf.version, None);
+                (tracked.changed_in, tracked.tried, tracked.failed_start) = (conf.version, None, None);
             }
             tracked.tried.take_if(|_| conf.services.len() <= RETRY_ALL_MAX);
         }
@@ -173,6 +176,27 @@ impl Ledger {
         }
     }
 
+    pub(crate) fn note_start(&mut self, service: &ServiceName, resource: &ResourceName, has_failed: bool) {
+        let Some(tracked) = self.services.get_mut(service) else { return };
+        if has_failed {
+            (tracked.failed_start, tracked.tried) = (Some(resource.clone()), None);
+        } else {
+            tracked.failed_start.take_if(|failed| failed == resource);
+        }
+    }
+
+    /// A real start that has failed on this standby outweighs a trial that finds nothing. Once a trial has found a cause,
+    /// trials also show its repair.
+    pub(crate) fn failed_start(&mut self, service: &ServiceStatus, me: &NodeName, now: Time) -> Option<Text> {
+        let found = self.judge(service, me, now).fault;
+        let failed = &mut self.services.get_mut(&service.name)?.failed_start;
+        let resource = failed.as_ref()?;
+        let text =
+            Text::from(sentence!("the last start of {resource} there failed; a relocation tries it again", resource));
+        failed.take_if(|_| service.owner.as_ref() == Some(me) || found.is_some_and(|found| found != text));
+        failed.is_some().then_some(text)
+    }
+
     /// Whether the mere passing of time can change the health.
     pub(crate) fn is_waiting(&self) -> bool {
         self.has_task || self.services.values().any(|it| it.unserved_since.or(it.incomplete_since).is_some())
@@ -254,6 +278,9 @@ impl Ledger {
             || (evidence.is_predicted && service.owner.as_ref().is_none_or(has_all));
         let grace_ms = GRACE_MS + 1000 * self.services.len() as u64;
         let tracked = self.services.get_mut(&service.name)?;
+        // A service that starts nowhere says nothing about this node, and copies have their own evidence.
+        let is_down = matches!(service.state, ServiceState::Stopped | ServiceState::Failed | ServiceState::Disabled);
+        tracked.failed_start.take_if(|_| (is_down && service.request.is_none()) || service.database.is_some());
         let is_incomplete = service.state == ServiceState::Started && !is_answered;
         tracked.incomplete_since = tracked.incomplete_since.or(Some(now)).filter(|_| is_incomplete);
         evidence.is_overdue = tracked.incomplete_since.is_some_and(|since| now.since_ms(since) > grace_ms);

@@ -86,6 +86,9 @@ impl Driver {
     }
 
     pub(super) fn take_run(&mut self, finished: RunFinished) {
+        if finished.operation == engine::Operation::Start && (finished.code.is_some() || finished.timed_out) {
+            self.evidence.ledger.note_start(&finished.service, &finished.resource, finished.code != Some(OCF_SUCCESS));
+        }
         let RunFinished { id, code, duration_ms, .. } = finished;
         let mut output = telling(&finished.output, OUTPUT_TOLD_BYTES);
         // Probe results are not failures: most configured services do not run on this node.

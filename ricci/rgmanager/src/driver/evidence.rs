@@ -216,6 +216,7 @@ impl Driver {
             (due <= at).then(|| (name.clone(), Vec::new()))
         })?;
         let (conf, shown) = (conf.clone()?, status.service(&name)?);
+        let failed_start = ledger.failed_start(shown, &me, at);
         let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner == Some(me));
         ledger.note_attempt(&name, role.clone(), at);
         let trial = Trial {
@@ -231,7 +232,10 @@ impl Driver {
         *running = Some((name.clone(), abort.clone()));
         self.tasks.spawn(async move {
             let ended = abort.run_until_cancelled(tokio::time::timeout(trial::LIMIT, Box::pin(trial.run()))).await;
-            let report = ended.and_then(Result::ok).map(|outcome| Report { at, version, is_owner, outcome });
+            let report = ended.and_then(Result::ok).map(|mut outcome| {
+                outcome.findings.extend(failed_start.map(|text| (trial::Weight::Difference, text)));
+                Report { at, version, is_owner, outcome }
+            });
             let message = report.map(|report| Message::Trials { reports: vec![(name, report)], answers });
             let _ = done.send(Beside::Evidence(News::Tried(message))).await;
         });

@@ -104,7 +104,7 @@ async fn fails(program: &str, arguments: &[&str]) -> bool {
 
 /// Parses text as the output of systemctl. Only for tests with malformed input.
 pub(crate) fn read_output(text: &str) {
-    drop((unit::commands(text, "ExecStart"), unit::conditions(text)));
+    drop((unit::commands(text, "ExecStart"), unit::conditions(text), unit::opened(text)));
 }
 
 impl Trial {

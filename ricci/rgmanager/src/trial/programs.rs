@@ -67,13 +67,23 @@ impl Step<'_> {
         }
         let resolved = run("realpath", &["--canonicalize-missing", "--", path]).await;
         let target = resolved.as_ref().map_or(path, |ended| ended.stdout.trim_end());
-        let mut used = self.trial.conf.services.iter().flat_map(start_order).flat_map(things);
-        let is_stored =
-            used.any(|it| matches!(it, Thing::MountPoint { path, .. } if Path::new(target).starts_with(&path)));
-        if self.trial.is_owner() || !(is_stored || (self.is_preceded && !is_installed(target))) {
+        if self.trial.is_owner() || !(self.is_stored(target) || (self.is_preceded && !is_installed(target))) {
             self.find(weight, sentence!("{path} does not exist", path));
         }
         false
+    }
+
+    /// Whether the path lies on a file system of a service.
+    pub(super) fn is_stored(&self, file: &str) -> bool {
+        let mut used = self.trial.conf.services.iter().flat_map(start_order).flat_map(things);
+        used.any(|it| matches!(it, Thing::MountPoint { path, .. } if Path::new(file).starts_with(&path)))
+    }
+
+    /// A program that is named without its folder.
+    pub(super) async fn command(&mut self, path: &str) {
+        if fails("sh", &["-c", "PATH=$PATH:/usr/local/sbin:/usr/local/bin; command -v -- \"$0\"", path]).await {
+            self.find(Weight::Difference, sentence!("{path} does not exist", path));
+        }
     }
 
     pub(super) async fn program(&mut self, path: &str) {
@@ -83,18 +93,18 @@ impl Step<'_> {
         if fails("test", &["-x", path]).await {
             return self.find(Weight::Certain, sentence!("{path} is not executable", path));
         }
-        let head = run("head", &["--bytes=256", "--", path]).await.map(|ended| ended.stdout).unwrap_or_default();
+        let head = run("head", &["--bytes=256", "--", path]).await;
+        let Some(Ended { stdout: head, code: Some(0), .. }) = head else { return };
+        if head.is_empty() {
+            return self.find(Weight::Difference, sentence!("the program {path} is an empty file", path));
+        }
         let Some(line) = head.strip_prefix("#!").and_then(|rest| rest.split('\n').next()) else {
             return self.libraries(path).await;
         };
         let mut words = line.split([' ', '\t']).filter(|word| !word.is_empty());
         match (words.next(), words.next()) {
             _ if line.ends_with('\r') => self.find(Weight::Likely, sentence!("{path} has Windows line endings", path)),
-            (Some("/usr/bin/env"), Some(path)) => {
-                if fails("sh", &["-c", "PATH=$PATH:/usr/local/bin; command -v -- \"$0\"", path]).await {
-                    self.find(Weight::Difference, sentence!("{path} does not exist", path));
-                }
-            }
+            (Some("/usr/bin/env"), Some(name)) => self.command(name).await,
             (Some(shell @ ("/bin/sh" | "/bin/bash")), _) => {
                 if fails(shell, &["-n", path]).await {
                     self.find(Weight::Difference, sentence!("{path} has a syntax error", path));
@@ -125,6 +135,9 @@ impl Step<'_> {
         // Only the owner has the address and the storage.
         let lacks_address = output.contains("Cannot assign requested address");
         let lacks_storage = self.is_preceded && MISSING.iter().any(|words| output.contains(words));
+        if lacks_storage && let Some(path) = output.split(['"', '\'']).skip(1).step_by(2).find(|it| is_installed(it)) {
+            self.file(path, Weight::Difference).await;
+        }
         if !lacks_address && !lacks_storage {
             // nginx begins its line with the time and its process ID.
             let cause = self.cause(output.lines().find(|line| line.contains("[emerg]")).unwrap_or(&output));

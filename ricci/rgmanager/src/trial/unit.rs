@@ -7,7 +7,9 @@ use super::{Step, Weight, fails, run};
 
 const PROPERTIES: &str = "--property=LoadState,Requires,Requisite,BindsTo,Wants,ExecStartPre,ExecStart,User,Group,DynamicUser,\
     Environment,EnvironmentFiles,WorkingDirectory,RootDirectory,RootImage,BindPaths,BindReadOnlyPaths,RuntimeDirectory,\
-    StateDirectory,LogsDirectory,CacheDirectory";
+    StateDirectory,LogsDirectory,CacheDirectory,ExecStartPost,SupplementaryGroups,ReadWritePaths,ReadOnlyPaths,ExecSearchPath";
+/// Their first operand is a script, wherever it lies.
+const INTERPRETERS: [&str; 8] = ["sh", "bash", "perl", "python", "ruby", "node", "php", "java"];
 
 fn values<'a>(shown: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
     shown.lines().filter_map(move |line| line.strip_prefix(name)?.strip_prefix('=')).filter(|value| !value.is_empty())
@@ -40,6 +42,25 @@ pub(super) fn conditions(text: &str) -> Vec<&str> {
     found
 }
 
+/// What systemd opens for a unit, from the output of `systemctl cat`: credentials, and the folders of its output.
+pub(super) fn opened(text: &str) -> Vec<&str> {
+    let last = |name| values(text, name).last()?.split_once(':')?.1.rsplit_once('/').map(|(folder, _)| folder);
+    let credentials = ["LoadCredential", "LoadCredentialEncrypted"].into_iter().flat_map(|name| values(text, name));
+    let all = credentials.filter_map(|value| Some(value.split_once(':')?.1));
+    all.chain(["StandardOutput", "StandardError"].into_iter().filter_map(last)).collect()
+}
+
+/// Whether a file exists, and `test` with this option fails for that user.
+async fn is_denied([user, group]: &[String; 2], right: &str, path: &str) -> bool {
+    fails("setpriv", &[user, group, "--init-groups", "test", right, path]).await && !fails("test", &["-e", path]).await
+}
+
+fn script<'a>(command: &[&'a str]) -> Option<&'a str> {
+    let name = command.first()?.rsplit('/').next()?.trim_end_matches(|letter: char| !letter.is_alphabetic());
+    let operand = command[1..].iter().find(|word| !word.starts_with('-'))?;
+    (INTERPRETERS.contains(&name) && operand.starts_with('/')).then_some(operand.trim_end_matches(';'))
+}
+
 impl Step<'_> {
     async fn systemctl(&self, arguments: &[&str]) -> Option<String> {
         Some(run(&self.trial.places.systemctl, arguments).await.filter(|ended| ended.code == Some(0))?.stdout)
@@ -67,8 +88,12 @@ impl Step<'_> {
         // systemctl quotes names with escapes.
         for other in required.iter().filter(|name| !name.contains('"')) {
             let state = self.systemctl(&["show", "--property=LoadState,ActiveState", "--", other]).await?;
-            if !state.contains("ActiveState=active") {
-                self.is_loaded(other, &state);
+            let is_due = state.contains("ActiveState=failed") || units("Requisite").contains(other);
+            if !state.contains("ActiveState=active") && self.is_loaded(other, &state) && is_due && !self.is_preceded {
+                self.find(
+                    Weight::Difference,
+                    sentence!("{unit} needs {other}, which is not active", unit, other = *other),
+                );
             }
         }
         let starts_others = !required.is_empty() || !units("Wants").is_empty();
@@ -96,16 +121,31 @@ impl Step<'_> {
     /// The options of setpriv for the user of the unit, if it has one.
     async fn user(&mut self, shown: &str) -> Option<[String; 2]> {
         values(shown, "DynamicUser").find(|value| *value == "no")?;
-        for (property, table) in [("User", "passwd"), ("Group", "group")] {
-            let Some(name) = values(shown, property).find(|name| name.parse::<u32>().is_err()) else { continue };
-            if fails("getent", &[table, name]).await {
-                self.find(Weight::Certain, sentence!("the user or group {name} does not exist", name));
+        for (property, table) in [("User", "passwd"), ("Group", "group"), ("SupplementaryGroups", "group")] {
+            for name in Vec::from_iter(values(shown, property).flat_map(|names| names.split(' '))) {
+                if name.parse::<u32>().is_err() && fails("getent", &[table, name]).await {
+                    self.find(Weight::Certain, sentence!("the user or group {name} does not exist", name));
+                }
             }
         }
         let user = values(shown, "User").next()?;
         let entry = run("getent", &["passwd", user]).await?.stdout;
         let group = values(shown, "Group").next().or(entry.split(':').nth(3))?;
         Some([format!("--reuid={user}"), format!("--regid={group}")])
+    }
+
+    /// The files that the unit names outside of its main command.
+    async fn other_inputs(&mut self, unit: &str, shown: &str, creates_folders: bool) {
+        let text = self.systemctl(&["cat", "--", unit]).await.unwrap_or_default();
+        let mut paths = opened(&text);
+        for name in ["ReadWritePaths", "ReadOnlyPaths"] {
+            paths.extend(values(shown, name).flat_map(|list| list.split(' ')));
+        }
+        paths.extend(commands(shown, "ExecStartPost").iter().map(|command| command[0]));
+        paths.retain(|path| path.starts_with('/') && !path.contains('%') && (!creates_folders || is_installed(path)));
+        for path in paths {
+            self.file(path, Weight::Difference).await;
+        }
     }
 
     async fn commands(&mut self, unit: &str, shown: &str) -> Option<()> {
@@ -123,9 +163,24 @@ impl Step<'_> {
         self.is_preceded |= is_prepared && !self.trial.is_owner();
         let mut programs = Vec::from_iter(earlier.iter().map(|command| command[0]).chain([start[0]]));
         programs.dedup();
-        programs.retain(|path| path.starts_with('/'));
         for program in programs {
-            self.program(program).await;
+            if program.starts_with('/') {
+                self.program(program).await;
+            } else if !has(shown, &["ExecSearchPath"]) {
+                self.command(program).await;
+            }
+        }
+        self.other_inputs(unit, shown, creates_folders).await;
+        if let Some(user) = &user {
+            if is_denied(user, "-x", start[0]).await {
+                self.find(Weight::Difference, sentence!("{path} is not executable", path = start[0]));
+            }
+            // The storage of the service has other rights than its mount point.
+            if let Some(path) = folder.filter(|path| !self.is_preceded && !self.is_stored(path))
+                && is_denied(user, "-w", path).await
+            {
+                self.find(Weight::Difference, sentence!("the user of {unit} cannot write to {path}", unit, path));
+            }
         }
         let variables = Vec::from_iter(
             values(shown, "Environment").flat_map(|all| all.split(' ')).filter_map(|it| it.split_once('=')),
@@ -134,10 +189,10 @@ impl Step<'_> {
             |word: &str| variables.iter().find(|(name, _)| word.strip_prefix('$') == Some(*name)).map(|it| it.1);
         let command = Vec::from_iter(start.iter().map(|word| value_of(word).unwrap_or(word)));
         let named = command.iter().filter_map(|word| word.rsplit('=').next()).filter(|path| is_installed(path));
-        for path in Vec::from_iter(named.chain(folder)) {
+        for path in Vec::from_iter(named.chain(folder).chain(script(&command).filter(|path| !is_installed(path)))) {
             if self.file(path, Weight::Difference).await
-                && let Some([user, group]) = &user
-                && fails("setpriv", &[user, group, "--init-groups", "test", "-r", path]).await
+                && let Some(user) = &user
+                && is_denied(user, "-r", path).await
             {
                 self.find(Weight::Difference, sentence!("the user of {unit} cannot read {path}", unit, path));
             }

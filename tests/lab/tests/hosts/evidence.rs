@@ -16,7 +16,7 @@ const INSTALL: &str = r#"mkdir /opt/$n /srv/$n; echo A=1 >/etc/default/$n; echo 
         EnvironmentFile=/etc/default/$n WorkingDirectory=/srv/$n "ExecStart=/opt/$n/run /etc/$n.conf" >$u"#;
 
 /// A service, what happens to its standby, and words of the finding. Without words, the change is harmless.
-const CHANGES: [(&str, &str, &str); 20] = [
+const CHANGES: [(&str, &str, &str); 31] = [
     ("masked", "ln -s /dev/null /etc/systemd/system/$n.service", "(masked)"),
     ("nounit", "rm $u", "(not-found)"),
     ("badunit", "sed -i s/Type=oneshot/ExecStart=true/ $u", "(bad-setting)"),
@@ -34,6 +34,17 @@ const CHANGES: [(&str, &str, &str); 20] = [
     ("library", "sed s/libc.so.6/libq.so.6/ /bin/cat >/opt/$n/run", "libq.so.6"),
     ("noconf", "rm /etc/$n.conf", "/etc/noconf.conf does not exist"),
     ("private", "chmod 600 /etc/$n.conf", "cannot read /etc/private.conf"),
+    ("groups", "echo SupplementaryGroups=users gone >>$u", "gone does not exist"),
+    ("sandbox", "echo ReadWritePaths=/srv/gone >>$u", "/srv/gone does not exist"),
+    ("output", "echo StandardOutput=append:/srv/gone/log >>$u", "/srv/gone does not exist"),
+    ("credential", "echo LoadCredential=key:/etc/gone >>$u", "/etc/gone does not exist"),
+    ("post", "echo ExecStartPost=/opt/gone >>$u", "/opt/gone does not exist"),
+    ("bare", "sed -i s,/opt/$n/run,gone, $u", "gone does not exist"),
+    ("script", "sed -i 's,/opt/script/run,/bin/sh /srv/gone,' $u", "/srv/gone does not exist"),
+    ("empty", ": >/opt/$n/run", "is an empty file"),
+    ("onlyroot", "chmod 744 /opt/$n/run", "is not executable"),
+    ("requisite", "sed -i '1a Requisite=ssh.service\\nAfter=ssh.service' $u", "ssh.service, which is not active"),
+    ("created", "printf 'StateDirectory=new\\nReadWritePaths=/var/lib/new -/gone\\n' >>$u", ""),
     ("optional", "printf 'EnvironmentFile=-/etc/none\\nExecStartPre=-/opt/none\\n' >>$u", ""),
     ("wants", "sed -i '1a Wants=gone.service' $u", ""),
     ("edited", "echo b >/etc/$n.conf", ""),
@@ -63,6 +74,14 @@ fn troubles_of_web(cluster: &Cluster) {
         sh(cluster, 2, repair);
         shows(cluster, 1, "clustat --problems --try", "No problems.");
     }
+
+    // No trial sees this, but a real start does.
+    let folder = "/run/systemd/system/nginx.service.d";
+    sh(cluster, 2, &format!("mkdir -p {folder}; printf '[Service]\\nExecStartPre=/bin/false' >{folder}/new.conf"));
+    sh(cluster, 2, "systemctl daemon-reload; clusvcadm -r web -m node2 || true");
+    shows(cluster, 1, "clustat --problems", "the last start of systemd:nginx there failed");
+    sh(cluster, 2, &format!("rm {folder}/new.conf; systemctl daemon-reload; clusvcadm -r web && clusvcadm -r web"));
+    no_problem(cluster);
 
     sh(cluster, 2, "systemctl enable nginx");
     shows(cluster, 1, "clustat --problems --try", "node2 starts nginx.service at boot");
@@ -108,7 +127,7 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
         |name| format!("<service name='{name}' domain='d'><systemd name='{name}' unit='{name}.service'/></service>");
     cluster.options.rm.extend(CHANGES.map(|(name, ..)| service(name)));
     cluster.put_conf(1, 2).unwrap();
-    shows(&cluster, 1, "clustat --ready | grep -c 'Yes: the trial on node2'", "21");
+    shows(&cluster, 1, "clustat --ready | grep -c 'Yes: the trial on node2'", &(CHANGES.len() + 1).to_string());
     no_problem(&cluster);
     for_each_unit(&cluster, 2, |change| change);
     let asked =
