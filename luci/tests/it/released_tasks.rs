@@ -104,13 +104,15 @@ async fn tasks_that_take_a_node_away_continue() {
     let mut stage = three().await.complete("maintenance", 13, |_| {}).await;
     stage = stage.complete("fencing", 1, drained).await;
     assert!(stage.fake.change(|world| world.fenced.contains_key("node1") && world.standby.remove("node1")));
-    stage = stage.complete("rehearsal", 1, |_| {}).await;
+    stage.complete("rehearsal", 1, |_| {}).await;
+    // After a restart, luci takes two equal fencings within seconds for one.
+    stage = Box::pin(three()).await;
     let proven =
         |world: &mut World| world.proven = world.nodes.keys().map(|node| (node.clone(), crate::fake::now())).collect();
     stage = Box::pin(stage.resume("drill", 0, proven)).await;
     stage.browser.wait_for("/clusters/alpha/drills/drill", "The cluster did what was predicted").await;
     let (boots, owner) = stage.fake.change(|world| (world.boots["node1"], world.services["service:web"].owner.clone()));
-    assert_eq!((boots, owner), (3, Some("node1".into())));
+    assert_eq!((boots, owner), (2, Some("node1".into())));
 }
 
 #[tokio::test]
