@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::BufRead;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,8 +15,15 @@ use crate::Lab;
 /// Interval between process scans. Agents run for at least tens of milliseconds.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-fn contains(bytes: &[u8], needle: &str) -> bool {
-    bytes.windows(needle.len()).any(|window| window == needle.as_bytes())
+/// Without optimisation, a loop over all bytes takes minutes for the files of three hosts.
+fn contains(mut bytes: &[u8], needle: &str) -> bool {
+    let Some((first, rest)) = needle.as_bytes().split_first() else { return true };
+    while bytes.skip_until(*first).is_ok_and(|skipped| skipped > 0) {
+        if bytes.starts_with(rest) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Files under a directory that contain the secret. Skips sockets and vanished files, and does not follow links.

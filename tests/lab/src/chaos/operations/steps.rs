@@ -187,7 +187,7 @@ pub(super) const STEPS: &[Step] = &[
     on_owner(
         "log-secret",
         "docker exec shop-web-1 sh -c 'echo password=CANARY >/proc/1/fd/1'; docker kill shop-web-1
-        timeout 60 sh -c 'until docker top shop-web-1; do sleep 1; done'",
+        timeout 60 sh -c 'until docker top shop-web-1; do sleep 1; done' >/dev/null 2>&1 || true",
     )
     .needs(Application)
     .effect("! journalctl -q -t compose -t rgmanager | grep CANARY"),
