@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use browser::chromium::Script;
 use browser::person::{test, until};
-use browser::stage::{Stage, tell};
+use browser::stage::{CLUSTER, PASSWORD, Stage, USER, tell};
 use lab::LabOptions;
 use lab::shop::{self, ADDRESS, DIRECTORY, Shop};
 
@@ -78,7 +78,15 @@ async fn application_is_adopted_watched_and_updated() -> Result<()> {
         see(stage, "container-worker", "paused").await?;
         shop.sh(1, "docker unpause shop-worker-1")?;
         see(stage, "container-worker", "running").await?;
+        shop.sh(1, "docker exec shop-worker-1 sh -c 'echo postgres://app:CANARY@db password=CANARY >/proc/1/fd/1'")?;
+        shop.shows(1, "docker logs shop-worker-1", "CANARY")?;
         window.go(&test("log-worker")).await?;
+        let console = stage.console()?;
+        console.log_in(USER, PASSWORD).await?;
+        let route = format!("/api/v1/clusters/{CLUSTER}/services/shop/containers/shop-worker-1");
+        for log in [window.read(&test("container-log")).await?, console.page(&route).await?.html] {
+            ensure!(log.contains("password=") && !log.contains("CANARY"), "{log}");
+        }
         ensure!(window.read(&test("container-log")).await?.contains("<b>ready</b>"), "the log is not shown as text");
         window.pictures("application-log").await?;
 
@@ -89,7 +97,13 @@ async fn application_is_adopted_watched_and_updated() -> Result<()> {
         review(stage).await?;
         window.pictures("application-update").await?;
         finish_task(stage, "accept-review").await?;
-        shop.wait_page("second")
+        shop.wait_page("second")?;
+
+        open(stage).await?;
+        window.go(&test("remove-application")).await?;
+        review(stage).await?;
+        finish_task(stage, "accept-review").await?;
+        shop.shows(1, "! clustat | grep shop && curl -s localhost:8080/cgi-bin/orders", "0\nend")
     })
     .await
 }

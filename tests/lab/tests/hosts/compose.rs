@@ -2,7 +2,9 @@
 
 mod data;
 mod newest;
+mod paired;
 mod projects;
+mod real;
 mod running;
 
 use anyhow::{Result, ensure};
@@ -312,6 +314,7 @@ const FILES: &[(&str, &str, &str, &str)] = &[
     ("compose.yaml", "volumes: ['/var/mail:/mail']", "", "can write to /var/mail, which is outside"),
     ("compose.yaml", "volumes: ['../mail:/mail']", "", "enter local=/srv/mail"),
     ("compose.yaml", "volumes: ['/var/mail:/mail:ro']", "", "reads /var/mail"),
+    ("compose.yaml", "volumes: ['.:/www']", "", "web mounts all of /srv/shop"),
     ("compose.yaml", "volumes: ['/var/run/docker.sock:/socket']", "", "controls Docker"),
     (
         "compose.yaml",

@@ -8,7 +8,7 @@ use lab::cluster::built_programs;
 use super::*;
 
 /// Runs a script that fills the folder `$1`, unless an earlier test has.
-fn download(name: &str, script: &str) -> Result<PathBuf> {
+pub(super) fn download(name: &str, script: &str) -> Result<PathBuf> {
     let folder = built_programs()?.with_file_name("downloads").join(name);
     if !folder.exists() {
         std::fs::create_dir_all(folder.with_file_name(""))?;
@@ -21,14 +21,17 @@ fn download(name: &str, script: &str) -> Result<PathBuf> {
     Ok(folder)
 }
 
-fn newest_tools() -> Result<LabOptions> {
+pub(super) fn newest_tools() -> Result<LabOptions> {
     let compose = download("compose", r#"micromamba create -qy -c conda-forge --no-deps docker-compose -p "$1""#)?;
     let hosts = LabOptions::hosts(2).bind(compose.join("bin"), "/usr/local/lib/docker/cli-plugins");
     Ok(hosts.file("/etc/docker/daemon.json", r#"{"features": {"containerd-snapshotter": true}}"#, 0o644))
 }
 
 /// The root of a host is an overlay itself. On that, Docker copies whole images, and the containerd store fails.
-fn tell_with_overlays(hosts: LabOptions, story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>) -> Result<()> {
+pub(super) fn tell_with_overlays(
+    hosts: LabOptions,
+    story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>,
+) -> Result<()> {
     const MOUNT: &str = "[Service]\nExecStartPre=sh -c 'mkdir -p /opt/layers/%H-%N /var/lib/%N; \
         mountpoint /var/lib/%N || mount --bind /opt/layers/%H-%N /var/lib/%N'\n";
     let layers = tempfile::tempdir()?;

@@ -106,7 +106,12 @@ fn migrations_and_a_slow_stop_get_their_time() -> Result<()> {
         // By hand and without a health check, longer than a client check waits.
         shop.build(1, "docker", "45")?;
         compose(shop, 1, "up -d")?;
-        shop.shows(2, PROBLEMS, "The container shop-web-1 of shop is not ready yet on node1")?;
+        let reported =
+            format!("{PROBLEMS} | grep 'shop-web-1 of shop is not ready' || uniq -d {DIRECTORY}/data/begun | grep .");
+        expect_texts(
+            &wait_for("a report or a second migration", shop.limit, || shop.sh(2, &reported).ok())?,
+            &["not ready yet on node1"],
+        )?;
         wait_no_restart_policy(shop, 1)?;
         shop.wait_page("45")?;
 
