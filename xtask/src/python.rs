@@ -1,5 +1,6 @@
 //! Tools that are written in Python: pip installs them in `target/python` when they are first needed. Also runs the
-//! linter and the type checker on the Ansible collection, and the linter on the mocks of tests.
+//! linter and the type checker on the Ansible collection and on the script of the trials,
+//! and the linter on the mocks of tests.
 
 use std::path::PathBuf;
 
@@ -9,13 +10,15 @@ use crate::{packages, run};
 
 const TOOLS: [&str; 2] = ["ruff==0.14.0", "mypy==1.18.2"];
 const COLLECTION: &str = "packaging/ansible";
+const TRIALS: &str = "ricci/rgmanager/src/trial";
 
 pub(crate) fn check() -> Result<()> {
     let tools = install(&TOOLS, "mypy")?;
     let tool = |name: &str| tools.join("bin").join(name).to_string_lossy().into_owned();
-    run::program(&tool("ruff"), &["check", "--quiet", "--no-cache", COLLECTION, "tests/lab"])?;
-    run::program(&tool("ruff"), &["format", "--check", "--quiet", "--no-cache", COLLECTION, "tests/lab"])?;
+    run::program(&tool("ruff"), &["check", "--quiet", "--no-cache", COLLECTION, TRIALS, "tests/lab"])?;
+    run::program(&tool("ruff"), &["format", "--check", "--quiet", "--no-cache", COLLECTION, TRIALS, "tests/lab"])?;
     let (path, cache) = (format!("MYPYPATH={COLLECTION}"), format!("--cache-dir={}", tools.join("cache").display()));
+    run::program(&tool("mypy"), &["--strict", "--no-error-summary", &cache, TRIALS])?;
     // Ansible has no type annotations.
     let options = ["--strict", "--ignore-missing-imports", "--no-error-summary", &cache, "--package", "plugins"];
     run::program("env", &[&[path.as_str(), &tool("mypy")], &options[..]].concat())

@@ -105,6 +105,15 @@ impl Ledger {
             .filter(|it| it.owner == service.owner && service.state == ServiceState::Started)
     }
 
+    pub(crate) fn is_predicted(&self, service: &ServiceStatus) -> bool {
+        self.outlook(service).is_some()
+    }
+
+    /// The last results of the queries of all members.
+    pub(crate) fn fence_answers(&self) -> impl Iterator<Item = &FenceEvidence> {
+        self.members.values().flat_map(|member| &member.fencing)
+    }
+
     /// All nodes that can take over the service, best first.
     pub(crate) fn candidates(&self, service: &ServiceStatus) -> &[NodeName] {
         self.outlook(service).map_or(&[], |outlook| &outlook.standbys)
@@ -134,10 +143,7 @@ impl Ledger {
         });
         let filtered = || {
             let (_, port) = owner?.filtered.iter().find(|(standby, _)| standby == node)?;
-            Some(
-                sentence!("connections to port {port} of {node} get no response; check its firewall", port, node)
-                    .into(),
-            )
+            Some(sentence!("connections to port {port} of {node} are blocked; check its firewall", port, node).into())
         };
         NodeTrial {
             node: node.clone(),
@@ -149,7 +155,7 @@ impl Ledger {
 
     pub(crate) fn role(&self, service: &ServiceStatus, me: &NodeName, now: Time) -> Role {
         if service.owner.as_ref() != Some(me) {
-            return Role::Standby(self.of_owner(service, now).map(|it| it.sockets.clone()).unwrap_or_default());
+            return Role::Standby(self.of_owner(service, now).map(|it| it.needs.clone()).unwrap_or_default());
         }
         let address = |node: &NodeName| Some((node.clone(), self.report(service, node, now)?.outcome.address?));
         Role::Owner(self.standbys(service).filter_map(address).collect())
@@ -250,8 +256,7 @@ impl Ledger {
             let has_worked = matches!(proof.verdict, FenceVerdict::Claimed | FenceVerdict::Proven);
             has_worked.then(|| (FenceState::Used, proof.by.clone(), Some(at)))?
         } else {
-            let mut answers = self.members.values().flat_map(|member| &member.fencing);
-            return answers.find(|it| it.node == node.name && it.method == method.name).cloned();
+            return self.fence_answers().find(|it| it.node == node.name && it.method == method.name).cloned();
         };
         let (node, devices) = (node.name.clone(), method.device_list());
         Some(FenceEvidence { node, method: method.name.clone(), devices, state, by, at, took_ms: None })

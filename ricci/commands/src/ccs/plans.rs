@@ -179,7 +179,10 @@ fn wanted(name: &str, words: &[String]) -> Result<Wanted, Fault> {
     let given = attributes(words)?;
     if !given.iter().any(|(key, id)| key == "template" && ServiceTemplate::parse(&id.to_lowercase()).is_some()) {
         let all: Vec<&str> = ServiceTemplate::ALL.iter().map(|template| template.id()).collect();
-        return Err(Fault::usage(format!("template= must be one of {}", all.join(", "))));
+        let typed = given.iter().find(|(key, _)| key == "template");
+        let meant = typed.and_then(|(_, id)| crate::likeness::suggestion(id, all.iter().copied()));
+        let advice = meant.map(|id| format!("; did you mean {id}?")).unwrap_or_default();
+        return Err(Fault::usage(format!("template= must be one of {}{advice}", all.join(", "))));
     }
     let mut fields = serde_json::Map::from_iter([("name".to_owned(), name.into())]);
     for (key, value) in given {

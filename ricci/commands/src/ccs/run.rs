@@ -95,7 +95,9 @@ pub(super) fn cancel(options: &Options, host: Remote, words: &[String]) -> Resul
     block_on(journal.share(if undone.is_ok() { Progress::GivenUp } else { Progress::Failed }))?;
     undone?;
     journal.file.remove();
-    let lines = ["The task is canceled. Its completed steps stay done."].into_iter().chain(aftermath(&plan, &journal)?);
+    let lines = ["The task is canceled. To see the state of the nodes and services, run: clustat"]
+        .into_iter()
+        .chain(aftermath(&plan, &journal)?);
     Ok(lines.flat_map(|line| [line, "\n"]).collect())
 }
 

@@ -34,7 +34,7 @@ const GATHER_AGAIN: Duration = Duration::from_secs(10);
 /// Starts and stops have the processors to themselves.
 const CALM: Duration = Duration::from_secs(1);
 /// Short messages do not delay the engine's.
-const TRIALS_PER_MESSAGE: usize = 50;
+const TRIALS_PER_MESSAGE: usize = 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -200,7 +200,7 @@ impl Driver {
         }
     }
 
-    fn is_undisturbed(&self) -> bool {
+    pub(super) fn is_undisturbed(&self) -> bool {
         let status = self.clients.feed.status();
         status.phase == Phase::Member && status.waits_for_fencing_of.is_empty() && !self.is_detecting()
     }

@@ -28,7 +28,7 @@ use crate::{own_board, warm_up};
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const QUERY_EVERY: Duration = Duration::from_secs(15 * 60);
 /// A single failure can be a collision with another query at a device that has one session.
-const CONFIRM_AFTER: Duration = Duration::from_secs(20);
+pub(super) const CONFIRM_AFTER: Duration = Duration::from_secs(20);
 /// The pause after a failed query doubles up to this, because failed logins can lock an account.
 const PAUSE_MAX: Duration = Duration::from_secs(6 * 3600);
 /// A busy node alone does not make a query this slow.

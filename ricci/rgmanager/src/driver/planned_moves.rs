@@ -8,12 +8,13 @@ use engine::Event;
 use management::judgement::health::trial_key;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
-use shared::status::{Answer, ClusterStatus, Command, Refusal, Request, ServiceStatus, failed_trial};
+use shared::status::{Answer, ClusterStatus, Command, FenceEvidence, Refusal, Request, ServiceStatus, failed_trial};
 use shared::text::{ResultCode, ServiceState, shell_word};
 use tokio::sync::oneshot;
 
 use super::Driver;
 use super::evidence::Message;
+use super::fence_checks::CONFIRM_AFTER;
 
 /// With one look of `collect_evidence`, this stays below the 4 s for which ricci waits for an answer.
 const MOVE_WAIT: Duration = Duration::from_millis(1500);
@@ -29,8 +30,10 @@ pub(super) struct Held {
 
 enum Client {
     Move(Request, oneshot::Sender<Answer>),
-    /// Learns whether all trials have ended.
-    Try(oneshot::Sender<bool>),
+    /// The owners come first, because they say what the standbys need.
+    TryOwners(oneshot::Sender<bool>, Vec<FenceEvidence>),
+    /// Learns whether all trials have ended, and these answers of fence devices have been renewed.
+    TryStandbys(oneshot::Sender<bool>, Vec<FenceEvidence>),
 }
 
 fn is_at_rest(service: &&ServiceStatus) -> bool {
@@ -67,13 +70,35 @@ impl Driver {
     }
 
     pub(super) fn try_all(&mut self, reply: oneshot::Sender<bool>) {
+        let (now, pause_ms) = (self.clock.now(), crate::clock::millis(CONFIRM_AFTER));
+        let is_old = |answer: &&FenceEvidence| answer.at.is_some_and(|at| now.since_ms(at) > pause_ms);
+        let old = self.evidence.ledger.fence_answers().filter(is_old).cloned().collect();
         self.share(Message::Refresh);
+        let status = self.clients.feed.status();
+        let owners =
+            status.services.iter().filter(is_at_rest).filter_map(|it| Some((it.owner.clone()?, it.name.clone())));
+        self.hold(owners.collect(), TRY_WAIT, Client::TryOwners(reply, old));
+    }
+
+    fn all_standbys(&self) -> BTreeSet<(NodeName, ServiceName)> {
         let mut wanted = BTreeSet::new();
         for service in self.clients.feed.status().services.iter().filter(is_at_rest) {
-            let nodes = self.evidence.ledger.standbys(service).chain(&service.owner);
-            wanted.extend(nodes.map(|node| (node.clone(), service.name.clone())));
+            wanted.extend(self.evidence.ledger.standbys(service).map(|node| (node.clone(), service.name.clone())));
         }
-        self.hold(wanted, TRY_WAIT, Client::Try(reply));
+        wanted
+    }
+
+    /// During a failure, no prediction is made and no device is queried.
+    fn is_answered(&self, held: &Held) -> bool {
+        let ledger = &self.evidence.ledger;
+        let has_rest = || match &held.client {
+            Client::Move(..) => true,
+            Client::TryOwners(..) => {
+                self.clients.feed.status().services.iter().filter(is_at_rest).all(|it| ledger.is_predicted(it))
+            }
+            Client::TryStandbys(_, old) => ledger.fence_answers().all(|answer| !old.contains(answer)),
+        };
+        held.wanted.is_empty() && (has_rest() || !self.is_undisturbed())
     }
 
     fn hold(&mut self, mut wanted: BTreeSet<(NodeName, ServiceName)>, wait: Duration, client: Client) {
@@ -88,13 +113,21 @@ impl Driver {
 
     pub(super) fn release_held(&mut self) {
         let now = Instant::now();
-        let ended =
-            Vec::from_iter(self.evidence.held.extract_if(.., |held| held.wanted.is_empty() || now >= held.until));
-        for Held { wanted, client, .. } in ended {
+        let (ended, waiting): (Vec<_>, _) =
+            std::mem::take(&mut self.evidence.held).into_iter().partition(|it| self.is_answered(it) || now >= it.until);
+        self.evidence.held = waiting;
+        for Held { until, client, .. } in ended {
             match client {
-                Client::Try(reply) => {
+                Client::TryOwners(reply, old) => {
+                    self.hold(
+                        self.all_standbys(),
+                        until.saturating_duration_since(now),
+                        Client::TryStandbys(reply, old),
+                    );
+                }
+                Client::TryStandbys(reply, _) => {
                     self.publish();
-                    let _ = reply.send(wanted.is_empty());
+                    let _ = reply.send(now < until);
                 }
                 Client::Move(request, reply) => {
                     // A request that is sent again keeps its first answer.

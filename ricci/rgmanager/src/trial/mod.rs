@@ -1,12 +1,15 @@
 //! Tries the start of a service on this node as far as that is harmless. It starts and mounts nothing, and sets no address.
 //!
 //! The driver runs one trial at a time, on the owner and on the standbys. `programs` checks files and the settings of
-//! servers, `unit` what systemd needs, and `network` addresses and ports. Dropping a trial kills its programs.
+//! servers, `unit` what systemd needs, `inputs` the files that the owner has, and `network` addresses and ports.
+//! Dropping a trial kills its programs.
 
+mod inputs;
 mod network;
 mod programs;
 mod unit;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::Path;
@@ -19,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use shared::agents::footprint::{Thing, things};
 use shared::conf::model::{Conf, Resource, Service};
 use shared::conf::replicated;
-use shared::ids::NodeName;
+use shared::ids::{NodeName, ResourceName};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::tree::start_order;
@@ -56,8 +59,16 @@ pub(crate) enum Weight {
 pub(crate) enum Role {
     /// With the addresses of the standbys.
     Owner(Vec<(NodeName, IpAddr)>),
-    /// With the sockets of the owner.
-    Standby(Vec<Socket>),
+    Standby(Needs),
+}
+
+/// What the service uses on its owner.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Needs {
+    tcp: Vec<Socket>,
+    udp: Vec<Socket>,
+    inputs: BTreeMap<ResourceName, inputs::Inputs>,
 }
 
 /// The result of a trial.
@@ -68,9 +79,9 @@ pub(crate) struct Outcome {
     pub(crate) findings: Vec<(Weight, Text)>,
     /// The node's own address in the network of the service.
     pub(crate) address: Option<IpAddr>,
-    /// From the owner: where the service listens.
-    pub(crate) sockets: Vec<Socket>,
-    /// From the owner: the standbys that drop connections to a port of the service.
+    /// From the owner.
+    pub(crate) needs: Needs,
+    /// From the owner: the standbys that block connections to a port of the service.
     pub(crate) filtered: Vec<(NodeName, u16)>,
 }
 
@@ -88,6 +99,9 @@ pub(crate) struct Trial {
 /// The trial of one resource.
 struct Step<'a> {
     trial: &'a Trial,
+    resource: ResourceName,
+    /// Only on the owner.
+    inputs: inputs::Inputs,
     /// Something that has not run here starts first, and may provide files.
     is_preceded: bool,
     findings: Vec<(Weight, Text)>,
@@ -102,9 +116,9 @@ async fn fails(program: &str, arguments: &[&str]) -> bool {
     run(program, arguments).await.is_some_and(|ended| ended.code != Some(0))
 }
 
-/// Parses text as the output of systemctl. Only for tests with malformed input.
+/// Parses text as the output of systemctl, and as the settings of a server. Only for tests with malformed input.
 pub(crate) fn read_output(text: &str) {
-    drop((unit::commands(text, "ExecStart"), unit::conditions(text), unit::opened(text)));
+    drop((unit::commands(text, "ExecStart"), unit::conditions(text), unit::opened(text), inputs::named(text)));
 }
 
 impl Trial {
@@ -118,11 +132,18 @@ impl Trial {
         // The service starts without its non-critical resources.
         let is_optional = resources.iter().any(|resource| resource.isolation.independent_subtree == 2);
         for resource in resources {
-            let mut step = Step { trial: &self, is_preceded: is_preceded && !self.is_owner(), findings: Vec::new() };
+            let mut step = Step {
+                trial: &self,
+                resource: resource.name.clone(),
+                inputs: BTreeMap::new(),
+                is_preceded: is_preceded && !self.is_owner(),
+                findings: Vec::new(),
+            };
             // Copies already run on the standbys.
             if replicated::part(resource).is_none() && !resource.isolation.always_ready {
                 Box::pin(step.resource(resource)).await;
             }
+            outcome.needs.inputs.extend((!step.inputs.is_empty()).then_some((step.resource, step.inputs)));
             let most = if is_optional { Weight::Likely } else { Weight::Certain };
             outcome.findings.extend(step.findings.into_iter().map(|(weight, text)| (weight.max(most), text)));
             is_preceded |= !matches!(things(resource)[..], [Thing::Address(_)]);
@@ -166,7 +187,11 @@ impl Step<'_> {
         };
         match &spec.runner {
             Runner::Systemd { unit } => drop(self.unit(unit).await),
-            Runner::Script { path } => self.program(&path.to_string_lossy()).await,
+            Runner::Script { path } => {
+                let path = &*path.to_string_lossy();
+                self.program(path).await;
+                self.inputs(path, None, &[path]).await;
+            }
             Runner::Ocf { kind, .. } => {
                 let validates = times.schema_of(resource).is_some_and(|schema| schema.has_action("validate-all"));
                 self.agent(&spec, validates && (!self.is_preceded || SELF_CONTAINED.contains(&kind.as_str()))).await;
@@ -210,8 +235,12 @@ impl Step<'_> {
             }
             "apache" if value("configfile") == "/etc/apache2/apache2.conf" => {
                 self.settings(&["/usr/sbin/apache2ctl"], Weight::Likely).await;
+                self.inputs(agent, None, &["apache2ctl"]).await;
             }
-            _ => {}
+            _ => {
+                let files = ["configfile", "conffile", "config", "binfile"].map(value);
+                self.inputs(agent, None, &[&[agent][..], &files].concat()).await;
+            }
         }
     }
 }

@@ -1,14 +1,17 @@
 //! Whether clients would reach the service on a standby: its link, its ports, and its firewall.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::IpAddr;
+use std::os::fd::AsFd;
 use std::time::Duration;
 
+use rustix::net::{RecvFlags, recv};
 use shared::agents::footprint::{Thing, things};
 use shared::agents::mapping::{self, Runner};
 use shared::sentence;
 use shared::tree::start_order;
-use tokio::net::TcpStream;
+use tokio::net::TcpSocket;
 
 use super::{Outcome, Role, Trial, Weight, run};
 use crate::{links, netlink, ports};
@@ -16,41 +19,61 @@ use crate::{links, netlink, ports};
 /// The kernel sends a connection request three times in this time.
 const CONNECT_WAIT: Duration = Duration::from_secs(4);
 const SOCKETS_MAX: usize = 32;
+/// From here on, the kernel gives ports to clients. Their UDP sockets look like those of servers.
+const EPHEMERAL: u16 = 32768;
 
-/// A node without a firewall refuses a connection to an unused port at once.
-async fn is_filtered(address: IpAddr, port: u16) -> bool {
-    let result = tokio::time::timeout(CONNECT_WAIT, TcpStream::connect((address, port))).await;
-    result.map_or(true, |result| result.is_err_and(|error| error.kind() == ErrorKind::HostUnreachable))
+/// A node without a firewall resets a connection to an unused port at once. A firewall that rejects it sends ICMP, which
+/// gives the same error, but Linux keeps that packet in the error queue of an IPv4 socket.
+async fn is_filtered(address: IpAddr, port: u16) -> std::io::Result<bool> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    let errors = socket.as_fd().try_clone_to_owned()?;
+    let Ok(result) = tokio::time::timeout(CONNECT_WAIT, socket.connect((address, port).into())).await else {
+        return Ok(true);
+    };
+    Ok(result.is_err_and(|error| {
+        matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::PermissionDenied)
+            || recv(&errors, &mut [0_u8], RecvFlags::ERRQUEUE | RecvFlags::DONTWAIT).is_ok()
+    }))
+}
+
+/// The sockets of one protocol in the lines of `ss`.
+fn sockets(lines: &[&str], protocol: &str) -> Vec<ports::Socket> {
+    let lines = lines.iter().filter(|line| line.starts_with(protocol));
+    let all = BTreeSet::from_iter(lines.filter_map(|line| ports::socket(line.split_whitespace().nth(4)?)));
+    all.into_iter().filter(|(_, port)| protocol == "tcp" || *port < EPHEMERAL).take(SOCKETS_MAX).collect()
 }
 
 impl Trial {
     pub(super) async fn network(&self, outcome: &mut Outcome) {
         self.links(outcome);
-        if self.role == Role::Standby(Vec::new()) {
+        if matches!(&self.role, Role::Standby(needs) if needs.tcp.is_empty() && needs.udp.is_empty()) {
             return;
         }
         let listed = run("ss", &["--no-header", "--listening", "--numeric", "--processes", "--tcp", "--udp"]).await;
         let (listed, marks) = (listed.map(|ended| ended.stdout).unwrap_or_default(), self.process_marks());
-        let lines = listed.lines().filter(|line| line.starts_with("tcp"));
         let (own, others): (Vec<&str>, Vec<&str>) =
-            lines.partition(|line| marks.iter().any(|mark| line.contains(mark)));
+            listed.lines().partition(|line| marks.iter().any(|mark| line.contains(mark)));
         match &self.role {
-            Role::Standby(sockets) => {
-                let others = others.join("\n");
-                let taken = sockets.iter().find_map(|socket| ports::holders(&others, *socket));
-                outcome.findings.extend(taken.map(|text| (Weight::Likely, text.into())));
+            Role::Standby(needs) => {
+                for (protocol, sockets) in [("tcp", &needs.tcp), ("udp", &needs.udp)] {
+                    let others =
+                        Vec::from_iter(others.iter().copied().filter(|it| it.starts_with(protocol))).join("\n");
+                    let taken = sockets.iter().find_map(|socket| ports::holders(&others, *socket));
+                    outcome.findings.extend(taken.map(|text| (Weight::Likely, text.into())));
+                }
             }
             Role::Owner(standbys) => {
-                outcome.sockets =
-                    own.iter().filter_map(|line| ports::socket(line.split_whitespace().nth(4)?)).collect();
-                outcome.sockets.sort_unstable();
-                outcome.sockets.dedup();
-                outcome.sockets.truncate(SOCKETS_MAX);
+                (outcome.needs.tcp, outcome.needs.udp) = (sockets(&own, "tcp"), sockets(&own, "udp"));
+                // Programs can share a UDP port, as for multicast DNS.
+                let shared = sockets(&others, "udp");
+                outcome.needs.udp.retain(|(_, port)| shared.iter().all(|(_, other)| other != port));
                 // Only a client check shows that a port is meant to be open for other nodes.
                 let mut checked = self.service.checks.iter().filter_map(|check| check.port);
-                let Some(port) = checked.find(|port| outcome.sockets.iter().any(|it| it.1 == *port)) else { return };
+                let Some(port) = checked.find(|port| outcome.needs.tcp.iter().any(|it| it.1 == *port)) else { return };
                 for (node, address) in standbys {
-                    outcome.filtered.extend(is_filtered(*address, port).await.then(|| (node.clone(), port)));
+                    outcome
+                        .filtered
+                        .extend(is_filtered(*address, port).await.unwrap_or_default().then(|| (node.clone(), port)));
                 }
             }
         }

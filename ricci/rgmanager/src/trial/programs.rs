@@ -10,6 +10,7 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::tree::start_order;
 
+use super::inputs::output_as;
 use super::{Step, Weight, fails, run};
 
 /// Where packages and administrators install files. Elsewhere, an earlier resource may provide them.
@@ -65,12 +66,17 @@ impl Step<'_> {
         if !fails("test", &["-e", path]).await {
             return true;
         }
-        let resolved = run("realpath", &["--canonicalize-missing", "--", path]).await;
-        let target = resolved.as_ref().map_or(path, |ended| ended.stdout.trim_end());
-        if self.trial.is_owner() || !(self.is_stored(target) || (self.is_preceded && !is_installed(target))) {
+        if !self.may_be_provided(path).await {
             self.find(weight, sentence!("{path} does not exist", path));
         }
         false
+    }
+
+    /// Whether the start on this standby may create the file, or mount something over it.
+    pub(super) async fn may_be_provided(&self, path: &str) -> bool {
+        let resolved = run("realpath", &["--canonicalize-missing", "--", path]).await;
+        let target = resolved.as_ref().map_or(path, |ended| ended.stdout.trim_end());
+        !self.trial.is_owner() && (self.is_stored(target) || (self.is_preceded && !is_installed(target)))
     }
 
     /// Whether the path lies on a file system of a service.
@@ -122,6 +128,20 @@ impl Step<'_> {
         for library in lines.filter_map(|line| line.trim().strip_suffix(" => not found")) {
             self.find(Weight::Difference, sentence!("{path} needs the missing library {library}", path, library));
         }
+    }
+
+    /// The modules of a Python program. Those that only its own settings locate are missing on the owner too.
+    pub(super) async fn modules(&mut self, user: Option<&[String; 2]>, command: &[&str]) -> Option<()> {
+        let head = run("head", &["--bytes=256", "--", command.first()?]).await?.stdout;
+        let line = head.strip_prefix("#!").and_then(|rest| rest.lines().next()).unwrap_or_default();
+        let words = line.split_whitespace().chain(command.iter().copied());
+        let mut words = words.filter(|word| !word.starts_with('-') && !word.ends_with("/env"));
+        let (python, path) = (words.next()?, words.next()?);
+        python.rsplit('/').next()?.strip_prefix("python")?;
+        for library in output_as(user, &[python, "-Bc", include_str!("missing_modules.py"), path]).await?.lines() {
+            self.find(Weight::Difference, sentence!("{path} needs the missing library {library}", path, library));
+        }
+        Some(())
     }
 
     /// Has the server of this command line test its settings.

@@ -197,10 +197,16 @@ impl Step<'_> {
                 self.find(Weight::Difference, sentence!("the user of {unit} cannot read {path}", unit, path));
             }
         }
-        // A test by root could leave logs that the user cannot write. Instances choose their files by variables.
-        (!has(shown, &["User"]) && !unit.contains('@')).then_some(())?;
         self.is_preceded |= creates_folders && !self.trial.is_owner();
-        let has_variables = has(shown, &["Environment", "EnvironmentFiles"]);
-        self.settings(&command, if has_variables { Weight::Difference } else { Weight::Certain }).await
+        // Instances choose their files by variables. A test by root could leave logs that the user cannot write.
+        (!unit.contains('@')).then_some(())?;
+        if !has(shown, &["User"]) {
+            let has_variables = has(shown, &["Environment", "EnvironmentFiles"]);
+            self.settings(&command, if has_variables { Weight::Difference } else { Weight::Certain }).await;
+        }
+        (user.is_some() || !has(shown, &["User"])).then_some(())?;
+        Box::pin(self.modules(user.as_ref(), &command)).await;
+        let words = Vec::from_iter(values(shown, "EnvironmentFiles").chain(values(shown, "Environment")));
+        Box::pin(self.inputs(unit, user.as_ref(), &[command, words].concat())).await
     }
 }

@@ -9,14 +9,15 @@ use shared::text::ServiceState;
 use crate::advice::{SOON, no_problem, sh, shows};
 
 /// Installs the unit `$n`, which fails to start unless it has everything.
-const INSTALL: &str = r#"mkdir /opt/$n /srv/$n; echo A=1 >/etc/default/$n; echo a >/etc/$n.conf; touch /etc/$n.on
+const INSTALL: &str = r#"mkdir /opt/$n /srv/$n; echo A=1 >/etc/default/$n; echo a >/etc/$n.key; touch /etc/$n.on
     i=$((i + 1)); echo "$n:x:$((2000 + i)):100::/:/bin/false" >>/etc/passwd; echo "g$n:x:$((2000 + i)):" >>/etc/group
-    printf '#!/bin/sh\ncat "$1"\n' >/opt/$n/run; chmod 755 /opt/$n/run
+    echo "key=/etc/$n.key log=/var/log/$n/a.log" >/etc/$n.conf; install -d -o $n /var/log/$n
+    printf '#!/bin/sh\n. "$1" && grep a "$key" >>"$log"\n' >/opt/$n/run; chmod 755 /opt/$n/run
     printf '%s\n' [Unit] AssertPathExists=/etc/$n.on [Service] Type=oneshot RemainAfterExit=1 User=$n Group=g$n \
         EnvironmentFile=/etc/default/$n WorkingDirectory=/srv/$n "ExecStart=/opt/$n/run /etc/$n.conf" >$u"#;
 
 /// A service, what happens to its standby, and words of the finding. Without words, the change is harmless.
-const CHANGES: [(&str, &str, &str); 31] = [
+const CHANGES: [(&str, &str, &str); 36] = [
     ("masked", "ln -s /dev/null /etc/systemd/system/$n.service", "(masked)"),
     ("nounit", "rm $u", "(not-found)"),
     ("badunit", "sed -i s/Type=oneshot/ExecStart=true/ $u", "(bad-setting)"),
@@ -44,10 +45,15 @@ const CHANGES: [(&str, &str, &str); 31] = [
     ("empty", ": >/opt/$n/run", "is an empty file"),
     ("onlyroot", "chmod 744 /opt/$n/run", "is not executable"),
     ("requisite", "sed -i '1a Requisite=ssh.service\\nAfter=ssh.service' $u", "ssh.service, which is not active"),
+    ("nokey", "rm /etc/$n.key", "/etc/nokey.key does not exist"),
+    ("rootkey", "chmod 600 /etc/$n.key", "cannot read /etc/rootkey.key"),
+    ("emptykey", ": >/etc/$n.key", "/etc/emptykey.key is empty"),
+    ("rootlog", "chown root /var/log/$n", "cannot write to /var/log/rootlog"),
+    ("module", "printf '#!/usr/bin/env python3\\nimport os, gone.part' >/opt/$n/run", "missing library gone"),
     ("created", "printf 'StateDirectory=new\\nReadWritePaths=/var/lib/new -/gone\\n' >>$u", ""),
     ("optional", "printf 'EnvironmentFile=-/etc/none\\nExecStartPre=-/opt/none\\n' >>$u", ""),
     ("wants", "sed -i '1a Wants=gone.service' $u", ""),
-    ("edited", "echo b >/etc/$n.conf", ""),
+    ("edited", "echo b=1 >>/etc/$n.conf", ""),
 ];
 
 fn for_each_unit(cluster: &Cluster, host: usize, line: impl Fn(&str) -> &str) {
@@ -62,7 +68,10 @@ fn troubles_of_web(cluster: &Cluster) {
                 add rule inet t c tcp dport 80 drop'";
     for (damage, words, repair) in [
         ("systemctl start apache2", "port 80 is in use by apache2", "systemctl stop apache2"),
-        (wall, "port 80 of node2 get no response", "nft delete table inet t"),
+        (wall, "port 80 of node2 are blocked", "nft delete table inet t"),
+        (&wall.replace("drop", "reject"), "port 80 of node2 are blocked", "nft delete table inet t"),
+        ("mv /etc/nginx/sites-enabled/default /", "default does not exist", "mv /default /etc/nginx/sites-enabled"),
+        ("mv /var/www/html /var/www/old", "/var/www/html does not exist", "mv /var/www/old /var/www/html"),
         ("mount -t tmpfs -o ro full /var/log", "nginx rejects its configuration", "umount /var/log"),
         ("chmod -x /usr/lib/ocf/*/*/IPaddr2", "IPaddr2 is not executable", "chmod +x /usr/lib/ocf/*/*/IPaddr2"),
         ("clusvcadm --standby node2", "clusvcadm --unstandby node2", "clusvcadm --unstandby node2"),

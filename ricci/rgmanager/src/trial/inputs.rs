@@ -1,0 +1,161 @@
+//! The files that a resource names, directly or in its settings. The owner, on which the service works, reports those
+//! that it has, and a standby must have them too. Contents are not compared, because they may differ on purpose.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use shared::sentence;
+
+use super::programs::is_installed;
+use super::{Role, Step, Weight, run};
+
+/// Each path with those options of `test` that hold for the user of the resource: `r`, `w`, `x`, `s`.
+pub(crate) type Inputs = BTreeMap<String, String>;
+
+/// Includes are followed this deep.
+const DEPTH: usize = 3;
+const PATHS_MAX: usize = 256;
+/// For the paths of one resource, which go to all members.
+const BYTES_MAX: usize = 6000;
+/// Beside the folders for installed files.
+const CONTENT: [&str; 3] = ["/home", "/srv", "/var/www"];
+/// A server creates its files there, but not their folders.
+const STATE: [&str; 4] = ["/var/cache", "/var/lib", "/var/log", "/var/spool"];
+/// Endings of the files that a server writes, wherever they are.
+const OUTPUT: [&str; 7] = ["log", ".pid", ".sock", ".lock", ".out", ".db", ".sqlite"];
+/// The settings that servers read unless their command line names others.
+const DEFAULTS: [(&[&str], &[&str]); 4] = [
+    (&["nginx"], &["/etc/nginx/nginx.conf"]),
+    (&["apache2ctl", "apachectl", "httpd"], &["/etc/apache2/*-enabled/*", "/etc/httpd/conf.d/*.conf"]),
+    (&["mariadbd", "mysqld"], &["/etc/mysql/*conf.d/*.cnf", "/etc/my.cnf.d/*.cnf"]),
+    (&["smbd"], &["/etc/samba/smb.conf"]),
+];
+
+/// Arguments: patterns. Prints the lines of these text files, without comments.
+const READ: &str = r"IFS=; exec grep -IhsvE -d skip -D skip -m 3000 '^\s*([#;]|//|$)' -- $@";
+/// Arguments: patterns. Prints the rights and the path of each match.
+const INSPECT: &str = r#"IFS=; for path in $@; do
+    if [ -d "$path" ]; then set r w; elif [ -e "$path" ]; then set r x s; else continue; fi
+    for right; do [ -$right "$path" ] && printf $right; done; printf ' %s\n' "$path"
+done"#;
+
+/// The absolute paths and patterns in a line, except those with variables.
+fn paths(line: &str) -> impl Iterator<Item = &str> {
+    let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+@*".contains(letter);
+    let words = line.split(|letter: char| letter.is_whitespace() || "\"'=:;,()<>[]".contains(letter));
+    words.filter(move |word| word.starts_with('/') && word.chars().all(is_plain)).map(|word| word.trim_end_matches('/'))
+}
+
+/// What has to exist before the start, if a resource names this path.
+fn needed(path: &str) -> Vec<String> {
+    let is_below = |folders: &[&str]| folders.iter().any(|folder| Path::new(path).starts_with(folder));
+    let is_output = OUTPUT.iter().any(|ending| path.ends_with(ending));
+    let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+    match (is_installed(path), is_below(&CONTENT), is_below(&STATE)) {
+        (false, false, false) => Vec::new(),
+        (_, _, is_state) if is_state || is_output => vec![parent.to_owned()],
+        // It may be the document root of a web server.
+        (_, true, _) => vec![path.to_owned(), format!("{path}/index.*")],
+        _ => vec![path.to_owned()],
+    }
+}
+
+/// What the lines of settings or scripts need, and the files that they include. A script does not need what it creates.
+pub(super) fn named(text: &str) -> (BTreeSet<String>, Vec<String>) {
+    let lines = || text.lines().map(|line| line.split(" #").next().unwrap_or_default().trim());
+    let creates = |line: &&str| {
+        line.split_whitespace().any(|word| ["mkdir", "install", "touch", "mount", "ln", "cp", "rm"].contains(&word))
+    };
+    let redirected = lines().filter_map(|line| Some(line.split_once('>')?.1));
+    let created = Vec::from_iter(lines().filter(creates).chain(redirected).flat_map(paths).take(PATHS_MAX));
+    let is_created = |path: &str| created.iter().any(|it| !it.is_empty() && Path::new(path).starts_with(it));
+    let includes = |line: &&str| ["include", "source ", ". "].iter().any(|word| line.to_lowercase().starts_with(word));
+    (
+        lines().flat_map(paths).filter(|path| !is_created(path)).flat_map(needed).take(PATHS_MAX).collect(),
+        lines().filter(includes).flat_map(paths).map(str::to_owned).take(PATHS_MAX).collect(),
+    )
+}
+
+/// Runs a command as the user of a unit; see `Step::user`. Returns its output.
+pub(super) async fn output_as(user: Option<&[String; 2]>, command: &[&str]) -> Option<String> {
+    let switch = user.into_iter().flat_map(|[user, group]| ["setpriv", user, group, "--init-groups"]);
+    let line = Vec::from_iter(switch.chain(command.iter().copied()));
+    run(line[0], &line[1..]).await.filter(|ended| ended.stderr.is_empty()).map(|ended| ended.stdout)
+}
+
+async fn shell(user: Option<&[String; 2]>, script: &str, patterns: Vec<&String>) -> Option<String> {
+    patterns.first()?;
+    let words = Vec::from_iter(patterns.into_iter().map(String::as_str));
+    output_as(user, &[&["sh", "-c", script, "sh"][..], &words].concat()).await
+}
+
+fn rights(listed: &str) -> impl Iterator<Item = (&str, &str)> {
+    listed.lines().filter_map(|line| line.split_once(' ')).map(|(rights, path)| (path, rights))
+}
+
+impl Step<'_> {
+    /// `words`: the command line of the resource, and whatever else may name files.
+    pub(super) async fn inputs(&mut self, unit: &str, user: Option<&[String; 2]>, words: &[&str]) -> Option<()> {
+        let Role::Standby(needs) = &self.trial.role else { return self.collect_inputs(user, words).await };
+        let wanted = needs.inputs.get(&self.resource)?;
+        let listed = shell(user, INSPECT, wanted.keys().collect()).await?;
+        let here = BTreeMap::from_iter(rights(&listed));
+        for (path, rights) in wanted {
+            let lacks = |right| rights.contains(right) && here.get(path.as_str()).is_none_or(|it| !it.contains(right));
+            let text = match ['r', 'w', 'x', 's'].into_iter().find(|right| lacks(*right)) {
+                None => continue,
+                Some('r') => sentence!("the user of {unit} cannot read {path}", unit, path),
+                Some('w') => sentence!("the user of {unit} cannot write to {path}", unit, path),
+                Some('x') => sentence!("{path} is not executable", path),
+                Some(_) => sentence!("{path} is empty, unlike on the owner", path),
+            };
+            if self.file(path, Weight::Difference).await && !self.may_be_provided(path).await {
+                self.find(Weight::Difference, text);
+            }
+        }
+        Some(())
+    }
+
+    async fn collect_inputs(&mut self, user: Option<&[String; 2]>, words: &[&str]) -> Option<()> {
+        let (program, line) = (words.first()?.rsplit('/').next()?, words.join(" "));
+        let has_own = words.iter().any(|word| ["-c", "-f", "-s"].contains(word) || word.starts_with("--defaults-file"));
+        let defaults = DEFAULTS.iter().filter(|(names, _)| names.contains(&program) && !has_own).flat_map(|it| it.1);
+        let mut all = named(&line).0;
+        all.extend(defaults.map(|path| (*path).to_owned()));
+        // The scripts of packages name many files that they can do without.
+        let is_packaged = |path: &str| ["/usr/bin/", "/usr/sbin/", "/bin/"].iter().any(|it| path.starts_with(it));
+        let mut unread = Vec::from_iter(all.iter().filter(|it| !is_packaged(it) && !it.ends_with("/index.*")).cloned());
+        for _ in 0..DEPTH {
+            let (needed, included) = named(&shell(user, READ, unread.iter().collect()).await.unwrap_or_default());
+            all.extend(needed);
+            unread = included;
+        }
+        all.retain(|path| !self.is_stored(path));
+        let (listed, mut bytes) = (shell(user, INSPECT, all.iter().collect()).await?, 0);
+        for (path, rights) in rights(&listed).filter(|(path, _)| !path.contains(['*', '?', '[', '\\'])) {
+            bytes += path.len();
+            (bytes <= BYTES_MAX).then_some(())?;
+            self.inputs.insert(path.to_owned(), rights.to_owned());
+        }
+        Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_need_their_files_but_not_what_the_server_creates() {
+        for (text, expected) in [
+            ("ssl_certificate \"/etc/ssl/a.pem\"; # was /etc/ssl/b.pem\r", &["/etc/ssl/a.pem"][..]),
+            ("root /var/www/shop/;", &["/var/www/shop", "/var/www/shop/index.*"]),
+            ("log=/opt/a/logs/error.log\ndata: /var/lib/a/rows", &["/opt/a/logs", "/var/lib/a"]),
+            ("pid /run/a.pid; location /api { proxy_pass http://usr/etc; root /srv/$host; }", &[]),
+            ("mkdir -p /opt/a/tmp\n/opt/a/run --tmp /opt/a/tmp/x >/opt/a/said", &["/opt/a/run"]),
+        ] {
+            assert_eq!(Vec::from_iter(named(text).0), expected, "{text}");
+        }
+        assert_eq!(named("\tInclude /etc/a/*.conf\nkey /etc/b\n. /etc/c").1, ["/etc/a/*.conf", "/etc/c"]);
+    }
+}
