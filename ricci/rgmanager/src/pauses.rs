@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -33,8 +34,14 @@ pub(super) enum Seen {
 }
 
 /// Records to `path` until the process ends. Keeps `steady` up to date.
-pub(super) fn record(path: PathBuf, steady: Arc<Mutex<Option<Steady>>>, report: impl Fn(Seen) + Send + 'static) {
-    let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(path, steady, &report));
+pub(super) fn record(
+    path: PathBuf,
+    steady: Arc<Mutex<Option<Steady>>>,
+    has_network_work: Arc<AtomicBool>,
+    report: impl Fn(Seen) + Send + 'static,
+) {
+    let recorder = Recorder { path, steady, has_network_work, ..Recorder::default() };
+    let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(recorder, &report));
     if let Err(error) = thread {
         tracing::warn!("cannot measure pauses: {error}");
     }
@@ -45,8 +52,8 @@ pub fn read(path: &std::path::Path) -> Option<Pauses> {
     serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
 
-fn run(path: PathBuf, steady: Arc<Mutex<Option<Steady>>>, report: &dyn Fn(Seen)) {
-    let mut recorder = Recorder { pauses: read(&path).unwrap_or_default(), path, steady, ..Recorder::default() };
+fn run(mut recorder: Recorder, report: &dyn Fn(Seen)) {
+    recorder.pauses = read(&recorder.path).unwrap_or_default();
     recorder.pauses.virtual_machine = is_virtual_machine();
     loop {
         let Ok(mut watch) = TokenWatch::open() else {
@@ -106,6 +113,7 @@ struct Recorder {
     path: PathBuf,
     pauses: Pauses,
     steady: Arc<Mutex<Option<Steady>>>,
+    has_network_work: Arc<AtomicBool>,
     /// The samples of the current minute.
     delays: Delays,
     before: Option<TokenSeen>,
@@ -118,6 +126,8 @@ struct Recorder {
 impl Recorder {
     fn take(&mut self, seen: TokenSeen, day: u32) {
         match self.before {
+            // A planned interruption is no reason for a longer token timeout.
+            _ if self.has_network_work.load(Ordering::Relaxed) => self.before = None,
             // The token is still outstanding. A ring change in the meantime is detected when it arrives.
             Some(before) if seen.late_ms > before.late_ms => {
                 self.before = Some(TokenSeen { late_ms: seen.late_ms, ..before })
@@ -168,5 +178,18 @@ mod tests {
         let stored = read(&recorder.path).unwrap();
         assert_eq!((stored.days[0].minutes, stored.days[0].longest_ms), (1, 140));
         assert_eq!(stored.delays[0].1.token.0[1..], [0, 0, 1, 0, 0]);
+    }
+
+    #[test]
+    fn interruption_during_planned_work_is_no_pause() {
+        let mut recorder = Recorder::default();
+        // The work ends as soon as the token is back from the second interruption.
+        for (has_work, delays) in [(true, [30_000, 0, 20_000]), (false, [0, 140, 0])] {
+            recorder.has_network_work.store(has_work, Ordering::Relaxed);
+            for late_ms in delays {
+                recorder.take(TokenSeen { late_ms, rings: 1 }, 3);
+            }
+        }
+        assert_eq!(recorder.pauses.days[0].longest_ms, 140);
     }
 }

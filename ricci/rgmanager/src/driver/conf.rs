@@ -22,6 +22,8 @@ use crate::{address_probe, qdevice, reload, systemd};
 pub(super) struct ActiveConf {
     pub(super) text: Option<ConfText>,
     pub(super) model: Option<Arc<Conf>>,
+    /// Read by the thread that records pauses.
+    pub(super) has_network_work: Arc<AtomicBool>,
     units_prepared: Option<JoinHandle<()>>,
     /// corosync-qdevice must end after the next reload of corosync.
     qdevice_outdated: bool,
@@ -60,6 +62,7 @@ impl Driver {
         let mut connectivity = conf.connectivity.clone();
         connectivity.lost_after_ms = connectivity.lost_after_ms.saturating_add(conf.totem.work_ms());
         self.targets.follow(&connectivity);
+        self.conf.has_network_work.store(conf.totem.work.is_some(), Ordering::Relaxed);
         if let Ok(cgroups) = &self.options.cgroups {
             cgroups.tidy(conf.services.iter().map(|service| service.instance()));
         }

@@ -315,7 +315,8 @@ impl Driver {
         let late = self.beside.clone();
         self.restore_consensus();
         self.ask_links();
-        pauses::record(self.options.paths.pauses.clone(), self.detection.steady.clone(), move |seen| match seen {
+        let (steady, has_network_work) = (self.detection.steady.clone(), self.conf.has_network_work.clone());
+        pauses::record(self.options.paths.pauses.clone(), steady, has_network_work, move |seen| match seen {
             pauses::Seen::Late(late_ms) => drop(late.try_send(Beside::TokenLate { late_ms })),
             pauses::Seen::Times(times) => drop(late.blocking_send(Beside::CorosyncTimes(times))),
         });
