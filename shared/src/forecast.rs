@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::agents::fence_targets::{FenceTarget, fence_target};
+use crate::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use crate::agents::sbd::SbdUse;
 use crate::conf::model::{Conf, FenceInstance, FenceMethod, Node};
 use crate::conf::watchdog::QDEVICE_TIMEOUT_MS;
@@ -51,13 +51,14 @@ impl NodeFailure {
         if device.agent == "fence_kdump" {
             return Some(argument_ms(device, "timeout", KDUMP_TIMEOUT_S));
         }
-        (self == Self::PlugPulled && is_board(device)).then(|| argument_ms(device, "power_timeout", POWER_TIMEOUT_S))
+        (self == Self::PlugPulled && shares_power(device))
+            .then(|| argument_ms(device, "power_timeout", POWER_TIMEOUT_S))
     }
 }
 
-/// Whether a device is a management board, which has the power supply of its node.
-fn is_board(device: &FenceInstance) -> bool {
-    fence_target(&device.agent) == Some(FenceTarget::Board)
+/// Whether a device has the power supply of its node: a management board, or the host of a guest.
+fn shares_power(device: &FenceInstance) -> bool {
+    fence_target(&device.agent) == Some(FenceTarget::Board) || switches_guests(&device.agent)
 }
 
 /// What follows one kind of failure of one node.
@@ -225,6 +226,7 @@ mod tests {
              <clusternode name='c' nodeid='3'/></clusternodes><fencedevices>\
              <fencedevice name='bmc' agent='fence_ipmilan'/><fencedevice name='pdu' agent='fence_apc'/>\
              <fencedevice name='dog' agent='fence_watchdog'/><fencedevice name='dump' agent='fence_kdump' timeout='9'/>\
+             <fencedevice name='pve' agent='fence_pve'/>\
              <fencedevice name='sbd' agent='fence_sbd' power_timeout='45'/></fencedevices></cluster>",
             methods.concat()
         ))
@@ -242,6 +244,8 @@ mod tests {
         assert_eq!(times("", &["bmc"], None), ["bmc 550", "bmc 6480", "never"]);
         assert_eq!(times("", &["bmc", "pdu"], None), ["bmc 550", "bmc 6480", "pdu 26480"]);
         assert_eq!(times("", &["bmc", "dog"], Some(17_430)), ["bmc 550", "bmc 6480", "dog 23760"]);
+        assert_eq!(times("", &["pve"], None)[1..], ["pve 6480", "never"]);
+        assert_eq!(times("", &["pve", "dog"], Some(17_430))[1..], ["pve 6480", "dog 23760"]);
         assert_eq!(times("", &["dog"], None), ["never"; 3]);
         assert_eq!(times("", &["sbd"], None), ["sbd 36480"; 3]);
         assert_eq!(times("", &["dump", "pdu"], None), ["pdu 15480"; 3]);
