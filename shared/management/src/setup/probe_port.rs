@@ -2,7 +2,8 @@
 
 use serde::{Deserialize as _, Deserializer};
 use serde_json::Value;
-use shared::conf::model::Conf;
+use shared::conf::client_check::{self, CheckKind};
+use shared::conf::model::{Conf, Service};
 use shared::conf::probe;
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -28,6 +29,12 @@ pub fn conflict(port: Option<u16>, used: impl IntoIterator<Item = u16>) -> Optio
     Some((sentence!("The probe port {port} is already in use", port), sentence!("Enter a free port, such as 8008.")))
 }
 
+/// The ports of a service, as far as cluster.conf shows them.
+pub fn ports_of(service: &Service) -> impl Iterator<Item = u16> {
+    let (_, server) = client_check::defaults(CheckKind::Tcp, &service.tree);
+    service.checks.iter().filter_map(|check| check.port).chain(server).chain(probe::port(&service.tree))
+}
+
 /// The address, which is empty only with a probe port, and that port.
 pub(super) fn parse(conf: &Conf, address: &str, port: &str) -> Result<(String, Option<u16>), Invalid> {
     let port = match bare(port) {
@@ -39,7 +46,7 @@ pub(super) fn parse(conf: &Conf, address: &str, port: &str) -> Result<(String, O
                 .ok_or_else(|| invalid("probe_port", sentence!("enter a port from 1 to 65535")))?,
         ),
     };
-    if let Some((text, _)) = conflict(port, conf.services.iter().filter_map(|service| probe::port(&service.tree))) {
+    if let Some((text, _)) = conflict(port, conf.services.iter().flat_map(ports_of)) {
         return Err(invalid("probe_port", text));
     }
     match bare(address) {

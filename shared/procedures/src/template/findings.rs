@@ -2,12 +2,14 @@
 
 use std::net::IpAddr;
 
+use management::setup::probe_port;
 use management::setup::review::{self, Finding, error, unchecked, warning};
 use management::wire::servers::{Login, ServerFacts, Settings};
 use schemars::JsonSchema;
 use shared::agents::footprint::{Thing, is_on_device, things};
 use shared::conf::client_check::{self, CheckKind};
 use shared::conf::model::{Conf, Service};
+use shared::conf::probe;
 use shared::ids::{NodeName, ServiceName};
 use shared::placement::is_allowed;
 use shared::sentence;
@@ -147,8 +149,7 @@ fn network(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Findin
         let remedy = sentence!("Enter an address. Without one, the service gets no client check.");
         return wanted.template.server().map(|_| warning(text, remedy)).into_iter().collect();
     };
-    let taken =
-        management::setup::probe_port::conflict(wanted.probe_port.filter(|_| wanted.cloud.is_none()), found.port);
+    let taken = probe_port::conflict(wanted.probe_port.filter(|_| wanted.cloud.is_none()), found.port);
     let mut findings = Vec::from_iter(taken.map(|(text, remedy)| error(text, remedy)));
     if let Some(address) = wanted.ip()
         && let Some(nodes) = those(hosts, |facts| facts.network.is_none() && wanted.interface.is_none())
@@ -308,5 +309,7 @@ pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
             (None, None) => None,
         }
     };
-    conf.services.iter().filter(|other| other.name != *name).filter_map(conflict).take(10).collect()
+    let others = || conf.services.iter().filter(|other| other.name != *name);
+    let taken = probe_port::conflict(probe::port(&own.tree), others().flat_map(probe_port::ports_of));
+    others().filter_map(conflict).take(10).chain(taken.map(|(text, remedy)| error(text, remedy))).collect()
 }
