@@ -62,7 +62,11 @@ impl Driver {
         let mut connectivity = conf.connectivity.clone();
         connectivity.lost_after_ms = connectivity.lost_after_ms.saturating_add(conf.totem.work_ms());
         self.targets.follow(&connectivity);
-        self.conf.has_network_work.store(conf.totem.work.is_some(), Ordering::Relaxed);
+        let has_work = conf.totem.work.is_some();
+        if self.conf.has_network_work.swap(has_work, Ordering::Relaxed) && !has_work {
+            // Queries of fence devices may have failed during an interruption.
+            self.fence_checks.query_again();
+        }
         if let Ok(cgroups) = &self.options.cgroups {
             cgroups.tidy(conf.services.iter().map(|service| service.instance()));
         }

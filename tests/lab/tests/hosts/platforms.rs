@@ -126,6 +126,14 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     fresh.sh(2, "ip route del unreachable 10.78.0.13");
     fresh.shows(2, "clustat --survival", "If the host of node1, node2 fails");
 
+    // The end of planned work repeats a query that has failed.
+    fresh.sh(2, "ip route add unreachable 10.78.0.13 && systemctl restart rgmanager");
+    fresh.shows(2, "clustat --problems", "node2 may be unable to fence node1");
+    fresh.sh(1, "ccs -h node1 --networkwork interruption=10s");
+    fresh.sh(2, "ip route del unreachable 10.78.0.13");
+    fresh.sh(1, "ccs -h node1 --networkwork end");
+    fresh.shows(2, "clustat --problems | grep -q 'unable to fence' || echo solved", "solved");
+
     // As an earlier release may have left it.
     let edit = |script: &str| {
         fresh.sh(1, &format!("ccs --getconf | sed '{script}' > /tmp/c && ccs -f /tmp/c --incversion && ccs -h node1 -f /tmp/c --setconf"))
