@@ -79,6 +79,9 @@ pub(super) fn aftermath(plan: &Plan, step: &StepRecord) -> Option<&'static str> 
         Plan::Database(_) | Plan::Copy(_) if step.name == database::Step::Copy.name() => {
             Some("The cluster keeps trying. To see the state, run: clustat --problems")
         }
+        Plan::Application(adoption) if !adoption.creates_folder() => {
+            (step.name != folder::add::Step::Start.name()).then_some("No data is deleted.")
+        }
         Plan::AddFolder(_) | Plan::Application(_) if step.name != folder::add::Step::Start.name() => Some(
             "No data is deleted. If you do not retry, free the space of a new folder with: ccs -h HOST --rmfolder NAME",
         ),

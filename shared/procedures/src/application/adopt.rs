@@ -206,6 +206,10 @@ impl AddApplication {
         })
     }
 
+    pub fn creates_folder(&self) -> bool {
+        self.layout.is_some()
+    }
+
     /// In start order.
     fn projects(&self) -> Vec<Application> {
         self.others.iter().map(|(it, _)| it).chain([&self.application]).cloned().collect()

@@ -200,6 +200,7 @@ fn failed_or_interrupted_adoption_starts_the_containers_again() -> Result<()> {
         last_copy("echo rsync: No space left on device >&2; exit 11")?;
         let said = shop.sh(1, &format!("! {} 2>&1", add_app("")))?;
         expect_texts(&said, &["No space left", "The containers run again with plain Compose"])?;
+        ensure!(!said.contains("--rmfolder"), "the task has created no folder: {said}");
         order(shop, NODE1, 1)?;
 
         last_copy("kill -INT $(cat /run/ccs.pid); sleep 600")?;
