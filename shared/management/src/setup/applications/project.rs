@@ -51,7 +51,7 @@ pub struct Part {
     /// The services that Compose must start first.
     #[serde(default)]
     pub dependencies: Vec<String>,
-    /// The services that its environment or command names.
+    /// The services that its environment or command names, and those that answer on its ports.
     #[serde(default)]
     pub mentions: Vec<String>,
     /// The images of its hooks and mounts, other than its own.
@@ -199,12 +199,30 @@ fn seconds(duration: &Value) -> u64 {
     if is_fraction { 0 } else { parse_duration_s(text.split('.').next().unwrap_or_default()) }
 }
 
-/// The name of a service is its host name.
-fn mentions(service: &Value, services: &Value) -> Vec<String> {
+/// The services by each of their host names, and by their `network_mode`.
+type Peers<'a> = BTreeMap<&'a str, Vec<&'a String>>;
+
+fn read_peers(services: &Value) -> Peers<'_> {
+    let mut all = Peers::new();
+    for (name, service) in entries(services) {
+        let aliases = entries(&service["networks"]).flat_map(|(_, it)| list(&it["aliases"]));
+        let hosts = aliases.chain([&service["container_name"], &service["hostname"]]).filter_map(Value::as_str);
+        let is_tool = list(&service["profiles"]).next().is_some() && read_restart(service) != Restart::Always;
+        let mode = service["network_mode"].as_str().filter(|it| it.starts_with("service:"));
+        for key in hosts.chain(mode).filter(|it| !is_tool && !it.is_empty()).chain([name.as_str()]) {
+            all.entry(key).or_default().push(name);
+        }
+    }
+    all
+}
+
+fn mentions(name: &str, service: &Value, peers: &Peers<'_>) -> Vec<String> {
     let values = entries(&service["environment"]).map(|(_, value)| value).chain(list(&service["command"]));
     let words =
         values.filter_map(Value::as_str).flat_map(|it| it.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c)));
-    BTreeSet::from_iter(words.filter(|word| services.get(word).is_some())).into_iter().map(str::to_owned).collect()
+    let behind_ports = list(&service["ports"]).next().and_then(|_| peers.get(format!("service:{name}").as_str()));
+    let found = words.filter_map(|word| peers.get(word)).chain(behind_ports).flatten().copied();
+    BTreeSet::from_iter(found).into_iter().cloned().collect()
 }
 
 /// The name in `images` of cluster.conf for the image of a hook or a mount.
@@ -216,7 +234,7 @@ fn image_of(project: &str, name: &str, service: &Value) -> String {
     Some(text(&service["image"])).filter(|it| !it.is_empty()).unwrap_or_else(|| format!("{project}-{name}"))
 }
 
-fn read_part(config: &Value, (name, service): (&String, &Value), is_awaited: bool) -> Part {
+fn read_part(config: &Value, (name, service): (&String, &Value), is_awaited: bool, peers: &Peers<'_>) -> Part {
     let mount = |it: &Value| Mount {
         kind: text(&it["type"]),
         source: text(&it["source"]),
@@ -237,7 +255,7 @@ fn read_part(config: &Value, (name, service): (&String, &Value), is_awaited: boo
         is_awaited,
         restart,
         dependencies: required.map(|(name, _)| name.clone()).collect(),
-        mentions: mentions(service, &config["services"]),
+        mentions: mentions(name, service, peers),
         start_period_s: seconds(&service["healthcheck"]["start_period"]),
         stop_grace_s: seconds(&service["stop_grace_period"]),
         has_stop_hook: list(&service["pre_stop"]).next().is_some(),
@@ -259,6 +277,7 @@ impl Project {
         let dependencies = services().flat_map(|(_, service)| entries(&service["depends_on"]));
         let awaited = dependencies.filter(|(_, it)| it["condition"] == "service_completed_successfully");
         let awaited: BTreeSet<&String> = awaited.map(|(name, _)| name).collect();
+        let peers = read_peers(&config["services"]);
         let named = |key: &String, it: &Value| it.get("name").map_or_else(|| key.clone(), text);
         let volume =
             |(key, it): (&String, &Value)| Volume { key: key.clone(), name: named(key, it), place: read_place(it) };
@@ -268,7 +287,7 @@ impl Project {
         let environments =
             environments.filter(|it| it["required"] != false).map(|it| text(it.get("path").unwrap_or(it)));
         Self {
-            parts: services().map(|service| read_part(config, service, awaited.contains(service.0))).collect(),
+            parts: services().map(|service| read_part(config, service, awaited.contains(service.0), &peers)).collect(),
             volumes: entries(&config["volumes"]).map(volume).collect(),
             external_networks: networks.map(|(key, it)| named(key, it)).collect(),
             files: files.chain(environments).filter(|file| !file.is_empty()).collect(),

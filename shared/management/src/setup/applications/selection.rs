@@ -101,3 +101,27 @@ pub fn needed(project: &Project, application: &Application) -> Names {
     let is_none = application.needed.iter().any(|name| name.eq_ignore_ascii_case(NONE_NEEDED));
     if named.is_empty() && !is_none { serving(project, None) } else { named }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn clients_need_services_behind_a_shared_network_and_other_host_names() {
+        let project = Project::read(&json!({"name": "shop", "services": {
+            "vpn": {"ports": [{"published": "80"}]},
+            "web": {
+                "network_mode": "service:vpn",
+                "environment": {"DB": "postgres://shop_db/x", "CACHE": "cache.internal:6379", "MAIL": "smtp"},
+            },
+            "db": {"container_name": "shop_db"},
+            "redis": {"networks": {"default": {"aliases": ["cache.internal"]}}},
+            "mail": {"hostname": "smtp"},
+            "exporter": {"network_mode": "service:db", "restart": "always"},
+            "debug": {"network_mode": "service:vpn", "profiles": ["tools"]},
+        }}));
+        assert_eq!(Vec::from_iter(serving(&project, Some(80))), ["db", "mail", "redis", "vpn", "web"]);
+    }
+}
