@@ -239,9 +239,11 @@ async fn ask_web(address: IpAddr, port: u16) -> Option<u16> {
 
 pub(super) async fn host(needs: &HostNeeds) -> Result<HostFacts, ApiError> {
     let application = super::checked(&needs.application)?;
-    let containers = tool::containers(&application).await.map_err(refused)?;
+    let all = docker::containers().await.map_err(refused)?;
+    let (containers, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| compose::belongs_to(it, &application));
     let mut facts = HostFacts {
         containers: containers.iter().map(|container| container.name().to_owned()).collect(),
+        other_containers: others.iter().map(|container| container.name().to_owned()).collect(),
         is_attached: servers::attached_network(needs.address).await?.is_some(),
         ..HostFacts::default()
     };

@@ -64,6 +64,9 @@ pub struct Part {
     pub stop_grace_s: u64,
     #[serde(default)]
     pub has_stop_hook: bool,
+    /// Empty: Compose chooses it.
+    #[serde(default)]
+    pub container_name: String,
 }
 
 /// When Docker would start a container again.
@@ -258,6 +261,7 @@ fn read_part(config: &Value, (name, service): (&String, &Value), is_awaited: boo
         mentions: mentions(name, service, peers),
         start_period_s: seconds(&service["healthcheck"]["start_period"]),
         stop_grace_s: seconds(&service["stop_grace_period"]),
+        container_name: text(&service["container_name"]),
         has_stop_hook: list(&service["pre_stop"]).next().is_some(),
         replicas: service["deploy"]["replicas"].as_u64().or(service["scale"].as_u64()).unwrap_or(1),
         profiles: list(&service["profiles"]).map(text).collect(),

@@ -459,6 +459,11 @@ fn of_host(wanted: &Wanted, found: &Found, node: &NodeName, facts: &HostFacts, i
             sentence!("{node} has containers of the same project: {names}", node, names = facts.containers.join(", "));
         findings.push(error(text, sentence!("Remove them there with: docker compose down")));
     }
+    let fixed_names = found.project.parts.iter().map(|part| &part.container_name);
+    findings.extend(fixed_names.filter(|name| !name.is_empty() && facts.other_containers.contains(name)).map(|name| {
+        let text = sentence!("{node} has another container with the name {name}", node, name);
+        error(text, sentence!("Rename or remove it there, or change container_name in the Compose file."))
+    }));
     if !facts.own_volumes.is_empty() {
         let names = facts.own_volumes.join(" ");
         let text = sentence!("{node} has volumes with the same names: {names}", node, names);

@@ -103,6 +103,8 @@ pub struct HostFacts {
     pub own_volumes: Vec<String>,
     /// The containers of a project with the same name or directory.
     pub containers: Vec<String>,
+    /// The names of all other containers.
+    pub other_containers: Vec<String>,
     /// Ports that are in use, with the program.
     pub listeners: Vec<(u16, String)>,
     /// The address is in a network of the node.
