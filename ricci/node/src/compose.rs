@@ -31,12 +31,14 @@ pub struct Record {
     /// As it was started. `None`: by 0.4.0.
     pub project: Option<Project>,
     pub phase: Phase,
-    /// When the cluster or the user last created containers, as the time since the boot.
+    /// When the cluster or the user last created containers or restarted a server, as the time since the boot.
     pub changed_at: Option<Duration>,
     /// The IDs of the containers that have passed their health check.
     pub were_healthy: BTreeSet<String>,
     /// How often each container that clients do not need was started again.
     pub restarts: BTreeMap<String, u64>,
+    /// The process of each container at the last check, by its ID.
+    pub pids: BTreeMap<String, u64>,
     pub files: FileCheck,
     pub notices: Vec<Notice>,
 }

@@ -82,7 +82,8 @@ pub struct Details {
     pub stop_grace: Duration,
     /// `NAME=VALUE`.
     pub environment: Vec<String>,
-    pid: u64,
+    /// 0 unless it runs.
+    pub pid: u64,
     /// The TCP ports inside the container that it exposes or publishes.
     ports: Vec<u16>,
 }

@@ -243,6 +243,7 @@ impl Start<'_> {
                 docker::start(&seen.container.id).await?;
             }
         }
+        repairs::note_pids(self.record, &all);
         self.record.notices = repairs::notices(application, self.record, &all);
         if *self.record != before {
             self.record.write(application)?;

@@ -98,6 +98,40 @@ pub(super) async fn repair(application: &Application, record: &mut Record, seen:
     Ok(())
 }
 
+pub(super) fn note_pids(record: &mut Record, all: &[Seen]) {
+    record.pids = all.iter().map(|it| (it.container.id.clone(), it.details.pid)).collect();
+}
+
+/// A server that anybody has restarted gets the time of a new one. Containers that shared its network have none until
+/// they restart too.
+pub(super) async fn follow_restarts(
+    application: &Application,
+    record: &mut Record,
+    all: &[Seen],
+    budget: &Budget,
+) -> Result<()> {
+    let is_restarted = |it: &&Seen| record.pids.get(&it.container.id).is_some_and(|pid| *pid != it.details.pid);
+    let (restarted, others): (Vec<&Seen>, Vec<&Seen>) =
+        all.iter().filter(|it| it.details.runs()).partition(is_restarted);
+    note_pids(record, all);
+    for seen in restarted {
+        let Some(part) = &seen.part else { continue };
+        if seen.is_needed && !part.ports.is_empty() && seen.details.listens() == Some(false) {
+            record.changed_at = Some(uptime());
+            record.write(application)?;
+        }
+        for other in &others {
+            if other.part.as_ref().is_some_and(|it| it.network_owner.as_ref() == Some(&part.name)) {
+                let text = format!("the container {} has lost its network; starting it again", other.container.name());
+                tool::log(application, &text).await;
+                budget.allow(other.details.stop_grace);
+                restart(application, other).await;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Also notes which containers are healthy.
 pub(super) fn notices(application: &Application, record: &mut Record, all: &[Seen]) -> Vec<Notice> {
     let was_healthy = |it: &&Seen| it.state == State::Healthy || record.were_healthy.contains(&it.container.id);

@@ -138,6 +138,7 @@ async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
     for seen in all.iter().filter(|seen| seen.details.restarts) {
         docker::forbid_restart(&seen.container.id).await?;
     }
+    Box::pin(repairs::follow_restarts(application, &mut record, &all, action.budget)).await?;
     if Box::pin(correct(action, &mut record, &all)).await? {
         action.launch(&mut record).await?;
         all = observe(application, &record).await?;

@@ -150,9 +150,13 @@ impl Request<'_> {
         }
     }
 
-    /// After a refused connection on the owner: the fault, if the port is open on a loopback address.
+    /// After a refused connection on the owner: the fault, if the port is open only on a loopback address.
     pub(super) async fn try_loopback(self) -> Option<Fault> {
         let port = self.check.port?;
+        // Docker's proxy listens on all addresses, and accepts on loopback also if the server in the container is dead.
+        if connect(SocketAddr::from(([127, 0, 0, 2], port)), LOOPBACK_LIMIT).await.is_ok() {
+            return None;
+        }
         for address in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
             let socket = SocketAddr::new(address, port);
             let is_open = match self.check.kind {

@@ -67,6 +67,9 @@ pub struct Part {
     /// Empty: Compose chooses it.
     #[serde(default)]
     pub container_name: String,
+    /// The service in its `network_mode`.
+    #[serde(default)]
+    pub network_owner: Option<String>,
 }
 
 /// When Docker would start a container again.
@@ -262,6 +265,7 @@ fn read_part(config: &Value, (name, service): (&String, &Value), is_awaited: boo
         start_period_s: seconds(&service["healthcheck"]["start_period"]),
         stop_grace_s: seconds(&service["stop_grace_period"]),
         container_name: text(&service["container_name"]),
+        network_owner: text(&service["network_mode"]).strip_prefix("service:").map(str::to_owned),
         has_stop_hook: list(&service["pre_stop"]).next().is_some(),
         replicas: service["deploy"]["replicas"].as_u64().or(service["scale"].as_u64()).unwrap_or(1),
         profiles: list(&service["profiles"]).map(text).collect(),

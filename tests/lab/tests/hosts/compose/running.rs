@@ -32,6 +32,32 @@ fn crashing_exporter_is_restarted_and_moves_the_service_only_if_it_is_needed() -
     })
 }
 
+/// The container of the server outlives it.
+const BEHIND_GATEWAY: &str = "services:
+  gateway: {image: localhost/shop, restart: always, stop_signal: SIGKILL, command: sleep 9999, ports: ['8080:8080']}
+  web:
+    network_mode: service:gateway
+    ports: !reset []
+    stop_signal: SIGKILL
+    command: [sh, -c, 'test -e /data/slow && sleep 35; httpd -p 8080 -h /www; sleep 9999']";
+
+#[test]
+fn restarted_server_gets_its_time_and_a_dead_one_moves_the_service() -> Result<()> {
+    tell(|cluster, shop| {
+        extend(shop, BEHIND_GATEWAY)?;
+        shop.start_by_hand(1)?;
+        expect_texts(&shop.sh(1, &add_app(""))?, &["(needed=): gateway, web\n"])?;
+        shop.sh(1, &format!("touch {DIRECTORY}/data/slow; docker kill shop-gateway-1"))?;
+        order(shop, ADDRESS, 1)?;
+        ensure!(shop.owner()? == 1, "the service moved");
+
+        shop.shows(1, "journalctl -q -u rgmanager | grep 'client check http' | tail -n 1", "passes again")?;
+        shop.sh(1, &format!("rm {DIRECTORY}/data/slow; docker exec shop-web-1 busybox killall httpd"))?;
+        cluster.wait_owner(2, "shop", 2, shop.limit)?;
+        expect_orders(shop, ADDRESS, "0 1")
+    })
+}
+
 #[test]
 fn typo_is_reported_and_the_project_that_last_ran_starts() -> Result<()> {
     tell(|_, shop| {
