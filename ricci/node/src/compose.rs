@@ -66,6 +66,10 @@ pub struct FileCheck {
     pub is_from_start: bool,
     /// What the next start would run.
     pub services: BTreeSet<String>,
+    /// The services in `skip` that are no jobs.
+    pub skipped_servers: BTreeSet<String>,
+    /// `SERVICE:PATH` of the mounts that the next start would give other data.
+    pub changed_mounts: Vec<String>,
 }
 
 /// What the agent has found. rgmanager makes an alarm of each.
@@ -95,6 +99,14 @@ pub enum Notice {
     /// Services of a profile that 0.4.0 has adopted, which may be jobs.
     Withheld {
         names: String,
+    },
+    /// A service that somebody has started, although it is in `skip`.
+    Skipped {
+        part: String,
+    },
+    /// The files name other data than the containers have.
+    MountsChanged {
+        mounts: String,
     },
     /// Docker has other data under the name of a volume.
     NameTaken {

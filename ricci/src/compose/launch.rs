@@ -75,7 +75,7 @@ impl Action<'_> {
         let (last, why) = (Prepared::of(application, last).await?, trial::refusal(&error));
         tool::log(application, &format!("{why}; starting the project that last ran")).await;
         record.files =
-            FileCheck { stamp, at_s: uptime().as_secs(), refusal: Some(why), is_from_start, services: Names::new() };
+            FileCheck { stamp, at_s: uptime().as_secs(), refusal: Some(why), is_from_start, ..FileCheck::default() };
         Box::pin(self.run(record, last)).await
     }
 

@@ -152,6 +152,8 @@ async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
     }
     let kept = record.project.as_ref().map(|project| project.kept()).unwrap_or_default();
     record.notices.extend(volumes::notices(application, &kept, &all).await.unwrap_or_default());
+    let differences = trial::notices(&record, &all);
+    record.notices.extend(differences);
     if let Some(why) = record.files.refusal.clone() {
         let has_last_run = Memory::read(application).config.is_some_and(|it| trial::missing_file(&it).is_none());
         record.notices.push(Notice::FilesRefused { why, has_last_run });

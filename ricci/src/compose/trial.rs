@@ -9,12 +9,13 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use management::formats::masking::Mask;
 use management::setup::applications::project::{Project, managed};
 use management::setup::applications::selection;
-use node::compose::{FileCheck, Record, uptime};
+use node::compose::{FileCheck, Notice, Record, SERVICE, uptime};
 use serde_json::Value;
 use shared::conf::compose::Application;
 
 use super::memory::Memory;
-use super::{images, tool};
+use super::states::Seen;
+use super::{by_hand, images, tool};
 
 /// The stamp does not cover files that are included from other folders.
 const AGAIN_S: u64 = 300;
@@ -87,6 +88,13 @@ async fn try_files(application: &Application, record: &mut Record) -> Result<()>
     memory.provide_networks(&project.external_networks).await?;
     images::restore_names(&project, &images).await;
     record.files.services = selection::started(&project, application);
+    record.files.changed_mounts = record.project.as_ref().map(|it| it.changed_mounts(&project)).unwrap_or_default();
+    if !application.skip.is_empty() {
+        let whole = Application { skip: Vec::new(), ..application.clone() };
+        let parts = tool::resolve(&whole, &[]).await?.project.parts.into_iter();
+        let servers = parts.filter(|it| !it.may_end && project.part(&it.name).is_none());
+        record.files.skipped_servers = servers.map(|it| it.name).collect();
+    }
     let missing = missing_file(&config);
     // 0.4.0 has started the containers, and has noted neither.
     if record.project.is_none() {
@@ -94,6 +102,16 @@ async fn try_files(application: &Application, record: &mut Record) -> Result<()>
     }
     memory.write(application);
     missing.map_or(Ok(()), |path| Err(anyhow!("{path} does not exist")))
+}
+
+/// Where the next start would differ from what runs.
+pub(super) fn notices(record: &Record, all: &[Seen]) -> Vec<Notice> {
+    let runs = |part: &&String| all.iter().any(|it| it.details.runs() && it.container.label(SERVICE) == part.as_str());
+    let skipped = record.files.skipped_servers.iter().filter(runs).map(|part| Notice::Skipped { part: part.clone() });
+    // After `docker compose up`, the containers follow the files already.
+    let is_applied = all.iter().any(|it| by_hand::is_replacement(it, record));
+    let mounts = record.files.changed_mounts.join(", ");
+    skipped.chain((!is_applied && !mounts.is_empty()).then_some(Notice::MountsChanged { mounts })).collect()
 }
 
 /// Tests the files if they have changed, and from time to time.

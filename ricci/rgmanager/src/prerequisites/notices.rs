@@ -82,6 +82,31 @@ pub(super) fn texts(
                 names
             ),
         ),
+        Notice::Skipped { part } => (
+            sentence!(
+                "{part} runs on {node}, but will not follow {name}, because it is listed in skip",
+                part,
+                node,
+                name
+            ),
+            sentence!(
+                "Stop it, or remove it from skip in the Compose resource and run: ccs -h {node} --updateapp {name} images=local",
+                node,
+                name
+            ),
+        ),
+        Notice::MountsChanged { mounts } => (
+            sentence!(
+                "The Compose files of {name} have changed. The next start or failover changes these mounts: {mounts}",
+                name,
+                mounts
+            ),
+            sentence!(
+                "If that is a mistake, correct the files in {directory}. To apply it now, run: clusvcadm -R {name}",
+                directory,
+                name
+            ),
+        ),
         Notice::NameTaken { volume } => (
             sentence!("The volume {volume} on {node} has other data than {name} uses", volume, node, name),
             sentence!(

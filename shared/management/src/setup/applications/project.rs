@@ -316,6 +316,25 @@ impl Project {
         all.collect()
     }
 
+    /// The folder or volume behind each `SERVICE:PATH` that a container can write to.
+    fn data_sources(&self) -> BTreeMap<String, &str> {
+        let mut all = BTreeMap::new();
+        for part in &self.parts {
+            for mount in part.mounts.iter().filter(|it| !it.read_only && it.kind != "tmpfs") {
+                let volume = self.volumes.iter().find(|it| it.key == mount.source);
+                let source = volume.map_or(&mount.source, |it| &it.name).trim_end_matches('/');
+                all.insert(format!("{}:{}", part.name, mount.target.trim_end_matches('/')), source);
+            }
+        }
+        all
+    }
+
+    /// `SERVICE:PATH` of the writable mounts that have another source in `next`, or none.
+    pub fn changed_mounts(&self, next: &Self) -> Vec<String> {
+        let (before, after) = (self.data_sources(), next.data_sources());
+        before.into_iter().filter(|(mount, source)| after.get(mount) != Some(source)).map(|(mount, _)| mount).collect()
+    }
+
     /// The paths at which Docker would give a part a volume without a name.
     pub fn anonymous_paths<'a>(&'a self, part: &'a Part) -> BTreeSet<&'a str> {
         let is_lender = |other: &&Part| part.volumes_from.iter().any(|it| it.split(':').next() == Some(&other.name));

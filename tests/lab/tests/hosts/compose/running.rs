@@ -62,8 +62,17 @@ fn restarted_server_gets_its_time_and_a_dead_one_moves_the_service() -> Result<(
 fn typo_is_reported_and_the_project_that_last_ran_starts() -> Result<()> {
     tell(|_, shop| {
         shop.start_by_hand(1)?;
+        compose(shop, 1, "kill worker; docker wait shop-worker-1")?;
         adopt(shop)?;
+        compose(shop, 1, "up -d worker")?;
+        shop.shows(2, PROBLEMS, "worker runs on node1, but will not follow shop")?;
+
+        // Compose accepts this one, and would create an empty folder.
         let edit = |script: &str| shop.sh(2, &format!("sed -i '{script}' {DIRECTORY}/compose.yaml"));
+        edit("s/data:/dtaa:/")?;
+        shop.shows(2, PROBLEMS, "changes these mounts: web:/data")?;
+        edit("s/dtaa:/data:/")?;
+
         edit("s/restart:/restrat:/")?;
         relocate(shop, 2)?;
         expect_orders(shop, ADDRESS, "0")?;
