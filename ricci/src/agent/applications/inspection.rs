@@ -146,8 +146,26 @@ async fn read(query: &ProjectQuery, facts: &mut ProjectFacts) -> Result<Option<F
     let folder = query.shared_folder.as_deref();
     add_storage(&mut found, &own, &all, folder).await?;
     add_surroundings(&mut found, &own, &all, folder.unwrap_or(directory));
+    found.left_volumes = Box::pin(left_volumes(&found)).await?;
     found.web_ports = web_ports(&found.project, query).await;
     Ok(Some(found))
+}
+
+/// `docker compose run --rm` leaves no container that would turn the profile of a tool on.
+async fn left_volumes(found: &Found) -> Result<Vec<String>> {
+    let whole = Application { profiles: vec!["*".into()], ..found.application.clone() };
+    // A profile that nobody uses may be broken.
+    let all = tool::resolve(&whole, &[]).await.map(|it| it.project.volumes).unwrap_or_default();
+    let mut left = Vec::new();
+    for volume in all {
+        if volume.place == Place::Local
+            && !found.project.volumes.contains(&volume)
+            && docker::volume(&volume.name).await?.is_some_and(|it| it.own_folder.is_some())
+        {
+            left.push(volume.name);
+        }
+    }
+    Ok(left)
 }
 
 /// `… msg="The \"NAME\" variable is not set. …`

@@ -339,6 +339,12 @@ const FILES: &[(&str, &str, &str, &str)] = &[
     ("compose.yaml", "memswap_limit: -1", "", "Start the project"),
     ("compose.yaml", "blkio_config: {device_read_bps: [{path: /dev/sda, rate: 1mb}]}", "", "Start the project"),
     ("compose.yaml", "container_name: taken", "", "node2 has another container with the name taken"),
+    (
+        "compose.yaml",
+        "",
+        "  backup: {image: absent, profiles: [tools], volumes: ['dumps:/d']}\nvolumes: {dumps: }",
+        "The volume shop_dumps stays on its node",
+    ),
     ("stack.yml", "", "", "There is no Compose file"),
 ];
 
@@ -347,6 +353,7 @@ fn files_as_people_write_them_are_accepted_or_refused_with_the_cause() -> Result
     tell(|cluster, shop| {
         shop.build(1, "docker", "first")?;
         shop.sh(2, "docker create --name taken $(tar -c -T /dev/null | docker import -) none")?;
+        shop.sh(1, "docker volume create shop_dumps")?;
         for (name, more, rest, expected) in FILES {
             let text = format!("services:\r\n  web:\r\n    image: localhost/shop\r\n    {more}\r\n{rest}\r\n");
             shop.sh(1, &format!("cd {DIRECTORY}; rm -f *.y*ml; cat >{name} <<'END'\n{text}END"))?;

@@ -381,6 +381,12 @@ fn of_volumes(wanted: &Wanted, found: &Found) -> Vec<Finding> {
         )),
         _ => None,
     }));
+    findings.extend(found.left_volumes.iter().filter(|name| !wanted.local.contains(name)).map(|name| {
+        warning(
+            sentence!("The volume {name} stays on its node, because its service has no container", name),
+            sentence!("To take it along, first run: docker compose create SERVICE"),
+        )
+    }));
     for part in &found.project.parts {
         let directory = &wanted.query.directory;
         if part.mounts.iter().any(|it| it.kind == "bind" && Path::new(&it.source) == Path::new(directory)) {

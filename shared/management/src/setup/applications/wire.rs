@@ -62,6 +62,8 @@ pub struct Found {
     pub other_mounts: BTreeMap<String, String>,
     /// Containers that have written much outside of their volumes, with the size.
     pub own_writes: BTreeMap<String, u64>,
+    /// Existing volumes that only services of other profiles use.
+    pub left_volumes: Vec<String>,
     /// The data in Docker's volumes.
     pub volume_bytes: u64,
     /// Free space in the directory.
