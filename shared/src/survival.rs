@@ -11,6 +11,7 @@ use crate::sentence;
 use crate::sentence::{Sentence, Text};
 use crate::status::{ClusterStatus, Reason, Refusal, failed_trial};
 pub use crate::status::{Fault, WeakPoint, Weakness};
+use crate::text::ServiceState;
 
 /// Which failures to try, and with which configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -30,7 +31,10 @@ pub struct Survival {
     pub refused: Option<Refusal>,
     /// The number of services that run before the failures.
     pub services: usize,
-    /// The failures after which all of these services run.
+    /// Whether other services are enabled, but do not run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub some_are_down: bool,
+    /// The failures after which the running services still run.
     pub survived: Vec<Fault>,
     /// In the order in which the failures were tried: nodes first, pairs last.
     pub weak_points: Vec<WeakPoint>,
@@ -42,6 +46,8 @@ pub struct Survival {
 impl Survival {
     /// Corrects the engine's result, which assumes that every start and every fence device works.
     pub fn add_evidence(&mut self, status: &ClusterStatus) {
+        let is_down = |state| matches!(state, ServiceState::Stopped | ServiceState::Failed | ServiceState::Recoverable);
+        self.some_are_down = status.services.iter().any(|service| is_down(service.state));
         let Some(cluster) = status.evidence.as_ref().filter(|_| self.refused.is_none()) else { return };
         for service in &status.services {
             let (Some(node), Some(evidence)) = (&service.owner, &service.evidence) else { continue };
@@ -73,9 +79,18 @@ impl Survival {
         let mut single = self.single();
         match (single.next(), single.count()) {
             (None, _) if self.services == 0 => sentence!("No services are running"),
+            (None, _) if self.some_are_down => sentence!("Some services are down; no single failure stops the others"),
             (None, _) => sentence!("No single failure stops a service"),
             (Some(only), 0) => only.summary(),
             (Some(first), count) => sentence!("{problem} (and {count} more)", problem = first.summary(), count),
+        }
+    }
+
+    /// The heading of `survived`.
+    pub fn survived_heading(&self) -> Sentence {
+        match self.some_are_down {
+            true => sentence!("The services that run now keep running or are recovered if"),
+            false => sentence!("All services keep running or are recovered if"),
         }
     }
 
@@ -147,6 +162,10 @@ impl WeakPoint {
                 sentence!("No other node of the restricted failover domain {domain} is available.", domain)
             }
             Weakness::NoOtherNode { domain: None } => sentence!("No other node is available."),
+            // A failed trial never prevents a failover.
+            Weakness::Blocked { reason: Reason::Excluded { why } } if is_of_trial(why) => {
+                sentence!("The start would fail: {why}.", why)
+            }
             Weakness::Blocked { reason } => sentence!("Recovery is blocked: {reason}.", reason = reason.sentence()),
         }
     }
@@ -228,6 +247,8 @@ mod tests {
         assert_eq!(two.headline().text(), "If n2 fails, 2 services stay down");
         two.weak_points.pop();
         assert_eq!(two.headline().text(), "No single failure stops a service");
+        two.some_are_down = true;
+        assert_eq!(two.headline().text(), "Some services are down; no single failure stops the others");
     }
 
     #[test]

@@ -81,6 +81,7 @@ impl Verdict {
         let badge = match (first, survival.services) {
             (Some(_), _) => Badge { kind: Kind::Warn, word: "weak point" },
             (None, 0) => Badge { kind: Kind::Off, word: "nothing to try" },
+            (None, _) if survival.some_are_down => Badge { kind: Kind::Warn, word: "weak point" },
             (None, _) => Badge { kind: Kind::Ok, word: "protected" },
         };
         Self { badge, headline: survival.headline().into() }
@@ -93,6 +94,7 @@ pub struct Tried {
     pub verdict: Verdict,
     pub single: Vec<WeakPointLine>,
     pub pairs: Vec<WeakPointLine>,
+    pub survived_heading: Text,
     pub survived: Vec<Text>,
     /// By node.
     pub times: Vec<(String, Vec<TimeLine>)>,
@@ -107,6 +109,7 @@ impl Tried {
             verdict: Verdict::new(survival),
             single: survival.single().map(WeakPointLine::new).collect(),
             pairs: pairs.map(WeakPointLine::new).collect(),
+            survived_heading: survival.survived_heading().into(),
             survived: survived.map(|fault| fault.sentence().into()).collect(),
             times: by_node.map(|all| (all[0].node.to_string(), all.iter().map(TimeLine::new).collect())).collect(),
         }

@@ -50,7 +50,7 @@ fn render(survival: &Survival, json: bool) -> Result<String, String> {
     }
     let survived: Vec<String> = survival.survived.iter().map(|fault| format!("\n  {}", fault.sentence())).collect();
     if survival.services > 0 && !survived.is_empty() {
-        blocks.push(format!("All services keep running or are recovered if:{}", survived.concat()));
+        blocks.push(format!("{}:{}", survival.survived_heading(), survived.concat()));
     }
     let times = slowest(&survival.forecasts).into_iter().map(|one| {
         let how = one.recovery.as_ref().map(|recovery| format!(" ({})", recovery.how())).unwrap_or_default();

@@ -554,6 +554,7 @@ fn survival(pairs: bool) -> shared::survival::Survival {
         forecast(shared::forecast::NodeFailure::PlugPulled, None),
     ];
     Survival {
+        some_are_down: false,
         refused: None,
         services: 2,
         survived,

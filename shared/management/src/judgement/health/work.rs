@@ -103,7 +103,9 @@ pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem>
             Problem { services: vec![service.clone()], ..problem }
         };
         let next = match task.is_of_ccs() {
-            true => sentence!("To continue it, run on any node: ccs -h {host} --retry {id}", host, id),
+            true => {
+                sentence!("To continue it, run on a node that it does not reboot: ccs -h {host} --retry {id}", host, id)
+            }
             false => sentence!("luci continues the task when it runs again."),
         };
         let cause = sentence!("{title}, started by {origin}", title = task.title, origin = task.origin);
