@@ -28,7 +28,7 @@ pub(crate) struct Package {
 pub(crate) const COMMANDS: &str = "cluster-commands";
 
 /// All other programs are symbolic links to [`COMMANDS`].
-const DAEMONS: [&str; 3] = ["luci", "ricci", "rgmanager"];
+pub(crate) const DAEMONS: [&str; 3] = ["luci", "ricci", "rgmanager"];
 
 impl Package {
     /// Its control file, with the placeholders that depend on the build.

@@ -2,9 +2,9 @@
 
 use anyhow::Result;
 
-use crate::build::Profile;
+use crate::build::{Build, Profile};
 use crate::image::{self, Suite};
-use crate::{packages, run};
+use crate::{deb, packages, run};
 
 /// Options of `cargo xtask demo`.
 #[derive(clap::Args)]
@@ -24,7 +24,8 @@ pub(crate) fn start(debian: Suite, options: &Options) -> Result<()> {
     let port = options.port.to_string();
     if !options.simulated {
         let Some(obstacle) = image::obstacle() else {
-            image::build(debian, Profile::Dev)?;
+            image::while_installing(packages::LAB, Some(debian), compile)?;
+            image::install(debian, &deb::pack_built(&Build::debug()?)?)?;
             return run::become_built("demo", &["--hosts", &options.hosts.to_string(), "--port", &port]);
         };
         println!("{obstacle}\nStarting the console with simulated nodes instead.");
@@ -32,6 +33,13 @@ pub(crate) fn start(debian: Suite, options: &Options) -> Result<()> {
     // With the features of the whole workspace, so that the tests share the build.
     run::cargo(&["build", "--workspace", "--example", "simulated_demo"])?;
     run::become_built("examples/simulated_demo", &[&port])
+}
+
+/// Only the programs of the demo, with the features of the whole workspace.
+fn compile() -> Result<()> {
+    let programs = deb::DAEMONS.into_iter().chain([deb::COMMANDS, "lab", "demo"]);
+    let words = ["build", "--workspace"].into_iter().chain(programs.flat_map(|program| ["--bin", program]));
+    run::cargo(&Vec::from_iter(words))
 }
 
 /// Rewrites the pictures in docs/images. The tests that visit these pages take them.

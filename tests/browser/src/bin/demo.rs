@@ -35,6 +35,7 @@ async fn main() -> Result<()> {
     let suite = Suite::start(arguments.hosts, arguments.port)?;
     let console = Console::open(&suite.url())?;
     console.set_up(suite.setup_token(), USER, PASSWORD).await?;
+    println!("luci runs at {} ({USER} / {PASSWORD}). Watch there how the cluster is built.", suite.url());
     browser::demo::create(&suite, &console, |step| println!("{step} …")).await?;
     explain(&suite, arguments.hosts);
     if !arguments.once {
