@@ -49,6 +49,19 @@ async fn last_node(cluster: &dyn Cluster, service: &ServiceName) -> Option<NodeN
     own.owner.clone().or_else(|| own.last_owner.clone())
 }
 
+/// Without a folder, the newest files are where the service last ran. A node that does not respond may have some.
+async fn require_none_left(cluster: &dyn Cluster, node: &NodeName, query: &FolderQuery, name: &str) -> Result<()> {
+    if cluster.call(node, calls::INSPECT_FOLDER, query).await.is_ok_and(|facts| facts.bytes == 0) {
+        return Ok(());
+    }
+    let text = sentence!(
+        "{name} last ran on {node}, which gets no copy, so its files there would stay behind. Include {node}, or copy the files to one of the two nodes and choose it as the source",
+        name,
+        node
+    );
+    Err(Failure::field("nodes", text))
+}
+
 impl AddFolder {
     /// Checks a new folder on its nodes. There are no steps if the review has errors.
     pub async fn plan(cluster: &dyn Cluster, entries: &NewFolder) -> Result<(Review, Option<Self>)> {
@@ -81,6 +94,10 @@ impl AddFolder {
         let mut plan = Self { service: service.clone(), layout, last_node, accepted: (entries.clone(), String::new()) };
         check_edits(&text, &plan.edits(&text)?)?;
         let Existing { mountpoint, mut nodes, kept, .. } = plan.folder();
+        let outside = plan.last_node.as_ref().filter(|node| !nodes.contains(node));
+        if let Some(node) = outside.filter(|_| kept.is_none() && wanted.source.is_none()) {
+            require_none_left(cluster, node, &query, name).await?;
+        }
         let changes = match nodes.first().filter(|_| kept.is_none()) {
             Some(source) => vec![
                 words::copy_in(&mountpoint, source),

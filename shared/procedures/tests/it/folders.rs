@@ -218,3 +218,15 @@ fn service_that_is_enabled_during_the_last_pass_keeps_its_files() {
     assert!(carry_through(&fake, &job) && is_on_folder(&fake.world()));
     assert_eq!(fake.world().data.violation(), None);
 }
+
+#[test]
+fn files_of_an_owner_without_a_copy_are_not_left_behind() {
+    let fake = Fake::new(World::new(conf(3, "<service name='shop'><ip address='10.0.0.80'/></service>")));
+    fake.world().changed();
+    for (source, is_refused) in [("", true), ("n2", false)] {
+        let entries =
+            json!({ "name": "shop", "mountpoint": DIRECTORY, "size": "1G", "nodes": "n2,n3", "source": source });
+        let entries = serde_json::from_value(entries).expect("entries");
+        assert_eq!(fake.block_on(AddFolder::plan(&fake, &entries)).expect("no kill").is_err(), is_refused);
+    }
+}
