@@ -70,7 +70,9 @@ impl Survey {
     fn source<'a>(&self, wanted: &'a Wanted, owner: Option<&'a NodeName>) -> &'a NodeName {
         let [first, second] = &wanted.nodes;
         let largest = if self.bytes(second) > self.bytes(first) { second } else { first };
-        wanted.source.as_ref().or(owner.filter(|it| wanted.nodes.contains(it) && self.bytes(it) > 0)).unwrap_or(largest)
+        // Without any files, the service still needs its directories with their owners and modes.
+        let owner = owner.filter(|it| wanted.nodes.contains(it) && (self.bytes(it) > 0 || self.bytes(largest) == 0));
+        wanted.source.as_ref().or(owner).unwrap_or(largest)
     }
 
     fn of(&self, node: &NodeName) -> Result<(&NodeStorage, &FolderFacts), Box<Finding>> {
@@ -112,6 +114,7 @@ pub fn review_folder(
     let known: Vec<_> = survey.storage.iter().filter_map(NodeFacts::known).collect();
     let mut findings = [check_hostnames(&known), check_mount_point(conf, mountpoint, &wanted.service)].concat();
     let source = survey.source(wanted, owner);
+    findings.extend(of_source(wanted, owner, source));
     let (mut spaces, mut changes) = (BTreeMap::new(), Vec::new());
     for node in &wanted.nodes {
         let chosen = survey.of(node).and_then(|(storage, facts)| {
@@ -180,6 +183,7 @@ pub fn review_existing(
             ));
         }
     }
+    findings.extend(of_source(wanted, owner, first).filter(|_| fills));
     findings.extend(unusable(name, best, condition, survey).filter(|_| !fills));
     let size = size_text(backing.size_bytes);
     let change = match fills {
@@ -199,6 +203,21 @@ fn unusable(name: &str, node: &NodeName, condition: Option<Condition>, survey: &
     }
     let text = sentence!("The file system of the folder {name} on {node} is damaged", name, node);
     (survey.state(node) == Some(DataState::Unreadable)).then(|| error(text, words::repair(name)))
+}
+
+/// An empty directory can be the newest state, as with a queue.
+fn of_source(wanted: &Wanted, owner: Option<&NodeName>, source: &NodeName) -> Option<Finding> {
+    let node = owner.filter(|it| wanted.source.is_none() && *it != source && wanted.nodes.contains(it))?;
+    let mountpoint = &wanted.mountpoint;
+    Some(warning(
+        sentence!(
+            "The service has no files in {mountpoint} on {node}, and gets those of {source}",
+            mountpoint,
+            node,
+            source
+        ),
+        sentence!("If they are outdated, choose {node} as the source.", node),
+    ))
 }
 
 fn on_file(node: &NodeName) -> Finding {

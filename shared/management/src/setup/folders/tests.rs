@@ -40,6 +40,11 @@ type Change = fn(&str, &mut NodeStorage, &mut FolderFacts);
 
 /// The findings and changes as one text, and the layout.
 fn review(entries: &[(&str, &str)], change: Change) -> (String, Option<Layout>) {
+    review_with_owner(None, entries, change)
+}
+
+fn review_with_owner(owner: Option<&str>, entries: &[(&str, &str)], change: Change) -> (String, Option<Layout>) {
+    let owner = owner.map(shared::ids::NodeName::from);
     let mut all = serde_json::json!({"name": "shop", "mountpoint": "“/srv//shop/”", "size": "1g"});
     entries.iter().for_each(|(name, value)| all[name] = (*value).into());
     let wanted = match serde_json::from_value::<NewFolder>(all).unwrap().parse(&conf()) {
@@ -58,7 +63,7 @@ fn review(entries: &[(&str, &str)], change: Change) -> (String, Option<Layout>) 
         survey.storage.push(NodeFacts { name: node.into(), storage: Ok(storage) });
         survey.folders.insert(node.into(), Ok(facts));
     }
-    let (review, layout) = review_folder(&wanted, &conf(), &survey, None, 0);
+    let (review, layout) = review_folder(&wanted, &conf(), &survey, owner.as_ref(), 0);
     let texts = review.findings.iter().flat_map(|it| [&it.text, &it.remedy]).chain(&review.changes);
     (texts.map(|text| format!("{text}\n")).collect(), layout)
 }
@@ -127,4 +132,11 @@ fn service_runs_on_both_copies_and_after_the_removal_only_where_the_files_are() 
     let removed = edited(&added, &|document| edits::remove(document, &service, "shop", &"n1".into()).unwrap());
     assert!(!removed.contains("drbd") && removed.contains("shop.service") && removed.contains("10.0.0.9"), "{removed}");
     assert_eq!(nodes(&removed), ["n1"]);
+}
+
+#[test]
+fn owner_without_files_is_the_source_or_gets_a_warning() {
+    assert_eq!(review_with_owner(Some("n2"), &[], |_, _, _| {}).1.unwrap().source.as_str(), "n2");
+    let (said, _) = review_with_owner(Some("n2"), &[], |node, _, it| it.bytes = u64::from(node == "n1"));
+    assert!(said.contains("no files in /srv/shop on n2, and gets those of n1"), "{said}");
 }
