@@ -1,6 +1,6 @@
 //! Replicated folders under faults, and in the hands of their administrator.
 
-use management::setup::folders::DataState;
+use management::setup::folders::{DataState, edits};
 use management::setup::review::Review;
 use procedures::folder::add::AddFolder;
 use procedures::folder::grow::GrowFolder;
@@ -8,7 +8,7 @@ use procedures::folder::remove::RemoveFolder;
 use procedures::{End, Plan, template};
 use serde_json::json;
 use shared::conf::check::data::check_data;
-use shared::conf::load;
+use shared::conf::{Document, apply, load};
 use shared::status::Command;
 
 use crate::administrator::{Action, save, shop};
@@ -229,4 +229,16 @@ fn files_of_an_owner_without_a_copy_are_not_left_behind() {
         let entries = serde_json::from_value(entries).expect("entries");
         assert_eq!(fake.block_on(AddFolder::plan(&fake, &entries)).expect("no kill").is_err(), is_refused);
     }
+}
+
+#[test]
+fn removal_leaves_a_disabled_service_in_its_domain() {
+    let mut world = replicated();
+    world.carry_out(Command::Disable { service: shop() });
+    let mut document = Document::parse(&world.text).0;
+    for edit in edits::remove(&document, &shop(), "another", &"n2".into()).expect("edits") {
+        apply(&mut document, &edit).expect("a possible edit");
+    }
+    assert!(save(&mut world, &document.print(), None));
+    assert!(after(world, remove).data.has_newest(&"n2".into()));
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
+use shared::placement::is_allowed;
 use shared::sentence;
 use shared::sentence::Text;
 
@@ -291,7 +292,12 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
     let (user, mut copies) = (super::find(conf, name), survey.copies(name));
     let has_files = |node| survey.state(node).is_none_or(DataState::has_files);
     let copied_to = |node| survey.data(node).and_then(|data| data.copied_to.as_ref());
-    copies.sort_by_key(|(node, _, condition)| (!has_files(node), !is_current(*condition), copied_to(node).is_none()));
+    // After the removal of another folder, only the node of the domain has all files of the service.
+    let may_run =
+        |node: &NodeName| user.zip(conf.node(node)).is_none_or(|((it, _), node)| is_allowed(conf, it, node.id));
+    copies.sort_by_key(|(node, _, condition)| {
+        (!has_files(node), !is_current(*condition), !may_run(node), copied_to(node).is_none())
+    });
     let Some(&(node, Backing { mountpoint, size_bytes, .. }, condition)) = copies.first() else {
         return (not_a_folder(name), Vec::new());
     };
@@ -301,6 +307,11 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
         let discard = sentence!("To delete it without a copy, use: ccs --rmfolder {name} discard={name}", name);
         finding.remedy = Text::sentences([finding.remedy].into_iter().chain(service.is_none().then(|| discard.into())));
         findings.push(finding);
+    }
+    if let Some(service) = service.filter(|_| !may_run(node)) {
+        let text =
+            sentence!("{node} would keep the files, but is not in the failover domain of {service}", node, service);
+        findings.push(error(text, sentence!("Bring the other copy back, or add {node} to the domain.", node)));
     }
     if let Some(used_by) = service.filter(|_| discards) {
         let text = sentence!("{what} is already used by {used_by}", what = name, used_by);
