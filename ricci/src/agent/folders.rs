@@ -295,7 +295,8 @@ async fn put_in_place(copy: &str, mountpoint: &str, in_place: bool) -> Result<(S
     let directory = Path::new(mountpoint);
     let target = if in_place { mountpoint.to_owned() } else { mount_points::beside(directory, "replicated") };
     let is_taken = std::fs::read_dir(&target).is_ok_and(|mut entries| entries.next().is_some());
-    let originals = is_taken.then(|| mount_points::beside(directory, "original"));
+    let is_stray = mount_points::record(directory) == Some(mount_points::Record::Emptied);
+    let originals = is_taken.then(|| mount_points::beside(directory, if is_stray { "stray" } else { "original" }));
     if let Some(originals) = &originals {
         run("mv", &["-T", &target, originals]).await?;
     }
@@ -309,6 +310,11 @@ async fn put_in_place(copy: &str, mountpoint: &str, in_place: bool) -> Result<(S
         mount_points::record_copy(directory).await?;
     }
     let done = match originals {
+        Some(strays) if is_stray => sentence!(
+            "the files are in {target}, and those that were written outside of the folder in {strays}",
+            target,
+            strays
+        ),
         Some(originals) => {
             sentence!("the files are in {target}, and those from before the folder in {originals}", target, originals)
         }

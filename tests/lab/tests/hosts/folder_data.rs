@@ -111,7 +111,9 @@ fn full_folder_and_files_in_its_mount_point_are_problems() -> Result<()> {
     hosts.shows(1, "clustat --problems", "The folder files on node1 is full")?;
     hosts.sh(1, "rm /srv/files/ballast; clusvcadm -r files -m node2; echo report >/srv/files/of-cron")?;
     hosts.shows(1, "clustat --problems", "/srv/files on node1 has files that were written outside")?;
-    hosts.sh(1, "clusvcadm -r files -m node1; grep report /srv/files.stray/of-cron").map(drop)
+    hosts.sh(1, "clusvcadm -r files -m node1; grep report /srv/files.stray/of-cron")?;
+    hosts.sh(1, &format!("clusvcadm -d files; echo later >/srv/files/of-cron; {CCS} --rmfolder files"))?;
+    hosts.sh(1, "grep later /srv/files.stray-2/of-cron").map(drop)
 }
 
 #[test]
