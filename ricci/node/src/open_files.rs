@@ -42,6 +42,15 @@ pub fn written() -> BTreeSet<(u64, u64)> {
     files.map(|file| (makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino)).collect()
 }
 
+/// The processes whose working directory is in this one, as `NAME (PID)`. They follow it when it is renamed.
+pub fn working_in(directory: &Path) -> Vec<String> {
+    let describe = |(pid, process): (u32, PathBuf)| {
+        fs::read_link(process.join("cwd")).ok()?.starts_with(directory).then_some(())?;
+        Some(format!("{} ({pid})", fs::read_to_string(process.join("comm")).ok()?.trim_end().escape_debug()))
+    };
+    processes().filter_map(describe).collect()
+}
+
 /// The IDs of the mounts at and below a directory.
 fn mounts_below(directory: &Path) -> BTreeSet<u64> {
     let id = |line: &str| {

@@ -154,7 +154,17 @@ pub(super) async fn copy_in(name: &str, pass: Pass) -> Result<Sentence, ApiError
         require_at_rest(&mountpoint).await
     };
     disk::while_at_work(&device, Box::pin(work)).await?;
-    Ok(sentence!("{directory} copied to {device}", directory = mountpoint, device))
+    let root = mountpoint.clone();
+    let programs = off_loop(move || node::open_files::working_in(Path::new(&root))).await.join(", ");
+    if pass == Pass::First || programs.is_empty() {
+        return Ok(sentence!("{directory} copied to {device}", directory = mountpoint, device));
+    }
+    Ok(sentence!(
+        "{directory} copied to {device}; these programs keep working in the originals until you restart them: {programs}",
+        directory = mountpoint,
+        device,
+        programs
+    ))
 }
 
 /// A program outside of the service would keep writing to the originals.
