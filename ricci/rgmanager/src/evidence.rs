@@ -171,7 +171,9 @@ impl Ledger {
         let Some((_, at)) = tried.filter(|(role, _)| *role == self.role(service, me, now)) else {
             return Some(Time(0));
         };
+        // A standby may lack only what has since been removed on the owner too.
         let has_failed = self.judge(service, me, now).fault.is_some()
+            || (is_owner && self.standbys(service).any(|node| self.judge(service, node, now).fault.is_some()))
             || self.report(service, me, now).is_none_or(|report| !report.outcome.filtered.is_empty());
         Some(at.plus_ms(self.period_ms() / if has_failed { RETRIES_PER_PERIOD } else { 1 }))
     }
