@@ -1,16 +1,23 @@
 //! The files that a resource names, directly or in its settings. The owner, on which the service works, reports those
-//! that it has, and a standby must have them too. Contents are not compared, because they may differ on purpose.
+//! that it has, and a standby must have them too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
 use shared::sentence;
 
-use super::programs::is_installed;
-use super::{Role, Step, Weight, run};
+use super::programs::{APACHE_FOLDER, is_installed};
+use super::{Role, Step, Weight, drift, run};
 
-/// Each path with those options of `test` that hold for the user of the resource: `r`, `w`, `x`, `s`.
-pub(crate) type Inputs = BTreeMap<String, String>;
+/// What one resource uses on its owner.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Inputs {
+    /// Each path with its letters from `INSPECT`. One that ends with a slash is a folder that the server may create.
+    pub(super) files: BTreeMap<String, String>,
+    lines: drift::Lines,
+}
 
 /// Includes are followed this deep.
 const DEPTH: usize = 3;
@@ -23,21 +30,39 @@ const CONTENT: [&str; 3] = ["/home", "/srv", "/var/www"];
 const STATE: [&str; 4] = ["/var/cache", "/var/lib", "/var/log", "/var/spool"];
 /// Endings of the files that a server writes, wherever they are.
 const OUTPUT: [&str; 7] = ["log", ".pid", ".sock", ".lock", ".out", ".db", ".sqlite"];
+/// They start as root, and read the content as another user.
+const WEB_SERVERS: [&str; 4] = ["nginx", "apache2ctl", "apachectl", "httpd"];
 /// The settings that servers read unless their command line names others.
 const DEFAULTS: [(&[&str], &[&str]); 4] = [
     (&["nginx"], &["/etc/nginx/nginx.conf"]),
-    (&["apache2ctl", "apachectl", "httpd"], &["/etc/apache2/*-enabled/*", "/etc/httpd/conf.d/*.conf"]),
+    (
+        &["apache2ctl", "apachectl", "httpd"],
+        &[
+            "/etc/apache2/*.conf",
+            "/etc/apache2/*-enabled/*.conf",
+            "/etc/apache2/*-enabled/*.load",
+            "/etc/httpd/conf.d/*.conf",
+        ],
+    ),
     (&["mariadbd", "mysqld"], &["/etc/mysql/*conf.d/*.cnf", "/etc/my.cnf.d/*.cnf"]),
     (&["smbd"], &["/etc/samba/smb.conf"]),
 ];
 
 /// Arguments: patterns. Prints the lines of these text files, without comments.
 const READ: &str = r"IFS=; exec grep -IhsvE -d skip -D skip -m 3000 '^\s*([#;]|//|$)' -- $@";
-/// Arguments: patterns. Prints the rights and the path of each match.
+/// Arguments: patterns. Prints letters and the path of each match. `r`, `w`, `s`: as for `test`; `x`: an executable
+/// program; `f`: a folder with room; `v`: not an expired certificate; `p`: content that a web server's workers can read.
 const INSPECT: &str = r#"IFS=; for path in $@; do
-    if [ -d "$path" ]; then set r w; elif [ -e "$path" ]; then set r x s; else continue; fi
-    for right; do [ -$right "$path" ] && printf $right; done; printf ' %s\n' "$path"
-done"#;
+    if [ -d "$path" ]; then set r w; open=x; elif [ -e "$path" ]; then set r s; open=r; else continue; fi
+    for right; do [ -$right "$path" ] && printf $right; done
+    [ -f "$path" ] && [ -x "$path" ] && case $(head -c4 "$path") in ?!*|?ELF|'') printf x; esac
+    case $path in
+    *.pem|*.crt) [ "$(openssl x509 -noout -checkend 0 -in "$path")" = 'Certificate will expire' ] || printf v;;
+    /home/*|/srv/*|/var/www/*) for user in www-data nginx apache; do
+        setpriv --reuid=$user --regid=$user --init-groups test -$open "$path" && printf p && break; done;;
+    /var/*) [ -w "$path" ] && case $(stat -fc %a/%b "$path") in 0/[1-9]*) ;; *) printf f; esac;;
+    esac; printf ' %s\n' "$path"
+done 2>/dev/null"#;
 
 /// The absolute paths and patterns in a line, except those with variables.
 fn paths(line: &str) -> impl Iterator<Item = &str> {
@@ -53,7 +78,8 @@ fn needed(path: &str) -> Vec<String> {
     let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
     match (is_installed(path), is_below(&CONTENT), is_below(&STATE)) {
         (false, false, false) => Vec::new(),
-        (_, _, is_state) if is_state || is_output => vec![parent.to_owned()],
+        _ if is_output => vec![parent.to_owned()],
+        (_, _, true) => vec![parent.to_owned(), format!("{path}/")],
         // It may be the document root of a web server.
         (_, true, _) => vec![path.to_owned(), format!("{path}/index.*")],
         _ => vec![path.to_owned()],
@@ -98,18 +124,37 @@ impl Step<'_> {
     pub(super) async fn inputs(&mut self, unit: &str, user: Option<&[String; 2]>, words: &[&str]) -> Option<()> {
         let Role::Standby(needs) = &self.trial.role else { return self.collect_inputs(user, words).await };
         let wanted = needs.inputs.get(&self.resource)?;
-        let listed = shell(user, INSPECT, wanted.keys().collect()).await?;
+        let listed = shell(user, INSPECT, wanted.files.keys().collect()).await?;
         let here = BTreeMap::from_iter(rights(&listed));
-        for (path, rights) in wanted {
+        for (path, rights) in &wanted.files {
+            if path.ends_with('/') && !here.contains_key(path.as_str()) {
+                continue;
+            }
             let lacks = |right| rights.contains(right) && here.get(path.as_str()).is_none_or(|it| !it.contains(right));
-            let text = match ['r', 'w', 'x', 's'].into_iter().find(|right| lacks(*right)) {
+            let text = match ['r', 'p', 'w', 's', 'x', 'f', 'v'].into_iter().find(|right| lacks(*right)) {
                 None => continue,
-                Some('r') => sentence!("the user of {unit} cannot read {path}", unit, path),
+                Some('r' | 'p') => sentence!("the user of {unit} cannot read {path}", unit, path),
                 Some('w') => sentence!("the user of {unit} cannot write to {path}", unit, path),
                 Some('x') => sentence!("{path} is not executable", path),
+                Some('f') => sentence!("{path} is full or read-only", path),
+                Some('v') => sentence!("the certificate {path} has expired", path),
                 Some(_) => sentence!("{path} is empty, unlike on the owner", path),
             };
             if self.file(path, Weight::Difference).await && !self.may_be_provided(path).await {
+                self.find(Weight::Difference, text);
+            }
+        }
+        let settings = shell(user, drift::LIST, wanted.lines.keys().collect()).await?;
+        for (path, lines) in &wanted.lines {
+            if here.contains_key(path.as_str())
+                && let Some(line) = drift::first_missing(&settings, path, lines)
+                && !self.may_be_provided(path).await
+            {
+                let text = sentence!(
+                    "{path} lacks the setting in line {line} of the owner's file (if that is intended, add the comment: node-specific)",
+                    path,
+                    line
+                );
                 self.find(Weight::Difference, text);
             }
         }
@@ -121,22 +166,33 @@ impl Step<'_> {
         let has_own = words.iter().any(|word| ["-c", "-f", "-s"].contains(word) || word.starts_with("--defaults-file"));
         let defaults = DEFAULTS.iter().filter(|(names, _)| names.contains(&program) && !has_own).flat_map(|it| it.1);
         let mut all = named(&line).0;
-        all.extend(defaults.map(|path| (*path).to_owned()));
+        let apache = words.iter().flat_map(|it| it.split(' ')).find_map(|it| it.strip_prefix(APACHE_FOLDER));
+        all.extend(defaults.map(|path| path.replace("/etc/apache2", apache.unwrap_or("/etc/apache2"))));
         // The scripts of packages name many files that they can do without.
         let is_packaged = |path: &str| ["/usr/bin/", "/usr/sbin/", "/bin/"].iter().any(|it| path.starts_with(it));
         let mut unread = Vec::from_iter(all.iter().filter(|it| !is_packaged(it) && !it.ends_with("/index.*")).cloned());
+        let mut read: BTreeSet<String> = BTreeSet::new();
         for _ in 0..DEPTH {
             let (needed, included) = named(&shell(user, READ, unread.iter().collect()).await.unwrap_or_default());
             all.extend(needed);
-            unread = included;
+            read.extend(std::mem::replace(&mut unread, included));
         }
         all.retain(|path| !self.is_stored(path));
         let (listed, mut bytes) = (shell(user, INSPECT, all.iter().collect()).await?, 0);
         for (path, rights) in rights(&listed).filter(|(path, _)| !path.contains(['*', '?', '[', '\\'])) {
+            // Such as index.html.bak.
+            let is_leftover =
+                path.rsplit_once("/index.").is_some_and(|(_, ending)| !["html", "htm", "php"].contains(&ending));
             bytes += path.len();
-            (bytes <= BYTES_MAX).then_some(())?;
-            self.inputs.insert(path.to_owned(), rights.to_owned());
+            if bytes <= BYTES_MAX && (!is_leftover || all.contains(path)) {
+                let letters = rights.chars().filter(|letter| *letter != 'p' || WEB_SERVERS.contains(&program));
+                self.inputs.files.insert(path.to_owned(), letters.collect());
+            }
         }
+        let settings = shell(user, drift::LIST, read.iter().collect()).await?;
+        let mut lines = drift::common(&settings, &self.trial.identities());
+        lines.retain(|path, _| self.inputs.files.contains_key(path));
+        self.inputs.lines = lines;
         Some(())
     }
 }
@@ -150,7 +206,7 @@ mod tests {
         for (text, expected) in [
             ("ssl_certificate \"/etc/ssl/a.pem\"; # was /etc/ssl/b.pem\r", &["/etc/ssl/a.pem"][..]),
             ("root /var/www/shop/;", &["/var/www/shop", "/var/www/shop/index.*"]),
-            ("log=/opt/a/logs/error.log\ndata: /var/lib/a/rows", &["/opt/a/logs", "/var/lib/a"]),
+            ("log=/opt/a/logs/error.log\ndata: /var/lib/a/rows", &["/opt/a/logs", "/var/lib/a", "/var/lib/a/rows/"]),
             ("pid /run/a.pid; location /api { proxy_pass http://usr/etc; root /srv/$host; }", &[]),
             ("mkdir -p /opt/a/tmp\n/opt/a/run --tmp /opt/a/tmp/x >/opt/a/said", &["/opt/a/run"]),
         ] {

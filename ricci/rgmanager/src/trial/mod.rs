@@ -1,9 +1,10 @@
 //! Tries the start of a service on this node as far as that is harmless. It starts and mounts nothing, and sets no address.
 //!
 //! The driver runs one trial at a time, on the owner and on the standbys. `programs` checks files and the settings of
-//! servers, `unit` what systemd needs, `inputs` the files that the owner has, and `network` addresses and ports.
-//! Dropping a trial kills its programs.
+//! servers, `unit` what systemd needs, `inputs` the files that the owner has, `drift` their settings, and `network`
+//! addresses and ports. Dropping a trial kills its programs.
 
+mod drift;
 mod inputs;
 mod network;
 mod programs;
@@ -119,6 +120,7 @@ async fn fails(program: &str, arguments: &[&str]) -> bool {
 /// Parses text as the output of systemctl, and as the settings of a server. Only for tests with malformed input.
 pub(crate) fn read_output(text: &str) {
     drop((unit::commands(text, "ExecStart"), unit::conditions(text), unit::opened(text), inputs::named(text)));
+    drop(drift::common(text, &[]));
 }
 
 impl Trial {
@@ -135,7 +137,7 @@ impl Trial {
             let mut step = Step {
                 trial: &self,
                 resource: resource.name.clone(),
-                inputs: BTreeMap::new(),
+                inputs: inputs::Inputs::default(),
                 is_preceded: is_preceded && !self.is_owner(),
                 findings: Vec::new(),
             };
@@ -143,7 +145,7 @@ impl Trial {
             if replicated::part(resource).is_none() && !resource.isolation.always_ready {
                 Box::pin(step.resource(resource)).await;
             }
-            outcome.needs.inputs.extend((!step.inputs.is_empty()).then_some((step.resource, step.inputs)));
+            outcome.needs.inputs.extend((!step.inputs.files.is_empty()).then_some((step.resource, step.inputs)));
             let most = if is_optional { Weight::Likely } else { Weight::Certain };
             outcome.findings.extend(step.findings.into_iter().map(|(weight, text)| (weight.max(most), text)));
             is_preceded |= !matches!(things(resource)[..], [Thing::Address(_)]);

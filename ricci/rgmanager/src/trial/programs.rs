@@ -20,6 +20,9 @@ const WRITTEN: [&str; 4] = ["/run", "/tmp", "/var/lib", "/var/log"];
 /// How servers report a missing file or folder.
 const MISSING: [&str; 4] = ["No such file", "does not exist", "Cannot access", "not a directory"];
 
+/// The variable with which an instance of Apache selects its settings on Debian.
+pub(super) const APACHE_FOLDER: &str = "APACHE_CONFDIR=";
+
 /// Servers that can test their settings: the options for that, and the options of the start that the test needs too.
 const TESTS: [(&[&str], &[&str], &[&str]); 3] = [
     (&["nginx"], &["-t", "-q"], &["-c", "-p"]),
@@ -151,7 +154,13 @@ impl Step<'_> {
         let kept = command.windows(2).filter(|pair| kept.contains(&pair[0])).flatten();
         let arguments =
             Some(Vec::from_iter(test.iter().chain(kept).copied())).filter(|it| !it.concat().contains('$'))?;
-        let output = run_test(command[0], &arguments).await.filter(|ended| ended.code != Some(0))?.stderr;
+        let line = match command.iter().find(|word| word.starts_with(APACHE_FOLDER)) {
+            Some(variable) => [vec!["env", *variable, command[0]], arguments].concat(),
+            None => [vec![command[0]], arguments].concat(),
+        };
+        let output = run_test(line[0], &line[1..]).await.filter(|ended| ended.code != Some(0))?.stderr;
+        // Apache begins with a harmless notice about its ServerName.
+        let output = Vec::from_iter(output.lines().filter(|line| !line.starts_with("AH00558"))).join("\n");
         // Only the owner has the address and the storage.
         let lacks_address = output.contains("Cannot assign requested address");
         let lacks_storage = self.is_preceded && MISSING.iter().any(|words| output.contains(words));

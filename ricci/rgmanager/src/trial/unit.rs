@@ -2,12 +2,13 @@
 
 use shared::sentence;
 
-use super::programs::is_installed;
+use super::programs::{APACHE_FOLDER, is_installed};
 use super::{Step, Weight, fails, run};
 
 const PROPERTIES: &str = "--property=LoadState,Requires,Requisite,BindsTo,Wants,ExecStartPre,ExecStart,User,Group,DynamicUser,\
     Environment,EnvironmentFiles,WorkingDirectory,RootDirectory,RootImage,BindPaths,BindReadOnlyPaths,RuntimeDirectory,\
-    StateDirectory,LogsDirectory,CacheDirectory,ExecStartPost,SupplementaryGroups,ReadWritePaths,ReadOnlyPaths,ExecSearchPath";
+    StateDirectory,LogsDirectory,CacheDirectory,ExecStartPost,SupplementaryGroups,ReadWritePaths,ReadOnlyPaths,ExecSearchPath,\
+    PIDFile";
 /// Their first operand is a script, wherever it lies.
 const INTERPRETERS: [&str; 8] = ["sh", "bash", "perl", "python", "ruby", "node", "php", "java"];
 
@@ -142,6 +143,11 @@ impl Step<'_> {
             paths.extend(values(shown, name).flat_map(|list| list.split(' ')));
         }
         paths.extend(commands(shown, "ExecStartPost").iter().map(|command| command[0]));
+        // Only root can create a folder in /run, and one that was made by hand is gone after a boot.
+        if values(shown, "User").any(|user| user != "root") {
+            let folders = values(shown, "PIDFile").filter_map(|file| Some(file.rsplit_once('/')?.0));
+            paths.extend(folders.filter(|folder| folder.strip_prefix("/run/").is_some_and(|name| !name.contains('/'))));
+        }
         paths.retain(|path| path.starts_with('/') && !path.contains('%') && (!creates_folders || is_installed(path)));
         for path in paths {
             self.file(path, Weight::Difference).await;
@@ -197,13 +203,19 @@ impl Step<'_> {
                 self.find(Weight::Difference, sentence!("the user of {unit} cannot read {path}", unit, path));
             }
         }
+        // A folder in /run provides none of the inputs.
+        let provides_inputs = self.is_preceded || has(shown, &["StateDirectory", "LogsDirectory", "CacheDirectory"]);
         self.is_preceded |= creates_folders && !self.trial.is_owner();
-        // Instances choose their files by variables. A test by root could leave logs that the user cannot write.
-        (!unit.contains('@')).then_some(())?;
-        if !has(shown, &["User"]) {
+        // Other instances choose their files by unknown variables. A test by root could leave logs that the user cannot
+        // write.
+        let apache =
+            values(shown, "Environment").flat_map(|all| all.split(' ')).find(|it| it.starts_with(APACHE_FOLDER));
+        if !has(shown, &["User"]) && (apache.is_some() || !unit.contains('@')) {
             let has_variables = has(shown, &["Environment", "EnvironmentFiles"]);
-            self.settings(&command, if has_variables { Weight::Difference } else { Weight::Certain }).await;
+            let line = Vec::from_iter(command.iter().copied().chain(apache));
+            self.settings(&line, if has_variables { Weight::Difference } else { Weight::Certain }).await;
         }
+        self.is_preceded &= provides_inputs;
         (user.is_some() || !has(shown, &["User"])).then_some(())?;
         Box::pin(self.modules(user.as_ref(), &command)).await;
         let words = Vec::from_iter(values(shown, "EnvironmentFiles").chain(values(shown, "Environment")));

@@ -17,7 +17,7 @@ const INSTALL: &str = r#"mkdir /opt/$n /srv/$n; echo A=1 >/etc/default/$n; echo 
         EnvironmentFile=/etc/default/$n WorkingDirectory=/srv/$n "ExecStart=/opt/$n/run /etc/$n.conf" >$u"#;
 
 /// A service, what happens to its standby, and words of the finding. Without words, the change is harmless.
-const CHANGES: [(&str, &str, &str); 36] = [
+const CHANGES: [(&str, &str, &str); 39] = [
     ("masked", "ln -s /dev/null /etc/systemd/system/$n.service", "(masked)"),
     ("nounit", "rm $u", "(not-found)"),
     ("badunit", "sed -i s/Type=oneshot/ExecStart=true/ $u", "(bad-setting)"),
@@ -50,6 +50,9 @@ const CHANGES: [(&str, &str, &str); 36] = [
     ("emptykey", ": >/etc/$n.key", "/etc/emptykey.key is empty"),
     ("rootlog", "chown root /var/log/$n", "cannot write to /var/log/rootlog"),
     ("module", "printf '#!/usr/bin/env python3\\nimport os, gone.part' >/opt/$n/run", "missing library gone"),
+    ("outdated", "sed -i s/key=/old=/ /etc/$n.conf", "lacks the setting in line 1"),
+    ("full", "mount -t tmpfs -o size=4k x /var/log/$n; echo >/var/log/$n/old", "/var/log/full is full"),
+    ("own", "sed -i 's/a.log$/b.log # node-specific/' /etc/$n.conf", ""),
     ("created", "printf 'StateDirectory=new\\nReadWritePaths=/var/lib/new -/gone\\n' >>$u", ""),
     ("optional", "printf 'EnvironmentFile=-/etc/none\\nExecStartPre=-/opt/none\\n' >>$u", ""),
     ("wants", "sed -i '1a Wants=gone.service' $u", ""),
@@ -66,12 +69,15 @@ fn for_each_unit(cluster: &Cluster, host: usize, line: impl Fn(&str) -> &str) {
 fn troubles_of_web(cluster: &Cluster) {
     let wall = "nft 'add table inet t; add chain inet t c { type filter hook input priority 0; }; \
                 add rule inet t c tcp dport 80 drop'";
+    // The standby needs neither of these.
+    sh(cluster, 1, "echo old >/var/www/html/index.html.bak; chmod +x /etc/nginx/nginx.conf");
     for (damage, words, repair) in [
         ("systemctl start apache2", "port 80 is in use by apache2", "systemctl stop apache2"),
         (wall, "port 80 of node2 are blocked", "nft delete table inet t"),
         (&wall.replace("drop", "reject"), "port 80 of node2 are blocked", "nft delete table inet t"),
         ("mv /etc/nginx/sites-enabled/default /", "default does not exist", "mv /default /etc/nginx/sites-enabled"),
         ("mv /var/www/html /var/www/old", "/var/www/html does not exist", "mv /var/www/old /var/www/html"),
+        ("chmod 700 /var/www/html", "cannot read /var/www/html", "chmod 755 /var/www/html"),
         ("mount -t tmpfs -o ro full /var/log", "nginx rejects its configuration", "umount /var/log"),
         ("chmod -x /usr/lib/ocf/*/*/IPaddr2", "IPaddr2 is not executable", "chmod +x /usr/lib/ocf/*/*/IPaddr2"),
         ("clusvcadm --standby node2", "clusvcadm --unstandby node2", "clusvcadm --unstandby node2"),
