@@ -15,7 +15,7 @@ pub(super) const SERVICES: Topic = Topic {
             .about(
                 "Install the server on every node first. The command checks the nodes, stops the server and \
                  disables it at boot, adds the service, and tests it with a client. Without size or device, each \
-                 node keeps its own files.",
+                 node keeps its own files. The template nfs requires one of them.",
             )
             .keys(Keys::Only(&[ADDFROMTEMPLATE]))
             .examples(&[
