@@ -1,14 +1,28 @@
-//! Whether the settings on a standby have every line of those on the owner. Order, spaces and comments do not count.
+//! Whether the settings on a standby have the same lines as those on the owner. Order, spaces and comments do not count.
 //! Members exchange only 16 bits of a hash for each line, because settings contain passwords.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use shared::sentence;
+use shared::sentence::Sentence;
 
-use super::{Role, Trial};
+use super::inputs::shell;
+use super::{Role, Step, Trial, Weight};
 
-/// For each file, the numbers and hashes of its lines.
-pub(super) type Lines = BTreeMap<String, Vec<(u32, u16)>>;
+/// For each file, the numbers and hashes of its lines. `None`: it is not compared.
+type Lines = BTreeMap<String, Option<Vec<(u32, u16)>>>;
+
+/// The settings of one resource on its owner.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Settings {
+    /// A standby may have further files that match.
+    patterns: BTreeSet<String>,
+    identities: Vec<String>,
+    lines: Lines,
+}
 
 /// Of one resource. They go to all members.
 const LINES_MAX: usize = 800;
@@ -34,34 +48,92 @@ fn hash(text: &str) -> u16 {
     u16::from_be_bytes([digest[0], digest[1]])
 }
 
+fn is_setting(path: &str) -> bool {
+    ENDINGS.iter().any(|it| path.ends_with(it)) || FOLDERS.iter().any(|it| path.contains(it))
+}
+
+/// The settings in the output of `LIST`.
+pub(super) fn texts(listed: &str) -> String {
+    Vec::from_iter(listed.lines().filter_map(parse).filter(|it| is_setting(it.0)).map(|it| it.2)).join("\n")
+}
+
 /// The lines that all nodes should have, from the output of `LIST`. `identities`: names and addresses of nodes.
 pub(super) fn common(listed: &str, identities: &[String]) -> Lines {
-    let (mut found, mut marked, mut count) = (Lines::new(), Vec::new(), 0);
-    for (path, number, text) in listed.lines().filter_map(parse) {
-        let is_setting = ENDINGS.iter().any(|it| path.ends_with(*it)) || FOLDERS.iter().any(|it| path.contains(*it));
+    let mut found = Lines::new();
+    for (path, number, text) in listed.lines().filter_map(parse).filter(|it| is_setting(it.0)) {
         let key = text.trim().split([' ', '\t', '=', ':']).next().unwrap_or_default().to_lowercase();
-        let is_id = key.rsplit(['_', '-', '.']).next() == Some("id");
-        if text.contains(MARK) {
-            marked.push(path);
-        } else if is_setting && !is_id && count < LINES_MAX && !identities.iter().any(|it| text.contains(it.as_str())) {
-            count += 1;
-            found.entry(path.to_owned()).or_default().push((number, hash(text)));
+        let is_of_node =
+            key.rsplit(['_', '-', '.']).next() == Some("id") || identities.iter().any(|it| text.contains(it));
+        match found.entry(path.to_owned()).or_insert(Some(Vec::new())) {
+            file if text.contains(MARK) => *file = None,
+            Some(lines) if !is_of_node => lines.push((number, hash(text))),
+            _ => {}
         }
     }
-    found.retain(|path, _| !marked.contains(&path.as_str()));
     found
 }
 
-/// The number of the first line of the owner that a file lacks in the output of `LIST`.
-pub(super) fn first_missing(listed: &str, path: &str, wanted: &[(u32, u16)]) -> Option<u32> {
-    let texts = Vec::from_iter(listed.lines().filter_map(parse).filter(|it| it.0 == path).map(|it| it.2));
-    texts.iter().all(|text| !text.contains(MARK)).then_some(())?;
-    let here = Vec::from_iter(texts.into_iter().map(hash));
-    wanted.iter().find(|it| !here.contains(&it.1)).map(|it| it.0)
+/// The number of the first line that `others` lack.
+fn first_beyond(lines: &[(u32, u16)], others: &[(u32, u16)]) -> Option<u32> {
+    let known = BTreeSet::from_iter(others.iter().map(|(_, hash)| hash));
+    lines.iter().find(|(_, hash)| !known.contains(hash)).map(|(number, _)| *number)
+}
+
+impl Settings {
+    /// `listed`: the output of `LIST` for the patterns.
+    pub(super) fn new(listed: &str, mut patterns: BTreeSet<String>, identities: Vec<String>) -> Self {
+        let (mut lines, mut count) = (common(listed, &identities), 0);
+        let files = lines.len();
+        lines.retain(|_, file| {
+            count += 1 + file.as_ref().map_or(0, Vec::len);
+            count <= LINES_MAX
+        });
+        if lines.len() < files {
+            patterns = lines.keys().cloned().collect();
+        }
+        patterns.retain(|pattern| pattern.contains('*') || is_setting(pattern));
+        Self { patterns, identities, lines }
+    }
+
+    /// The first difference of each file on a standby, which has these `identities`.
+    fn differences(&self, listed: &str, identities: &[String]) -> Vec<(String, Sentence)> {
+        let (all, own) = (common(listed, &[]), common(listed, &[identities, &self.identities].concat()));
+        let of = |lines: &Lines, path: &str| lines.get(path).cloned().unwrap_or(Some(Vec::new()));
+        let difference = |path: &String| {
+            let wanted = of(&self.lines, path)?;
+            if let Some(line) = first_beyond(&wanted, &of(&all, path)?) {
+                return Some(sentence!(
+                    "{path} lacks the setting in line {line} of the owner's file (if that is intended, add the comment: node-specific)",
+                    path,
+                    line
+                ));
+            }
+            let line = first_beyond(&of(&own, path)?, &wanted)?;
+            Some(sentence!(
+                "line {line} of {path} is not on the owner (if that is intended, add the comment: node-specific)",
+                line,
+                path
+            ))
+        };
+        let paths = BTreeSet::from_iter(self.lines.keys().chain(all.keys()));
+        paths.into_iter().filter_map(|path| Some((path.clone(), difference(path)?))).collect()
+    }
+}
+
+impl Step<'_> {
+    pub(super) async fn drift(&mut self, user: Option<&[String; 2]>, owner: &Settings) -> Option<()> {
+        let listed = shell(user, LIST, owner.patterns.iter().collect()).await?;
+        for (path, text) in owner.differences(&listed, &self.trial.identities()) {
+            if !self.may_be_provided(&path).await {
+                self.find(Weight::Difference, text);
+            }
+        }
+        Some(())
+    }
 }
 
 impl Trial {
-    /// The names and addresses of nodes, as far as the owner has them.
+    /// The names and addresses of nodes, as far as this node knows them.
     pub(super) fn identities(&self) -> Vec<String> {
         let names = self.conf.nodes.iter().map(|it| it.name.to_string()).chain([node::corosync_conf::hostname()]);
         let mut all = Vec::from_iter(names.map(|name| match name.split_once('.') {
@@ -87,14 +159,19 @@ mod tests {
     fn standby_needs_the_settings_that_are_not_about_a_node() {
         let owner = "/a.conf:1:name node1\n/a.conf:2:server_id=1\n/a.conf:5:password = new\n/a.key:1:x\n\
                      /b.conf:1:workers 8\n/b.conf:2:# node-specific";
-        let wanted = common(owner, &["node1".to_owned()]);
-        assert_eq!(wanted.len(), 1);
+        let owner = Settings::new(owner, BTreeSet::new(), vec!["node1".to_owned()]);
         for (standby, expected) in [
-            ("/a.conf:1:more\n/a.conf:2: password=new # changed", None),
-            ("/a.conf:5:password = old\n/b.conf:1:password = new", Some(5)),
-            ("/a.conf:1:# node-specific", None),
+            ("/a.conf:1:name node2\n/a.conf:2: password=new # changed\n/a.conf:3:peer node1", ""),
+            (
+                "/a.conf:5:password = old\n/b.conf:1:password = new",
+                "/a.conf lacks the setting in line 5 of the owner's file",
+            ),
+            ("/a.conf:5:password = new\n/c.conf:2:typo", "line 2 of /c.conf is not on the owner"),
+            ("/a.conf:1:# node-specific", ""),
         ] {
-            assert_eq!(first_missing(standby, "/a.conf", &wanted["/a.conf"]), expected, "{standby}");
+            let found = owner.differences(standby, &["node2".to_owned()]);
+            let said: String = found.iter().map(|(_, text)| text.text()).collect();
+            assert_eq!(said.split(" (").next(), Some(expected), "{standby}");
         }
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use shared::sentence;
 
 use super::programs::{APACHE_FOLDER, is_installed};
-use super::{Role, Step, Weight, drift, run};
+use super::{Role, Step, Weight, backends, drift, run};
 
 /// What one resource uses on its owner.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -16,7 +16,8 @@ use super::{Role, Step, Weight, drift, run};
 pub(crate) struct Inputs {
     /// Each path with its letters from `INSPECT`. One that ends with a slash is a folder that the server may create.
     pub(super) files: BTreeMap<String, String>,
-    lines: drift::Lines,
+    settings: drift::Settings,
+    backends: BTreeSet<String>,
 }
 
 /// Includes are followed this deep.
@@ -68,7 +69,9 @@ done 2>/dev/null"#;
 fn paths(line: &str) -> impl Iterator<Item = &str> {
     let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+@*".contains(letter);
     let words = line.split(|letter: char| letter.is_whitespace() || "\"'=:;,()<>[]".contains(letter));
-    words.filter(move |word| word.starts_with('/') && word.chars().all(is_plain)).map(|word| word.trim_end_matches('/'))
+    words
+        .filter(move |word| word.starts_with('/') && !word.starts_with("//") && word.chars().all(is_plain))
+        .map(|word| word.trim_end_matches('/'))
 }
 
 /// What has to exist before the start, if a resource names this path.
@@ -109,7 +112,7 @@ pub(super) async fn output_as(user: Option<&[String; 2]>, command: &[&str]) -> O
     run(line[0], &line[1..]).await.filter(|ended| ended.stderr.is_empty()).map(|ended| ended.stdout)
 }
 
-async fn shell(user: Option<&[String; 2]>, script: &str, patterns: Vec<&String>) -> Option<String> {
+pub(super) async fn shell(user: Option<&[String; 2]>, script: &str, patterns: Vec<&String>) -> Option<String> {
     patterns.first()?;
     let words = Vec::from_iter(patterns.into_iter().map(String::as_str));
     output_as(user, &[&["sh", "-c", script, "sh"][..], &words].concat()).await
@@ -144,21 +147,11 @@ impl Step<'_> {
                 self.find(Weight::Difference, text);
             }
         }
-        let settings = shell(user, drift::LIST, wanted.lines.keys().collect()).await?;
-        for (path, lines) in &wanted.lines {
-            if here.contains_key(path.as_str())
-                && let Some(line) = drift::first_missing(&settings, path, lines)
-                && !self.may_be_provided(path).await
-            {
-                let text = sentence!(
-                    "{path} lacks the setting in line {line} of the owner's file (if that is intended, add the comment: node-specific)",
-                    path,
-                    line
-                );
-                self.find(Weight::Difference, text);
-            }
+        // An earlier resource may add the route.
+        if !self.is_preceded {
+            self.backends(&wanted.backends).await;
         }
-        Some(())
+        self.drift(user, &wanted.settings).await
     }
 
     async fn collect_inputs(&mut self, user: Option<&[String; 2]>, words: &[&str]) -> Option<()> {
@@ -171,7 +164,7 @@ impl Step<'_> {
         // The scripts of packages name many files that they can do without.
         let is_packaged = |path: &str| ["/usr/bin/", "/usr/sbin/", "/bin/"].iter().any(|it| path.starts_with(it));
         let mut unread = Vec::from_iter(all.iter().filter(|it| !is_packaged(it) && !it.ends_with("/index.*")).cloned());
-        let mut read: BTreeSet<String> = BTreeSet::new();
+        let mut read = BTreeSet::new();
         for _ in 0..DEPTH {
             let (needed, included) = named(&shell(user, READ, unread.iter().collect()).await.unwrap_or_default());
             all.extend(needed);
@@ -189,10 +182,13 @@ impl Step<'_> {
                 self.inputs.files.insert(path.to_owned(), letters.collect());
             }
         }
-        let settings = shell(user, drift::LIST, read.iter().collect()).await?;
-        let mut lines = drift::common(&settings, &self.trial.identities());
-        lines.retain(|path, _| self.inputs.files.contains_key(path));
-        self.inputs.lines = lines;
+        read.retain(|path| !self.is_stored(path));
+        let listed = shell(user, drift::LIST, read.iter().collect()).await?;
+        let identities = self.trial.identities();
+        let mut hosts = backends::named(&drift::texts(&listed));
+        hosts.retain(|host| !identities.iter().any(|it| host.contains(it)));
+        self.inputs.settings = drift::Settings::new(&listed, read, identities);
+        self.inputs.backends = backends::routed(&hosts).await?;
         Some(())
     }
 }

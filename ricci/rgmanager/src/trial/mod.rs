@@ -1,9 +1,10 @@
 //! Tries the start of a service on this node as far as that is harmless. It starts and mounts nothing, and sets no address.
 //!
 //! The driver runs one trial at a time, on the owner and on the standbys. `programs` checks files and the settings of
-//! servers, `unit` what systemd needs, `inputs` the files that the owner has, `drift` their settings, and `network`
-//! addresses and ports. Dropping a trial kills its programs.
+//! servers, `unit` what systemd needs, `inputs` the files that the owner has, `drift` their settings, `backends`
+//! the hosts in these, and `network` addresses and ports. Dropping a trial kills its programs.
 
+mod backends;
 mod drift;
 mod inputs;
 mod network;
@@ -120,7 +121,7 @@ async fn fails(program: &str, arguments: &[&str]) -> bool {
 /// Parses text as the output of systemctl, and as the settings of a server. Only for tests with malformed input.
 pub(crate) fn read_output(text: &str) {
     drop((unit::commands(text, "ExecStart"), unit::conditions(text), unit::opened(text), inputs::named(text)));
-    drop(drift::common(text, &[]));
+    drop((drift::common(text, &[]), backends::named(text)));
 }
 
 impl Trial {

@@ -12,12 +12,13 @@ use crate::advice::{SOON, no_problem, sh, shows};
 const INSTALL: &str = r#"mkdir /opt/$n /srv/$n; echo A=1 >/etc/default/$n; echo a >/etc/$n.key; touch /etc/$n.on
     i=$((i + 1)); echo "$n:x:$((2000 + i)):100::/:/bin/false" >>/etc/passwd; echo "g$n:x:$((2000 + i)):" >>/etc/group
     echo "key=/etc/$n.key log=/var/log/$n/a.log" >/etc/$n.conf; install -d -o $n /var/log/$n
-    printf '#!/bin/sh\n. "$1" && grep a "$key" >>"$log"\n' >/opt/$n/run; chmod 755 /opt/$n/run
+    echo host=db-$n >>/etc/$n.conf; echo 10.77.0.200 db-$n >>/etc/hosts
+    printf '#!/bin/sh\n. "$1" && getent hosts "$host" && grep a "$key" >>"$log"\n' >/opt/$n/run; chmod 755 /opt/$n/run
     printf '%s\n' [Unit] AssertPathExists=/etc/$n.on [Service] Type=oneshot RemainAfterExit=1 User=$n Group=g$n \
         EnvironmentFile=/etc/default/$n WorkingDirectory=/srv/$n "ExecStart=/opt/$n/run /etc/$n.conf" >$u"#;
 
 /// A service, what happens to its standby, and words of the finding. Without words, the change is harmless.
-const CHANGES: [(&str, &str, &str); 39] = [
+const CHANGES: [(&str, &str, &str); 41] = [
     ("masked", "ln -s /dev/null /etc/systemd/system/$n.service", "(masked)"),
     ("nounit", "rm $u", "(not-found)"),
     ("badunit", "sed -i s/Type=oneshot/ExecStart=true/ $u", "(bad-setting)"),
@@ -51,6 +52,8 @@ const CHANGES: [(&str, &str, &str); 39] = [
     ("rootlog", "chown root /var/log/$n", "cannot write to /var/log/rootlog"),
     ("module", "printf '#!/usr/bin/env python3\\nimport os, gone.part' >/opt/$n/run", "missing library gone"),
     ("outdated", "sed -i s/key=/old=/ /etc/$n.conf", "lacks the setting in line 1"),
+    ("extra", "echo false >>/etc/$n.conf", "line 3 of /etc/extra.conf is not on the owner"),
+    ("backend", r#"echo "$(grep -v db-$n /etc/hosts)" >/etc/hosts"#, "db-backend does not resolve"),
     ("full", "mount -t tmpfs -o size=4k x /var/log/$n; echo >/var/log/$n/old", "/var/log/full is full"),
     ("own", "sed -i 's/a.log$/b.log # node-specific/' /etc/$n.conf", ""),
     ("created", "printf 'StateDirectory=new\\nReadWritePaths=/var/lib/new -/gone\\n' >>$u", ""),
