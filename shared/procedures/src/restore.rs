@@ -264,7 +264,7 @@ impl Restore {
             self.on_node(ctx, WorkKind::Restore { target_us: self.target_us }).await?;
         }
         self.stop(ctx).await?;
-        self.on_node(ctx, WorkKind::Release { target_us: self.target_us }).await?;
+        let released = self.on_node(ctx, WorkKind::Release { target_us: self.target_us }).await?;
         if ctx.task.wish().await? == Wish::Cancel {
             return Err(Failure::Canceled);
         }
@@ -274,7 +274,9 @@ impl Restore {
         let target = backups::words::target(self.target_us);
         let message = sentence!("{name} restored up to {target}", name = self.service.bare(), target);
         let edits = |text: &str| self.is_saved(text).and_then(|_| self.edits(text, is_new));
-        ctx.change_conf(message, &edits).await.map(saved)
+        let text = saved(ctx.change_conf(message, &edits).await?);
+        // Such a replay has ended only now, so its last commit and its warnings are new.
+        Ok(if self.options.catches_up { Text::clauses([released, text]) } else { text })
     }
 
     /// Whether no copy has been promoted since this term. The node with the restored data would know of it.

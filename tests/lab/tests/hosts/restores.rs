@@ -121,6 +121,31 @@ fn dropped_database_is_restored_and_the_restore_is_undone() -> Result<()> {
 }
 
 #[test]
+fn latest_loses_no_commit_when_the_last_file_is_archived_late_or_never() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
+    let at_stop = |action: &str| -> Result<()> {
+        let rule = format!("archive-push*pg_wal*) if grep -q stopping {DATA}/postmaster.pid; then {action}; fi");
+        for host in [1, 2] {
+            let script = COUNTER.replace("' restore '*) echo >> /tmp/restores", &rule);
+            db.cluster.lab.put(host, "/usr/local/bin/pgbackrest", script, 0o755)?;
+        }
+        Ok(())
+    };
+    db.healthy()?;
+    let writer = db.writer()?;
+    at_stop("exit 1")?;
+    refused(&db, 1, "--restoredatabase db time=latest", "the last commits would be lost")?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    let standby = 3 - db.healthy()?;
+    at_stop("sleep 20")?;
+    ensure!(ccs(&db, 1, &format!("--restoredatabase db time=latest node=node{standby}"))?.contains("last commit: "));
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    db.verify(writer)?;
+    Ok(())
+}
+
+#[test]
 fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<()> {
     let (_folder, db) = boot_with_folder(1)?;
     let damage = |files: &str| {

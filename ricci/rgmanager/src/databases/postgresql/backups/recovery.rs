@@ -1,6 +1,7 @@
 //! Restores a backup into a folder beside the data, and has the WAL replayed up to a time. The data is never touched.
 
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use management::setup::databases::backups::{RestoreOptions, Writer};
 use node::databases::{MARK, beside};
@@ -24,6 +25,8 @@ use crate::databases::unit::COMMAND_WAIT;
 
 /// In a folder that is complete or paused: its `Recovered`.
 const RECORD: &str = "rgmanager.recovered";
+/// For the last WAL files of a stopped primary. Clients wait meanwhile.
+const LAST_FILES_WAIT: Duration = Duration::from_secs(60);
 
 /// The state of a restore.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -182,9 +185,43 @@ impl<'a> Recovery<'a> {
         self.finish(archive, &line, copied, Goal::After(last)).await
     }
 
+    /// The first complete WAL file of the present data that `latest` would leave out. A hole has its own warning.
+    async fn unarchived(&self, archive: &Archive) -> Option<String> {
+        let is_latest = self.purpose == Purpose::Restore && self.target_us.is_none();
+        if !is_latest || self.program.local_history(archive).is_none() {
+            return None;
+        }
+        // A primary that stops writes its last checkpoint into a new file, and its standbys receive that.
+        let checkpoint = self.program.files.control().await.ok()?.checkpoint()?;
+        let line = Some(archive.head()).filter(|line| !line.has_hole(&[]))?;
+        let end = line.end_after(line.backups().last()?);
+        (checkpoint.offset >= end.saturating_add(archive.segment_bytes)).then(|| line.file_at(end))
+    }
+
+    /// Reads the repository after the stop. The service counts as stopped while its archiver still works.
+    async fn final_archive(&self) -> Outcome<Archive> {
+        if !self.options.catches_up {
+            return self.archive().await;
+        }
+        let (present, begun) = (&self.program.files, Instant::now());
+        while present.postmaster().is_some() && begun.elapsed() < LAST_FILES_WAIT {
+            tokio::time::sleep(SLOW_POLL / 10).await;
+        }
+        loop {
+            let archive = self.archive().await?;
+            let Some(name) = self.unarchived(&archive).await else { return Ok(archive) };
+            if folder::was_primary(&present.layout.data) || begun.elapsed() >= LAST_FILES_WAIT {
+                return Err(format!(
+                    "the last commits would be lost: {name} is not archived. Check the repository, or enter a time"
+                ));
+            }
+            tokio::time::sleep(SLOW_POLL).await;
+        }
+    }
+
     /// From now on, rgmanager takes the folder as soon as cluster.conf has the number of this restore.
     pub(super) async fn release(&self) -> Outcome<Recovered> {
-        let (archive, files) = (self.archive().await?, self.files());
+        let (archive, files) = (Box::pin(self.final_archive()).await?, self.files());
         let recovered = self.ensure(&archive, false).await?;
         let history = files.layout.data.join(history::file(recovered.timeline));
         files.account.append(&history, &history::departure(archive.head().timeline, super::now()))?;
@@ -255,6 +292,10 @@ impl<'a> Recovery<'a> {
             .warnings
             .extend(half_dropped.iter().map(|name| format!("{name} was being dropped at that time, and is unusable")));
         state.warnings.extend(self.hole(archive));
+        let unarchived = Box::pin(self.unarchived(archive)).await;
+        state
+            .warnings
+            .extend(unarchived.map(|name| format!("{name} is not archived, so the last commits are left out")));
         Ok(Recovered { timeline, last_commit, size_bytes, half_dropped, ..state })
     }
 
