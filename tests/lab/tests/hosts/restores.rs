@@ -187,6 +187,8 @@ fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
         1,
         "create role ann login password 'ann'; begin; insert into numbers values (9); prepare transaction 'x';",
     )?;
+    live.local(1, "create subscription s connection 'dbname=none' publication p with (connect = false);")?;
+    live.local(1, "alter subscription s enable;")?;
     archive(&live, 1)?;
 
     let staging = boot(1, |lab| lab.share(folder.path(), FOLDER))?;
@@ -201,6 +203,7 @@ fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
     let listed = list()?;
     ccs(&staging, 1, &format!("{restore} clone=yes"))?;
     expect_rows(&staging, &[1])?;
+    ensure!(staging.local(1, "select subenabled or subslotname is not null from pg_subscription;")? == "f");
     ensure!(client(&staging, "show timezone;")?.trim() == "Asia/Tokyo");
     let login = staging.cluster.lab.sh(Place::Host(1), "PGPASSWORD=ann psql -h 10.77.0.100 -U ann app -c select")?;
     ensure!(login.stderr.contains("rejects connection"), "{}", login.stderr);

@@ -51,6 +51,11 @@ const FACTS: &str = "select (extract(epoch from pg_last_xact_replay_timestamp())
     select datname from pg_database where datconnlimit = -2 or coalesce(pg_database_size(oid), 0) = 0; \
     select spcname from pg_tablespace where pg_tablespace_size(oid) is null";
 
+/// A clone would consume, or drop, the replication slots of its original. `ALTER SUBSCRIPTION` needs a session in each
+/// database.
+const DETACH_SUBSCRIPTIONS: &str =
+    "update pg_subscription set subenabled = false, subslotname = null returning subname";
+
 /// `pg_waldump` fails at the end of its files.
 const LAST_COMMIT: &str = "\"$@\" | grep -E 'desc: (COMMIT|PREPARE)' | tail -n 1";
 
@@ -256,14 +261,18 @@ impl Recovery<'_> {
                     session.query(&format!("alter role {user} password {password}")).await?;
                 }
             }
-            session.query(FACTS).await
+            let detached = if self.options.is_clone { session.query(DETACH_SUBSCRIPTIONS).await? } else { Vec::new() };
+            session.query(FACTS).await.map(|rows| (rows, detached))
         };
-        let rows =
+        let (rows, detached) =
             tokio::time::timeout(QUERY_WAIT, query).await.map_err(|_| "the restored server does not respond")??;
         let (facts, dropped) = rows.split_first().ok_or("the server returned no row")?;
         let warnings = match self.purpose {
             Purpose::Test | Purpose::WeeklyTest => self.read_databases(files).await?,
-            _ => Vec::new(),
+            _ => detached
+                .iter()
+                .map(|row| format!("the subscription {} is disabled in the clone", row.text(0)))
+                .collect(),
         };
         let (program, wait) = (files.program("pg_ctl"), format!("--timeout={}", WRITE_WAIT.as_secs()));
         files.account.run(&[&program, "stop", "--mode=fast", &wait, "-D", &files.data()], "", WRITE_WAIT).await?;
