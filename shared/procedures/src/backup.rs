@@ -72,6 +72,8 @@ pub(crate) async fn carry_out(ctx: &Context<'_>, node: &NodeName, work: &Work) -
     let (cluster, mut shown) = (ctx.cluster, Text::default());
     let (deadline, mut patience) = (cluster.deadline(WORK_WAIT), None);
     while !deadline.has_passed(cluster) {
+        // ricci waits for the end of the work, so only a quick response needs a pause.
+        let pause = cluster.deadline(LOOK_EVERY / 4);
         match cluster.call(node, calls::BACKUP_WORK, work).await {
             Ok(WorkState::Done { text, at }) => return Ok((text, at)),
             Ok(WorkState::Failed { text }) => return Err(Failure::refused(text)),
@@ -84,7 +86,7 @@ pub(crate) async fn carry_out(ctx: &Context<'_>, node: &NodeName, work: &Work) -
             Err(error) if error.is_about_the_node() && patience.is_some_and(|it| !it.has_passed(cluster)) => {}
             Err(error) => return Err(error),
         }
-        ctx.wait(LOOK_EVERY / 4, None).await?;
+        ctx.wait(pause.left(cluster), None).await?;
     }
     Err(Failure::refused(sentence!("no progress: {text}", text = shown)))
 }

@@ -279,8 +279,18 @@ impl Pgbackrest {
         let Some(mut archive) = self.info().await? else { return Ok(None) };
         let (listed, files) = (super::now(), self.list(&archive, options).await?);
         let mut archive = node::files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
-        self.read_records(&mut archive, listed).await;
+        // Each file takes a process and a connection, and the newest history is nearly always needed.
+        let (id, newest) = (archive.id.clone(), archive.timelines.last().copied());
+        let ahead = async {
+            let name = format!("{:08X}.history", newest?);
+            self.get(&id, &name).await.ok()
+        };
+        let ((), mut ahead) = tokio::join!(Box::pin(self.read_records(&mut archive, listed)), Box::pin(ahead));
         while let Some(timeline) = archive.unread_history() {
+            if let Some(text) = ahead.take_if(|_| newest == Some(timeline)) {
+                archive.histories.insert(timeline, text);
+                continue;
+            }
             let text = match self.get(&archive.id, &format!("{timeline:08X}.history")).await {
                 // The primary replaces a damaged one.
                 Err(why) if is_unreadable(&why) => String::new(),
