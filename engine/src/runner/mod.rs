@@ -133,7 +133,11 @@ impl Runner {
     /// No agent starts, stops or changes resources on this node, and none is about to.
     pub(crate) fn is_steady(&self) -> bool {
         self.services.values().all(|entry| match &entry.work {
-            Work::Starting { .. } | Work::Stopping { .. } => false,
+            Work::Starting { .. } => false,
+            // The service that needs a copy may be waiting for an operator.
+            Work::Stopping { sequence, .. } => {
+                entry.local.is_needed && sequence.current.is_none() && !sequence.todo.is_empty()
+            }
             // After a failed migration, `Moving` lasts until an operator disables the service.
             Work::Moving { sequence, .. } | Work::Preparing { sequence, .. } | Work::Ready(Ready { sequence, .. }) => {
                 sequence.current.is_none() && sequence.todo.is_empty()
