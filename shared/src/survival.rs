@@ -164,7 +164,7 @@ impl WeakPoint {
             Weakness::NoOtherNode { domain: None } => sentence!("No other node is available."),
             // A failed trial never prevents a failover.
             Weakness::Blocked { reason: Reason::Excluded { why } } if is_of_trial(why) => {
-                sentence!("The start would fail: {why}.", why)
+                sentence!("The recovery may fail: {why}.", why)
             }
             Weakness::Blocked { reason } => sentence!("Recovery is blocked: {reason}.", reason = reason.sentence()),
         }

@@ -26,7 +26,7 @@ use crate::trial::{Outcome, Role, Weight};
 /// Only the best standbys of a service try it unasked.
 const STANDBYS_MAX: usize = 3;
 /// The period of trials grows with the number of services, so that their cost does not.
-const PERIOD_PER_SERVICE_MS: u64 = 15_000;
+const PERIOD_PER_SERVICE_MS: u64 = 25_000;
 const PERIOD_MIN_MS: u64 = 60_000;
 const PERIOD_MAX_MS: u64 = 3_600_000;
 /// A failed trial is repeated this many times as often.

@@ -125,6 +125,8 @@ fn rights(listed: &str) -> impl Iterator<Item = (&str, &str)> {
 impl Step<'_> {
     /// `words`: the command line of the resource, and whatever else may name files.
     pub(super) async fn inputs(&mut self, unit: &str, user: Option<&[String; 2]>, words: &[&str]) -> Option<()> {
+        // Its unit starts the server through a shell.
+        let words = if unit == "mariadb.service" && words.first() == Some(&"/bin/sh") { &["mariadbd"] } else { words };
         let Role::Standby(needs) = &self.trial.role else { return self.collect_inputs(user, words).await };
         let wanted = needs.inputs.get(&self.resource)?;
         let listed = shell(user, INSPECT, wanted.files.keys().collect()).await?;

@@ -104,7 +104,11 @@ fn troubles_of_web(cluster: &Cluster) {
     sh(cluster, 2, "systemctl enable nginx");
     shows(cluster, 1, "clustat --problems --try", "node2 starts nginx.service at boot");
     // A socket that is bound changes its folder.
-    sh(cluster, 2, "mkdir /srv/bound; echo 'server { listen unix:/srv/bound/a; }' >/etc/nginx/conf.d/typo.conf");
+    sh(
+        cluster,
+        2,
+        "mkdir /srv/bound; echo 'server { listen unix:/srv/bound/a; } # node-specific' >/etc/nginx/conf.d/typo.conf",
+    );
     sh(cluster, 2, "touch -d @1 /srv/bound; systemctl disable nginx");
     shows(cluster, 1, "clustat --problems --try", "No problems.");
     assert_eq!(sh(cluster, 2, "stat -c %Y /srv/bound").trim(), "1");
@@ -121,7 +125,11 @@ fn troubles_of_web(cluster: &Cluster) {
     sh(cluster, 2, "clustat --ready | grep Anna && clusvcadm --reopen-risk failover/service:web/node2");
     shows(cluster, 1, "clustat --problems", "node2 cannot take over web");
     // Only the owner has this address.
-    sh(cluster, 2, &format!("echo 'server {{ listen {SERVICE_ADDRESS}:81; }}' >/etc/nginx/conf.d/typo.conf"));
+    sh(
+        cluster,
+        2,
+        &format!("echo 'server {{ listen {SERVICE_ADDRESS}:81; }} # node-specific' >/etc/nginx/conf.d/typo.conf"),
+    );
     no_problem(cluster);
 }
 
