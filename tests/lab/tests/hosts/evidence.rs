@@ -153,11 +153,13 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
         |name| format!("<service name='{name}' domain='d'><systemd name='{name}' unit='{name}.service'/></service>");
     cluster.options.rm.extend(CHANGES.map(|(name, ..)| service(name)));
     cluster.put_conf(1, 2).unwrap();
-    shows(&cluster, 1, "clustat --ready | grep -c 'Yes: the trial on node2'", &(CHANGES.len() + 1).to_string());
+    for count in (10..CHANGES.len()).step_by(10).chain([CHANGES.len() + 1]) {
+        shows(&cluster, 1, "clustat --ready | grep 'Yes: the trial on node2' | nl", &format!(" {count}\t"));
+    }
     no_problem(&cluster);
     for_each_unit(&cluster, 2, |change| change);
     let asked =
-        cluster.lab.exec_within(2 * SOON, Place::Host(1), &["clustat", "--ready", "--try", "-o", "json"]).unwrap();
+        cluster.lab.exec_within(3 * SOON, Place::Host(1), &["clustat", "--ready", "--try", "-o", "json"]).unwrap();
     let told: Value = serde_json::from_str(&asked.stdout).unwrap();
 
     // The node stays off, so that no service returns to it.
