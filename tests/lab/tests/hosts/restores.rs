@@ -121,6 +121,17 @@ fn dropped_database_is_restored_and_the_restore_is_undone() -> Result<()> {
 }
 
 #[test]
+fn backup_works_right_after_a_switchover() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
+    let standby = 3 - db.healthy()?;
+    // The new primary takes its time to write these pages.
+    client(&db, "create table ballast as select generate_series(1, 300000);")?;
+    db.sh(1, &format!("clusvcadm -r db -m node{standby}"))?;
+    back_up(&db, "--runbackup db")
+}
+
+#[test]
 fn latest_loses_no_commit_when_the_last_file_is_archived_late_or_never() -> Result<()> {
     let (_folder, db) = boot_with_folder(2)?;
     back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;

@@ -14,6 +14,8 @@ use shared::conf::sealed::referred;
 use super::catalog::Archive;
 use crate::databases::folder::text;
 use crate::databases::postgresql::files::{Files, word};
+use crate::databases::postgresql::open;
+use crate::databases::postgresql::source::WRITE_WAIT;
 use crate::databases::server::Outcome;
 use crate::databases::unit::COMMAND_WAIT;
 
@@ -359,6 +361,10 @@ impl Pgbackrest {
 
     /// Also deletes the backups that are no longer needed. pgBackRest makes a backup only where the repository is.
     pub(super) async fn back_up(&self, is_full: bool, progress: impl Fn(u8)) -> Outcome<()> {
+        // pgBackRest fails while pg_control has the former timeline, and the checkpoint of a promotion takes minutes.
+        // It reports a server that does not respond itself.
+        let checkpoint = async { open(&self.files, false).await?.query("checkpoint").await };
+        drop(tokio::time::timeout(WRITE_WAIT, Box::pin(checkpoint)).await);
         let own = ["backup", if is_full { "--type=full" } else { "--type=diff" }, VERBOSE];
         let mut remote = [PROGRAM, "--no-config", "--pg1-host-config=/dev/null"].map(str::to_owned).to_vec();
         remote.extend(self.common_options().into_iter().map(|(name, value)| match value.as_str() {
