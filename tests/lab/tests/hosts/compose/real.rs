@@ -49,13 +49,11 @@ fn kinto(mut hosts: LabOptions) -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds its images from Debian and PyPI; `cargo xtask test --all` runs it"]
 fn kinto_is_adopted_updated_failed_over_and_handed_back() -> Result<()> {
     kinto(LabOptions::hosts(2))
 }
 
 #[test]
-#[ignore = "builds its images from Debian and PyPI; `cargo xtask test --all` runs it"]
 fn kinto_also_runs_with_the_newest_compose_and_the_containerd_store() -> Result<()> {
     kinto(newest_tools()?)
 }
