@@ -108,6 +108,12 @@ impl Run<'_> {
             // Of two sets of data, the clients have seen the one that is served.
             site.administer(Place::Luci, "rm -rf /srv/shop/.cluster/replaced/*")?;
         }
+        if problems.contains(".stray") {
+            // No client has written to a copy that was promoted by hand.
+            for host in site.running() {
+                site.administer(Place::Host(host), "rm -rf /var/lib/postgresql/*/*.stray*")?;
+            }
+        }
         for _ in 0..if also_retries { self.tasks.len() } else { 0 } {
             let retry = self.next_retry();
             self.attempt(Vec::from_iter(retry))?;
