@@ -10,6 +10,8 @@ use imports::{BYTES_MAX, Import};
 use shared::conf::model::{Conf, Resource};
 use shared::conf::{Loaded, load};
 
+use crate::size::worked;
+
 fn folder(name: &str) -> Folder {
     let read = |file: &str| {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/heartbeat").join(name).join(file);
@@ -610,12 +612,6 @@ fn random_files_give_a_valid_configuration_or_a_reason() {
             "seed {seed}"
         );
     }
-}
-
-/// This thread's CPU time, which is independent of machine load.
-fn worked() -> Duration {
-    let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
-    Duration::from_nanos(statistics.split(' ').next().unwrap().parse().unwrap())
 }
 
 /// Quadratic work on 64 KiB would take minutes.

@@ -2,10 +2,16 @@
 //! any text for checking.
 
 use std::fmt::Write as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Each case took minutes with pairwise comparison.
 const LONGEST: Duration = Duration::from_secs(20);
+
+/// This thread's CPU time, which is independent of machine load.
+pub(crate) fn worked() -> Duration {
+    let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
+    Duration::from_nanos(statistics.split(' ').next().unwrap().parse().unwrap())
+}
 
 /// A file just below the size limit, built from numbered copies of one fragment.
 fn file(begin: &str, piece: impl Fn(usize) -> String, end: &str) -> String {
@@ -59,13 +65,14 @@ fn checking_takes_seconds_for_the_largest_file_whatever_is_wrong_with_it() {
         ),
     ];
     for (what, text) in files {
-        let begun = Instant::now();
+        let begun = worked();
         let loaded = shared::conf::load(&text);
         assert!(loaded.document.is_well_formed(), "{what}: {:?}", loaded.findings.first());
         shared::conf::validation::questions(&loaded, None);
         let conf = loaded.conf.unwrap();
         shared::conf::diff::diff(&conf, &conf);
         shared::conf::delta::Delta::between(&conf, &conf);
-        assert!(begun.elapsed() < LONGEST, "{what} took {:?}", begun.elapsed());
+        let taken = worked().saturating_sub(begun);
+        assert!(taken < LONGEST, "{what} took {taken:?}");
     }
 }
