@@ -43,16 +43,21 @@ impl Queue<'_, '_> {
         service.rules.after.iter().find(|other| self.waits_for(&service.name, other))
     }
 
-    /// Whether a service waits for one of its `after`. An exclusive service that has evicted another one does not wait:
-    /// that one would take the node again.
+    /// Whether a service waits for one of its `after`.
     pub(crate) fn waits_for(&self, service: &ServiceName, other: &ServiceName) -> bool {
+        self.is_coming(other) && !self.has_evicted(service)
+    }
+
+    /// An exclusive service that has evicted another one neither waits nor gives way: that one would take the node
+    /// again.
+    fn has_evicted(&self, service: &ServiceName) -> bool {
         let is_evicted = |name: &ServiceName| {
             self.state
                 .services
                 .get(name)
                 .is_some_and(|it| matches!(&it.reason, Reason::Evicted { by } if by == service))
         };
-        self.is_coming(other) && !self.conf.exclusive_services().iter().any(is_evicted)
+        self.conf.exclusive_services().iter().any(is_evicted)
     }
 
     /// Whether the service will start without outside help, and so will the services that it depends on.
@@ -114,7 +119,16 @@ impl Queue<'_, '_> {
     pub(crate) fn claims<'s>(&'s self, service: &'s ServiceName) -> impl Iterator<Item = (&'s ServiceName, NodeId)> {
         let conf = self.conf;
         let earlier = conf.apart_from(service, true).filter(move |it| conf.precedence(it) < conf.precedence(service));
-        earlier.filter_map(|other| Some((other, self.needed_node(other)?)))
+        earlier.filter_map(|other| Some((other, self.needed_node(other)?))).filter(|_| !self.has_evicted(service))
+    }
+
+    /// Whether the service depends on one that is about to give way. If it started, it could take the room for which
+    /// that one stops, and both would start and stop without end.
+    pub(crate) fn loses_dependency(&self, service: &Service) -> bool {
+        service.depend.iter().any(|other| {
+            let owner = self.state.services.get(other).and_then(|record| record.owner);
+            self.claims(other).any(|(_, node)| Some(node) == owner)
+        })
     }
 
     /// The node that a service needs for its start: the only one that can run it, or else the best one from which only

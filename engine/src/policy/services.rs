@@ -426,7 +426,8 @@ impl ServiceView<'_> {
 
     /// Selects the node, or waits until something changes.
     pub(crate) fn place(&self, service: &Service, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
-        if self.queue(load).awaited(service).is_some() {
+        let queue = self.queue(load);
+        if queue.awaited(service).is_some() || queue.loses_dependency(service) {
             return None;
         }
         let mut ranked = match self.promotable(service, load, now) {
