@@ -93,6 +93,7 @@ pub(crate) fn everything() -> Result<()> {
         "--no-report",
         "--locked",
         "--",
+        "adoption::",
         "scenarios::",
         "nonsense::",
         "predictions::",

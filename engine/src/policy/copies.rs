@@ -36,6 +36,7 @@ impl ServiceView<'_> {
                 self.settle(ServiceState::Disabled, Reason::NoAutostart)
             }
             _ if record.enabled_by_hand => self.settle(ServiceState::Started, Reason::EnabledByHand),
+            _ if !service.autostart => self.settle(ServiceState::Started, Reason::NodeFree),
             _ => self.settle(ServiceState::Started, Reason::Autostart),
         }
     }

@@ -511,6 +511,7 @@ impl ServiceView<'_> {
             }
             ServiceState::Stopped if self.record.next_attempt().is_some() => self.record.reason.clone(),
             ServiceState::Stopped if self.record.enabled_by_hand => Reason::EnabledByHand,
+            ServiceState::Stopped if self.service.is_some_and(|it| !it.autostart) => Reason::NodeFree,
             ServiceState::Stopped => Reason::Autostart,
             _ => self.record.reason.clone(),
         }

@@ -1,12 +1,14 @@
 //! A faulty member: it sends decisions and goodbyes that its policy would never produce. The complete law makes them
 //! harmless; with a rule disabled, the simulator must detect a violation.
 
+use anyhow::{Context, Result, bail};
 use engine::placement::{Level, Situation, level};
-use engine::{AfterStop, Branch, Decide, Decision, Message, Replicated, ViewTag};
+use engine::{AfterStop, Branch, Decide, Decision, Message, Replicated, RosterChange, ViewTag};
 use shared::ids::{ConfDigest, NodeId, ServiceName};
 use shared::status::Reason;
 use shared::text::ServiceState;
 
+use crate::scenario::parse_node;
 use crate::sim::Sim;
 
 /// Which rule the invalid messages would break; `None`: any.
@@ -22,6 +24,33 @@ impl Rogue {
         sim.tell(|| format!("rogue on n{node}, against rule {rule}: {}", crate::sim::summary(&message)));
         sim.multicast(node, message);
     }
+}
+
+/// Sends the decision that a line of a scenario names.
+pub(crate) fn send(sim: &mut Sim, node: NodeId, words: &[&str]) -> Result<()> {
+    let state = sim.daemon(node).and_then(|daemon| daemon.engine.replicated()).context("it is no member")?;
+    let record = |name: &str| state.services.get(&ServiceName::parse(name)).context("there is no such service");
+    let nodes = |list: &str| list.split(',').filter(|it| *it != "none").map(parse_node).collect::<Result<_>>();
+    let decision = match *words {
+        ["reset", victim, "after", seconds] => {
+            Decision::Reset { victim: parse_node(victim)?, waited_ms: seconds.parse::<u64>()? * 1000 }
+        }
+        ["start", name, "on", on] => {
+            Decision::Start { service: ServiceName::parse(name), epoch: record(name)?.epoch, on: parse_node(on)? }
+        }
+        ["roster", name, "guarantors", guarantors, "acknowledgers", acknowledgers] => {
+            let record = record(name)?;
+            let roster = record.database.as_ref().and_then(|it| it.roster.as_ref()).context("it has no roster")?;
+            let (guarantors, acknowledgers) = (nodes(guarantors)?, nodes(acknowledgers)?);
+            let change = Box::new(RosterChange { guarantors, acknowledgers, ..RosterChange::none(roster) });
+            Decision::Roster { service: ServiceName::parse(name), epoch: record.epoch, change }
+        }
+        _ => bail!("a rogue decides a reset, a start or a roster"),
+    };
+    let message = decide(sim, node, state.branch, decision);
+    sim.tell(|| format!("rogue on n{node}: {}", words.join(" ")));
+    sim.multicast(node, message);
+    Ok(())
 }
 
 fn some_state(sim: &mut Sim) -> Option<(NodeId, Replicated)> {

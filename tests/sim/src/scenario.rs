@@ -336,6 +336,7 @@ impl Stage<'_> {
                 sim.tell(|| format!("world: an agent on {node} sets {name} to {value}"));
                 sim.set_attribute(parse_node(node)?, name, Some(value.as_str()).filter(|value| *value != "nothing"));
             }
+            ["rogue", node, ref decision @ ..] => crate::rogue::send(sim, parse_node(node)?, decision)?,
             ["heal"] => sim.heal_network(),
             ["kill", node] => sim.kill_daemon(parse_node(node)?),
             ["kill", "corosync", node] => sim.stop_corosync(parse_node(node)?),
@@ -527,7 +528,7 @@ fn parse_ambush(moment: &str, blow: &str, node: Option<NodeId>) -> Result<Ambush
     Ok(Ambush { moment, skip: 0, blow, at: node.map_or(Struck::Subject, Struck::Node) })
 }
 
-fn parse_node(word: &str) -> Result<NodeId> {
+pub(crate) fn parse_node(word: &str) -> Result<NodeId> {
     let number = word.strip_prefix('n').and_then(|number| number.parse().ok());
     Ok(NodeId(number.with_context(|| format!("{word} is not a node; nodes are n1, n2, ..."))?))
 }

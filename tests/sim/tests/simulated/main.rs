@@ -1,5 +1,6 @@
 //! The engine in simulated clusters: scenarios, seeds, predictions and an exhaustive search.
 
+mod adoption;
 mod any_conf;
 mod cpg_traces;
 mod exhaustive;

@@ -216,6 +216,29 @@ fn pulled_plug_is_survived_with_a_watchdog_or_sbd_and_each_failure_has_its_time(
 }
 
 #[test]
+fn loss_of_a_host_needs_watchdogs_and_guests_on_separate_hosts() {
+    let guests = include_str!("../../../scenarios/conf/guests.conf");
+    let found = |text: &str, hosts: &[&str]| {
+        let mut sim = boot(3, false, &sim::conf::from_text(text));
+        let hosts = (1..).map(NodeId).zip(hosts.iter().map(|host| (*host).to_owned())).collect();
+        sim.happen(NodeId(1), Event::GuestHostsSeen { hosts });
+        Vec::from_iter(single(&sim).into_iter().filter(|text| text.contains("the host of"))).join("\n")
+    };
+    assert_eq!(found(guests, &[]), "");
+    assert_eq!(found(guests, &["a", "b", "c"]), "");
+    assert_eq!(
+        found(guests, &["a", "b", "b"]),
+        "If the host of n2, n3 fails, web stays down. The remaining nodes have no quorum. Move these guests to separate \
+         hosts."
+    );
+    let without_watchdogs = guests.replace(r#"<method name="watchdog"><device name="watchdog"/></method>"#, "");
+    for text in [without_watchdogs, guests.replace("fence_pve", "fence_vmware_rest")] {
+        let found = found(&text, &["a", "b", "c"]);
+        assert!(found.starts_with("If the host of n1 fails, web stays down. No remaining fence method"), "{found}");
+    }
+}
+
+#[test]
 fn weak_points_follow_the_state_of_the_cluster() {
     let mut sim = Cluster::sound().start();
     let web = ServiceName::parse("web");
@@ -232,6 +255,7 @@ fn weak_points_follow_the_state_of_the_cluster() {
     sim.power_off(NodeId(2));
     settle(&mut sim);
     assert!(engine_of(&sim, 1).survival(Time(sim.now), &SurvivalQuery::default()).refused.is_some());
+    assert!(engine_of(&sim, 1).outlooks(Time(sim.now)).is_empty());
 }
 
 #[test]
@@ -333,10 +357,12 @@ fn failure_of_a_service_is_predicted_by_its_recovery_policy() {
         let refusal = predict(&start(inside, attributes, more)).refused;
         assert!(refusal.as_ref().is_some_and(|refusal| refusal.text.contains(why)), "{why}: {refusal:?}");
     }
-    let mut sim = start(tree, "", "");
-    sim.request(NodeId(1), Command::Freeze { service: service.clone() });
-    settle(&mut sim);
-    assert!(predict(&sim).refused.is_some_and(|refusal| refusal.text.contains("frozen")));
+    for command in [Command::Freeze { service: service.clone() }, Command::Lock] {
+        let mut sim = start(tree, "", "");
+        sim.request(NodeId(1), command);
+        settle(&mut sim);
+        assert!(predict(&sim).refused.is_some_and(|refusal| refusal.text.contains("frozen or locked")));
+    }
 }
 
 #[test]
