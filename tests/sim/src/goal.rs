@@ -55,6 +55,11 @@ impl Sim {
             }
             unmet.extend(self.unmet_by_database(&state, &conf, service));
         }
+        for (name, record) in state.services.iter().filter(|(name, _)| conf.service(name).is_none()) {
+            if matches!(record.state, ServiceState::Stopping | ServiceState::Failed) {
+                unmet.push(format!("{name} was removed, but is still {}", record.state.name()));
+            }
+        }
         self.unmet_requests(&state, &mut unmet);
         unmet
     }
