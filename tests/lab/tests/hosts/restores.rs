@@ -132,6 +132,40 @@ fn backup_works_right_after_a_switchover() -> Result<()> {
 }
 
 #[test]
+fn backup_of_a_history_that_was_left_before_a_switchover_is_not_used() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
+    let first = insert(&db, 1)?;
+    insert(&db, 2)?;
+    back_up(&db, "--runbackup db")?;
+    db.sh(1, "clusvcadm -r db")?;
+    db.healthy()?;
+    // No backup of the new history may hide the fault.
+    let script = COUNTER.replace("' restore '*) echo >> /tmp/restores", "' backup '*) exit 1");
+    (1..=2).try_for_each(|host| db.cluster.lab.put(host, "/usr/local/bin/pgbackrest", &script, 0o755))?;
+    ccs(&db, 1, &format!("--restoredatabase db {first}"))?;
+    let second = insert(&db, 3)?;
+    insert(&db, 4)?;
+    ccs(&db, 1, &format!("--restoredatabase db {second}"))?;
+    expect_rows(&db, &[1, 3])
+}
+
+#[test]
+fn change_of_the_repository_waits_for_the_lock_of_a_backup() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
+    let primary = db.healthy()?;
+    // Only the first attempt meets the lock.
+    let rule = "stanza-create*) mkdir /tmp/met 2>&- && cd /tmp/pgbackrest && \
+                exec flock db-backup.lock flock db-backup-1.lock /usr/bin/pgbackrest \"$@\"";
+    let script = COUNTER.replace("' restore '*) echo >> /tmp/restores", rule);
+    db.cluster.lab.put(primary, "/usr/local/bin/pgbackrest", script, 0o755)?;
+    db.sh(primary, &format!("install -d -o postgres {FOLDER}/new"))?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER}/new"))?;
+    db.sh(primary, &format!("test -d /tmp/met && test -d {FOLDER}/new/backup/db/latest")).map(drop)
+}
+
+#[test]
 fn latest_loses_no_commit_when_the_last_file_is_archived_late_or_never() -> Result<()> {
     let (_folder, db) = boot_with_folder(2)?;
     back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;

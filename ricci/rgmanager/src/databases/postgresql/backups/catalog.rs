@@ -264,7 +264,13 @@ impl Archive {
     }
 
     fn line(&self, timeline: u64) -> Line<'_> {
-        Line { archive: self, timeline, forks: history::forks(self.history(timeline)) }
+        // After a restore to a time before a failover, PostgreSQL still lists that failover, and then an earlier fork.
+        let (mut forks, mut end) = (history::forks(self.history(timeline)), u64::MAX);
+        for (_, fork) in forks.iter_mut().rev() {
+            end = end.min(*fork);
+            *fork = end;
+        }
+        Line { archive: self, timeline, forks }
     }
 
     /// The present history.
@@ -532,6 +538,16 @@ mod tests {
         assert_eq!((periods(&holed), holed.head().has_hole(&[])), (vec![(100, 500)], false));
         // The new primary has archived nothing yet.
         assert!(archive(&[(1, 2, 100)], &files[..2], &history).head().has_hole(&[]));
+    }
+
+    #[test]
+    fn restore_to_a_time_before_a_failover_also_leaves_the_backups_between_them() {
+        let history = "1\t0/50000A0\tno recovery target specified\n2\t0/3000100\tbefore 1970\n";
+        let files = [(1, 2, 100), (1, 3, 200), (1, 4, 300), (2, 5, 400), (3, 3, 460)];
+        let archive = archive(&[(1, 2, 100), (1, 4, 300)], &files, &[(3, history)]);
+        let line = archive.head();
+        assert_eq!(Vec::from_iter(line.candidates(None).into_iter().map(|it| it.backup.label)), ["100F"]);
+        assert_eq!([line.file_at(2 << 24), line.file_at(4 << 24)], [name(1, 2), name(3, 4)]);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use management::formats::commands;
 use node::secrets::Secrets;
@@ -22,6 +22,9 @@ use crate::databases::unit::COMMAND_WAIT;
 const PROGRAM: &str = "pgbackrest";
 /// For a list of the whole archive, or a file of the log.
 const REPOSITORY_WAIT: Duration = Duration::from_secs(600);
+/// For a backup that is running.
+const LOCK_WAIT: Duration = Duration::from_secs(120);
+const LOCK_IS_HELD: &str = "is another pgBackRest process running?";
 /// Makes it write a line for each file.
 const VERBOSE: &str = "--log-level-stderr=detail";
 const CIPHER: &str = "aes-256-cbc";
@@ -215,7 +218,19 @@ impl Pgbackrest {
 
     /// The server must be the primary. Can be repeated.
     pub(super) async fn create_stanza(&self) -> Outcome<()> {
-        self.run(&[self.command(&["stanza-create"]), self.server_options()].concat()).await.map(drop)
+        let (command, began) = ([self.command(&["stanza-create"]), self.server_options()].concat(), Instant::now());
+        loop {
+            match self.run(&command).await {
+                // pgBackRest cannot wait for its lock, which may be on the repository host.
+                Err(why) if why.contains(LOCK_IS_HELD) && began.elapsed() < LOCK_WAIT => {
+                    tokio::time::sleep(Duration::from_secs(2)).await;
+                }
+                Err(why) if why.contains(LOCK_IS_HELD) => {
+                    return Err(format!("a backup of this database is running; wait until it has ended ({why})"));
+                }
+                result => return result.map(drop),
+            }
+        }
     }
 
     async fn list(&self, archive: &Archive, options: &[&str]) -> Outcome<String> {
