@@ -10,7 +10,7 @@ use management::judgement::diagnosis::facts::NodeFacts;
 use node::corosync::{Corosync, Event, Handle};
 use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
-use shared::ids::{NodeName, ServiceName};
+use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{ClusterStatus, FenceEvidence, Hazard, Phase};
 use shared::task_marks::TaskMark;
 use tokio::sync::mpsc;
@@ -42,6 +42,13 @@ pub(super) enum Message {
     /// `answers`: the IDs of the `Try` that asked for them.
     Trials {
         reports: Vec<(ServiceName, Report)>,
+        answers: Vec<String>,
+    },
+    /// A trial has had the same result again. This fits into one packet: on a network that begins to lose large ones,
+    /// corosync delivers nothing behind a long message until it has measured the path again.
+    Unchanged {
+        service: ServiceName,
+        at: Time,
         answers: Vec<String>,
     },
     Fencing(Vec<FenceEvidence>),
@@ -217,6 +224,8 @@ impl Driver {
         })?;
         let (conf, shown) = (conf.clone()?, status.service(&name)?);
         let failed_start = ledger.failed_start(shown, &me, at);
+        let last =
+            ledger.members.get(&me).and_then(|own| own.trials.get(&name)).map(|(it, _)| Report { at, ..it.clone() });
         let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner == Some(me));
         ledger.note_attempt(&name, role.clone(), at);
         let trial = Trial {
@@ -236,7 +245,10 @@ impl Driver {
                 outcome.findings.extend(failed_start.map(|text| (trial::Weight::Difference, text)));
                 Report { at, version, is_owner, outcome }
             });
-            let message = report.map(|report| Message::Trials { reports: vec![(name, report)], answers });
+            let message = report.map(|report| match last.as_ref() == Some(&report) {
+                true => Message::Unchanged { service: name, at, answers },
+                false => Message::Trials { reports: vec![(name, report)], answers },
+            });
             let _ = done.send(Beside::Evidence(News::Tried(message))).await;
         });
         Some(())
@@ -325,6 +337,10 @@ impl Driver {
                     member.trials.insert(service, (report, now));
                 }
                 self.release_held();
+            }
+            Message::Unchanged { service, at, answers } => {
+                let last = member.trials.remove(&service).map(|(last, _)| (service, Report { at, ..last }));
+                self.take_message(from, Message::Trials { reports: Vec::from_iter(last), answers });
             }
             Message::Try { id, wanted } => {
                 for (_, service) in wanted.into_iter().filter(|(node, _)| *node == me) {

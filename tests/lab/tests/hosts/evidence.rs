@@ -59,7 +59,7 @@ const CHANGES: [(&str, &str, &str); 41] = [
     ("created", "printf 'StateDirectory=new\\nReadWritePaths=/var/lib/new -/gone\\n' >>$u", ""),
     ("optional", "printf 'EnvironmentFile=-/etc/none\\nExecStartPre=-/opt/none\\n' >>$u", ""),
     ("wants", "sed -i '1a Wants=gone.service' $u", ""),
-    ("edited", "echo b=1 >>/etc/$n.conf", ""),
+    ("comment", "echo '# b=1' >>/etc/$n.conf", ""),
 ];
 
 fn for_each_unit(cluster: &Cluster, host: usize, line: impl Fn(&str) -> &str) {
@@ -173,7 +173,7 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
         let runs = cluster.lab.sh(Place::Host(2), &format!("systemctl is-active {name}")).unwrap().ok();
         let row = told["services"].as_array().unwrap().iter().find(|it| it["service"] == format!("service:{name}"));
         let answer = &row.unwrap()["survives"];
-        assert_eq!((answer["verdict"] == "yes", words.is_empty()), (runs, runs), "{name}: {told:#}");
+        assert_eq!((answer["verdict"] == "yes", words.is_empty()), (runs, runs), "{name}: {answer}");
         assert!(answer["evidence"]["text"].as_str().unwrap().contains(words), "{name}: {answer}");
     }
 }
