@@ -239,7 +239,7 @@ impl<'a> Run<'a> {
     /// Runs operations at once, and notes what they leave.
     pub(super) fn attempt(&mut self, mut attempts: Vec<Attempt>) -> Result<Vec<Attempt>> {
         let next_number = |run: &Self| run.database().map_or(0, |client| client.ledger().next);
-        let (site, first) = (self.site, next_number(self));
+        let (site, first, earlier) = (self.site, next_number(self), self.task_ids()?);
         std::thread::scope(|scope| {
             for attempt in &mut attempts {
                 scope.spawn(move || carry_out(site, attempt));
@@ -259,7 +259,7 @@ impl<'a> Run<'a> {
         // A killed command has not printed its ID. Of two failed ones, only a restore needs to be recognised later.
         let failed = attempts.iter().filter(|attempt| attempt.done.as_ref().is_some_and(|done| !done.ok()));
         if let Some(attempt) = failed.max_by_key(|attempt| attempt.target.is_some()) {
-            self.note_tasks(attempt)?;
+            self.note_tasks(attempt, &earlier)?;
         }
         Ok(attempts)
     }
@@ -272,12 +272,21 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn note_tasks(&mut self, attempt: &Attempt) -> Result<()> {
+    fn task_ids(&self) -> Result<Vec<String>> {
         let files = self.site.lab.sh(Place::Luci, "ls /root/.ccs")?.stdout;
-        for id in files.lines().filter_map(|file| file.strip_prefix("task-")?.strip_suffix(".json")) {
+        Ok(files
+            .lines()
+            .filter_map(|file| Some(file.strip_prefix("task-")?.strip_suffix(".json")?.to_owned()))
+            .collect())
+    }
+
+    /// `earlier`: the tasks before the attempt. Repairs and advised commands leave tasks too.
+    fn note_tasks(&mut self, attempt: &Attempt, earlier: &[String]) -> Result<()> {
+        for id in self.task_ids()? {
             if self.tasks.iter().all(|task| task.id != id) {
-                let (placed, target) = (attempt.placed.uninterrupted(), attempt.target.clone());
-                self.tasks.push_back(OpenTask { id: id.to_owned(), placed, target });
+                let is_own = !earlier.contains(&id) || attempt.line.as_ref().is_some_and(|line| line.ends_with(&id));
+                let (placed, target) = (attempt.placed.uninterrupted(), attempt.target.clone().filter(|_| is_own));
+                self.tasks.push_back(OpenTask { id, placed, target });
             }
         }
         Ok(())

@@ -18,6 +18,8 @@ use crate::{BMC_PASSWORD, BMC_USER, Finished, Lab, LabOptions, Place, before_the
 
 /// Within this time, a service is served again, or its outage is shown.
 const PATIENCE: Duration = Duration::from_secs(90);
+/// With a witness, a watchdog counts about this many token timeouts after the failure.
+const TOKENS_IN_A_WATCHDOG_WAIT: u32 = 9;
 const QUERY_LIMIT: Duration = Duration::from_secs(30);
 const TOKEN_ON_KERNELS_MS: u64 = 10_000;
 
@@ -76,7 +78,9 @@ impl Site {
             options = options.with_docker()?;
         }
         let lab = Lab::create(options)?;
-        let site = Self { patience: PATIENCE * if lab.has_kernels { 3 } else { 1 }, lab, shares };
+        let wait = Duration::from_millis(token_ms.filter(|_| script.has(Part::Watchdogs)).unwrap_or(0));
+        let patience = PATIENCE * if lab.has_kernels { 3 } else { 1 } + wait * TOKENS_IN_A_WATCHDOG_WAIT;
+        let site = Self { patience, lab, shares };
         for host in site.hosts() {
             before_the_test(site.lab.sh_ok(Place::Host(host), "echo ricci:westos | chpasswd"))?;
         }

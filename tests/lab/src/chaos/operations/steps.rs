@@ -10,6 +10,8 @@ use super::step::{Act, Step, command, fault, on_node, on_owner, step};
 use crate::{BmcMode, Lab, Nic};
 
 const HAS_ADDRESS: &str = "has_address";
+const ADD_CLUSTER: &str = r#"log_in; api POST import-cluster "$(login_of node1)"
+    for it in ${nodes//,/ }; do test $it = node1 || api POST clusters/lab/nodes/$it/pair "$(login_of $it)"; done"#;
 const ADD_WEB: &str = "ccs --addfromtemplate web template=nginx address=$address/24";
 const ADD_FOLDER: &str = "ccs --addfolder files mountpoint=/srv/files size=64M nodes=$nodes";
 const ADD_SHOP: &str = "ccs --addapp shop directory=/srv/shop address=$address/24 data=shared";
@@ -21,7 +23,7 @@ pub(super) const REPAIR: Step = step("repair", Act::Repair).weight(0);
 
 pub(super) const STEPS: &[Step] = &[
     REPAIR,
-    command("create-console", "log_in; api POST import-cluster \"$(login_of node1)\"").creates(Console),
+    command("create-console", ADD_CLUSTER).creates(Console),
     command("create-web", ADD_WEB).creates(Template),
     command("create-database", "ccs --adddatabase db type=postgresql address=$address/24").creates(Database),
     command("create-backups", SET_BACKUP).creates(Backups),
