@@ -225,6 +225,10 @@ async fn prepare_data(setup: &Setup, credentials: Option<&Credentials>) -> Resul
         let done = prepare_files(setup, credentials).await?;
         return Ok(done.unwrap_or_else(|| sentence!("the data is ready")).into());
     };
+    if setup.server == Some(Server::Redis) {
+        // `configure` would do this after the copy, and the original would count as newer.
+        prepare_files(setup, None).await?;
+    }
     let (device, filled) = match new_folder(setup) {
         Some(folder) => (device.clone(), Box::pin(super::folders::copy_in(folder, Pass::Last)).await?),
         None => disk::fill(device, directory, setup.format).await?,
