@@ -160,6 +160,7 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
     for_each_unit(&cluster, 2, |change| change);
     let asked =
         cluster.lab.exec_within(3 * SOON, Place::Host(1), &["clustat", "--ready", "--try", "-o", "json"]).unwrap();
+    assert_eq!(asked.stderr, "", "not all trials have ended");
     let told: Value = serde_json::from_str(&asked.stdout).unwrap();
 
     // The node stays off, so that no service returns to it.
