@@ -283,6 +283,9 @@ impl Sim {
         let Some(after) = self.first_state().cloned() else { return };
         let Some(conf) = self.conf(&after.conf) else { return };
         for service in &conf.services {
+            if self.has_lost_all_copies(&conf, service) {
+                continue;
+            }
             let epoch = |state: &Replicated| state.services.get(&service.name).map_or(0, |record| record.epoch.0);
             let changes = epoch(&after).saturating_sub(epoch(&before));
             let flaps =
