@@ -452,6 +452,12 @@ impl Sim {
             }
             match record.state {
                 shared::text::ServiceState::Failed => commands.push(Command::Disable { service }),
+                // It has failed to stop, and may still have an address that now belongs to another service.
+                shared::text::ServiceState::Disabled
+                    if record.owner.is_some() && state.leftovers.contains_key(&service) =>
+                {
+                    commands.push(Command::Disable { service });
+                }
                 shared::text::ServiceState::Disabled if record.database.is_some() && self.rng.chance(700) => {
                     commands.push(Command::Enable { service, on: None, by_domain: true });
                 }
