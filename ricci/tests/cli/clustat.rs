@@ -34,6 +34,29 @@ fn the_plain_call_shows_the_whole_cluster() {
 }
 
 #[test]
+fn unfinished_trials_never_give_no_problems() {
+    let unfinished = |status: ClusterStatus| {
+        FakeRgmanager::start(move |ask| match ask {
+            Ask::Try => Say::Reply(Reply::Error { text: "some trials have not finished yet".into() }),
+            _ => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
+        })
+    };
+    let mut healthy = three_nodes();
+    healthy.nodes.pop();
+    healthy.services.clear();
+    let rgmanager = unfinished(healthy);
+    assert_eq!(rgmanager.run("clustat", &["--problems"]).code, 0);
+    for option in ["--problems", "--ready"] {
+        let ran = rgmanager.run("clustat", &[option, "--try"]);
+        assert_eq!((ran.code, ran.out.as_str()), (255, ""));
+        assert!(ran.err.contains("the result is unknown"), "{}", ran.err);
+    }
+    let ran = unfinished(three_nodes()).run("clustat", &["--problems", "--try"]);
+    assert_eq!((ran.code, ran.err.as_str()), (1, "clustat: some trials have not finished yet\n"));
+    assert!(ran.out.contains("node3 is not in the cluster"), "{}", ran.out);
+}
+
+#[test]
 fn xml_and_fast_can_be_bundled_as_ricci_did() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     let ran = rgmanager.run("clustat", &["-fx"]);

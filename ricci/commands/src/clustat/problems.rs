@@ -22,7 +22,7 @@ const TRY_LIMIT: Duration = Duration::from_secs(100);
 pub(super) fn show(ready: bool, tries: bool, json: bool) -> u8 {
     // Must come before the first query, which can leave a thread behind.
     let zone = Zone::local();
-    let shown = if tries { try_now() } else { Ok(()) }.and_then(|()| read()).and_then(|(health, status)| {
+    let shown = if tries { read_after_trials() } else { read() }.and_then(|(health, status)| {
         let text = if ready { render_ready(&health, &status, zone, json) } else { render(&health, zone, json) };
         let notes = if json { String::new() } else { notes(&status, zone) };
         Ok((text? + &notes, health.severity()))
@@ -55,14 +55,21 @@ fn is_note(problem: &Problem) -> bool {
     matches!(problem.kind, Kind::FencingUntested | Kind::FenceMethodFailed)
 }
 
-fn try_now() -> Result<(), String> {
+/// Earlier results can show a problem, but not that there is none.
+fn read_after_trials() -> Result<(Health, ClusterStatus), String> {
     match ask_once(&Ask::Try, TRY_LIMIT).map_err(|error| shared::chain(&error))? {
-        Reply::Done => {}
-        Reply::PermissionDenied => return Err("Permission denied; run this command as root".into()),
-        Reply::Error { text } if !text.starts_with("invalid request") => complain(&format!("clustat: {text}")),
-        _ => return Err("rgmanager is older than this command; run: systemctl reload rgmanager".into()),
+        Reply::Done => read(),
+        Reply::PermissionDenied => Err("Permission denied; run this command as root".into()),
+        Reply::Error { text } if !text.starts_with("invalid request") => {
+            let (health, status) = read()?;
+            if health.severity().is_none() {
+                return Err("some trials have not finished, so the result is unknown; try again later".into());
+            }
+            complain(&format!("clustat: {text}"));
+            Ok((health, status))
+        }
+        _ => Err("rgmanager is older than this command; run: systemctl reload rgmanager".into()),
     }
-    Ok(())
 }
 
 fn render_ready(health: &Health, status: &ClusterStatus, zone: Zone, json: bool) -> Result<String, String> {
