@@ -26,7 +26,7 @@ pub(super) struct ActiveConf {
     pub(super) has_network_work: Arc<AtomicBool>,
     units_prepared: Option<JoinHandle<()>>,
     /// corosync-qdevice must end after the next reload of corosync.
-    qdevice_outdated: bool,
+    pub(super) qdevice_outdated: bool,
     /// It still runs with old settings, because quorum depended on its vote.
     qdevice_postponed: Arc<AtomicBool>,
 }
@@ -153,10 +153,16 @@ impl Driver {
         let beside = self.beside.clone();
         self.tasks.spawn(async move {
             let followed = reload::follow(corosync_conf, asks).await;
-            if let Err(why) = &followed {
+            let why = followed.as_ref().err().map(ToString::to_string);
+            if let Some(why) = &why {
                 tracing::error!("{why}");
             }
-            accepted.into_iter().for_each(|accepted| accepted.answer(followed.as_ref().err().map(String::as_str)));
+            accepted.into_iter().for_each(|accepted| accepted.answer(why.as_deref()));
+            if matches!(followed, Err(reload::Failure::Busy(_))) {
+                tokio::time::sleep(reload::RETRY).await;
+                let _ = beside.send(Beside::RetryReload { asks, qdevice_outdated: is_outdated }).await;
+                return;
+            }
             if is_outdated && followed.is_ok() {
                 postponed.store(!qdevice::replace(has_device).await, Ordering::Relaxed);
             }

@@ -145,6 +145,11 @@ enum Beside {
     Hypervisor(Box<Event>),
     /// corosync runs with other timeouts.
     CorosyncTimes(shared::conf::watchdog::CorosyncTimes),
+    /// corosync was too busy to activate its configuration.
+    RetryReload {
+        asks: bool,
+        qdevice_outdated: bool,
+    },
     Links(Vec<corosync::query::NodeLinks>),
     Detector(crate::fast_detection::Output),
     /// A watchdog that could not be armed is tried again.
@@ -474,6 +479,10 @@ impl Driver {
             Woken::Beside(Beside::Found(finding)) => self.happen(Event::MethodFinding { finding }),
             Woken::Beside(Beside::Hypervisor(event)) => self.happen(*event),
             Woken::Beside(Beside::CorosyncTimes(times)) => self.reported.times_seen = times,
+            Woken::Beside(Beside::RetryReload { asks, qdevice_outdated }) => {
+                self.conf.qdevice_outdated |= qdevice_outdated;
+                self.reload_corosync(asks, Vec::new());
+            }
             Woken::LinksDue => self.ask_links(),
             Woken::Beside(Beside::Links(nodes)) => self.take_links(&nodes),
             Woken::FenceChecksDue => self.check_fence_methods(),

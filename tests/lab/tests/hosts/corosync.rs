@@ -86,3 +86,17 @@ fn a_node_is_configured_even_if_its_packaged_corosync_responds_slowly() {
     let done = lab.sh(Place::Host(1), &format!("export HOME=/root; {script}")).unwrap();
     assert!(done.ok(), "{}{}", done.stdout, done.stderr);
 }
+
+#[test]
+fn corosync_that_is_busy_during_a_change_gets_its_configuration_later() {
+    let fresh = crate::fresh::Fresh::boot(1, LabOptions::hosts(1).without_bmcs());
+    fresh.sh(1, &(fresh.setup("") + " && ccs --settotem token=30000"));
+    let said = fresh.sh(
+        1,
+        "corosync=$(pidof corosync); touch /run/before
+         (until [ /etc/corosync/corosync.conf -nt /run/before ]; do :; done; kill -STOP $corosync) &
+         ccs --settotem token=31000; wait; kill -CONT $corosync",
+    );
+    fresh.shows(1, "corosync-cmapctl -g runtime.config.totem.token", "= 31000");
+    assert!(!said.contains("corosync-cfgtool"), "{said}");
+}
