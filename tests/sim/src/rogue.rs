@@ -148,6 +148,8 @@ fn wrong_message(rule: u8, node: NodeId, state: &Replicated, sim: &mut Sim) -> O
         }
         5 => {
             let claimed = pick_service(sim, state, free)
+                // The claim may end before the delivery, and only the policy keeps a service disabled.
+                .filter(|(_, record)| record.state != ServiceState::Disabled)
                 .filter(|(name, _)| state.members.values().any(|member| member.claims.contains_key(name)));
             if let Some(what) = claimed {
                 let on = pick_target(sim, state, &what.0, |_, member| member.clean)?;
