@@ -219,6 +219,9 @@ impl Databases {
                 let id = JobId(self.jobs);
                 // Only a report ends an erasure, also if the folder was empty before.
                 copy.told.report.take_if(|_| matches!(job.0.role, Role::Erase { .. }));
+                // The state forgets the positions when the source of a new database changes.
+                let was_source = copy.job.as_ref().is_some_and(|given| given.job.role == Role::Create);
+                copy.told.report.take_if(|_| job.0.role == Role::Create && !was_source);
                 copy.job = Some(Given { id, job: job.0.clone(), purpose: job.1, observation: None });
                 actions.push(Action::RunDatabase { id, job: Box::new(job.0) });
             }
