@@ -88,9 +88,13 @@ impl Sim {
         let before = spec.clone();
         change(spec, &mut self.rng);
         spec.version = before.version + 1;
+        self.note_changed_domains(&before, spec);
+        self.offer(node, &spec.render(false));
+    }
+
+    pub(crate) fn note_changed_domains(&mut self, before: &Spec, spec: &Spec) {
         let has_changed = |at: &usize| spec.rules != before.rules || spec.domains.get(*at) != before.domains.get(*at);
         self.changed_domains.extend((0..spec.domains.len()).filter(has_changed).map(domain_name));
-        self.offer(node, &spec.render(false));
     }
 
     pub(crate) fn some_node(&mut self) -> NodeId {

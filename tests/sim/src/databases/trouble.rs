@@ -250,7 +250,9 @@ impl Sim {
             }
             20 => return self.leave(node),
             21..=22 if shortcut.is_none() => {
+                let before = spec.clone();
                 spec.change_database(&mut self.rng);
+                self.note_changed_domains(&before, spec);
                 return self.some_daemon().into_iter().for_each(|on| self.offer(on, &spec.render(false)));
             }
             23 => Command::RebuildCopy { service, node: name },
