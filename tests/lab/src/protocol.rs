@@ -42,7 +42,7 @@ pub(crate) fn fingerprint() -> String {
 }
 
 /// Longer than the boot timeout, which bounds the keeper's slowest operation.
-const REPLY_LIMIT: Duration = Duration::from_secs(200);
+const REPLY_LIMIT: Duration = Duration::from_secs(450);
 
 /// How a host's cable is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -23,6 +23,9 @@ use crate::protocol::{self, BmcMode, Cut, HostState, LabState, Reply, Request};
 use crate::wait::epoch_s;
 use crate::{cgroup, image, plan, process, sweep};
 
+/// On a slow processor, an emulated host with Docker boots in two minutes.
+const EMULATION_DELAY: Duration = Duration::from_secs(240);
+
 /// State shared by the keeper's threads.
 pub(super) struct Shared {
     pub(super) folder: PathBuf,
@@ -115,7 +118,7 @@ fn set_up(folder: &Path) -> Result<(Arc<Keeper>, UnixListener, Vec<std::process:
     hosts.iter().try_for_each(|power| super::watchdog::start(power, &shared))?;
     let keeper = Arc::new(Keeper {
         name,
-        boot_delay: options.boot_delay,
+        boot_delay: options.boot_delay + if options.kernel.is_some() { EMULATION_DELAY } else { Duration::ZERO },
         _image: locked,
         bmcs: Mutex::new(vec![BmcMode::Works; options.machines().count()]),
         shared,
