@@ -220,8 +220,26 @@ impl Unit<'_> {
         Finished { output, ..checked }
     }
 
+    /// systemctl waits only for the unit that it names. The parts of that unit (`PartOf=`) may stop after it, as the
+    /// servers of Debian's postgresql.service do.
     async fn stop(&self, begun: Instant) -> Result<Finished, Finished> {
-        let mut shown = self.show(self.name).await?;
+        let shown = self.show(self.name).await?;
+        let units = self.with_dependents(&shown).await?;
+        let mut last = Box::pin(self.stop_unit(shown, begun)).await?;
+        for name in units.iter().skip(1) {
+            if !matches!(last.how, How::Exited(OCF_SUCCESS)) {
+                break;
+            }
+            let part = self.show(name).await?;
+            if part.active == "deactivating" || (part.active == "active" && part.job.is_some()) {
+                let unit = Unit { systemctl: self.systemctl, name, timeout: self.timeout, abort: self.abort };
+                last = Box::pin(unit.stop_unit(part, begun)).await?;
+            }
+        }
+        Ok(last)
+    }
+
+    async fn stop_unit(&self, mut shown: Shown, begun: Instant) -> Result<Finished, Finished> {
         let limit = shown.limit(Operation::Stop);
         let mut last = exited(OCF_SUCCESS, String::new());
         for _ in 0..TRIES {
@@ -246,9 +264,8 @@ impl Unit<'_> {
         }
     }
 
-    /// While this daemon is stopping, systemd queues every stop of a managed unit behind it (`drop_ins`), so these
-    /// stops must bypass the ordering. systemd then skips the dependent units, so they are stopped first, by name.
-    async fn stop_now(&self, shown: &Shown, limit: Option<Duration>) -> Result<Finished, Finished> {
+    /// The unit, then the units that systemd stops together with it.
+    async fn with_dependents(&self, shown: &Shown) -> Result<Vec<String>, Finished> {
         let mut order = vec![shown.id.clone()];
         let mut next = 0;
         let mut dependents = shown.dependents.clone();
@@ -262,6 +279,13 @@ impl Unit<'_> {
             let Some(name) = order.get(next) else { break };
             dependents = self.show(name).await?.dependents;
         }
+        Ok(order)
+    }
+
+    /// While this daemon is stopping, systemd queues every stop of a managed unit behind it (`drop_ins`), so these
+    /// stops must bypass the ordering. systemd then skips the dependent units, so they are stopped first, by name.
+    async fn stop_now(&self, shown: &Shown, limit: Option<Duration>) -> Result<Finished, Finished> {
+        let order = self.with_dependents(shown).await?;
         let mut last = exited(OCF_SUCCESS, String::new());
         for name in order.iter().rev() {
             last = self.call(&["stop", "--job-mode=ignore-dependencies", "--", name], limit).await;

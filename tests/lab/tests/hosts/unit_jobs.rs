@@ -15,6 +15,7 @@ fn rgmanager_stops_while_the_start_or_stop_of_a_unit_is_queued() {
         unit("early", format!("[Service]\nType=oneshot\nExecStart={WAIT}\n")),
         unit("job", format!("[Unit]\nWants=early.service\nAfter=early.service\n{sleeper}")),
         unit("late", format!("[Unit]\nRequires=job.service\nAfter=job.service\n{sleeper}ExecStop={WAIT}\n")),
+        unit("part", format!("[Unit]\nPartOf=job.service\nBefore=job.service\n{sleeper}ExecStop=/bin/sleep 8\n")),
     ];
     let rm = r#"<service name="web"><systemd name="job" unit="job.service"/></service>"#.to_owned();
     let cluster = Cluster::boot(ClusterOptions { rm, files, token_ms: 10_000, ..ClusterOptions::web(2) }).unwrap();
@@ -31,6 +32,8 @@ fn rgmanager_stops_while_the_start_or_stop_of_a_unit_is_queued() {
     stop_during(3 - owner, "start");
     sh(&cluster, 3 - owner, "systemctl start rgmanager");
     cluster.formed().unwrap();
+    // systemd stops this part after its unit. The service has not stopped until then.
+    sh(&cluster, owner, "systemctl start part && clusvcadm -R web && systemctl is-active part | grep -x inactive");
     sh(&cluster, owner, "systemctl start late");
     stop_during(owner, "stop");
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
