@@ -97,6 +97,10 @@ impl Script {
         step.needs.is_none_or(|part| self.has(part)) && step.service.is_none_or(|own| self.services().contains(&own))
     }
 
+    fn creates(&self, service: Service) -> bool {
+        self.lines.iter().flatten().any(|one| one.is_creation() && one.step.service == Some(service))
+    }
+
     /// The script up to and including the line with this index.
     #[must_use]
     pub fn until(&self, line: usize) -> Self {
@@ -154,6 +158,8 @@ fn parse_operation(text: &str, script: &Script) -> Result<Operation> {
             None => operation.after_ms = (key == "after").then_some(ms).with_context(invalid)?,
         }
     }
+    let can_interrupt = matches!(step.act, Act::Command(_));
+    ensure!(can_interrupt || operation.interruption.is_none(), "this step cannot be interrupted");
     Ok(operation)
 }
 
@@ -171,6 +177,9 @@ impl FromStr for Script {
             let operations = operations.with_context(|| line.to_owned())?;
             let is_alone = operations.len() == 1 || operations.iter().all(|operation| operation.step.weight > 0);
             ensure!(is_alone, "{line}: a repair or a creation needs a line of its own");
+            // A service gets its client at its creation. Without a client, no audit could fail.
+            let has_clients = operations.iter().all(|one| one.step.weight == 0 || script.creates(one.service));
+            ensure!(has_clients, "{line}: no earlier line creates the service");
             script.lines.push(operations);
         }
         Ok(script)
@@ -198,6 +207,8 @@ mod tests {
             ("relocate web node1 1", "expected one of: owner, standby"),
             ("restore db owner 1", "the cluster lacks that part"),
             ("rehearse web owner 1 STOP=5", "STOP=5 is not after=MILLISECONDS or SIGNAL=MILLISECONDS"),
+            ("relocate web standby 1 INT=5", "this step cannot be interrupted"),
+            ("power-off web owner 1", "no earlier line creates the service"),
             ("repair & hang web owner 1", "a repair or a creation needs a line of its own"),
         ] {
             let error = format!("cluster template\n{line}").parse::<Script>().unwrap_err();
