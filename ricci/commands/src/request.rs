@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use shared::ids::{NodeName, RequestId};
 use shared::socket::{Ask, Reply};
-use shared::status::{Answer, ClusterStatus, Command, Outcome, Refusal, Request};
-use shared::text::ResultCode;
+use shared::status::{Answer, ClusterStatus, Command, Outcome, Phase, Refusal, Request};
+use shared::text::{ResultCode, ServiceState};
 
 use super::client::{ACCEPT_LIMIT, AskError, Client, socket_path};
 use super::clustat::waiting;
@@ -24,6 +24,12 @@ const RETURN_LIMIT: Duration = Duration::from_secs(20);
 
 /// Time limit for each query after reconnecting.
 const AGAIN_LIMIT: Duration = Duration::from_secs(2);
+
+/// After so many of these queries in a row to an idle cluster, no member has the request: all daemons have restarted.
+const IDLE_QUERIES_MAX: u32 = 5;
+
+const RESULT_UNKNOWN: &str =
+    "rgmanager restarted and has no result for the request. Check with clustat before you retry.";
 
 /// Delay between connection attempts.
 const RETURN_PAUSE: Duration = Duration::from_millis(250);
@@ -139,14 +145,28 @@ fn await_outcome(mut client: Client, id: &RequestId) -> Result<Reply, AskError> 
         Err(AskError::Broken { .. }) | Ok(Reply::Error { .. }) => {}
         answer => return answer,
     }
-    loop {
+    let mut idle_queries = 0;
+    while idle_queries < IDLE_QUERIES_MAX {
         let last = begun.elapsed() >= OUTCOME_LIMIT;
         match connect_again()?.ask(&ask, AGAIN_LIMIT) {
-            Err(AskError::Broken { .. } | AskError::Late { .. }) if !last => {}
+            Err(AskError::Broken { .. }) if !last => {}
+            Err(AskError::Late { .. }) if !last => idle_queries = if is_idle() { idle_queries + 1 } else { 0 },
             Ok(Reply::Error { .. }) if !last => std::thread::sleep(RETURN_PAUSE),
             answer => return answer,
         }
     }
+    Ok(Reply::Error { text: RESULT_UNKNOWN.into() })
+}
+
+/// Whether this node is a member, and no service has a request or is changing its state.
+fn is_idle() -> bool {
+    use ServiceState::{Disabled, Failed, Started, Stopped};
+    let status = Client::connect(&socket_path(), QUICK).ok().and_then(|mut client| ask_status(&mut client).ok());
+    status.is_some_and(|status| {
+        let mut services = status.services.iter();
+        matches!(status.phase, Phase::Member)
+            && services.all(|it| it.request.is_none() && matches!(it.state, Started | Stopped | Disabled | Failed))
+    })
 }
 
 fn connect_again() -> Result<Client, AskError> {

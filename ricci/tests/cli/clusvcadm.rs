@@ -425,6 +425,19 @@ fn a_daemon_restarted_meanwhile_is_asked_again_for_the_same_request() {
     }
 }
 
+#[test]
+fn request_that_is_lost_with_all_daemons_ends_the_wait() {
+    let awaited = AtomicUsize::new(0);
+    let rgmanager = FakeRgmanager::start(move |ask| match ask {
+        Ask::Status => status_reply(&three_nodes()),
+        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        _ if awaited.fetch_add(1, Ordering::SeqCst) == 0 => Say::HangUp,
+        _ => Say::Nothing,
+    });
+    let ran = rgmanager.run("clusvcadm", &["-r", "web"]);
+    assert!(ran.code == 1 && ran.err.contains("has no result for the request"), "{ran:?}");
+}
+
 fn acknowledging() -> FakeRgmanager {
     let status = with_victim("", "Make sure that node3 is off, then: fence_ack_manual node3");
     FakeRgmanager::start(move |ask| match ask {
