@@ -84,6 +84,9 @@ fn waits_for(service: &ServiceStatus, now: Time) -> String {
             let seconds = now.0.saturating_sub(resource.at.0) / 1_000;
             format!("{name} is stopping {} ({seconds} s)", resource.name)
         }
+        None if service.frozen && !service.copies => {
+            format!("{name} is frozen and cannot move. Run on another node: clusvcadm -U {}", service.name)
+        }
         None => format!("{name} is {}", service.state.name()),
     }
 }
@@ -158,6 +161,8 @@ mod tests {
     fn a_leaving_node_names_the_resource_it_waits_for() {
         let mut service = web(ServiceState::Stopping);
         assert_eq!(waits_for(&service, Time(15_000)), "web is stopping systemd:db (12 s)");
+        let frozen = ServiceStatus { frozen: true, resources: Vec::new(), ..web(ServiceState::Started) };
+        assert!(waits_for(&frozen, Time(15_000)).ends_with("clusvcadm -U service:web"));
         service.state = ServiceState::Failed;
         service.failure = Some(stop_failed());
         let text = waits_for(&service, Time(15_000));
