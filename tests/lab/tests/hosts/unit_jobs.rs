@@ -33,7 +33,8 @@ fn rgmanager_stops_while_the_start_or_stop_of_a_unit_is_queued() {
     sh(&cluster, 3 - owner, "systemctl start rgmanager");
     cluster.formed().unwrap();
     // systemd stops this part after its unit. The service has not stopped until then.
-    sh(&cluster, owner, "systemctl start part && clusvcadm -R web && systemctl is-active part | grep -x inactive");
+    sh(&cluster, owner, "systemctl start part && clusvcadm -d web && systemctl is-active part | grep -x inactive");
+    sh(&cluster, owner, "clusvcadm -e web");
     sh(&cluster, owner, "systemctl start late");
     stop_during(owner, "stop");
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
