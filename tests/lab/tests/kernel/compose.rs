@@ -1,16 +1,19 @@
 //! A Compose application on a replicated folder, on two nodes without a fence device. The browser's tests have the
 //! same story with IPMI.
 
+use anyhow::Context;
 use lab::cluster::{ClusterOptions, Fencing};
 use lab::shop::{self, ADDRESS, DIRECTORY, Shop};
 use lab::{Place, wait_for};
 
-use crate::{SOON, boot_with, ccs, pair};
+use crate::{SOON, boot_with, ccs, pair, try_ccs_within};
 
 #[test]
 #[ignore = "over ten minutes; `cargo xtask test --all` runs it"]
 fn application_loses_no_order_with_watchdogs_and_a_witness() {
     let mut options = ClusterOptions { fencing: Fencing::Absent, ..pair("") };
+    // Heartbeats take much of an emulated processor.
+    options.fence_daemon += " fast_detection=\"0\"";
     options.files.push(("/etc/modules-load.d/watchdog.conf".to_owned(), "i6300esb\n".to_owned(), 0o644));
     let cluster = boot_with(options, |lab| shop::on_kernels(lab.with_console()).unwrap());
     let shop = Shop { lab: &cluster.lab, limit: 3 * SOON };
@@ -21,8 +24,8 @@ fn application_loses_no_order_with_watchdogs_and_a_witness() {
     let is_armed = || cluster.status(1).filter(|it| it.nodes.iter().all(|node| node.watchdog.is_some()));
     wait_for("armed watchdogs", SOON, is_armed).unwrap();
     shop.explained(shop.start_by_hand(1)).unwrap();
-    let add =
-        format!("HOME=/root ccs -h node1 -p westos --addapp shop directory={DIRECTORY} address={ADDRESS}/24 size=100M");
-    shop.explained(shop.sh(1, &add)).unwrap();
+    let add = format!("--addapp shop directory={DIRECTORY} address={ADDRESS}/24 size=100M");
+    let added = try_ccs_within(&cluster, 1, &add, shop.limit);
+    shop.explained(added.ok().then_some(()).with_context(|| format!("{added:?}"))).unwrap();
     println!("{}", shop.explained(shop.survive()).unwrap());
 }
