@@ -22,9 +22,12 @@ impl LocalService {
             Work::Ready(ready) => ask.quorum == QuorumHere::Yes && !ready.has_failed(),
             // The failure was reported; the state will change soon.
             Work::StartFailed { epoch: failed } if *failed == epoch => return,
-            Work::Preparing { epoch: known, sequence } if ask.quorum != QuorumHere::No => {
-                if *known != epoch && ask.record.is_some_and(|record| !record.copies.has_prepared()) {
-                    // The report in the earlier epoch did not count. If everything has started, it is repeated.
+            Work::Preparing { epoch: known, sequence, is_counted } if ask.quorum != QuorumHere::No => {
+                let was_counted = *is_counted;
+                *is_counted = ask.record.is_some_and(|record| record.copies.has_prepared());
+                if (*known != epoch || was_counted) && !*is_counted {
+                    // The report came in an earlier epoch, or before a new coordinator repeated the decision. If
+                    // everything has started, it is repeated.
                     *known = epoch;
                     sequence.cancelled &= sequence.current.is_some();
                 }
@@ -37,7 +40,7 @@ impl LocalService {
         match ask.service(&self.local.service.name).filter(|_| may_start) {
             Some(service) => {
                 let part = overlapping(service);
-                self.work = Work::Preparing { epoch, sequence: self.start_rest(&part, now, agents) };
+                self.work = Work::Preparing { epoch, sequence: self.start_rest(&part, now, agents), is_counted: false };
                 self.local.service = Arc::new(part);
             }
             None => self.begin_stop(StopFor::Foreign, agents),

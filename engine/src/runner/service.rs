@@ -51,6 +51,8 @@ pub(crate) enum Work {
     Preparing {
         epoch: Epoch,
         sequence: Sequence,
+        /// The state has the report.
+        is_counted: bool,
     },
     /// Always-ready resources are running or starting.
     Ready(Ready),
@@ -294,7 +296,7 @@ impl LocalService {
                     }
                 }
             }
-            Work::Preparing { epoch, sequence } => {
+            Work::Preparing { epoch, sequence, .. } => {
                 let epoch = *epoch;
                 if !local.step(sequence, None, now, quorum, agents, reports) {
                     return;

@@ -38,6 +38,10 @@ pub(crate) fn send(sim: &mut Sim, node: NodeId, words: &[&str]) -> Result<()> {
         ["start", name, "on", on] => {
             Decision::Start { service: ServiceName::parse(name), epoch: record(name)?.epoch, on: parse_node(on)? }
         }
+        ["prepare", name, "on", on] => {
+            let on = Some(parse_node(on)?);
+            Decision::Prepare { service: ServiceName::parse(name), epoch: record(name)?.epoch, on }
+        }
         ["roster", name, "guarantors", guarantors, "acknowledgers", acknowledgers] => {
             let record = record(name)?;
             let roster = record.database.as_ref().and_then(|it| it.roster.as_ref()).context("it has no roster")?;
@@ -45,7 +49,7 @@ pub(crate) fn send(sim: &mut Sim, node: NodeId, words: &[&str]) -> Result<()> {
             let change = Box::new(RosterChange { guarantors, acknowledgers, ..RosterChange::none(roster) });
             Decision::Roster { service: ServiceName::parse(name), epoch: record.epoch, change }
         }
-        _ => bail!("a rogue decides a reset, a start or a roster"),
+        _ => bail!("a rogue decides a reset, a start, a preparation or a roster"),
     };
     let message = decide(sim, node, state.branch, decision);
     sim.tell(|| format!("rogue on n{node}: {}", words.join(" ")));

@@ -47,6 +47,17 @@ fn database_is_not_created_anew_while_its_primary_is_absent() {
     }
 }
 
+/// A new coordinator can repeat the decision just after the report, and then waits for another report.
+#[test]
+fn preparation_that_is_decided_twice_is_reported_twice() {
+    let commands = "# A repeated preparation.; cluster overlap.conf; boot n1 n2 n3; settle; command n3 relocate web n2; \
+        wait 0.207; rogue n3 prepare web on n2; settle";
+    let story = Story::parse(&commands.replace("; ", "\n")).expect("a story");
+    let confs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/conf");
+    let trace = story.run(&confs, true).expect("no service runs twice");
+    assert_eq!(trace.matches("n2 sends report service:web epoch 2 Started").count(), 2, "{trace}");
+}
+
 /// Describes why a scenario fails. With `update`, writes the actual transcript instead.
 fn complaint(file: &Path, update: bool) -> Option<String> {
     let text = std::fs::read_to_string(file).expect("a story can be read");
