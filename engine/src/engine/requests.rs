@@ -45,9 +45,9 @@ impl Engine {
             out.actions
                 .push(no(ResultCode::TryAgain, sentence!("rgmanager of this node is being restarted; try again")));
         } else if self.departure.is_leaving()
-            && !matches!(request.command, Command::Disable { .. } | Command::Stop { .. })
+            && !matches!(request.command, Command::Disable { .. } | Command::Stop { .. } | Command::Unfreeze { .. })
         {
-            // A service that prevents the node from leaving can be stopped even if all members are leaving.
+            // A service that prevents the node from leaving can be stopped or unfrozen even if all members are leaving.
             out.actions.push(no(ResultCode::TryAgain, sentence!("this node is leaving the cluster; use another node")));
         } else {
             self.unanswered.insert(request.id.clone(), request.clone());

@@ -85,7 +85,7 @@ fn waits_for(service: &ServiceStatus, now: Time) -> String {
             format!("{name} is stopping {} ({seconds} s)", resource.name)
         }
         None if service.frozen && !service.copies => {
-            format!("{name} is frozen and cannot move. Run on another node: clusvcadm -U {}", service.name)
+            format!("{name} is frozen and cannot move. Run: clusvcadm -U {}", service.name)
         }
         None => format!("{name} is {}", service.state.name()),
     }
