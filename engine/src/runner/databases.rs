@@ -57,6 +57,8 @@ struct LocalCopy {
     ended_term: Option<u64>,
     /// The state was discarded: the copy stops, whatever comes next.
     must_stop: bool,
+    /// Since the daemon started, a configuration or a roster has had a copy here. It may run without a job.
+    was_involved: bool,
     /// This node had the last primary, according to the shared state.
     was_primary: bool,
     failures: Failures,
@@ -292,13 +294,15 @@ impl LocalCopy {
             },
             |view| view.involves(me),
         );
+        self.was_involved |= is_involved;
         self.must_stop &= !self.has_tried_stop() && (is_involved || self.job.is_some());
         let leads = view.is_some_and(|view| view.record.owner == Some(me) && view.replication.vacancy.is_none());
         let is_owner =
             here.state.and_then(|state| state.services.get(&service.name)).is_some_and(|it| it.owner == Some(me));
         if !is_involved && !leads {
             // The node may have had a copy in an earlier configuration.
-            return self.job.as_ref().map(|_| (Role::Stop, Purpose::Stop));
+            let may_run = self.job.is_some() || (self.was_involved && view.is_some());
+            return may_run.then_some((Role::Stop, Purpose::Stop));
         }
         if here.stops || self.must_stop || (here.is_leaving && (is_overdue || view.is_none()) && !is_owner) {
             return Some((Role::Stop, Purpose::Stop));
