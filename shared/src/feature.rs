@@ -53,6 +53,8 @@ pub enum Feature {
     StrayCopies,
     /// Between two primaries, members remember the timeline that the last one has reported.
     KeptTimeline,
+    /// A request to migrate succeeds only on the node that it names.
+    MigrationTarget,
     /// `<access>` below a database.
     AccessRules,
     /// The attribute `restart` of a database.
@@ -121,6 +123,7 @@ impl Feature {
             | Self::WeightedTargets
             | Self::Prerequisites => 9,
             Self::KeptTimeline
+            | Self::MigrationTarget
             | Self::SkippedContainers
             | Self::GuestFencing
             | Self::RunningTimes

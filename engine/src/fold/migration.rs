@@ -40,7 +40,7 @@ impl Record {
         self.remember_target_move(step, to, &reason);
         self.migration.arriving = Some(to);
         self.enter(ServiceState::Migrating, step.at, reason.clone());
-        // Does not apply to a request that arrived after the decision: it is carried out after the migration.
+        // A request to stop that arrived after the decision is carried out after the migration.
         if let Some(order) = &mut self.order
             && matches!(order.request.command, Command::Migrate { .. })
         {

@@ -307,7 +307,13 @@ impl Record {
         let service = step.service;
         let text = sentence!("Service {service} is now running on {node}", service, node = name);
         step.fact(FactSeverity::Info, FactKind::ServiceStarted, text, Some(self.reason.clone()));
-        if !self.is_ordered_down() {
+        let is_elsewhere = |it: &&mut Order| matches!(&it.request.command, Command::Migrate { to, .. } if *to != name);
+        if let Some(order) =
+            self.order.as_mut().filter(is_elsewhere).filter(|_| step.supports(Feature::MigrationTarget))
+        {
+            // The request has crossed a decision to move the service, and is carried out now.
+            order.begun = false;
+        } else if !self.is_ordered_down() {
             self.end_order(step.folded, code, Some(name), String::new());
         }
     }
