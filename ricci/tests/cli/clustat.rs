@@ -43,9 +43,11 @@ fn unfinished_trials_never_give_no_problems() {
     };
     let mut healthy = three_nodes();
     healthy.nodes.pop();
+    healthy.quorum.votes_expected = Some(2);
     healthy.services.clear();
     let rgmanager = unfinished(healthy);
-    assert_eq!(rgmanager.run("clustat", &["--problems"]).code, 0);
+    let plain = rgmanager.run("clustat", &["--problems"]);
+    assert_eq!(plain.code, 0, "{}", plain.out);
     for option in ["--problems", "--ready"] {
         let ran = rgmanager.run("clustat", &[option, "--try"]);
         assert_eq!((ran.code, ran.out.as_str()), (255, ""));
