@@ -9,21 +9,25 @@ use anyhow::{Context, Result, bail};
 use crate::run;
 
 /// The version as the names of tests spell it, and the commit.
-const RELEASES: [(&str, &str); 4] =
-    [("0_1_0", "0862cde"), ("0_2_0", "7efc9eb8"), ("0_3_0", "0402d2d9"), ("0_4_0", "535cb9a9")];
+const RELEASES: [(&str, &str); 5] = [
+    ("0_1_0", "0862cde"),
+    ("0_2_0", "7efc9eb8"),
+    ("0_3_0", "0402d2d9"),
+    ("0_4_0", "535cb9a9"),
+    ("d291225a", "d291225a"),
+];
 
 /// Of these, the package for nodes is built as well.
-const PACKAGED: [&str; 2] = [RELEASES[2].1, RELEASES[3].1];
+const PACKAGED: [&str; 3] = [RELEASES[2].1, RELEASES[3].1, RELEASES[4].1];
 
 /// Leaves `rgmanager` and `ricci.deb` in `target/releases/COMMIT`, unless they are there already.
 pub(crate) fn build() -> Result<()> {
     RELEASES.into_iter().try_for_each(|(_, commit)| build_release(commit))
 }
 
-/// The commits of the releases that the name of a test mentions, or else all.
+/// The commits of the releases that the name of a test mentions.
 pub(crate) fn needed_by(test: &str) -> impl Iterator<Item = &'static str> {
-    let names_none = RELEASES.iter().all(|(version, _)| !test.contains(version));
-    RELEASES.into_iter().filter(move |(version, _)| names_none || test.contains(version)).map(|(_, commit)| commit)
+    RELEASES.into_iter().filter(move |(version, _)| test.contains(version)).map(|(_, commit)| commit)
 }
 
 pub(crate) fn is_built(commit: &str) -> bool {

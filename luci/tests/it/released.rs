@@ -106,7 +106,7 @@ async fn history_of_each_release_is_converted_to_incidents() {
 
 #[tokio::test]
 async fn api_of_each_release_is_still_there() {
-    for release in RELEASES.into_iter().chain(["0.3.0", "0.4.0"]) {
+    for release in RELEASES.into_iter().chain(["0.3.0", "0.4.0", "d291225a"]) {
         let luci = TestApp::new().await;
         let answer = luci.browser().get("/api/v1/openapi.json").await;
         let now: Value = serde_json::from_str(&answer.body).expect("JSON");
@@ -163,14 +163,23 @@ async fn backup_of_0_3_0_opens_whole() {
 
 #[tokio::test]
 async fn backup_of_0_4_0_opens_whole() {
-    let options = SqliteConnectOptions::new().filename(fixture("0.4.0", "luci-backup/luci.db")).immutable(true);
+    Box::pin(assert_backup_opens_whole("0.4.0")).await;
+}
+
+#[tokio::test]
+async fn backup_of_d291225a_opens_whole() {
+    Box::pin(assert_backup_opens_whole("d291225a")).await;
+}
+
+async fn assert_backup_opens_whole(release: &str) {
+    let options = SqliteConnectOptions::new().filename(fixture(release, "luci-backup/luci.db")).immutable(true);
     let mut stored = SqliteConnection::connect_with(&options).await.expect("the fixture");
     let counts =
         "SELECT count(*) FROM conf_versions UNION ALL SELECT count(*) FROM events UNION ALL SELECT count(*) FROM tasks";
     let counts: Vec<i64> = sqlx::query_scalar(counts).fetch_all(&mut stored).await.expect("counts");
 
     let dir = tempfile::tempdir().expect("folder");
-    backup::restore(dir.path(), &fixture("0.4.0", "luci-backup")).await.expect("restored");
+    backup::restore(dir.path(), &fixture(release, "luci-backup")).await.expect("restored");
     let luci = TestApp::on(dir).await;
     let (repo, cluster) = (&luci.app.repo, luci.app.cluster("demo").await.expect("the cluster demo"));
     let tasks = repo.recent_tasks(1000).await.expect("tasks");
@@ -202,7 +211,7 @@ async fn backup_of_0_4_0_opens_whole() {
         ("/account", &["fixture-admin"]),
     ];
     pages.extend(of_tasks.iter().map(|page| (page.as_str(), &[][..])));
-    assert_pages_and_metrics(&luci, "0.4.0", &pages).await;
+    assert_pages_and_metrics(&luci, release, &pages).await;
 }
 
 /// Each page shows its words to the administrator, and every metric of the release is there.

@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 
 use engine::Intents;
 use engine::database::SavedRoster;
-use management::setup::folders;
+use management::setup::folders::{self, Contents, DataState};
 use rgmanager::files::{Files, Paths};
 use rgmanager::started::Started;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use shared::conf::model::Service;
-use shared::ids::{ConfVersion, NodeId, ServiceName};
+use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
+use shared::risks::AcceptedRisk;
 use shared::status::ClusterStatus;
 use shared::text::ServiceState;
 
@@ -102,36 +103,60 @@ fn node_of_0_3_0_is_read_whole() {
 
 #[test]
 fn node_of_0_4_0_is_read_whole() {
-    let files = Files::open(Paths::below(&fixture("0.4.0", "node")));
-    let stored = std::fs::read_dir(fixture("0.4.0", "node/var/lib/cluster/conf")).unwrap();
+    assert_node_is_read_whole("0.4.0", "/var/files");
+}
+
+#[test]
+fn node_of_d291225a_is_read_whole() {
+    let release = "d291225a";
+    assert_node_is_read_whole(release, "/var/opt/files");
+    read_whole::<node::compose::Record>(release, "node/run/cluster/compose/shop.record");
+
+    let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
+    let risks = AcceptedRisk::all(&intents.attributes.cluster, Time(0));
+    assert_eq!(
+        Vec::from_iter(risks.iter().map(|risk| (&*risk.key, &*risk.by, &*risk.reason, risk.until.0))),
+        [
+            ("fencing-untested/node1, node2", "admin", "tested in the next window", 1_824_641_468_934),
+            ("weak-point/domain/east", "root", "only node1 has the dongle", 1_830_343_864_249),
+        ]
+    );
+
+    let folder = Contents::read(&std::fs::read(fixture(release, "folder-superblock")).unwrap());
+    assert_eq!((folder.id.as_str(), folder.state), ("de03ef76a52b4ac793ac7573a0b87a84", DataState::Served));
+}
+
+fn assert_node_is_read_whole(release: &str, mountpoint: &str) {
+    let files = Files::open(Paths::below(&fixture(release, "node")));
+    let stored = std::fs::read_dir(fixture(release, "node/var/lib/cluster/conf")).unwrap();
     assert_eq!(files.versions().len(), stored.count());
     for (version, digest) in files.versions() {
         let name = format!("node/var/lib/cluster/conf/{}-{digest}.conf", version.0);
-        let loaded = shared::conf::load(&read_0_4_0(&name));
+        let loaded = shared::conf::load(&read(release, &name));
         assert!(!loaded.has_errors(), "{name}: {:?}", loaded.findings);
     }
-    let intents: Intents = read_whole("node/var/lib/cluster/intents.json");
+    let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
     assert!(intents.services[&ServiceName::parse("broken")].disabled && intents.standby.contains(&NodeId(3)));
-    read_whole::<SavedRoster>("node/var/lib/cluster/databases/reports.roster");
-    let status: ClusterStatus = read_whole("status.json");
+    read_whole::<SavedRoster>(release, "node/var/lib/cluster/databases/reports.roster");
+    let status: ClusterStatus = read_whole(release, "status.json");
     assert_eq!(status.service(&ServiceName::parse("files")).unwrap().folders.len(), 1);
 
-    let conf = shared::conf::load(&read_0_4_0("node/etc/cluster/cluster.conf")).conf.unwrap();
-    let started = Started::new(fixture("0.4.0", "node/run/cluster/started")).read();
+    let conf = shared::conf::load(&read(release, "node/etc/cluster/cluster.conf")).conf.unwrap();
+    let started = Started::new(fixture(release, "node/run/cluster/started")).read();
     for name in ["files", "reports", "shop", "web"].map(ServiceName::parse) {
         let tops = |service: &Service| Vec::from_iter(service.tree.iter().map(|resource| resource.name.to_string()));
         assert_eq!(tops(&started[&name][0]), tops(conf.service(&name).unwrap()));
     }
     assert_eq!(folders::find(&conf, "files").unwrap().0.name.as_str(), "service:files");
-    assert_eq!(folders::mountpoint_of(&read_0_4_0("node/etc/drbd.d/files.res")), Some("/var/files"));
+    assert_eq!(folders::mountpoint_of(&read(release, "node/etc/drbd.d/files.res")), Some(mountpoint));
 }
 
-fn read_0_4_0(name: &str) -> String {
-    std::fs::read_to_string(fixture("0.4.0", name)).expect(name)
+fn read(release: &str, name: &str) -> String {
+    std::fs::read_to_string(fixture(release, name)).expect(name)
 }
 
-fn read_whole<T: Serialize + DeserializeOwned>(name: &str) -> T {
-    let text = read_0_4_0(name);
+fn read_whole<T: Serialize + DeserializeOwned>(release: &str, name: &str) -> T {
+    let text = read(release, name);
     let read = serde_json::from_str(&text).expect(name);
     kept_json::assert_kept(&serde_json::from_str(&text).expect(name), &serde_json::to_value(&read).expect(name));
     read

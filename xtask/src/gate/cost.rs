@@ -120,7 +120,8 @@ mod tests {
         let table = Table { with_releases: vec!["release".into()], ..Table::default() };
         let needs = |name| HostTest::named(name).needs(&table).split_off(1);
         assert_eq!(needs("release_0_4_0"), [Need::Release("535cb9a9")]);
-        assert!(needs("releases").contains(&Need::Release("0862cde")));
+        assert_eq!(needs("release_d291225a"), [Need::Release("d291225a")]);
+        assert_eq!(needs("releases"), []);
         assert_eq!(needs("split"), []);
     }
 }

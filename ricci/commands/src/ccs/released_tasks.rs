@@ -1,4 +1,4 @@
-//! `--retry` reads the tasks that `ccs` of 0.4.0 saved, and knows each of their steps.
+//! `--retry` reads the tasks that `ccs` of earlier releases saved, and knows each of their steps.
 
 use procedures::{SavedTask, StepRecord};
 use serde_json::Value;
@@ -7,10 +7,11 @@ use serde_json::Value;
 mod kept_json;
 
 #[test]
-fn tasks_of_0_4_0_are_read_whole() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/released/0.4.0/ccs-tasks.jsonl");
-    let text = std::fs::read_to_string(path).unwrap();
-    assert!(text.lines().count() > 10);
+fn tasks_of_each_release_are_read_whole() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/released");
+    let read = |release| std::fs::read_to_string(format!("{folder}/{release}/ccs-tasks.jsonl")).unwrap();
+    let text = ["0.4.0", "d291225a"].map(read).concat();
+    assert!(text.lines().count() > 25);
     for line in text.lines() {
         let (before, saved): (Value, SavedTask) =
             (serde_json::from_str(line).unwrap(), serde_json::from_str(line).expect(line));

@@ -34,6 +34,16 @@ fn cluster_with_members_of_release_0_4_0_works() {
 }
 
 #[test]
+fn cluster_with_members_of_release_d291225a_works() {
+    upgrade("d291225a", ClusterOptions::web(3).with_overlap("always")).unwrap();
+}
+
+#[test]
+fn postgresql_of_release_d291225a_keeps_its_commits() -> Result<()> {
+    upgrade_database("d291225a", POSTGRESQL)
+}
+
+#[test]
 fn postgresql_of_release_0_4_0_keeps_its_commits() -> Result<()> {
     upgrade_database("535cb9a9", POSTGRESQL)
 }
