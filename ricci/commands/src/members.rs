@@ -83,9 +83,9 @@ pub(super) fn is_device_silent(limit: Duration) -> bool {
     silent.unwrap_or(false)
 }
 
-/// Whether corosync is running.
-pub(super) fn corosync_answers(limit: Duration) -> bool {
-    block_on(query::local_node(limit)).is_ok()
+/// Whether corosync is running, even if it is too busy to answer.
+pub(super) fn corosync_runs(limit: Duration) -> bool {
+    block_on(async { Ok(query::local_node(limit).await.err().is_none_or(|error| error.is_busy())) }).unwrap_or(false)
 }
 
 pub(super) fn block_on<T>(question: impl Future<Output = Result<T, QueryError>>) -> Result<T, NoMembers> {
@@ -101,8 +101,8 @@ pub(super) fn block_on<T>(question: impl Future<Output = Result<T, QueryError>>)
 fn errno_text(error: &QueryError) -> &'static str {
     match error {
         QueryError::Refused { source, .. } if source.code == COROSYNC_ERROR_ACCESS => "Permission denied",
-        QueryError::Refused { .. } => "Connection refused",
-        QueryError::Late { .. } => "Connection timed out",
+        QueryError::Refused { .. } if !error.is_busy() => "Connection refused",
+        QueryError::Refused { .. } | QueryError::Late { .. } => "Connection timed out",
         QueryError::TooMany { .. } | QueryError::Thread { .. } => "Resource temporarily unavailable",
     }
 }

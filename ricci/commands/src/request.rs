@@ -61,7 +61,7 @@ pub(super) enum Unreachable {
 pub(super) fn connect() -> Result<Client, Unreachable> {
     Client::connect(&socket_path(), QUICK).map_err(|error| match error {
         AskError::NoPermission { .. } => Unreachable::Forbidden,
-        AskError::NotRunning { .. } if !members::corosync_answers(Duration::from_secs(2)) => {
+        AskError::NotRunning { .. } if !members::corosync_runs(Duration::from_secs(2)) => {
             Unreachable::Other(Failed(
                 "Could not connect to cluster service\nThe cluster is not running on this node. Start it with: systemctl start rgmanager"
                     .into(),

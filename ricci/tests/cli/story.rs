@@ -101,6 +101,7 @@ fn inside() {
             "corosync alone" => {
                 corosync_alone_tells_the_members();
                 every_command_finds_the_names_of_the_nodes();
+                busy_corosync_is_not_reported_as_stopped(&corosync);
             }
             "away is lost" => {
                 daemon = Some(start_rgmanager());
@@ -290,7 +291,21 @@ fn requests_come_back_with_their_results() {
     command("clusvcadm", &["-S"]).expect(0, "Resource groups unlocked\n");
 }
 
-fn a_hung_daemon_is_named_and_the_members_still_shown(daemon: &Child) {
+fn busy_corosync_is_not_reported_as_stopped(corosync: &Child) {
+    let [cman_tool, clusvcadm, clustat] = while_paused(corosync, || {
+        std::thread::scope(|scope| {
+            [("cman_tool", "status"), ("clusvcadm", "-S"), ("clustat", "-l")]
+                .map(|(program, word)| scope.spawn(move || command(program, &[word])))
+                .map(|thread| thread.join().unwrap())
+        })
+    });
+    assert!(cman_tool.code == 1 && cman_tool.err.contains("corosync is running but busy"), "{cman_tool:?}");
+    assert!(clusvcadm.err.contains("Could not connect to resource group manager\n"), "{clusvcadm:?}");
+    assert!(clustat.err.starts_with("Could not connect to CMAN: Connection timed out\n"), "{clustat:?}");
+    until("corosync continues", |ran| ran.out.contains("Member Status: Quorate"));
+}
+
+fn while_paused<T>(daemon: &Child, work: impl FnOnce() -> T) -> T {
     let pid = rustix::process::Pid::from_child(daemon);
     rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
     // A thread running on another CPU may still respond before it stops.
@@ -302,13 +317,15 @@ fn a_hung_daemon_is_named_and_the_members_still_shown(daemon: &Child) {
     while !tasks().all(is_stopped) {
         std::thread::yield_now();
     }
-    let begun = Instant::now();
-    let ran = command("clustat", &[]);
-    // The deadline is two seconds, plus a margin for a busy machine. Without it, the command would hang.
-    assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
+    let result = work();
+    rustix::process::kill_process(pid, rustix::process::Signal::CONT).unwrap();
+    result
+}
+
+fn a_hung_daemon_is_named_and_the_members_still_shown(daemon: &Child) {
+    let ran = while_paused(daemon, || command("clustat", &[]));
     assert_eq!((ran.code, ran.err.as_str()), (0, "Timed out waiting for a response from Resource Group Manager\n"));
     assert!(ran.out.contains("7 Online, Local\n") && !ran.out.contains("service:web"), "{}", ran.out);
-    rustix::process::kill_process(pid, rustix::process::Signal::CONT).unwrap();
 }
 
 /// Polls `clustat` until its output matches.

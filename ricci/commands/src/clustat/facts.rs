@@ -1,16 +1,19 @@
 //! Collects the status for `clustat` from rgmanager. If rgmanager does not respond or has not joined yet, only the
 //! members are available, from corosync. Takes at most [`LIMIT`] in total.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use shared::ids::{NodeName, Time};
 use shared::socket::{Ask, Reply};
 use shared::status::{Alarm, AlarmKind, ClusterStatus, Membership, NodeStatus, Phase, Quorum};
 
-use super::{LIMIT, RESERVE};
+use super::LIMIT;
 use crate::client::{AskError, ask_once, socket_path};
 use crate::clustat::waiting;
 use crate::members::{self, NoMembers};
+
+/// With a hung rgmanager, the command still ends within [`LIMIT`], unless corosync is slow too.
+const STATUS_LIMIT: Duration = Duration::from_millis(1600);
 
 /// The available information.
 pub(super) struct Facts {
@@ -34,9 +37,8 @@ pub(super) struct NoFacts {
 }
 
 pub(super) fn gather() -> Result<Facts, NoFacts> {
-    let begun = Instant::now();
     let mut told = None;
-    let gap = match ask_once(&Ask::Status, LIMIT - RESERVE) {
+    let gap = match ask_once(&Ask::Status, STATUS_LIMIT) {
         Ok(Reply::Status { status }) => {
             // corosync still reports its last membership, too.
             if let Some(Alarm { cause, remedy, .. }) = status.stuck() {
@@ -56,9 +58,8 @@ pub(super) fn gather() -> Result<Facts, NoFacts> {
         }
         Err(error) => format!("Service states unavailable: {}", shared::chain(&error)),
     };
-    let left = LIMIT.saturating_sub(begun.elapsed()).max(Duration::from_millis(100));
     // Until it has joined, rgmanager may lack the node names and the quorum state; corosync has both.
-    match (members::of_corosync(left), told) {
+    match (members::of_corosync(LIMIT), told) {
         (Ok(members), told) => {
             let waiting = told.and_then(|_| waiting::of(&members));
             let gap = waiting.map_or(gap, |waiting| format!("Service states unavailable: {waiting}"));

@@ -39,11 +39,11 @@ use super::definition::Live;
 use super::likeness::{Closest, closest, closest_service};
 use super::{VERSION, getopt, live, members};
 
-/// Time limit for all queries of one run.
+/// Time limit for the response of a daemon.
 pub const LIMIT: Duration = Duration::from_secs(2);
 
-/// Part of [`LIMIT`] reserved for corosync in case rgmanager does not respond.
-const RESERVE: Duration = Duration::from_millis(400);
+/// Time limit for the state of the quorum device, which is only a remark.
+const DEVICE_LIMIT: Duration = Duration::from_millis(400);
 
 const USAGE: &str = "\
 usage: clustat [options]
@@ -164,7 +164,7 @@ fn show(options: &Options, before: &str) -> Option<u8> {
         only_service: options.service.as_deref().map(ServiceName::parse),
         long: options.long,
         // Only the text shows it, and a connection to corosync costs more than the rest of the command.
-        device_silent: matches!(options.format, Format::Text) && members::is_device_silent(RESERVE),
+        device_silent: matches!(options.format, Format::Text) && members::is_device_silent(DEVICE_LIMIT),
         locks: node::lock_managers::read(),
         generation: members::ring_number(facts.status.local),
         color: wants_color(),

@@ -16,9 +16,12 @@ use crate::{fence_domain, members};
 use node::corosync::Value;
 use node::corosync::query::{self, QueryError};
 
-/// Queries corosync and rgmanager, each within `limit`.
+/// The command fails without the answers of corosync, so it waits longer for them.
+const COROSYNC_LIMIT: Duration = Duration::from_secs(10);
+
+/// Queries corosync, and then rgmanager within `limit`.
 pub(super) fn collect(limit: Duration) -> Result<Facts, String> {
-    let mut facts = block_on(of_corosync(limit))?.map_err(|error| no_corosync(&error))?;
+    let mut facts = block_on(of_corosync(COROSYNC_LIMIT))?.map_err(|error| no_corosync(&error))?;
     match watch(limit) {
         Some((status, told)) => {
             add_status(&mut facts, &status);
@@ -71,12 +74,14 @@ fn add_joins(facts: &mut Facts, told: &[Fact]) {
     }
 }
 
-/// The message of RHEL 6 and the cause.
+/// The message of RHEL 6, the cause and what to do.
 pub(super) fn no_corosync(error: &QueryError) -> String {
-    format!(
-        "Cannot open connection to cman, is it running ? ({}); start the cluster with 'systemctl start rgmanager'",
-        shared::chain(error)
-    )
+    let advice = if error.is_busy() {
+        "corosync is running but busy; try again, or see 'journalctl -u corosync'"
+    } else {
+        "start the cluster with 'systemctl start rgmanager'"
+    };
+    format!("Cannot open connection to cman, is it running ? ({}); {advice}", shared::chain(error))
 }
 
 /// Runs a corosync query.

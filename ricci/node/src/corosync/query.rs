@@ -48,6 +48,17 @@ pub enum QueryError {
     },
 }
 
+impl QueryError {
+    /// Whether corosync runs, but has not answered in time. A stopped corosync refuses the connection at once.
+    pub fn is_busy(&self) -> bool {
+        match self {
+            Self::Refused { source, .. } => source.is_try_again(),
+            Self::Late { .. } | Self::TooMany { .. } => true,
+            Self::Thread { .. } => false,
+        }
+    }
+}
+
 /// One network link from our node to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Link {

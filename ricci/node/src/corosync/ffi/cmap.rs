@@ -99,13 +99,20 @@ pub(in crate::corosync) struct Cmap {
 
 impl Cmap {
     pub(in crate::corosync) fn open(map: Map) -> Result<Self, CallError> {
-        let map = match map {
-            Map::Conf => raw::CMAP_MAP_ICMAP,
-            Map::Stats => raw::CMAP_MAP_STATS,
-        };
         let mut handle = 0;
-        // SAFETY: the target is valid.
-        check("cmap_initialize_map", CONNECTIONS.change(|| unsafe { raw::cmap_initialize_map(&raw mut handle, map) }))?;
+        let code = CONNECTIONS.change(|| match map {
+            // Selecting a map is a request that cannot be watched, and this map is the default.
+            // SAFETY: the target is valid.
+            Map::Conf => unsafe { raw::cmap_initialize(&raw mut handle) },
+            // SAFETY: the target is valid.
+            Map::Stats => unsafe { raw::cmap_initialize_map(&raw mut handle, raw::CMAP_MAP_STATS) },
+        });
+        if code != raw::CS_OK {
+            // The connection stays open if only the selection has failed.
+            // SAFETY: the library rejects a handle that is not open.
+            CONNECTIONS.change(|| unsafe { raw::cmap_finalize(handle) });
+        }
+        check("cmap_initialize", code)?;
         Ok(Self { handle, guard: guard(handle, raw::cmap_fd_get), not_send: PhantomData })
     }
 
@@ -145,7 +152,7 @@ impl Cmap {
         let mut iter = 0;
         // SAFETY: the pointers are valid for the call.
         let begin = || unsafe { raw::cmap_iter_init(self.handle, prefix.as_ptr(), &raw mut iter) };
-        CONNECTIONS.change(|| self.guard.request("cmap_iter_init", begin))?;
+        self.guard.request("cmap_iter_init", begin)?;
         let mut keys = Vec::new();
         let result = loop {
             let mut name: [c_char; raw::CMAP_KEYNAME_MAXLEN + 1] = [0; raw::CMAP_KEYNAME_MAXLEN + 1];
@@ -166,7 +173,7 @@ impl Cmap {
         // SAFETY: the iterator is open and finalised exactly once.
         let end = || unsafe { raw::cmap_iter_finalize(self.handle, iter) };
         // corosync also frees the iterator with the connection.
-        let _ = CONNECTIONS.change(|| self.guard.request("cmap_iter_finalize", end));
+        let _ = self.guard.request("cmap_iter_finalize", end);
         result
     }
 }
@@ -175,5 +182,27 @@ impl Drop for Cmap {
     fn drop(&mut self) {
         // SAFETY: finalised exactly once.
         CONNECTIONS.change(|| unsafe { raw::cmap_finalize(self.handle) });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn requests_do_not_take_the_lock_that_their_retry_needs() {
+        let (sender, ended) = mpsc::channel();
+        let errors = CONNECTIONS.change(|| {
+            std::thread::spawn(move || {
+                let closed = Cmap { handle: 0, guard: Guard::default(), not_send: PhantomData };
+                sender.send([closed.keys("a").err(), closed.value("a").err(), closed.set("a", &Value::U8(0)).err()])
+            });
+            ended.recv_timeout(Duration::from_secs(60))
+        });
+        let codes = errors.expect("a request waits for the lock").map(|error| error.unwrap().code);
+        assert_eq!(codes, [raw::CS_ERR_BAD_HANDLE; 3]);
     }
 }

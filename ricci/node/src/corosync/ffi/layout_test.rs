@@ -108,7 +108,6 @@ fn constants() -> Vec<Expectation> {
         VOTEQUORUM_INFO_QUORATE,
         VOTEQUORUM_NODESTATE_MEMBER,
         CMAP_KEYNAME_MAXLEN,
-        CMAP_MAP_ICMAP,
         CMAP_MAP_STATS,
         CFG_MAX_HOST_LEN,
         CFG_MAX_LINKS,

@@ -42,7 +42,6 @@ pub(super) const VOTEQUORUM_INFO_QUORATE: c_uint = 2;
 pub(super) const VOTEQUORUM_NODESTATE_MEMBER: c_uint = 1;
 
 pub(super) const CMAP_KEYNAME_MAXLEN: usize = 255;
-pub(super) const CMAP_MAP_ICMAP: c_int = 0;
 pub(super) const CMAP_MAP_STATS: c_int = 1;
 
 pub(super) const CFG_MAX_HOST_LEN: usize = 256;
@@ -166,6 +165,7 @@ unsafe extern "C" {
 }
 
 unsafe extern "C" {
+    pub(super) fn cmap_initialize(handle: *mut u64) -> c_int;
     pub(super) fn cmap_initialize_map(handle: *mut u64, map: c_int) -> c_int;
     pub(super) fn cmap_finalize(handle: u64) -> c_int;
     pub(super) fn cmap_fd_get(handle: u64, fd: *mut c_int) -> c_int;
