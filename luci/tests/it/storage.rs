@@ -1,8 +1,6 @@
 //! The Storage page and its API. Problems with a plan are shown with their remedies. A valid plan becomes a task that
 //! runs on each node and then updates the configuration.
 
-use std::time::{Duration, Instant};
-
 use axum::http::StatusCode;
 use backend::repo::access::NewApiToken;
 use backend::repo::users::Role;
@@ -93,11 +91,10 @@ async fn page_does_not_wait_for_a_node_that_hangs() {
     let hang =
         |stage: &Stage, hung| stage.fake.change(|world| world.nodes.get_mut("node2").expect("node2").hung = hung);
     hang(&stage, true);
-    let begun = Instant::now();
-    let page = stage.browser.get(PAGE).await;
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    // A page that waited for node2 would show its timeout.
+    let page = stage.browser.wait_for(PAGE, "iqn.1993-08.org.debian:01:node1").await;
     let text = page.text();
-    assert!(text.contains("Waiting for node2.") && text.contains("iqn.1993-08.org.debian:01:node1"), "{text}");
+    assert!(text.contains("Waiting for node2."), "{text}");
     assert!(!text.contains("No volumes"), "{text}");
     let (_, mut pushed) = follow(&mut stage, &page.body).await;
     hang(&stage, false);

@@ -77,12 +77,12 @@ async fn wrong_passwords_from_elsewhere_do_not_lock_out_who_has_logged_in_before
 }
 
 /// Serves luci on a dedicated port with a low connection limit.
-async fn serve(luci: &TestApp) -> SocketAddr {
+async fn serve(luci: &TestApp, idle: Duration) -> SocketAddr {
     let identity = tls::load_or_make(luci.dir.path(), "server", "localhost", Purpose::Server).expect("certificate");
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     listener.set_nonblocking(true).expect("non-blocking");
     let address = listener.local_addr().expect("address");
-    let limits = Limits { from_one_address: 5, in_all: 10, idle: Duration::from_millis(500) };
+    let limits = Limits { from_one_address: 5, in_all: 10, idle };
     let app = luci.app.clone();
     tokio::spawn(async move { server::answer(app, listener, &identity, axum_server::Handle::new(), limits).await });
     address
@@ -91,7 +91,7 @@ async fn serve(luci: &TestApp) -> SocketAddr {
 #[tokio::test]
 async fn connections_that_send_nothing_are_closed_and_keep_nobody_out() {
     let luci = TestApp::new().await;
-    let address = serve(&luci).await;
+    let address = serve(&luci, Duration::from_secs(5)).await;
     let mut silent = Vec::new();
     for _ in 0..30 {
         silent.push(TcpStream::connect(address).await.expect("connected"));
@@ -108,7 +108,7 @@ async fn connections_that_send_nothing_are_closed_and_keep_nobody_out() {
 async fn clients_of_a_trusted_proxy_have_limits_of_their_own() {
     let mut luci = TestApp::new().await;
     luci.app.proxies = "127.0.0.1".parse().expect("an address");
-    let address = serve(&luci).await;
+    let address = serve(&luci, PATIENCE).await;
     let client = client().build().expect("client");
     let log_in = async |client_address: &str, name: &str| {
         // Overlong passwords are refused without hashing.

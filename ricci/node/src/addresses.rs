@@ -156,15 +156,18 @@ mod tests {
     fn saved_addresses_are_used_when_dns_is_silent() {
         let folder = tempfile::tempdir().unwrap();
         let mut first = Addresses::read(folder.path());
-        first.resolve_with(["a", "b"], |name| vec![ip(if name == "a" { "10.0.0.1" } else { "10.0.0.2" })]);
+        let names: Vec<String> = ('a'..='y').map(String::from).collect();
+        first.resolve_with(names.iter().map(String::as_str), |name| {
+            vec![ip(if name == "a" { "10.0.0.1" } else { "10.0.0.2" })]
+        });
         first.save();
         let (mut later, begun) = (Addresses::read(folder.path()), Instant::now());
-        later.resolve_with(["a", "b"], |_| {
+        later.resolve_with(names.iter().map(String::as_str), |_| {
             loop {
                 std::thread::park();
             }
         });
-        assert!(begun.elapsed() < KNOWN_LIMIT * 2, "the names wait together");
-        assert_eq!([later.of("a"), later.of("b"), later.of("c")], [Some(ip("10.0.0.1")), Some(ip("10.0.0.2")), None]);
+        assert!(begun.elapsed() < KNOWN_LIMIT * 20, "the names wait together");
+        assert_eq!([later.of("a"), later.of("b"), later.of("z")], [Some(ip("10.0.0.1")), Some(ip("10.0.0.2")), None]);
     }
 }

@@ -81,10 +81,18 @@ async fn pairing_needs_a_client_certificate() {
 async fn rate_limit_applies_even_to_a_valid_token() {
     let node = Node::start();
     let manager = Manager::new();
-    // The delay after one failure is short, so nothing slow comes between the two attempts.
-    let token = node.token();
-    problem(manager.pair_with_token(&node, "0000-0000-0000-0000").await, 403, ProblemCode::PairingRefused).await;
-    let slowed = manager.pair_with_token(&node, &token).await;
+    let mut rounds = 0..20;
+    let (token, slowed) = loop {
+        assert!(rounds.next().is_some(), "no attempt was delayed");
+        let (token, begun) = (node.token(), std::time::Instant::now());
+        problem(manager.pair_with_token(&node, "0000-0000-0000-0000").await, 403, ProblemCode::PairingRefused).await;
+        let response = manager.pair_with_token(&node, &token).await;
+        if response.status() != StatusCode::OK {
+            break (token, response);
+        }
+        // On a busy machine, the delay can end between the two attempts.
+        assert!(begun.elapsed() >= Duration::from_secs(1), "the token was accepted during the delay");
+    };
     let wait: u64 = slowed.headers()["retry-after"].to_str().unwrap().parse().unwrap();
     problem(slowed, 429, ProblemCode::TooManyAttempts).await;
     tokio::time::sleep(Duration::from_secs(wait)).await;

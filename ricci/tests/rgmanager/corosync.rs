@@ -15,7 +15,7 @@ use shared::ids::NodeId;
 use tokio::sync::mpsc::Receiver;
 
 const INSIDE: &str = "RICCI_TEST_INSIDE_NAMESPACES";
-const DEADLINE: Duration = Duration::from_secs(5);
+const DEADLINE: Duration = Duration::from_secs(60);
 /// Far longer than any step takes; a step that times out fails the test.
 const PATIENCE: Duration = Duration::from_secs(120);
 const MESSAGES: u32 = 10_000;

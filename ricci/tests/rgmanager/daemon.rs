@@ -36,6 +36,8 @@ const SYSRQ: &str = "/run/story/sysrq";
 const EXIT_RESTART: i32 = 7;
 /// Far longer than any step takes; a step that times out fails the test.
 const PATIENCE: Duration = Duration::from_secs(120);
+/// No periodic check of such a resource runs during a test.
+const HOURLY: &str = "<action name=\"status\" depth=\"*\" interval=\"1h\"/>";
 
 fn cluster_conf(version: u32, extra: &str) -> String {
     format!(
@@ -44,9 +46,9 @@ fn cluster_conf(version: u32, extra: &str) -> String {
   <clusternodes><clusternode name=\"alone\" nodeid=\"7\"/></clusternodes>
   <rm watchdog=\"{WATCHDOG}\" quorum_loss_reboot=\"8s\">
     <service name=\"web\" recovery=\"restart\">
-      <ip address=\"10.99.0.100/24\"/>
-      <script name=\"init\" file=\"/run/story/init\"/>
-      <fs name=\"data\" device=\"story\" mountpoint=\"/mnt/data\" fstype=\"tmpfs\"/>
+      <ip address=\"10.99.0.100/24\">{HOURLY}</ip>
+      <script name=\"init\" file=\"/run/story/init\">{HOURLY}</script>
+      <fs name=\"data\" device=\"story\" mountpoint=\"/mnt/data\" fstype=\"tmpfs\">{HOURLY}</fs>
       <ocf name=\"dummy\" type=\"Dummy\" state=\"/run/story/dummy\"><action name=\"monitor\" interval=\"1\"/></ocf>
     </service>{extra}
   </rm>
@@ -457,13 +459,12 @@ fn a_lost_resource_is_noticed_and_the_service_restarted() {
     assert!(script_log().iter().any(|verb| verb == "stop"));
 }
 
-/// Checks run every ten seconds. Kernel events are handled much sooner.
+/// These resources are checked once an hour, so only a kernel event can start their recovery.
 fn what_the_kernel_tells_is_noticed_at_once() {
     let pid = || -> Option<i32> { std::fs::read_to_string("/run/story/pid").ok()?.trim().parse().ok() };
     let mounted = || std::fs::read_to_string("/proc/self/mounts").unwrap().contains(" /mnt/data tmpfs ");
     let whole =
         || has_address() && mounted() && pid().is_some_and(|pid| std::fs::exists(format!("/proc/{pid}")).unwrap());
-    let quick = Duration::from_secs(9);
     for (what, fault) in [
         ("the address", &(|| run("ip", &["address", "del", "10.99.0.100/24", "dev", "left"])) as &dyn Fn()),
         ("the mount", &|| run("umount", &["/mnt/data"])),
@@ -477,7 +478,6 @@ fn what_the_kernel_tells_is_noticed_at_once() {
             service(status).is_some_and(|web| web.restarts > restarts && web.state == ServiceState::Started) && whole()
         });
         println!("{what} was lost and the service whole again after {} ms", begun.elapsed().as_millis());
-        assert!(begun.elapsed() < quick, "{what} was found by the interval only\n{}", log_text());
     }
 }
 

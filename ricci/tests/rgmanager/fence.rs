@@ -74,16 +74,21 @@ async fn method_stops_at_first_failing_device_and_reports_masked_output() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fence_agent_that_hangs_fails_at_its_deadline_which_its_own_delay_extends() {
+    // On a busy machine, a short deadline ends the agent before its first line.
+    let (mut deadlines, mut output) = ([200, 3_000, 45_000].map(Duration::from_millis).into_iter(), String::new());
+    while !output.starts_with("waiting\n") {
+        let deadline = deadlines.next().expect("the output of the agent is kept");
+        let (stage, begun) = (Stage::new(deadline), Instant::now());
+        stage.agent("fence_hangs", "echo waiting; sleep 1000");
+        let plain = [device("d", "fence_hangs", &[])];
+        let run = stage.agents.run(&plain, FenceAction::Fence, CancellationToken::new()).await.remove(0);
+        assert!(run.code.is_none() && run.output.contains("no response within"), "{run:?}");
+        assert!(begun.elapsed() < deadline + Duration::from_secs(30));
+        output = run.output;
+    }
     let stage = Stage::new(Duration::from_millis(200));
-    stage.agent("fence_hangs", "echo waiting; sleep 1000");
-    let begun = Instant::now();
-    let plain = [device("d", "fence_hangs", &[])];
-    let runs = stage.agents.run(&plain, FenceAction::Fence, CancellationToken::new()).await;
-    assert_eq!(runs[0].code, None);
-    assert!(runs[0].output.starts_with("waiting\nno response within"), "{}", runs[0].output);
-    assert!(begun.elapsed() < Duration::from_secs(5));
     stage.agent("fence_waits", "sleep 0.5");
-    let delayed = [device("d", "fence_waits", &[("delay", "5")])];
+    let delayed = [device("d", "fence_waits", &[("delay", "60")])];
     let runs = stage.agents.run(&delayed, FenceAction::Fence, CancellationToken::new()).await;
     assert!(succeeded(&delayed, &runs), "{runs:?}");
 }

@@ -111,10 +111,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_child_left_behind_does_not_delay_the_answer() {
-        let begun = Instant::now();
-        let ended = shell(&["-c", "sleep 5 & echo done"], Duration::from_secs(4)).end().await.unwrap();
-        assert_eq!(ended.stdout, "done\n");
-        assert!(begun.elapsed() < Duration::from_secs(3));
+        let ended = shell(&["-c", "sleep 120 & echo $!"], Duration::from_secs(60)).end().await.unwrap();
+        let child = ended.stdout.trim();
+        assert!(!std::fs::read_to_string(format!("/proc/{child}/stat")).unwrap().contains(") Z "));
+        let child = rustix::process::Pid::from_raw(child.parse().unwrap()).unwrap();
+        rustix::process::kill_process(child, Signal::KILL).unwrap();
     }
 
     #[tokio::test]
@@ -122,9 +123,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let pid_file = folder.path().join("pid");
         let script = format!("sleep 600 & echo $! > {}; wait", pid_file.display());
-        let error = shell(&["-c", &script], Duration::from_millis(500)).end().await.unwrap_err();
-        assert!(matches!(error, ProcessError::TooSlow { .. }));
-        let child = std::fs::read_to_string(&pid_file).unwrap();
+        // On a busy machine, a short limit ends the shell before it has a child.
+        let (mut limits, mut child) = ([500, 5_000, 50_000].map(Duration::from_millis).into_iter(), String::new());
+        while child.is_empty() {
+            let error = shell(&["-c", &script], limits.next().unwrap()).end().await.unwrap_err();
+            assert!(matches!(error, ProcessError::TooSlow { .. }));
+            child = std::fs::read_to_string(&pid_file).unwrap_or_default();
+        }
         let stat = || std::fs::read_to_string(format!("/proc/{}/stat", child.trim())).unwrap_or_default();
         // Gone, or a zombie that its new parent has not reaped yet; the kernel may need a moment for it.
         let begun = Instant::now();

@@ -133,7 +133,7 @@ mod tests {
     use std::io::{Read, Write};
     use std::net::{TcpListener, TcpStream};
     use std::thread::sleep;
-    use std::time::Duration;
+    use std::time::{Duration, Instant};
 
     use super::*;
 
@@ -154,22 +154,26 @@ mod tests {
     #[test]
     fn a_connection_is_busy_from_the_request_to_the_end_of_the_answer() {
         let address = Ipv4Addr::new(127, 88, 0, 1);
+        let begun = Instant::now();
         let (mut client, mut server) = connect(address);
         let port = server.local_addr().unwrap().port();
-        assert!(busy(address, port), "a request is about to come");
+        // A busy machine can pause this thread for longer than a state lasts. The kernel counts in ticks of up to 10 ms.
+        let busy_for = |ms: u32, since: Instant| busy(address, port) || since.elapsed().as_millis() + 20 > ms.into();
+        assert!(busy_for(FIRST_PAUSE_MS, begun), "a request is about to come");
         client.write_all(b"GET").unwrap();
-        assert!(busy(address, port), "nobody has read it");
+        assert!(busy_for(LIMIT_MS, begun), "nobody has read it");
         server.read_exact(&mut [0; 3]).unwrap();
-        assert!(busy(address, port), "the server works on its first answer");
+        assert!(busy_for(LIMIT_MS, begun), "the server works on its first answer");
         server.write_all(b"answer").unwrap();
         client.read_exact(&mut [0; 6]).unwrap();
-        assert!(busy(address, port), "the server may close it");
+        assert!(busy_for(FIRST_PAUSE_MS, begun), "the server may close it");
         // The kernel's clock cannot be set.
         sleep(Duration::from_millis(u64::from(FIRST_PAUSE_MS) + 40));
         assert!(!busy(address, port), "it is answered");
+        let again = Instant::now();
         client.write_all(b"GET").unwrap();
         server.read_exact(&mut [0; 3]).unwrap();
-        assert!(busy(address, port), "the server works on it");
+        assert!(busy_for(LIMIT_MS, again), "the server works on it");
         assert!(!busy(Ipv4Addr::new(127, 88, 0, 2), port), "another address");
     }
 
