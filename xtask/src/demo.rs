@@ -24,8 +24,11 @@ pub(crate) fn start(debian: Suite, options: &Options) -> Result<()> {
     let port = options.port.to_string();
     if !options.simulated {
         let Some(obstacle) = image::obstacle() else {
-            image::while_installing(packages::LAB, Some(debian), compile)?;
+            println!("Step 1 of 3: compiling, and installing Debian for the hosts; the first time takes some minutes");
+            image::while_installing(packages::DEMO, Some(debian), compile)?;
+            println!("Step 2 of 3: packaging the programs");
             image::install(debian, &deb::pack_built(&Build::debug()?)?)?;
+            println!("Step 3 of 3: starting the cluster");
             return run::become_built("demo", &["--hosts", &options.hosts.to_string(), "--port", &port]);
         };
         println!("{obstacle}\nStarting the console with simulated nodes instead.");

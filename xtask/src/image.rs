@@ -15,7 +15,7 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 
 use crate::build::{Build, Profile};
-use crate::{deb, packages, run};
+use crate::{deb, packages, progress, run};
 
 /// A release of Debian.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
@@ -236,7 +236,6 @@ fn base(folder: &Path, suite: Suite) -> Result<PathBuf> {
         return Ok(layer);
     }
     let layer = layer_with(&needed);
-    println!("installing Debian {} for the lab's hosts; this takes some minutes", suite.name());
     let new = begin(&layer)?;
     // How this machine reaches the packages. mmdebstrap would leave it in the image.
     let settings = new.join("apt.conf");
@@ -255,7 +254,10 @@ fn base(folder: &Path, suite: Suite) -> Result<PathBuf> {
         suite.name(),
         &tree.to_string_lossy(),
     ];
-    run::program("mmdebstrap", &words)?;
+    progress::step(
+        &format!("installing Debian {} for the hosts", suite.name()),
+        Command::new("mmdebstrap").args(words),
+    )?;
     finish(&new, &layer)
 }
 
@@ -277,9 +279,12 @@ fn download(base: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
             format!("-oDir::Cache::archives={}", new.display()),
         ];
         let places = places.each_ref().map(String::as_str);
-        run::program("apt-get", &[&["update", "-q"][..], &places].concat())?;
+        progress::step("updating the hosts' lists", Command::new("apt-get").args(["update", "-q"]).args(places))?;
         let words = ["install", "-q", "-y", "--download-only", "--no-install-recommends"];
-        run::program("apt-get", &[&words[..], &places, names].concat())?;
+        progress::step(
+            "downloading packages for the hosts",
+            Command::new("apt-get").args(words).args(places).args(names),
+        )?;
         finish(&new, &folder)?;
     }
     let files = fs::read_dir(&folder)?.flatten().map(|entry| entry.path());
@@ -301,7 +306,7 @@ fn packages_on(folder: &Path, base: &Path, archives: &[PathBuf]) -> Result<PathB
     let archives: Vec<_> = archives.iter().map(|archive| archive.to_string_lossy()).collect();
     words.extend([&*below, &*above]);
     words.extend(archives.iter().map(|archive| &**archive));
-    run::program("unshare", &words)?;
+    progress::step("installing our packages for the hosts", Command::new("unshare").args(words))?;
     finish(&new, &layer)
 }
 

@@ -25,6 +25,7 @@ mod long_run;
 mod not_begun;
 mod packages;
 mod programs;
+mod progress;
 mod python;
 mod release;
 mod releases;

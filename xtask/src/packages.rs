@@ -1,29 +1,32 @@
-//! The Debian packages that xtask commands need. Installed packages are left alone, and no services are started.
+//! The Debian packages that xtask commands need. Installed packages are left alone, and no services are started or
+//! enabled.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::run;
+use crate::{progress, run};
+
+const INSTALL: &str = include_str!("packages/install.sh");
 
 /// Needed for building.
 pub(crate) const BUILD: &[&[&str]] = &[TOOLCHAIN];
 
 /// Needed to run a cluster of hosts on this machine.
-pub(crate) const LAB: &[&[&str]] = &[TOOLCHAIN, HOSTS];
+pub(crate) const DEMO: &[&[&str]] = &[TOOLCHAIN, OUTSIDE];
+
+/// Needed for tests and benchmarks on hosts.
+pub(crate) const LAB: &[&[&str]] = &[TOOLCHAIN, OUTSIDE, HOSTS];
 
 /// Needed for hosts with their own kernels and an iSCSI disk.
 pub(crate) const KERNEL: &[&[&str]] =
     &[&["qemu-system-x86", "busybox-static", "cpio", "kmod", "libnfs-utils", "tgt", "xz-utils"]];
 
 /// Needed for `cargo xtask test`.
-pub(crate) const QUICK: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS];
+pub(crate) const QUICK: &[&[&str]] = &[TOOLCHAIN, OUTSIDE, HOSTS, SERVERS, BROWSER, READERS];
 
 /// All packages, including the browser.
-pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS, LINTERS, SLOW];
+pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, OUTSIDE, HOSTS, SERVERS, BROWSER, READERS, LINTERS, SLOW];
 
 /// libFuzzer is written in C++.
 pub(crate) const FUZZ: &[&[&str]] = &[TOOLCHAIN, &["g++"]];
@@ -52,27 +55,24 @@ const TOOLCHAIN: &[&str] = &[
     "dpkg-dev",
 ];
 
+/// What runs outside of the hosts: their installer, BMCs and network, and a client.
+const OUTSIDE: &[&str] = &["mmdebstrap", "openipmi", "iproute2", "nftables", "util-linux", "procps", "curl"];
+
+/// Programs of hosts that tests also run on this machine.
 const HOSTS: &[&str] = &[
-    "mmdebstrap",
     "python3-venv",
     "corosync",
     "resource-agents",
     "fence-agents",
     "fence-virt",
     "fence-virtd",
-    "openipmi",
     "ipmitool",
     // modprobe, which the file system agent requires.
     "kmod",
     "e2fsprogs",
     "apache2",
-    "iproute2",
-    "nftables",
-    "util-linux",
-    "procps",
     "psmisc",
     "rsync",
-    "curl",
     // A bus for tests that mock systemd.
     "dbus-daemon",
     "passwd",
@@ -116,16 +116,11 @@ pub(crate) fn install(wanted: &[&[&str]]) -> Result<()> {
     }
     println!("installing {}", missing.join(" "));
     need_root("Debian packages have to be installed")?;
-    let policy = Policy::no_services()?;
-    run::program("apt-get", &["update", "-q"])?;
-    let mut words = vec!["install", "-q", "-y", "--no-install-recommends"];
-    words.extend(&missing);
-    let installed = Command::new("apt-get").args(&words).env("DEBIAN_FRONTEND", "noninteractive").status()?;
-    drop(policy);
-    if !installed.success() {
-        bail!("apt-get {} ended with {installed}", words.join(" "));
-    }
-    Ok(())
+    progress::step("updating apt's lists", Command::new("apt-get").args(["update", "-q"]))?;
+    progress::step(
+        "installing packages on this machine",
+        Command::new("bash").args(["-c", INSTALL, "install"]).args(missing),
+    )
 }
 
 /// Installs a C compiler for another processor, its libraries beside those of this machine, and an emulator.
@@ -146,30 +141,21 @@ fn is_installed(package: &str) -> bool {
     query.is_ok_and(|output| output.stdout.split(|byte| *byte == b'\n').any(|line| line == b"installed"))
 }
 
-/// Prevents newly installed packages from starting their services until it is dropped.
-struct Policy {
-    ours: bool,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-const POLICY: &str = "/usr/sbin/policy-rc.d";
-
-impl Policy {
-    fn no_services() -> Result<Self> {
-        if Path::new(POLICY).exists() {
-            return Ok(Self { ours: false });
-        }
-        fs::write(POLICY, "#!/bin/sh\nexit 101\n").with_context(|| format!("{POLICY} could not be written"))?;
-        fs::set_permissions(POLICY, fs::Permissions::from_mode(0o755))?;
-        Ok(Self { ours: true })
-    }
-}
-
-impl Drop for Policy {
-    fn drop(&mut self) {
-        if self.ours
-            && let Err(error) = fs::remove_file(POLICY)
-        {
-            eprintln!("{POLICY} could not be removed: {error}; remove it by hand");
-        }
+    #[test]
+    fn new_services_are_not_enabled_however_apt_ends() {
+        let script = include_str!("packages/install_test.sh");
+        let done =
+            Command::new("unshare").args(["--mount", "--net", "bash", "-c", script, "test", INSTALL]).output().unwrap();
+        assert_eq!(
+            String::from_utf8_lossy(&done.stdout),
+            "new: exit 0, policy 101\ninterrupted: exit 130, policy 101\nfailed: exit 100, policy 101\n\
+             etc/systemd/system/multi-user.target.wants/sample-old.service\netc/rc2.d/S01sample-old\n",
+            "{}",
+            String::from_utf8_lossy(&done.stderr)
+        );
     }
 }

@@ -109,7 +109,7 @@ pub(crate) fn save_json(path: &Path, value: &impl serde::Serialize) -> Result<()
 }
 
 /// Waits for the end of a program, without reaping it.
-fn ends_within(child: &Child, limit: Duration) -> Result<bool> {
+pub(crate) fn ends_within(child: &Child, limit: Duration) -> Result<bool> {
     let process = rustix::process::pidfd_open(Pid::from_child(child), PidfdFlags::empty())?;
     let limit = Timespec::try_from(limit).ok();
     let mut ends = [PollFd::new(&process, PollFlags::IN)];
