@@ -101,10 +101,14 @@ pub(crate) fn limited(command: &mut Command, limit: Duration) -> Result<(bool, S
     Ok((succeeded, String::from_utf8_lossy(&bytes).into_owned() + &remark))
 }
 
-/// Replaces a file, which stays whole if xtask is interrupted.
 pub(crate) fn save_json(path: &Path, value: &impl serde::Serialize) -> Result<()> {
+    replace(path, serde_json::to_vec_pretty(value)?)
+}
+
+/// Replaces a file, which stays whole if xtask is interrupted.
+pub(crate) fn replace(path: &Path, contents: impl AsRef<[u8]>) -> Result<()> {
     let new = path.with_extension("new");
-    std::fs::write(&new, serde_json::to_vec_pretty(value)?)?;
+    std::fs::write(&new, contents)?;
     Ok(std::fs::rename(new, path)?)
 }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
+use super::passes::{self, Passes};
 use crate::run;
 
 /// Commits that are examined at most.
@@ -37,8 +38,13 @@ pub(crate) struct Checkout {
 
 impl Checkout {
     pub(crate) fn read() -> Self {
-        let is_edited = !git(&["status", "--porcelain", "--untracked-files=no"]).is_empty();
+        let is_edited = !Self::edits().unwrap_or_default().is_empty();
         Self { commit: git(&["rev-parse", "HEAD"]).trim().to_owned(), is_edited }
+    }
+
+    /// The files that differ from the commit, without the record, which the tests write themselves.
+    pub(crate) fn edits() -> Result<String> {
+        run::output("git", &["status", "--porcelain", "--untracked-files=no", "--", &format!(":!{}", passes::FILE)])
     }
 }
 
@@ -51,9 +57,12 @@ impl Record {
         run::target().join("passed-on-hosts.json")
     }
 
-    /// A missing or damaged record is an empty one.
+    /// With the passes in the repository. A missing or damaged record is an empty one.
     pub(super) fn read() -> Self {
-        Self(fs::read(Self::path()).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default())
+        let own = fs::read(Self::path()).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let mut record = Self(own.unwrap_or_default());
+        Passes::read().add_to(&mut record);
+        record
     }
 
     pub(super) fn save(&self) -> Result<()> {

@@ -1,12 +1,14 @@
 //! The tests on hosts. They take hours together, so the merge gate runs those that matter most until its time ends.
 //!
 //! `capabilities` says which tests cover which sources, `history` what has changed and what has passed, `order` what
-//! comes first, `cost` how long it takes, and `schedule` runs them. `report` lists what has not passed.
+//! comes first, `cost` how long it takes, and `schedule` runs them. `report` lists what has not passed, and
+//! `passes` keeps the passes in the repository.
 
 pub(crate) mod capabilities;
 mod cost;
 mod history;
 mod order;
+mod passes;
 pub(crate) mod report;
 mod schedule;
 
@@ -19,12 +21,16 @@ use self::capabilities::Table;
 pub(crate) use self::history::Checkout;
 use self::history::{History, Record};
 use self::order::Reason;
+use self::passes::Passes;
 use self::schedule::{Deadline, Schedule};
 use crate::image::Suite;
 use crate::programs::Program;
 use crate::scratch::Scratch;
 use crate::selection::Hosts;
 use crate::tally::Counts;
+
+/// Ends the ID of a test on that release.
+const DEBIAN_13: &str = " (Debian 13)";
 
 /// One test on one release of Debian.
 #[derive(Clone)]
@@ -45,7 +51,7 @@ impl HostTest {
     fn id(&self) -> String {
         match self.suite {
             Suite::Bookworm => self.path.clone(),
-            Suite::Trixie => format!("{} (Debian 13)", self.path),
+            Suite::Trixie => format!("{}{DEBIAN_13}", self.path),
         }
     }
 
@@ -105,12 +111,20 @@ impl Gate<'_> {
         let chosen = choose(&table, tests.clone(), hosts, &history)?;
         let ids: Vec<String> = tests.iter().map(HostTest::id).collect();
         let (mut record, mut ran) = (history.record.clone(), Vec::new());
+        // The quick command and the merge gate leave the checkout unchanged.
+        let writes_passes = !matches!(hosts, Hosts::MainStory | Hosts::Budget(_));
         counts.add(Schedule::new(self, &table, &history.record, deadline).run(chosen, |test, took| {
             record.note(test.id(), took, self.checkout);
             ran.push(test);
             record.save()?;
+            if writes_passes {
+                Passes::read().updated(&ids, &record).save()?;
+            }
             report::write(self.checkout, &ids, &record)
         })?);
+        if writes_passes {
+            println!("{}", Passes::read().summary());
+        }
         if matches!(hosts, Hosts::Budget(_)) {
             let untested = order::untested(&table, &tests, &history).into_iter();
             for one in untested.filter(|one| !ran.iter().any(|test| test.is_in(&one.tests))) {

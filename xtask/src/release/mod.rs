@@ -91,7 +91,7 @@ pub(crate) fn everything(options: &Options, started_in: &Path) -> Result<()> {
     check_folder(&folder)?;
     let key = Key::find(&options.key, &folder)?;
     if options.programs.is_none() {
-        let changed = run::output("git", &["status", "--porcelain", "--untracked-files=no"])?;
+        let changed = crate::gate::Checkout::edits()?;
         ensure!(changed.is_empty(), "a release is named after its commit; commit these changes first:\n{changed}");
     }
     fs::create_dir_all(run::target())?;
