@@ -10,6 +10,7 @@ use anyhow::{Result, bail};
 use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 
+use crate::build::Profile;
 use crate::gate::{Checkout, Gate};
 use crate::image::{self, Suite};
 use crate::programs::{self, Compiler};
@@ -84,14 +85,14 @@ struct Search {
     counts: Counts,
 }
 
-pub(crate) fn everything(suite: Suite, options: &Options) -> Result<()> {
+pub(crate) fn everything(suite: Suite, profile: Profile, options: &Options) -> Result<()> {
     let checkout = &Checkout::read();
     let mut prepared = Prepared::default();
     if options.has(Part::Chaos) || options.has(Part::Hosts) {
         if let Some(obstacle) = image::obstacle() {
             bail!("{obstacle} `--only simulation` needs no hosts.");
         }
-        prepared = test::prepare(packages::EVERYTHING, Some(suite), Compiler::Rustc)?;
+        prepared = test::prepare(packages::EVERYTHING, Some((suite, profile)), Compiler::Rustc)?;
     }
     let Prepared { built, archives, image } = &prepared;
     if options.has(Part::Simulation) {

@@ -54,7 +54,7 @@ struct Arguments {
     /// Debian release of the lab's hosts.
     #[arg(long, global = true, value_enum, default_value_t)]
     debian: Suite,
-    /// Install the optimised build on the hosts of `image`, `lab`, `chaos` and `browser`.
+    /// Install the optimised build on the hosts of `test`, `long-run`, `image`, `lab`, `chaos` and `browser`.
     #[arg(long, global = true)]
     optimised: bool,
     #[command(subcommand)]
@@ -159,8 +159,8 @@ fn run_task() -> Result<()> {
         Task::Setup => setup(),
         Task::Demo(options) => demo::start(debian, &options),
         Task::Pictures => demo::pictures(debian),
-        Task::Test(selection) => test::everything(debian, &selection),
-        Task::LongRun(options) => long_run::everything(debian, &options),
+        Task::Test(selection) => test::everything(debian, profile, &selection),
+        Task::LongRun(options) => long_run::everything(debian, profile, &options),
         Task::Check => check::everything(),
         Task::Tidy => tidy::everything(),
         Task::Sim { arguments } => sim(&arguments),

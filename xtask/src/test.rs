@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
 
-use crate::build::Build;
+use crate::build::{Build, Profile};
 use crate::gate::{Checkout, Gate};
 use crate::image::{self, Suite};
 use crate::programs::{self, Built, Compiler, Program, SIMULATOR, Selected};
@@ -25,7 +25,7 @@ const WAITING: &str = "ricci";
 /// Its tests keep every processor busy.
 const BUSY: &str = "luci";
 
-pub(crate) fn everything(suite: Suite, selection: &Selection) -> Result<()> {
+pub(crate) fn everything(suite: Suite, profile: Profile, selection: &Selection) -> Result<()> {
     let (began, checkout, hosts) = (Instant::now(), &Checkout::read(), selection.hosts());
     let obstacle = image::obstacle();
     if let Some(obstacle) = obstacle.filter(|_| !selection.works_without_hosts()) {
@@ -39,7 +39,7 @@ pub(crate) fn everything(suite: Suite, selection: &Selection) -> Result<()> {
     let Prepared { built, archives, image } = std::thread::scope(|scope| -> Result<_> {
         let simulates = selection.has(Area::Simulation);
         let simulator = simulates.then(|| in_idle_time(scope, simulate));
-        let prepared = prepare(wanted, has_hosts.then_some(suite), selection.compiler())?;
+        let prepared = prepare(wanted, has_hosts.then_some((suite, profile)), selection.compiler())?;
         let checks = selection.has_checks().then(|| in_idle_time(scope, run_checks));
         if selection.has_checks() {
             counts.step("lints", without_warnings(prepared.built.warnings));
@@ -79,7 +79,7 @@ pub(crate) struct Prepared {
 }
 
 /// Builds everything. As root, also installs the packages `wanted`, and the system for `hosts`.
-pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<Suite>, compiler: Compiler) -> Result<Prepared> {
+pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<(Suite, Profile)>, compiler: Compiler) -> Result<Prepared> {
     let compile = || {
         timed("build of the programs", || programs::build_product(compiler))?;
         timed("build of the tests", || programs::build_tests(compiler))
@@ -88,11 +88,16 @@ pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<Suite>, compiler: Compil
         libraries::check(tempfile::tempdir()?.path()).map_err(anyhow::Error::msg)?;
         return Ok(Prepared { built: compile()?, ..Prepared::default() });
     }
-    let built = image::while_installing(wanted, hosts, compile)?;
+    let built = image::while_installing(wanted, hosts.map(|(suite, _)| suite), compile)?;
     axe::fetch()?;
-    let Some(suite) = hosts else { return Ok(Prepared { built, ..Prepared::default() }) };
+    let Some((suite, profile)) = hosts else { return Ok(Prepared { built, ..Prepared::default() }) };
+    let mut build = Build::debug()?;
+    if profile == Profile::Dist {
+        // Tests that install our packages expect the folder and the revision of the debug packages.
+        build.programs = timed("optimised build", || Build::compile(profile, None))?.programs;
+    }
     timed("our packages on the hosts", || {
-        let archives = deb::pack_built(&Build::debug()?)?;
+        let archives = deb::pack_built(&build)?;
         let image = image::install(suite, &archives)?;
         // Otherwise hosts read their programs while the machine is still writing.
         rustix::fs::sync();
