@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::{licences, packages, python, run, shell, tidy};
+use crate::{licences, packages, programs, python, run, shell, tidy};
 
 type Step = (&'static str, fn() -> Result<()>);
 
@@ -16,9 +16,13 @@ pub(crate) const WITHOUT_COMPILER: [Step; 5] = [
 ];
 
 const WITH_COMPILER: [Step; 2] = [
-    ("lints", || run::cargo(&["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"])),
+    ("lints", || lint(&["--all-targets"]).and_then(|()| lint(&programs::ON_HOSTS))),
     ("documentation", || run::cargo(&["doc", "--workspace", "--no-deps", "--locked"])),
 ];
+
+fn lint(targets: &[&str]) -> Result<()> {
+    run::cargo(&[&["clippy", "--workspace", "--locked"], targets, &["--", "-D", "warnings"]].concat())
+}
 
 pub(crate) fn everything() -> Result<()> {
     packages::install(packages::BUILD)?;

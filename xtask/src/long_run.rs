@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::build::Profile;
 use crate::gate::{Checkout, Gate};
 use crate::image::{self, Suite};
-use crate::programs::{self, Compiler};
+use crate::programs::{self, Compiler, OnHosts, Targets};
 use crate::scratch::Scratch;
 use crate::selection::Hosts;
 use crate::tally::Counts;
@@ -92,7 +92,9 @@ pub(crate) fn everything(suite: Suite, profile: Profile, options: &Options) -> R
         if let Some(obstacle) = image::obstacle() {
             bail!("{obstacle} `--only simulation` needs no hosts.");
         }
-        prepared = test::prepare(packages::EVERYTHING, Some((suite, profile)), Compiler::Rustc)?;
+        let on_hosts = if options.has(Part::Hosts) { OnHosts::All } else { OnHosts::None };
+        let targets = Targets { compiler: Compiler::Rustc, without_hosts: false, on_hosts };
+        prepared = test::prepare(packages::EVERYTHING, Some((suite, profile)), targets)?;
     }
     let Prepared { built, archives, image } = &prepared;
     if options.has(Part::Simulation) {

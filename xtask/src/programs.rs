@@ -51,11 +51,40 @@ pub(crate) fn build_product(compiler: Compiler) -> Result<()> {
     compile(cargo_with(compiler).args(["build", "--workspace", "--bins"])).map(drop)
 }
 
-/// Builds all tests and examples.
-pub(crate) fn build_tests(compiler: Compiler) -> Result<Built> {
-    let mut cargo = cargo_with(compiler);
-    cargo.args(["test", "--no-run", "--workspace", "--lib", "--examples", "--test", "*"]);
-    compile(cargo.args(PROGRAMS_WITH_TESTS.iter().flat_map(|program| ["--bin", program])))
+/// The test programs that a command needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Targets {
+    pub(crate) compiler: Compiler,
+    pub(crate) without_hosts: bool,
+    pub(crate) on_hosts: OnHosts,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum OnHosts {
+    None,
+    MainStory,
+    All,
+}
+
+/// The manifests say `test = false` for these and for targets without tests, so that `--tests` leaves them out.
+pub(crate) const ON_HOSTS: [&str; 2] = ["--test=hosts", "--test=kernel"];
+
+/// Always with the features of the whole workspace, so that all commands share their libraries.
+pub(crate) fn build_tests(Targets { compiler, without_hosts, on_hosts }: Targets) -> Result<Built> {
+    let mut others = match on_hosts {
+        OnHosts::None => Vec::new(),
+        OnHosts::MainStory => vec!["--exclude=lab", "--test=hosts"],
+        OnHosts::All => ON_HOSTS.to_vec(),
+    };
+    // Examples have no tests, only lints.
+    others.extend((compiler == Compiler::Clippy).then_some("--examples"));
+    let mut all = Built::default();
+    for words in [Vec::from_iter(without_hosts.then_some("--tests")), others].iter().filter(|words| !words.is_empty()) {
+        let built = compile(cargo_with(compiler).args(["test", "--no-run", "--workspace"]).args(words))?;
+        all.programs.extend(built.programs);
+        all.warnings += built.warnings;
+    }
+    Ok(all)
 }
 
 /// Builds the simulator and its tests, optimised.

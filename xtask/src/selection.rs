@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use clap::{Args, ValueEnum};
 
-use crate::programs::{Compiler, Program, SIMULATOR};
+use crate::programs::{Compiler, OnHosts, Program, SIMULATOR, Targets};
 
 /// A group of slow tests.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -88,8 +88,18 @@ impl Selection {
         !self.list && (self.all || self.slow == Some(None))
     }
 
-    pub(crate) fn compiler(&self) -> Compiler {
+    fn compiler(&self) -> Compiler {
         if self.has_checks() { Compiler::Clippy } else { Compiler::Rustc }
+    }
+
+    pub(crate) fn targets(&self, has_hosts: bool) -> Targets {
+        let on_hosts = match self.hosts() {
+            _ if self.list => OnHosts::All,
+            _ if !has_hosts => OnHosts::None,
+            Hosts::MainStory => OnHosts::MainStory,
+            _ => OnHosts::All,
+        };
+        Targets { compiler: self.compiler(), without_hosts: self.has_quick() || self.has(Area::Console), on_hosts }
     }
 
     /// Whether it may pass on a machine that cannot run hosts. The merge gate must not.
@@ -157,6 +167,22 @@ mod tests {
         for (package, name) in [("luci", "it"), ("sim", "simulated"), ("sim", "sim"), ("ricci", "cli")] {
             let program = Program { name: name.into(), path: name.into(), folder: package.into() };
             assert_eq!(gate.filter(&program), Some(Vec::new()), "{package} {name}");
+        }
+    }
+
+    #[test]
+    fn only_programs_that_will_run_are_built() {
+        let quick = Selection::default;
+        for (selection, has_hosts, expected) in [
+            (quick(), true, (true, OnHosts::MainStory)),
+            (quick(), false, (true, OnHosts::None)),
+            (Selection { slow: Some(None), ..quick() }, true, (true, OnHosts::All)),
+            (Selection { all: true, ..quick() }, true, (true, OnHosts::All)),
+            (Selection { matching: Some("split".into()), ..quick() }, true, (false, OnHosts::All)),
+            (Selection { list: true, ..quick() }, false, (false, OnHosts::All)),
+        ] {
+            let targets = selection.targets(has_hosts);
+            assert_eq!((targets.without_hosts, targets.on_hosts), expected);
         }
     }
 

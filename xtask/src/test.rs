@@ -10,7 +10,7 @@ use anyhow::{Result, bail, ensure};
 use crate::build::{Build, Profile};
 use crate::gate::{Checkout, Gate};
 use crate::image::{self, Suite};
-use crate::programs::{self, Built, Compiler, Program, SIMULATOR, Selected};
+use crate::programs::{self, Built, Program, SIMULATOR, Selected, Targets};
 use crate::scratch::Scratch;
 use crate::selection::{Area, Hosts, Selection};
 use crate::tally::{Counts, LEFT_OUT};
@@ -39,7 +39,7 @@ pub(crate) fn everything(suite: Suite, profile: Profile, selection: &Selection) 
     let Prepared { built, archives, image } = std::thread::scope(|scope| -> Result<_> {
         let simulates = selection.has(Area::Simulation);
         let simulator = simulates.then(|| in_idle_time(scope, simulate));
-        let prepared = prepare(wanted, has_hosts.then_some((suite, profile)), selection.compiler())?;
+        let prepared = prepare(wanted, has_hosts.then_some((suite, profile)), selection.targets(has_hosts))?;
         let checks = selection.has_checks().then(|| in_idle_time(scope, run_checks));
         if selection.has_checks() {
             counts.step("lints", without_warnings(prepared.built.warnings));
@@ -78,11 +78,11 @@ pub(crate) struct Prepared {
     pub(crate) image: PathBuf,
 }
 
-/// Builds everything. As root, also installs the packages `wanted`, and the system for `hosts`.
-pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<(Suite, Profile)>, compiler: Compiler) -> Result<Prepared> {
+/// Builds the programs and tests. As root, also installs the packages `wanted`, and the system for `hosts`.
+pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<(Suite, Profile)>, targets: Targets) -> Result<Prepared> {
     let compile = || {
-        timed("build of the programs", || programs::build_product(compiler))?;
-        timed("build of the tests", || programs::build_tests(compiler))
+        timed("build of the programs", || programs::build_product(targets.compiler))?;
+        timed("build of the tests", || programs::build_tests(targets))
     };
     if !rustix::process::geteuid().is_root() {
         libraries::check(tempfile::tempdir()?.path()).map_err(anyhow::Error::msg)?;

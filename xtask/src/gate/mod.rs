@@ -101,7 +101,11 @@ impl Gate<'_> {
         let table = Table::read()?;
         let tests = self.tests(&table)?;
         let mut counts = Counts::default();
-        counts.step("table of capabilities", check(&table, &tests));
+        // The quick command builds only the program of its story.
+        let knows_all = !matches!(hosts, Hosts::MainStory);
+        if knows_all {
+            counts.step("table of capabilities", check(&table, &tests));
+        }
         let history = History::read(&Record::read());
         let deadline = match *hosts {
             Hosts::Budget(minutes) => Some(Deadline::with_reserve(self.began, Duration::from_mins(minutes))),
@@ -120,7 +124,7 @@ impl Gate<'_> {
             if writes_passes {
                 Passes::read().updated(&ids, &record).save()?;
             }
-            report::write(self.checkout, &ids, &record)
+            if knows_all { report::write(self.checkout, &ids, &record) } else { Ok(()) }
         })?);
         if writes_passes {
             println!("{}", Passes::read().summary());

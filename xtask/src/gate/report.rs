@@ -1,4 +1,4 @@
-//! Which tests on hosts have not passed on a commit. Every run renews the list, and a release publishes it.
+//! Which tests on hosts have not passed on a commit. Every slow run renews the list, and a release publishes it.
 
 use std::fs;
 use std::path::PathBuf;
