@@ -162,13 +162,14 @@ impl Program {
     }
 
     /// What it prints is shown when it has ended.
-    fn run(&self, arguments: &[&str], scratch: Option<&Scratch>) -> Result<Counts> {
+    fn run(&self, arguments: &[&str], takes_sample: bool, scratch: Option<&Scratch>) -> Result<Counts> {
         let began = Instant::now();
         let mut command = self.command();
         if image::obstacle().is_some() {
             command = self.in_folder(&run::root().join(".cargo/runner"));
             command.arg(&self.path);
         }
+        command.env("SAMPLE", if takes_sample { "1" } else { "0" });
         let limit = if arguments.contains(&"--include-ignored") { LIMIT * 6 } else { LIMIT };
         let (succeeded, printed) =
             run::limited(command.args(arguments).envs(scratch.map(Scratch::environment)), limit)?;
@@ -185,13 +186,18 @@ impl Program {
 }
 
 /// A program with the arguments that select its tests.
-pub(crate) type Selected<'a> = (&'a Program, Vec<&'static str>);
+pub(crate) struct Selected<'a> {
+    pub(crate) program: &'a Program,
+    pub(crate) arguments: Vec<&'static str>,
+    /// See `tests/sample.rs`.
+    pub(crate) takes_sample: bool,
+}
 
 /// Runs the lanes side by side, and the programs of a lane one after another.
 pub(crate) fn run_lanes(lanes: &[Vec<Selected<'_>>], scratch: Option<&Scratch>) -> Result<Counts> {
     std::thread::scope(|scope| {
         let work = |lane: &Vec<Selected<'_>>| -> Result<Counts> {
-            lane.iter().map(|(program, arguments)| program.run(arguments, scratch)).sum()
+            lane.iter().map(|one| one.program.run(&one.arguments, one.takes_sample, scratch)).sum()
         };
         let lanes: Vec<_> = lanes.iter().map(|lane| scope.spawn(move || work(lane))).collect();
         lanes.into_iter().map(run::join).sum()

@@ -84,6 +84,10 @@ impl Selection {
         !self.list && (self.slow.is_none() || self.with_quick) && self.capability.is_none() && self.matching.is_none()
     }
 
+    pub(crate) fn takes_sample(&self) -> bool {
+        self.slow.is_none() && !self.all
+    }
+
     pub(crate) fn has_checks(&self) -> bool {
         !self.list && (self.all || self.slow == Some(None))
     }
@@ -164,6 +168,7 @@ mod tests {
             (gate.compiler(), gate.has(Area::Simulation), gate.works_without_hosts()),
             (Compiler::Clippy, true, false)
         );
+        assert!(quick.takes_sample() && !gate.takes_sample());
         for (package, name) in [("luci", "it"), ("sim", "simulated"), ("sim", "sim"), ("ricci", "cli")] {
             let program = Program { name: name.into(), path: name.into(), folder: package.into() };
             assert_eq!(gate.filter(&program), Some(Vec::new()), "{package} {name}");

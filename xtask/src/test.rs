@@ -125,7 +125,10 @@ fn in_idle_time<'scope>(
 
 fn selected<'a>(programs: &'a [Program], selection: &Selection, of: impl Fn(&str) -> bool) -> Vec<Selected<'a>> {
     let programs = programs.iter().filter(|program| of(program.package()));
-    programs.filter_map(|program| Some((program, selection.filter(program)?))).collect()
+    let takes_sample = selection.takes_sample();
+    programs
+        .filter_map(|program| Some(Selected { program, arguments: selection.filter(program)?, takes_sample }))
+        .collect()
 }
 
 fn run_without_hosts(programs: &[Program], selection: &Selection, scratch: Option<&Scratch>) -> Result<Counts> {

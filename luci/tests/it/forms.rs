@@ -7,8 +7,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 
 use crate::fake::Fake;
+use crate::sample::sample;
 use crate::stage::stage;
 use axum::http::StatusCode;
 use shared::agents::kinds::Runs;
@@ -55,11 +57,11 @@ fn installed() -> (BTreeMap<String, String>, BTreeMap<String, String>) {
             resource.extend(metadata(&program, &["meta-data"]).map(|text| (name, text)));
         }
     }
-    for program in programs(Path::new("/usr/sbin")) {
-        let name = file_name(&program);
-        if name.starts_with("fence_") && !NO_AGENTS.contains(&name.as_str()) {
-            fence.extend(metadata(&program, &["-o", "metadata"]).map(|text| (name, text)));
-        }
+    let named = programs(Path::new("/usr/sbin")).into_iter().map(|program| (file_name(&program), program));
+    for (name, program) in
+        sample(named.filter(|(name, _)| name.starts_with("fence_") && !NO_AGENTS.contains(&name.as_str())))
+    {
+        fence.extend(metadata(&program, &["-o", "metadata"]).map(|text| (name, text)));
     }
     (resource, fence)
 }
@@ -173,7 +175,8 @@ fn schema_of(class: AgentClass, name: &str, text: &str, counts: &mut Counts) -> 
 
 /// The agents of this machine, and one that attempts HTML injection.
 fn world() -> (Fake, BTreeMap<String, String>, BTreeMap<String, String>) {
-    let (mut resource, fence) = installed();
+    static INSTALLED: LazyLock<(BTreeMap<String, String>, BTreeMap<String, String>)> = LazyLock::new(installed);
+    let (mut resource, fence) = INSTALLED.clone();
     let hostile = r#"<resource-agent name="hostile"><shortdesc lang="en">&lt;script&gt;1&lt;/script&gt;</shortdesc>
 <longdesc lang="en">&lt;img src=x onerror=1&gt; "quoted"</longdesc><parameters>
 <parameter name="quotes"><content type="string" default="&quot; onfocus=&quot;x"/><shortdesc lang="en">&lt;b&gt;bold&lt;/b&gt;</shortdesc><longdesc lang="en">&lt;/div&gt;&lt;blink&gt;</longdesc></parameter>
@@ -196,12 +199,12 @@ fn world() -> (Fake, BTreeMap<String, String>, BTreeMap<String, String>) {
 async fn every_packaged_agent_has_a_form() {
     let (fake, resource, fence) = world();
     assert!(resource.len() >= 100, "install resource-agents: only {} are there", resource.len());
-    assert!(fence.len() >= 50, "install fence-agents: only {} are there", fence.len());
+    assert!(fence.len() >= sample(0..50).count(), "install fence-agents: only {} are there", fence.len());
     let mut stage = stage(fake, &["node1"]).await;
     let ocf = mapping::kind("ocf").expect("a type");
 
     let mut counts = Counts::default();
-    for (name, text) in &resource {
+    for (name, text) in sample(&resource) {
         let Some(schema) = schema_of(AgentClass::Resource, name, text, &mut counts) else { continue };
         let page = stage.browser.get(&format!("/clusters/alpha/add-resource?kind=ocf&agent={name}")).await;
         assert_eq!(page.status, StatusCode::OK, "{name}: {}", page.text());

@@ -2,6 +2,7 @@
 //! automatically or prompt for data that is not stored, and explain how to undo it.
 
 use crate::fake::{Fake, Hold, PASSWORD};
+use crate::sample::sample;
 use crate::support::{Answer, Browser, PATIENCE, TestApp};
 use axum::http::StatusCode;
 use backend::repo::users::Role;
@@ -135,7 +136,7 @@ async fn killed_at(call: &'static str, after: bool) -> Vec<&'static str> {
 
 #[tokio::test]
 async fn luci_killed_at_every_step_goes_on_or_asks_for_what_it_does_not_keep() {
-    for call in CALLS {
+    for call in sample(CALLS) {
         for after in [false, true] {
             let asked = killed_at(call, after).await;
             let place = CALLS.iter().position(|known| *known == call).expect("it is known");

@@ -56,6 +56,8 @@ mod released;
 mod released_tasks;
 mod replication;
 mod roles;
+#[path = "../../../tests/sample.rs"]
+mod sample;
 mod scene;
 mod simulated_demo;
 mod situations;

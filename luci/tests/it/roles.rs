@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::fake::{Fake, FakeNode, PASSWORD};
+use crate::sample::sample;
 use crate::support::{Answer, Browser, TestApp};
 use axum::http::{Method, StatusCode};
 use backend::ids::ClusterId;
@@ -210,7 +211,7 @@ async fn every_role_enters_what_is_its_own_and_nothing_else() {
     let table = table();
     let mut wrong = Vec::new();
     let mut asked = 0;
-    for route in routes() {
+    for route in sample(routes()) {
         let needs = &table[&(route.method.to_string(), route.path.to_owned())];
         let api = route.path.starts_with("/api/") || route.path == "/metrics";
         for person in &mut people {
@@ -228,7 +229,7 @@ async fn every_role_enters_what_is_its_own_and_nothing_else() {
         }
     }
     assert!(wrong.is_empty(), "{} of {asked}:\n{}", wrong.len(), wrong.join("\n"));
-    assert!(asked >= 12 * 80, "{asked}");
+    assert!(asked >= 12 * sample(0..80).count(), "{asked}");
 }
 
 #[tokio::test]

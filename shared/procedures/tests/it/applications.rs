@@ -16,6 +16,7 @@ use crate::data::DIRECTORY;
 use crate::fake::{Fake, Fault, Job};
 use crate::faults::{carry_through, keeps_the_data, withstands};
 use crate::folders::{accepted, after, by_hand, is_on_folder, of_0_4_0};
+use crate::sample::sample;
 use crate::world::World;
 
 const NEW_IMAGE: &str = "ba9876543210";
@@ -92,7 +93,7 @@ fn canceled_adoption_leaves_the_application_running() {
     let plan = adopt(&clean);
     assert!(carry_through(&clean, &Job::new(&clean, "task", plan.clone())));
     let operations = std::mem::take(&mut clean.script().operations);
-    for operation in operations {
+    for operation in sample(operations) {
         for fault in [Fault::Failure, Fault::LostReply, Fault::Kill] {
             let fake = Fake::new(by_hand());
             fake.script().fault = Some((operation.clone(), fault));

@@ -17,6 +17,7 @@ use shared::ids::{NodeName, ServiceName};
 
 use crate::administrator::{HABITS, interfere};
 use crate::fake::{Fake, Fault, Job};
+use crate::sample::sample;
 use crate::world::{Keepalived, Manager, Node, PORTAL, TARGET, WEB, World, conf};
 use crate::{applications, backups, folders};
 
@@ -72,7 +73,7 @@ pub(crate) fn keeps_the_data(world: fn() -> World, plan: &Plan) {
     operations.retain(|operation| !operation.contains(calls::CLAIM.spec.path));
     let has_files = operations.iter().any(|operation| operation.contains(calls::FOLDER_STEP.spec.path));
     let mut states = BTreeSet::new();
-    for (place, operation) in operations.iter().enumerate() {
+    for (place, operation) in sample(&operations).enumerate() {
         for fault in [Fault::Failure, Fault::Kill].into_iter().filter(|fault| has_files || *fault == Fault::Kill) {
             for (turn, habit) in
                 HABITS.iter().cycle().skip(place).take(if has_files { HABITS.len() } else { 1 }).enumerate()
@@ -115,7 +116,7 @@ pub(crate) fn withstands(world: fn() -> World, plan: fn(&Fake) -> Plan, is_right
     );
     let (operations, clean) = (std::mem::take(&mut clean.script().operations), clean.world());
     let first = world();
-    for operation in operations {
+    for operation in sample(operations) {
         for fault in [Fault::Failure, Fault::LostReply, Fault::Kill] {
             let fake = Fake::new(first.clone());
             fake.script().fault = Some((operation.clone(), fault));

@@ -9,4 +9,6 @@ mod fake;
 mod faults;
 mod folders;
 mod network_work;
+#[path = "../../../../tests/sample.rs"]
+mod sample;
 mod world;
