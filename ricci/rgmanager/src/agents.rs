@@ -26,6 +26,7 @@ use super::file_system_check;
 use super::leftover;
 use super::links;
 use super::masking::{mask, mask_log};
+use super::withheld::withhold_quotes;
 use super::{address_probe, mounts, ports, systemd};
 use node::guests::choose_definition;
 use node::process::{self, Finished, How, Program};
@@ -204,6 +205,13 @@ pub struct Places {
     pub ping: Option<PathBuf>,
     /// Whether this daemon sets and removes addresses itself (`address`); otherwise only agents do.
     pub sets_addresses: bool,
+}
+
+impl Places {
+    /// Has the last output of this action that quoted settings. Deleted by a reboot.
+    pub(crate) fn output_file(&self, service: &ServiceName, resource: &ResourceName, action: &str) -> PathBuf {
+        self.records.with_file_name("output").join(format!("{}.{action}", instance(service, resource)))
+    }
 }
 
 impl Default for Places {
@@ -388,7 +396,8 @@ impl Inner {
         {
             output = format!("{}\n{finding}", output.trim_end());
         }
-        RunFinished { output, ..failed }
+        let file = self.places.output_file(&failed.service, &failed.resource, failed.operation.name());
+        RunFinished { output: withhold_quotes(&output, &file), ..failed }
     }
 
     /// VirtualDomain reports every failed migration in the same way. Whether the virtual machine still runs here

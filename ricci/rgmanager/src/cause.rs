@@ -1,12 +1,14 @@
 //! Finds the cause of a failure in the output of an agent or the log of a unit.
 //!
 //! The driver marks it in the output (`shared::status::with_cause`), from where it reaches events, results of requests
-//! and notifications. Secrets are masked before.
+//! and notifications. Secrets and quoted settings are removed before.
 
 use engine::Operation;
+use management::formats::quotes;
 
 use super::output::names_a_fault;
 use super::ports;
+use super::withheld::FULL_OUTPUT;
 
 /// Maximum length of a cause. The service's page has the longer output.
 pub(super) const CAUSE_BYTES_MAX: usize = 300;
@@ -35,7 +37,19 @@ const KILLED: [&str; 3] = ["OOM killer", "code=dumped", "code=killed"];
 
 /// The one or two lines that explain a failure, as one line. Empty if there is no output.
 pub(super) fn cause(output: &str, operation: Operation) -> String {
-    let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
+    let (commands, lines): (Vec<&str>, Vec<&str>) =
+        output.lines().filter(|line| !line.trim().is_empty()).partition(|line| line.starts_with(FULL_OUTPUT));
+    let cause = explanation(&lines, operation);
+    match commands.first().filter(|_| cause.contains(quotes::HIDDEN)) {
+        Some(command) => {
+            let command = shortened(bounded(command), 2 * CAUSE_BYTES_MAX / 3);
+            format!("{}; {command}", shortened(cause, CAUSE_BYTES_MAX - "; ".len() - command.len()))
+        }
+        None => cause,
+    }
+}
+
+fn explanation(lines: &[&str], operation: Operation) -> String {
     if let Some(line) = lines.iter().rfind(|line| ports::is_finding(line)) {
         return bounded(line);
     }
@@ -46,9 +60,13 @@ pub(super) fn cause(output: &str, operation: Operation) -> String {
         return bounded(line);
     }
     let own: Vec<&str> = logged.iter().copied().filter(|line| !is_routine(line)).collect();
+    let recent = if is_check { &own[own.len().saturating_sub(RECENT_LINES)..] } else { &own };
+    if let Some(message) = quotes::rejection(recent) {
+        return bounded(without_level(&message));
+    }
     let is_fault = |line: &&str| names_a_fault(line) && !line.to_lowercase().contains("warn");
     let fault = match is_check {
-        true => own.iter().copied().rev().take(RECENT_LINES).find(is_fault),
+        true => recent.iter().copied().rfind(is_fault),
         false => own.iter().copied().find(is_fault),
     };
     let reason = logged.iter().rev().find_map(|line| line.strip_prefix(EXIT_REASON));
@@ -73,9 +91,12 @@ fn is_routine(line: &str) -> bool {
     line.starts_with(EXIT_REASON) || OF_SYSTEMD.iter().any(is_part)
 }
 
-/// OCF agents begin their lines with a time and a level.
+/// OCF agents and nginx begin their lines with a time and a level.
 fn without_level(line: &str) -> &str {
-    ["ERROR: ", "INFO: "].into_iter().find_map(|level| line.split_once(level)).map_or(line, |(_, rest)| rest)
+    ["[emerg] ", "ERROR: ", "INFO: "]
+        .into_iter()
+        .find_map(|level| line.split_once(level))
+        .map_or(line, |(_, rest)| rest)
 }
 
 /// Without control characters, which would reach terminals, and within `CAUSE_BYTES_MAX`.
@@ -86,9 +107,12 @@ fn bounded(line: &str) -> String {
     let plain: String = [first].into_iter().chain(colored.map(|part| part.strip_prefix('m').unwrap_or(part))).collect();
     let words: Vec<&str> =
         plain.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty()).collect();
-    let mut text = words.join(" ");
-    if text.len() > CAUSE_BYTES_MAX {
-        let end = (0..=CAUSE_BYTES_MAX - '…'.len_utf8()).rev().find(|&at| text.is_char_boundary(at));
+    shortened(words.join(" "), CAUSE_BYTES_MAX)
+}
+
+fn shortened(mut text: String, bytes_max: usize) -> String {
+    if text.len() > bytes_max {
+        let end = (0..=bytes_max - '…'.len_utf8()).rev().find(|&at| text.is_char_boundary(at));
         text.truncate(end.unwrap_or(0));
         text.push('…');
     }
@@ -147,5 +171,18 @@ mod tests {
     fn long_cause_is_cut_between_characters() {
         let told = cause(&format!("error {}", "集".repeat(500)), Operation::Start);
         assert!(told.len() <= CAUSE_BYTES_MAX && told.ends_with("集…"), "{told}");
+    }
+
+    #[test]
+    fn rejected_setting_is_explained_by_its_place_and_a_command() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("output/web");
+        let log = "AH00526: Syntax error on line 4 of /etc/a.conf:\nIllegal option Zq7\nAction 'start' failed.";
+        let output = crate::withheld::withhold_quotes(&unit(log), &file);
+        let place = "AH00526: Syntax error on line 4 of /etc/a.conf: Illegal option (hidden)";
+        for operation in [Operation::Start, Operation::Monitor] {
+            assert_eq!(cause(&output, operation), format!("{place}; {FULL_OUTPUT}cat {}", file.display()));
+        }
+        assert!(!output.contains("Zq7") && std::fs::read_to_string(file).unwrap().contains(log));
     }
 }

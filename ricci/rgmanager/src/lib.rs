@@ -75,6 +75,7 @@ mod waiting;
 mod warm_up;
 mod watchdog;
 mod withdrawal;
+mod withheld;
 
 pub use databases::{BackupRequest, BackupWork};
 pub use watchdog::watchdog_problem;

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use management::formats::quotes;
 use shared::agents::metadata::{self, AgentClass, AgentSchema};
 use shared::conf::Loaded;
 use shared::conf::finding::{Finding, Place, Severity};
@@ -205,7 +206,9 @@ async fn run_validate_all(ocf_root: &Path, secrets: &Secrets, question: &Questio
     let mut parameters = arguments.into_iter().collect();
     choose_definition(&question.definitions, &mut parameters).await;
     match run(ocf_root, question, path, "validate-all", parameters).await {
-        (How::Exited(code), output) => Word::Said { code, output: mask(&output, std::iter::empty(), &secrets) },
+        (How::Exited(code), output) => {
+            Word::Said { code, output: quotes::hide(&mask(&output, std::iter::empty(), &secrets)) }
+        }
         (how, _) => Word::NoAnswer(why(&how)),
     }
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use management::formats::masking::Mask;
+use management::formats::quotes;
 use management::setup::applications::project::{Project, managed};
 use management::setup::applications::selection;
 use node::compose::{FileCheck, Notice, Record, SERVICE, uptime};
@@ -71,7 +72,10 @@ pub(super) fn stamp(application: &Application) -> String {
 
 /// Compose quotes lines of the files.
 pub(super) fn refusal(error: &anyhow::Error) -> String {
-    Mask::default().hide(&format!("{error:#}")).chars().take(REFUSAL_MAX).collect()
+    let text = quotes::hide(&Mask::default().hide(&format!("{error:#}")));
+    let advice =
+        if text.contains(quotes::HIDDEN) { "; for the full message, run: docker compose config -q" } else { "" };
+    text.chars().take(REFUSAL_MAX).chain(advice.chars()).collect()
 }
 
 /// The file of a secret or a config that is gone. Compose notices that only when it creates the container.

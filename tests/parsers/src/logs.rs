@@ -2,13 +2,15 @@
 
 use management::formats::masking::Mask;
 use management::formats::period::{Clock, HOUR_US, Period, time_text};
-use management::formats::point_in_time;
+use management::formats::{point_in_time, quotes};
 use management::wire::logs::{LogQuery, Record, Selection};
 use management::wire::usage::{Counters, Tables};
 
 const CANARY: &str = "Zq7-canary";
 
-const SAMPLES: [&str; 10] = [
+const SAMPLES: [&str; 12] = [
+    "AH00526: Syntax error on line 1 of /etc/a.conf:\nIllegal option x\n>>> 'a b'\nunknown variable 'a=b'",
+    "  Process: 7 ExecStart=/bin/a -p x (code=exited)\n  └─8 a b\n[emerg] 1#1: unknown \"a\nb\" in /etc/n:3",
     r#"{"__REALTIME_TIMESTAMP":"1797617137309999","PRIORITY":"4","_SYSTEMD_UNIT":"rgmanager.service","MESSAGE":"service:web: \u001b[1mpasswd='a'"}"#,
     r#"{"__REALTIME_TIMESTAMP":"17","_PID":"1","UNIT":"a.service","SYSLOG_IDENTIFIER":["a","b"],"MESSAGE":[104,255]}"#,
     r#"run --password x {\"api_key\": \"y\"} to postgres://me:z@db/x secret=&quot;w&quot;"#,
@@ -29,6 +31,8 @@ pub(crate) fn check(text: &str) {
     let mask = Mask::of([CANARY]);
     let (before, after) = text.split_at(text.floor_char_boundary(text.len() / 2));
     assert!(!mask.hide(&format!("{before}{CANARY}{after}")).contains(CANARY));
+    let rejected = format!("{before}\n[emerg] {} {CANARY} {after}", before.replace('\n', " "));
+    assert!(text.contains(CANARY) || !quotes::hide(&rejected).contains(CANARY));
 
     let query = LogQuery { service: Some("service:web".into()), lines: 5, ..LogQuery::default() };
     let mut selection = Selection::new(&query, None, mask);

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use management::formats::masking::Mask;
+use management::formats::quotes;
 use management::wire::api::AgentSaid;
 use shared::agents::metadata::AgentClass;
 use shared::conf::secret::is_secret_argument;
@@ -79,7 +80,7 @@ pub(super) async fn validate(
     match run.end().await {
         Ok(ended) => Ok(AgentSaid {
             code: ended.code,
-            output: mask(&format!("{}{}", ended.stdout, ended.stderr), parameters, secrets)
+            output: quotes::hide(&mask(&format!("{}{}", ended.stdout, ended.stderr), parameters, secrets))
                 .chars()
                 .take(SAID_MAX_CHARS)
                 .collect(),

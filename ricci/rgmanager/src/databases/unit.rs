@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use management::formats::quotes;
 use node::process::{Ended, Run};
 use rustix::process::{Pid, Signal};
 use shared::conf::database::Database;
@@ -17,6 +18,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use super::folder::text;
 use super::server::Outcome;
 use crate::systemd::{OWN_UNIT, Unit};
+use crate::withheld::FULL_OUTPUT;
 
 /// For commands that only read or change a few files.
 pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(60);
@@ -128,12 +130,14 @@ pub(super) async fn last_words(unit: &str, words: &[&str]) -> String {
     drop(run("journalctl", &["--sync"], "", COMMAND_WAIT).await);
     let arguments = ["--unit", unit, "--lines=30", "--output=cat", "--no-pager"];
     let log = run("journalctl", &arguments, "", COMMAND_WAIT).await.map(|ended| ended.stdout).unwrap_or_default();
+    let log = quotes::hide(&log);
     let lines: Vec<&str> = log.lines().collect();
     let begin = lines.iter().rposition(|line| line.starts_with("Starting ") && line.contains(unit)).unwrap_or(0);
-    failure(
+    let cause = failure(
         unit,
         lines.into_iter().skip(begin).filter_map(|line| line.get(words.iter().find_map(|word| line.find(word))?..)),
-    )
+    );
+    if cause.contains(quotes::HIDDEN) { format!("{cause}; {FULL_OUTPUT}journalctl -u {unit}") } else { cause }
 }
 
 /// The rule of is_selinux_enabled(3). Debian's kernel has SELinux without a policy or tools when AppArmor is off.

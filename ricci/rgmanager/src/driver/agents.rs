@@ -1,6 +1,7 @@
 //! How the driver runs resource agents for the engine.
 
 use engine::{Event, Run, RunId};
+use management::formats::quotes;
 use shared::conf::replicated;
 use shared::ids::ServiceName;
 use shared::status::with_cause;
@@ -95,6 +96,8 @@ impl Driver {
         if self.agents.probed && code != Some(0) {
             log_output(&finished, &output);
             output = with_cause(&output, &cause(&finished.output, finished.operation));
+        } else {
+            output = quotes::hide(&output);
         }
         tracing::debug!("run {} ended with {code:?} after {duration_ms} ms", id.0);
         if id == DRILL_RUN {

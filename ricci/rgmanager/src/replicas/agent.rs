@@ -99,7 +99,8 @@ impl Agent {
         for notice in notices.iter().filter(|_| self.takes_notifications) {
             let finished = self.context.runs.call(self.spec("notify", notice), self.abort.clone()).await;
             if finished.code != Some(OCF_SUCCESS) {
-                let cause = finished.output.lines().next_back().unwrap_or_default();
+                let output = management::formats::quotes::hide(&finished.output);
+                let cause = output.lines().next_back().unwrap_or_default();
                 tracing::warn!("{}: a notification of {} failed: {cause}", finished.service, finished.resource);
             }
         }

@@ -5,4 +5,5 @@ pub mod masking;
 pub mod openmetrics;
 pub mod period;
 pub mod point_in_time;
+pub mod quotes;
 pub mod secret_marks;

@@ -2,7 +2,7 @@
 //! `commands::logs` runs `journalctl`; luci and `clustat --bundle` merge.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,7 @@ use shared::tree::start_order;
 
 use crate::formats::masking::Mask;
 use crate::formats::period::{Period, SECOND_US};
+use crate::formats::quotes::{FOLLOWING_MAX, Quotes};
 
 /// Maximum lines of one node.
 pub const LINES_MAX: usize = 50_000;
@@ -21,6 +22,11 @@ pub const LINES_MAX: usize = 50_000;
 pub const BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Longer messages are truncated.
 const TEXT_MAX_BYTES: usize = 4096;
+/// Whether a line quotes settings depends on the lines before it, so a record waits for this many older ones.
+const CONTEXT_RECORDS: usize = 2 * FOLLOWING_MAX;
+/// The lines of one message arrive within this time.
+const CONTEXT_US: u64 = 2 * SECOND_US;
+const PENDING_MAX: usize = 4 * CONTEXT_RECORDS;
 
 /// Agents run in the unit of rgmanager.
 const CLUSTER_UNITS: [&str; 4] = ["rgmanager.service", "corosync.service", "corosync-qdevice.service", "dlm.service"];
@@ -136,10 +142,10 @@ pub struct Selection {
     /// Whether errors of the kernel are included.
     kernel: bool,
     mask: Mask,
+    /// Newest first.
+    pending: Vec<Record>,
     log: NodeLog,
     bytes: usize,
-    /// Time of the last record.
-    reached_us: Option<u64>,
 }
 
 impl Selection {
@@ -161,9 +167,9 @@ impl Selection {
             query: LogQuery { lines: query.lines.clamp(1, LINES_MAX), ..query.clone() },
             kernel: query.service.is_none(),
             mask,
+            pending: Vec::new(),
             log: NodeLog::default(),
             bytes: 0,
-            reached_us: None,
         }
     }
 
@@ -178,7 +184,7 @@ impl Selection {
         let mut words =
             ["--quiet", "--no-pager", "--reverse", "--all", "--output=json", fields].map(String::from).to_vec();
         let time = |at_us: u64| format!("@{}.{:06}", at_us / SECOND_US, at_us % SECOND_US);
-        words.push(format!("--since={}", time(self.query.period.since_us)));
+        words.push(format!("--since={}", time(self.query.period.since_us.saturating_sub(CONTEXT_US))));
         words.extend(self.query.period.until_us.map(|until_us| format!("--until={}", time(until_us))));
         let of_node = self.query.service.is_none();
         let units = self.units.iter().map(String::as_str).chain(CLUSTER_UNITS).chain(of_node.then_some(RICCI_UNIT));
@@ -194,8 +200,29 @@ impl Selection {
 
     /// Returns false when the log is full.
     pub fn take(&mut self, record: Record) -> bool {
+        self.pending.push(record);
+        self.pending.len() < PENDING_MAX || self.release(PENDING_MAX - CONTEXT_RECORDS)
+    }
+
+    /// Selects from the newest `count` pending records, without what services quote from their settings. rgmanager has
+    /// removed that from its own lines.
+    fn release(&mut self, count: usize) -> bool {
+        let mut programs: BTreeMap<(String, String), Quotes> = BTreeMap::new();
+        for (at, record) in self.pending.iter_mut().enumerate().rev() {
+            if self.units.contains(&record.unit) || record.cgroup.contains(SERVICE_CGROUPS) {
+                let quotes = programs.entry((record.unit.clone(), record.entry.program.clone())).or_default();
+                let text = quotes.hide(&printable(&record.entry.text));
+                if at < count {
+                    record.entry.text = text;
+                }
+            }
+        }
+        let released: Vec<Record> = self.pending.drain(..count).collect();
+        self.log.older_us.is_none() && released.into_iter().all(|record| self.select(record))
+    }
+
+    fn select(&mut self, record: Record) -> bool {
         let at_us = record.entry.at_us;
-        self.reached_us = Some(at_us);
         let is_routine = self.query.problems && record.entry.level == LogLevel::Info;
         if is_routine || !self.query.period.contains(at_us) || !self.concerns(&record) {
             return true;
@@ -215,13 +242,16 @@ impl Selection {
         true
     }
 
-    pub fn finish(self) -> NodeLog {
+    pub fn finish(mut self) -> NodeLog {
+        self.release(self.pending.len());
         self.log
     }
 
     /// The lines so far, if the time is up before the period is read. `None` if no record has arrived.
-    pub fn interrupt(self) -> Option<NodeLog> {
-        Some(NodeLog { older_us: Some(self.reached_us?), ..self.log })
+    pub fn interrupt(mut self) -> Option<NodeLog> {
+        let complete_us = self.pending.last()?.entry.at_us.saturating_add(CONTEXT_US);
+        self.release(self.pending.iter().take_while(|record| record.entry.at_us > complete_us).count());
+        Some(NodeLog { older_us: self.log.older_us.or(Some(self.pending.first()?.entry.at_us)), ..self.log })
     }
 
     /// Lines about membership, quorum and fencing concern every service.
@@ -378,5 +408,19 @@ mod tests {
             "_PID":"1","UNIT":"nginx.service","_SYSTEMD_UNIT":"init.scope"}"#;
         let entry = LogEntry { at_us: 17, program: "a".into(), level: LogLevel::Warning, text: "h\u{fffd}".into() };
         assert_eq!(Record::parse(line), Some(Record { entry, unit: "nginx.service".into(), cgroup: String::new() }));
+    }
+
+    #[test]
+    fn quoted_setting_is_hidden_wherever_a_page_or_a_batch_ends() {
+        for newer in [0, PENDING_MAX - CONTEXT_RECORDS - 1, PENDING_MAX - 1] {
+            let mut records = vec![record(9, "redis.service", "ready"); newer];
+            records.push(record(8, "nginx.service", "Illegal option Zq7"));
+            records.push(record(7, "redis.service", "ready"));
+            records.push(record(6, "nginx.service", "AH00526: Syntax error on line 1 of /etc/a.conf:"));
+            records.extend(vec![record(5, "redis.service", "ready"); PENDING_MAX]);
+            let period = Period { since_us: 8, until_us: None };
+            let log = read(&LogQuery { lines: newer + 1, period, ..LogQuery::default() }, records);
+            assert_eq!(log.entries[newer].text, "Illegal option (hidden)");
+        }
     }
 }

@@ -1,0 +1,34 @@
+//! Keeps output that quotes settings on this node, where only root can read it. Other members, logs and pages get the
+//! output without the quotes, and the command that shows all of it.
+
+use std::fs::{DirBuilder, OpenOptions};
+use std::io::Write as _;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+use management::formats::quotes;
+
+/// Begins the line with the command.
+pub(crate) const FULL_OUTPUT: &str = "for the full message, run on that node: ";
+
+/// Returns the output that may leave the node. If that lacks something, `file` gets the whole output.
+pub(crate) fn withhold_quotes(output: &str, file: &Path) -> String {
+    let public = quotes::hide(output);
+    if !public.contains(quotes::HIDDEN) {
+        return public;
+    }
+    match save(output, file) {
+        Ok(()) => format!("{FULL_OUTPUT}cat {}\n{public}", file.display()),
+        Err(error) => {
+            tracing::warn!("cannot save the output of a failure in {}: {error}", file.display());
+            public
+        }
+    }
+}
+
+fn save(output: &str, file: &Path) -> std::io::Result<()> {
+    if let Some(folder) = file.parent() {
+        DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    }
+    writeln!(OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(file)?, "{output}")
+}
