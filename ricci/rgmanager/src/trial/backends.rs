@@ -17,24 +17,44 @@ const ROUTED: &str = r#"for host; do
     done &
 done 2>/dev/null; wait"#;
 
-/// Of a URL, or of a setting such as `DB_HOST=db` or `server db:80`. Never a part of a login, which DNS would see.
+/// In the URLs of other schemes, a token can take the place of the host.
+const SCHEMES: &str = "ajp amqp amqps fcgi ftp grpc grpcs http https imap imaps ldap ldaps mariadb memcached mongodb \
+    mqtt mqtts mysql nats postgres postgresql redis rediss smtp smtps sqlserver tcp udp uwsgi valkey ws wss";
+/// The last words of the names of settings with a host.
+const KEYS: [&str; 6] = ["host", "server", "dbhost", "dbserver", "pghost", "relayhost"];
+/// Parts of the names of settings whose value is never taken for a host.
+const SECRETS: [&str; 5] = ["passw", "pwd", "secret", "token", "key"];
+
+/// Of a URL, or of a setting such as `DB_HOST=db` or `server db:80`. DNS sees the result, so a line is skipped if any
+/// reading of it makes that a part of a login.
 fn host(line: &str) -> Option<&str> {
-    let value = match line.split_once("://") {
-        Some((_, rest)) => rest.rsplit('@').next()?,
+    let (name, value) = match line.split_once("://") {
+        Some((name, value)) => {
+            let scheme = name.rsplit(|letter: char| !letter.is_ascii_alphanumeric() && letter != '+').next()?;
+            SCHEMES.split(' ').find(|known| scheme.split('+').next() == Some(*known))?;
+            let authority = value.split(['/', '?', '#', ';', ',', ' ', '\t', '"', '\'']).next()?;
+            (name, &value[authority.find('@').map_or(0, |at| at + 1)..])
+        }
         None => {
-            let (key, value) = line.trim().split_once([' ', '\t', '=', ':'])?;
-            let key = key.trim_matches(['"', '\'']).to_lowercase();
-            (key.ends_with("host") || key.ends_with("server")).then_some(())?;
-            value.rsplit('@').next()?.trim_start_matches([' ', '\t', '=', ':', '"', '\''])
+            let (name, value) = line.trim().split_once([' ', '\t', '=', ':'])?;
+            let last = name.trim_matches(['"', '\'']).rsplit(['_', '-', '.']).next()?;
+            KEYS.iter().find(|key| last.eq_ignore_ascii_case(key))?;
+            (name, value.trim_start_matches([' ', '\t', '=', ':', '"', '\'']))
         }
     };
-    let host = value.split(|letter: char| !letter.is_ascii_alphanumeric() && !".-_".contains(letter)).next()?;
+    let address = value.split(|letter: char| letter.is_whitespace() || "/?;,\"'".contains(letter)).next()?;
+    let (host, port) = address.split_once(':').unwrap_or((address, "0"));
+    let is_plain = host.chars().all(|letter| letter.is_ascii_alphanumeric() || ".-_".contains(letter));
+    let is_secret = SECRETS.iter().any(|part| name.to_lowercase().contains(part));
+    if !is_plain || is_secret || port.parse::<u16>().is_err() || value.contains('@') || name.contains(" #") {
+        return None;
+    }
     let is_own = ["localhost", "0.0.0.0"].contains(&host) || host.starts_with("127.");
     (!is_own && host.len() <= NAME_MAX && host.starts_with(char::is_alphanumeric)).then_some(host)
 }
 
 pub(super) fn named(settings: &str) -> BTreeSet<String> {
-    settings.lines().filter_map(|line| host(line.split(" #").next()?)).map(str::to_owned).collect()
+    settings.lines().filter_map(host).map(str::to_owned).collect()
 }
 
 pub(super) async fn routed(hosts: &BTreeSet<String>) -> Option<BTreeSet<String>> {
@@ -61,7 +81,18 @@ mod tests {
     fn hosts_are_found_without_their_logins() {
         for (line, expected) in [
             ("location / { proxy_pass http://10.9.0.1:9000; }", Some("10.9.0.1")),
-            ("URL=postgres://shop:p@ss/1@db.example.com/shop", Some("db.example.com")),
+            ("URL=postgres://shop:p%40ss@db.example.com/shop", Some("db.example.com")),
+            ("URL=jdbc:postgresql://db:5432/shop?user=shop&password=rest", Some("db")),
+            ("URL=jdbc:postgresql://db/shop?user=shop&password=P@rest", None),
+            ("URL=sqlserver://db;password=P@rest", None),
+            ("URL=postgres://shop:p@ss/1@db/shop", None),
+            ("URL='redis://:p@ss #1@db'", None),
+            ("URL=redis://shop:rest", None),
+            ("URL=pover://user@TOKEN", None),
+            ("DB=Server=db;Password=http://rest", None),
+            ("Server=db;Password=P@rest", None),
+            ("PASSWORD_OF_SERVER=rest", None),
+            ("observer: rest", None),
             ("  \"DB_HOST\" : \"db\",\r", Some("db")),
             ("server api:80 weight=2;", Some("api")),
             ("password = abc:123", None),

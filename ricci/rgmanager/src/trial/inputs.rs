@@ -17,6 +17,8 @@ pub(crate) struct Inputs {
     /// Each path with its letters from `INSPECT`. One that ends with a slash is a folder that the server may create.
     pub(super) files: BTreeMap<String, String>,
     settings: drift::Settings,
+    /// Under the name `backends`, older members send a list that can contain parts of passwords.
+    #[serde(rename = "hosts")]
     backends: BTreeSet<String>,
 }
 

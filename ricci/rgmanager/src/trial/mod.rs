@@ -2,13 +2,15 @@
 //!
 //! The driver runs one trial at a time, on the owner and on the standbys. `programs` checks files and the settings of
 //! servers, `unit` what systemd needs, `inputs` the files that the owner has, `drift` their settings, `backends`
-//! the hosts in these, and `network` addresses and ports. Dropping a trial kills its programs.
+//! the hosts in these, and `network` addresses and ports. `read_only` keeps other programs from writing. Dropping a trial
+//! kills its programs.
 
 mod backends;
 mod drift;
 mod inputs;
 mod network;
 mod programs;
+mod read_only;
 mod unit;
 
 use std::collections::BTreeMap;
@@ -36,12 +38,13 @@ use crate::masking::{mask, mask_log};
 use crate::plan::plan;
 use crate::ports::Socket;
 use crate::times::Times;
+use crate::withheld::withhold_quotes;
 
 /// A trial that takes longer has no result.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// Of one trial. Only the most serious one is shown.
 const FINDINGS_MAX: usize = 16;
-/// Agents whose validation needs nothing from the resources before them.
+/// Agents whose validation needs nothing from the resources before them, and writes nothing.
 const SELF_CONTAINED: [&str; 2] = ["IPaddr2", "compose"];
 
 /// What a finding means, most serious first.
@@ -164,11 +167,10 @@ impl Step<'_> {
         self.findings.push((if self.is_preceded { weight.max(Weight::Likely) } else { weight }, text.into()));
     }
 
-    /// The line of an output that explains a failure, without secrets.
-    fn cause(&self, output: &str) -> String {
+    fn without_secrets(&self, output: &str) -> String {
         let secrets = &self.trial.places.secrets;
         let of_node: Vec<String> = secrets.names().iter().filter_map(|name| secrets.read(name).ok()).collect();
-        cause(&mask_log(output, &of_node), Operation::Start)
+        mask_log(output, &of_node)
     }
 
     async fn resource(&mut self, resource: &Resource) {
@@ -197,14 +199,15 @@ impl Step<'_> {
             }
             Runner::Ocf { kind, .. } => {
                 let validates = times.schema_of(resource).is_some_and(|schema| schema.has_action("validate-all"));
-                self.agent(&spec, validates && (!self.is_preceded || SELF_CONTAINED.contains(&kind.as_str()))).await;
+                self.agent(kind, &spec, validates && (!self.is_preceded || SELF_CONTAINED.contains(&kind.as_str())))
+                    .await;
                 self.beyond_validation(kind, &spec).await;
             }
             Runner::Grouping => {}
         }
     }
 
-    async fn agent(&mut self, spec: &RunSpec, validates: bool) {
+    async fn agent(&mut self, kind: &str, spec: &RunSpec, validates: bool) {
         let program = match self.trial.runs.dry_run(spec.clone()).await {
             Ok(Some(program)) if validates => program,
             Ok(_) => return,
@@ -212,15 +215,30 @@ impl Step<'_> {
         };
         let environment = program.environment.iter().map(|(name, value)| (name.as_str(), OsString::from(value)));
         let environment = &Vec::from_iter(environment);
-        let run = Run { program: &program.path, arguments: &["validate-all"], environment, stdin: &[], wait: LIMIT };
-        let output = match run.end().await {
-            Ok(Ended { code: Some(OCF_SUCCESS | OCF_ERR_UNIMPLEMENTED), .. }) => return,
-            Ok(ended) => format!("{}\n{}", ended.stdout, ended.stderr),
+        let command = [&*program.path.to_string_lossy(), "validate-all"];
+        let ended = if SELF_CONTAINED.contains(&kind) {
+            let run = Run { program: &program.path, arguments: &command[1..], environment, stdin: &[], wait: LIMIT };
+            run.end().await.map(Some)
+        } else {
+            // This agent runs the test of nginx, which listens on its ports.
+            let outer: &[&str] = if kind == "nginx" { &read_only::WITHOUT_NETWORK } else { &[] };
+            self.run_read_only(outer, &command, environment).await
+        };
+        let output = match ended {
+            Ok(None | Some(Ended { code: Some(OCF_SUCCESS | OCF_ERR_UNIMPLEMENTED), .. })) => return,
+            Ok(Some(ended)) => format!("{}\n{}", ended.stdout, ended.stderr),
             Err(error) => shared::chain(&error),
         };
+        if kind == "nginx" && programs::lacks_network(&output) {
+            return;
+        }
+        // An agent that tests its right to write finds none in a trial, on the owner too.
+        let weight = if output.to_lowercase().contains("writ") { Weight::Difference } else { Weight::Likely };
         let parameters = spec.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let (resource, cause) = (&spec.resource, self.cause(&mask(&output, parameters, &[])));
-        self.find(Weight::Likely, sentence!("the agent rejects {resource}: {cause}", resource, cause));
+        let file = self.trial.places.output_file(&spec.service, &spec.resource, "validate-all");
+        let output = withhold_quotes(&self.without_secrets(&mask(&output, parameters, &[])), &file);
+        let (resource, cause) = (&spec.resource, cause(&output, Operation::Start));
+        self.find(weight, sentence!("the agent rejects {resource}: {cause}", resource, cause));
     }
 
     /// What common agents find out only when they start.

@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use engine::Operation;
+use management::formats::{commands, quotes};
 use node::process::Ended;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use shared::agents::footprint::{Thing, things};
@@ -11,7 +13,9 @@ use shared::sentence::Text;
 use shared::tree::start_order;
 
 use super::inputs::output_as;
+use super::read_only::WITHOUT_NETWORK;
 use super::{Step, Weight, fails, run};
+use crate::cause::cause;
 
 /// Where packages and administrators install files. Elsewhere, an earlier resource may provide them.
 const INSTALLED: [&str; 6] = ["/bin", "/etc", "/lib", "/opt", "/sbin", "/usr"];
@@ -46,24 +50,30 @@ pub(super) fn full_folder() -> Option<(Weight, Text)> {
     Some((Weight::Difference, sentence!("{path} is full or read-only", path).into()))
 }
 
-/// The test of nginx listens on its ports, which would disturb clients and a real start. It ignores ports that are in
-/// use, so systemd reports every port as such.
-async fn run_test(program: &str, arguments: &[&str]) -> Option<Ended> {
-    if !program.ends_with("nginx") {
-        return run(program, arguments).await;
-    }
-    let limits = ["-pSystemCallFilter=~bind:EADDRINUSE", "-pLogLevelMax=crit", "-pRuntimeMaxSec=60"];
-    let line = [&["--quiet", "--wait", "--pipe", "--collect"][..], &limits, &["--", program], arguments].concat();
-    let ended = run("systemd-run", &line).await.filter(|it| it.code == Some(0) || it.stderr.contains("[emerg]"));
-    if ended.is_some() {
-        return ended;
-    }
-    // systemd-run needs D-Bus. Without a network, names do not resolve.
-    let ended = run("unshare", &[&["--net", program][..], arguments].concat()).await;
-    ended.filter(|it| it.stderr.contains("[emerg]") && !it.stderr.contains("host not found"))
+/// Whether a test of nginx has failed because it ran without a network.
+pub(super) fn lacks_network(output: &str) -> bool {
+    output.contains("host not found") || output.contains("Cannot assign requested address")
 }
 
 impl Step<'_> {
+    /// The test of nginx listens on its ports, which would disturb clients and a real start. It ignores ports that are
+    /// in use, so systemd reports every port as such.
+    async fn run_test(&self, command: &[&str]) -> Option<Ended> {
+        if !command[0].ends_with("nginx") {
+            return self.run_read_only(&[], command, &[]).await.ok()?;
+        }
+        let limits = ["-pSystemCallFilter=~bind:EADDRINUSE", "-pLogLevelMax=crit", "-pRuntimeMaxSec=60", "--"];
+        let unit = [&["systemd-run", "--quiet", "--wait", "--pipe", "--collect"][..], &limits].concat();
+        if let Ok(ended) = self.run_read_only(&unit, command, &[]).await
+            && ended.as_ref().is_none_or(|ended| ended.code == Some(0) || ended.stderr.contains("[emerg]"))
+        {
+            return ended;
+        }
+        // systemd-run needs D-Bus.
+        let ended = self.run_read_only(&WITHOUT_NETWORK, command, &[]).await.ok()?;
+        ended.filter(|ended| ended.stderr.contains("[emerg]") && !lacks_network(&ended.stderr))
+    }
+
     /// Whether the file exists. A missing one is a finding, unless the start may provide it.
     pub(super) async fn file(&mut self, path: &str, weight: Weight) -> bool {
         if !fails("test", &["-e", path]).await {
@@ -158,7 +168,7 @@ impl Step<'_> {
             Some(variable) => [vec!["env", *variable, command[0]], arguments].concat(),
             None => [vec![command[0]], arguments].concat(),
         };
-        let output = run_test(line[0], &line[1..]).await.filter(|ended| ended.code != Some(0))?.stderr;
+        let output = self.run_test(&line).await.filter(|ended| ended.code != Some(0))?.stderr;
         // Apache begins with a harmless notice about its ServerName.
         let output = Vec::from_iter(output.lines().filter(|line| !line.starts_with("AH00558"))).join("\n");
         // Only the owner has the address and the storage.
@@ -168,10 +178,15 @@ impl Step<'_> {
             self.file(path, Weight::Difference).await;
         }
         if !lacks_address && !lacks_storage {
-            // nginx begins its line with the time and its process ID.
-            let cause = self.cause(output.lines().find(|line| line.contains("[emerg]")).unwrap_or(&output));
-            let stamped = cause.split_once(": ").filter(|(stamp, _)| stamp.contains("[emerg]") && stamp.contains('#'));
-            let cause = stamped.map_or(cause.as_str(), |(_, rest)| rest);
+            // Every line of a test is about settings, and nginx quotes values with their line breaks.
+            let output = self.without_secrets(&output);
+            let message = output.find("[emerg]").and_then(|at| output[at..].split("\nnginx: ").next());
+            let lines: Vec<String> = match message {
+                Some(message) => vec![quotes::reduce(message)],
+                None => output.lines().map(quotes::reduce).collect(),
+            };
+            let (cause, command) = (cause(&lines.join("\n"), Operation::Start), commands::line(line));
+            let cause = sentence!("{cause} (for the full message, run on that node: {command})", cause, command);
             self.find(weight, sentence!("{program} rejects its configuration: {cause}", program, cause));
         }
         Some(())

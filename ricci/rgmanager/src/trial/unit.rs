@@ -30,17 +30,39 @@ pub(super) fn commands<'a>(shown: &'a str, name: &'a str) -> Vec<Vec<&'a str>> {
     values(shown, name).filter_map(command).collect()
 }
 
-/// The conditions and assertions in the output of `systemctl cat`. An empty one resets those before it.
+/// The conditions and assertions in the output of `systemctl cat`. An empty one resets those before it. Those
+/// with which the cluster prevents a start on other nodes are left out: only the real start meets them.
 pub(super) fn conditions(text: &str) -> Vec<&str> {
     let mut found: Vec<&str> = Vec::new();
+    let mut is_own_file = false;
     for line in text.lines().map(str::trim) {
-        match ["Condition", "Assert"].into_iter().find(|kind| line.starts_with(kind)) {
+        if let Some((_, file)) = line.rsplit_once(".d/").filter(|_| line.starts_with("# /") && line.ends_with(".conf"))
+        {
+            is_own_file = file.starts_with("zz-rgmanager");
+        }
+        match ["Condition", "Assert"].into_iter().find(|kind| line.starts_with(kind) && !is_own_file) {
             Some(kind) if line.ends_with('=') => found.retain(|earlier| !earlier.starts_with(kind)),
             Some(_) => found.push(line),
             None => {}
         }
     }
+    // One of the conditions with a bar is enough.
+    for kind in ["Condition", "Assert"] {
+        let is_alternative = |line: &&str| line.starts_with(kind) && operand(line).starts_with('|');
+        if found.iter().any(|line| is_alternative(line) && is_of_cluster(line)) {
+            found.retain(|line| !is_alternative(line));
+        }
+    }
+    found.retain(|line| !is_of_cluster(line));
     found
+}
+
+fn operand(condition: &str) -> &str {
+    condition.split_once('=').map_or("", |(_, operand)| operand.trim_start())
+}
+
+fn is_of_cluster(condition: &str) -> bool {
+    std::path::Path::new(operand(condition).trim_start_matches(['|', '!', ' '])).starts_with("/run/cluster")
 }
 
 /// What systemd opens for a unit, from the output of `systemctl cat`: credentials, and the folders of its output.
@@ -206,8 +228,8 @@ impl Step<'_> {
         // A folder in /run provides none of the inputs.
         let provides_inputs = self.is_preceded || has(shown, &["StateDirectory", "LogsDirectory", "CacheDirectory"]);
         self.is_preceded |= creates_folders && !self.trial.is_owner();
-        // Other instances choose their files by unknown variables. A test by root could leave logs that the user cannot
-        // write.
+        // Other instances choose their files by unknown variables. A test by root says nothing about the rights of
+        // another user.
         let apache =
             values(shown, "Environment").flat_map(|all| all.split(' ')).find(|it| it.starts_with(APACHE_FOLDER));
         if !has(shown, &["User"]) && (apache.is_some() || !unit.contains('@')) {
@@ -220,5 +242,19 @@ impl Step<'_> {
         Box::pin(self.modules(user.as_ref(), &command)).await;
         let words = Vec::from_iter(values(shown, "EnvironmentFiles").chain(values(shown, "Environment")));
         Box::pin(self.inputs(unit, user.as_ref(), &[command, words].concat())).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn conditions_of_the_cluster_are_ignored() {
+        let text = "# /lib/systemd/system/a.service\nConditionPathExists=/run/clustered\n\
+                    AssertPathExists = !/run/cluster/%n\nConditionHost=|a\nConditionPathExists=|/run/cluster/a\n\n\
+                    # /etc/systemd/system/a.service.d/zz-rgmanager-start.conf\nConditionPathExists=/etc/permit\n\n\
+                    # /etc/systemd/system/a.service.d/zzz.conf\nAssertHost=|b";
+        assert_eq!(conditions(text), ["ConditionPathExists=/run/clustered", "AssertHost=|b"]);
     }
 }
