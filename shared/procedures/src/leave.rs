@@ -9,12 +9,14 @@ use shared::conf::Edit;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
+use shared::status::Command;
 
 use crate::cluster::{Cluster, model};
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result};
+use crate::handover::{self, Served};
 use crate::procedure::{Procedure, Risk, Stage, Terms, called};
-use crate::task::Registration;
+use crate::task::{Note, Registration};
 
 /// Timeout for a node to move its services away and stop.
 const LEAVE_WAIT: Duration = Duration::from_secs(600);
@@ -38,6 +40,12 @@ pub struct DeleteNode {
 pub struct DestroyCluster {
     pub name: String,
     pub nodes: Vec<NodeName>,
+}
+
+impl DeleteNode {
+    async fn has_begun_standby(&self, ctx: &Context<'_>) -> Result<bool> {
+        Ok(ctx.recall::<Served>(Note::OfStep(Step::Leave.name(), Some(&self.node))).await?.is_some())
+    }
 }
 
 impl Procedure for DeleteNode {
@@ -75,6 +83,10 @@ impl Procedure for DeleteNode {
         Ok(())
     }
 
+    fn moves(&self) -> Vec<Command> {
+        vec![Command::Standby { node: self.node.clone() }]
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         let name = &self.node;
         let remove = |text: &str| {
@@ -82,10 +94,26 @@ impl Procedure for DeleteNode {
             Ok(Vec::from_iter(model(text)?.node(name).is_some().then_some(edit)))
         };
         match step {
-            Step::Leave => leave(ctx).await,
+            Step::Leave => {
+                let view = ctx.cluster.view().await;
+                let mut services = view.live().into_iter().flat_map(|status| &status.services);
+                let is_owner = services.any(|service| service.owner.as_ref() == Some(name));
+                if view.is_member(name) && (is_owner || self.has_begun_standby(ctx).await?) {
+                    handover::drain(ctx, Step::Leave.name()).await?;
+                }
+                leave(ctx).await
+            }
             Step::ClusterConf => ctx.change_conf(sentence!("node {name} deleted", name), &remove).await.map(saved),
             Step::Forget => forget(ctx).await,
         }
+    }
+
+    async fn undo(&self, ctx: &Context<'_>) -> Result<()> {
+        let is_in_standby = ctx.cluster.view().await.node(&self.node).is_some_and(|own| own.standby);
+        if is_in_standby && self.has_begun_standby(ctx).await? {
+            ctx.request(Command::Unstandby { node: self.node.clone() }).await?;
+        }
+        Ok(())
     }
 }
 

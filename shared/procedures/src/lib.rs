@@ -14,6 +14,7 @@ mod context;
 pub mod entries;
 mod failure;
 mod guard;
+mod handover;
 mod managers;
 mod procedure;
 mod runner;

@@ -18,13 +18,12 @@ use crate::claims::{STEADY, obstacle};
 use crate::cluster::{Cluster, View, awaits_client_check, is_moving, unsolved};
 use crate::context::Context;
 use crate::failure::{Failure, Result, refuse};
+use crate::handover::{Handover, MOVE_WAIT, Patience, Served, has_given_up};
 use crate::procedure::{Pause, Procedure, Risk, Stage, Terms, called};
 use crate::task::{Note, StepState};
 
 /// How long a step waits for a healthy cluster before it begins. luci may have just started.
 const READY_WAIT: Duration = Duration::from_secs(30);
-/// Timeout for moving services; a database can be slow to stop.
-const MOVE_WAIT: Duration = Duration::from_secs(600);
 const UPDATE_WAIT: Duration = Duration::from_secs(3600);
 /// Allows for the memory test of large servers at boot.
 const BOOT_WAIT: Duration = Duration::from_secs(1800);
@@ -58,6 +57,8 @@ struct NodeBefore {
     fenced_at: Option<Time>,
     /// Saved just before the reboot.
     boot_id: Option<BootId>,
+    #[serde(default)]
+    served: Served,
 }
 
 /// Why the node cannot update its packages.
@@ -126,8 +127,16 @@ impl Procedure for Maintenance {
         join_all(self.nodes.iter().map(|node| self.review_node(cluster, node))).await.into_iter().collect()
     }
 
+    fn moves(&self) -> Vec<Command> {
+        self.nodes.iter().map(|node| Command::Standby { node: node.clone() }).collect()
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
-        let turn = Turn { ctx, node: ctx.node()? };
+        let node = ctx.node()?;
+        let earlier = self.nodes.iter().take_while(|other| *other != node).count();
+        let updated = if self.update { earlier + usize::from(step > Step::Update) } else { 0 };
+        let updated = self.nodes.get(..updated).unwrap_or(&self.nodes);
+        let turn = Turn { ctx, node, updated, served: &Served::default() };
         match step {
             Step::Standby => turn.standby().await,
             Step::Update => turn.update().await,
@@ -142,6 +151,10 @@ impl Procedure for Maintenance {
 struct Turn<'a> {
     ctx: &'a Context<'a>,
     node: &'a NodeName,
+    /// The nodes whose packages are updated by now.
+    updated: &'a [NodeName],
+    /// A wait ends early if one of these services stays unserved.
+    served: &'a Served,
 }
 
 /// Returns what the state of the cluster lacks; `None` if a wait is over.
@@ -149,14 +162,26 @@ type Wish<'a> = &'a (dyn Fn(&ClusterStatus, &NodeStatus) -> Option<Text> + Sync)
 
 impl Turn<'_> {
     async fn standby(&self) -> Result<Text> {
-        let own = self.wait(READY_WAIT, &|_, _| None).await?;
-        if self.ctx.recall::<NodeBefore>(self.note()).await?.is_none() {
-            let fenced_at = own.last_fenced.as_ref().map(|fenced| fenced.at);
-            self.ctx.keep(self.note(), &NodeBefore { standby: own.standby, fenced_at, boot_id: None }).await?;
-        }
-        if !own.standby {
-            self.ctx.request(Command::Standby { node: self.node.clone() }).await?;
-        }
+        let (ctx, node) = (self.ctx, self.node);
+        let before = match ctx.recall::<NodeBefore>(self.note()).await? {
+            // An earlier attempt has moved the services, and they may have to return.
+            Some(before) if self.is_in_standby().await? => before,
+            earlier => {
+                let own = self.wait(READY_WAIT, &|_, _| None).await?;
+                let fenced_at = own.last_fenced.as_ref().map(|fenced| fenced.at);
+                let first = NodeBefore { standby: own.standby, fenced_at, boot_id: None, served: Served::default() };
+                let mut before = earlier.unwrap_or(first);
+                if !own.standby {
+                    before.served.add(ctx.cluster.view().await.require_live()?, node);
+                }
+                ctx.keep(self.note(), &before).await?;
+                if !own.standby {
+                    ctx.request(Command::Standby { node: node.clone() }).await?;
+                }
+                before
+            }
+        };
+        Handover { ctx, served: &before.served, updated: self.updated }.drain().await?;
         self.wait(MOVE_WAIT, &not_drained).await?;
         Ok("in standby, no services running".into())
     }
@@ -257,11 +282,35 @@ impl Turn<'_> {
         if self.before().await?.standby {
             return Ok("the node was in standby before and stays in standby".into());
         }
-        if self.wait(READY_WAIT, &|_, _| None).await?.standby {
+        let note = Note::OfStep(Step::EndStandby.name(), Some(name));
+        let mut served: Served = ctx.recall(note).await?.unwrap_or_default();
+        if self.is_in_standby().await? {
+            self.wait(READY_WAIT, &|_, _| None).await?;
+            served.add(ctx.cluster.view().await.require_live()?, name);
+            ctx.keep(note, &served).await?;
             ctx.request(Command::Unstandby { node: name.clone() }).await?;
         }
-        let in_standby =
-            |_: &ClusterStatus, own: &NodeStatus| own.standby.then(|| sentence!("{name} is in standby", name).into());
+        let result = Turn { served: &served, ..*self }.await_rest().await;
+        if matches!(result, Err(Failure::Refused(_)))
+            && let Some(cause) = served.lack(&ctx.cluster.view().await)
+        {
+            let handover = Handover { ctx, served: &served, updated: self.updated };
+            handover.reverse(cause, Command::Standby { node: name.clone() }).await?;
+        }
+        result
+    }
+
+    async fn is_in_standby(&self) -> Result<bool> {
+        let view = self.ctx.until(READY_WAIT, &|view| view.live().is_some()).await?.unwrap_or_default();
+        Ok(view.require_live()?.node(self.node).is_some_and(|own| own.standby))
+    }
+
+    /// Waits until the services have returned after the standby.
+    async fn await_rest(&self) -> Result<Text> {
+        let (ctx, name) = (self.ctx, self.node);
+        let in_standby = |status: &ClusterStatus, own: &NodeStatus| {
+            own.standby.then(|| sentence!("{name} is in standby", name).into()).or_else(|| self.served.lack_in(status))
+        };
         let deadline = ctx.cluster.deadline(MOVE_WAIT);
         loop {
             self.wait(deadline.left(ctx.cluster), &in_standby).await?;
@@ -279,7 +328,7 @@ impl Turn<'_> {
     /// Waits until the cluster is healthy, no service moves and `wish` lacks nothing. The step shows what it waits for.
     async fn wait(&self, limit: Duration, wish: Wish<'_>) -> Result<NodeStatus> {
         let (ctx, name) = (self.ctx, self.node);
-        let (deadline, mut shown) = (ctx.cluster.deadline(limit), None);
+        let (deadline, mut patience, mut shown) = (ctx.cluster.deadline(limit), Patience::default(), None);
         loop {
             let view = ctx.cluster.view().await;
             let lack = match examine(&view, name, wish) {
@@ -287,7 +336,8 @@ impl Turn<'_> {
                 Ok(own) => return ctx.say(Text::default()).await.map(|()| own),
                 Err(lack) => lack,
             };
-            let has_failed = view.live().is_some_and(|status| status.services.iter().any(has_given_up));
+            let has_failed = view.live().is_some_and(|status| status.services.iter().any(has_given_up))
+                || patience.outage(ctx, self.served, &view).await?.is_some();
             if has_failed || deadline.has_passed(ctx.cluster) {
                 return Err(self.stopped_by(&lack));
             }
@@ -357,11 +407,6 @@ fn outdated_copy<'a>(status: &ClusterStatus, service: &'a ServiceStatus) -> Opti
     let database = service.database.as_ref().filter(|_| service.state == ServiceState::Started && !service.frozen)?;
     let outdated = database.copies.iter().filter(|copy| !matches!(copy.role, Primary | Streaming));
     outdated.map(|copy| &copy.node).find(|name| status.node(name).is_some_and(|node| !node.standby))
-}
-
-/// Waiting does not help a service that failed to stop, or failed to start on every node.
-fn has_given_up(service: &ServiceStatus) -> bool {
-    service.state == ServiceState::Failed || service.next_attempt.is_some()
 }
 
 fn not_drained(status: &ClusterStatus, own: &NodeStatus) -> Option<Text> {

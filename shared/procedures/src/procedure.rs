@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
+use shared::status::Command;
 
 use crate::cluster::{Boxed, Cluster};
 use crate::context::Context;
@@ -40,6 +41,11 @@ pub(crate) trait Procedure: Sync {
     /// Fails if it must not begin now. Changes nothing. It runs again when the turn of the task has come.
     fn review(&self, _cluster: &dyn Cluster) -> impl Future<Output = Result<()>> + Send {
         async { Ok(()) }
+    }
+
+    /// Requests that move the same services as its steps. Its review shows the failed trials of their targets.
+    fn moves(&self) -> Vec<Command> {
+        Vec::new()
     }
 
     /// Fails unless the premise of a step that deletes, overwrites or switches data holds now. It runs before every
@@ -134,6 +140,8 @@ pub trait AnyProcedure: Sync {
     /// The steps of a new task.
     fn steps(&self) -> Vec<StepRecord>;
 
+    fn moves(&self) -> Vec<Command>;
+
     fn can_retry(&self) -> bool;
 
     fn line_limit(&self) -> Duration;
@@ -174,6 +182,10 @@ impl<P: Procedure> AnyProcedure for P {
 
     fn steps(&self) -> Vec<StepRecord> {
         records(self.stages().into_iter().map(|it| Stage { step: it.step.stored(), nodes: it.nodes }).collect())
+    }
+
+    fn moves(&self) -> Vec<Command> {
+        Procedure::moves(self)
     }
 
     fn can_retry(&self) -> bool {

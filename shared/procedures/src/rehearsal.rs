@@ -1,10 +1,12 @@
-//! Starts a service on each node of its failover domain in turn, and ends on the node where it ran.
+//! Starts a service on each node of its failover domain in turn, and ends on the node where it ran, also after a
+//! failure.
 
 use calls::claims::Claim;
 use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
+use shared::status::Command;
 use shared::text::ServiceState;
 
 use crate::cluster::{Cluster, View, model};
@@ -12,6 +14,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result, outdated};
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::Start;
+use crate::task::StepRecord;
 
 steps! {
     Start = "service-start": "Start and test the service",
@@ -75,7 +78,29 @@ impl Procedure for Rehearsal {
         if is_same { Ok(()) } else { Err(outdated()) }
     }
 
+    fn moves(&self) -> Vec<Command> {
+        vec![Command::Relocate { service: self.service.clone(), to: None }]
+    }
+
     async fn perform(&self, _: Step, ctx: &Context<'_>) -> Result<Text> {
-        Start { ctx, service: &self.service }.run().await
+        let (service, name) = (&self.service, self.service.bare());
+        let (cause, node) = match (Start { ctx, service }.run().await, self.nodes.last()) {
+            (Err(failure @ Failure::Refused(_)), Some(home)) if home != ctx.node()? => (failure.text(), home),
+            (result, _) => return result,
+        };
+        let view = ctx.cluster.view().await;
+        let own = view.live().and_then(|status| status.service(service));
+        if own.is_none_or(|own| own.is_served() || !own.is_enabled()) {
+            return Err(Failure::refused(cause));
+        }
+        let step = &StepRecord { node: Some(node.clone()), ..ctx.step.clone() };
+        let returned = Start { ctx: &Context { step, ..*ctx }, service }.run().await;
+        Err(Failure::refused(match returned {
+            Ok(_) => sentence!("{cause}. {name} runs on {node} again", cause, name, node),
+            Err(lack @ Failure::Refused(_)) => {
+                sentence!("{cause}. Moving back did not help: {lack}", cause, lack = lack.text())
+            }
+            Err(error) => return Err(error),
+        }))
     }
 }

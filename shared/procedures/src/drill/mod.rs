@@ -115,6 +115,10 @@ impl Procedure for Drill {
         self.predict_again(cluster).await.map(drop)
     }
 
+    fn moves(&self) -> Vec<Command> {
+        self.accepted.moves()
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         match (step, ctx.recall::<Record>(Note::Drill).await?) {
             (_, Some(Record { result: DrillResult::Aborted | DrillResult::Failed, .. })) => {

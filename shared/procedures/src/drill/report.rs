@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence::Text;
-use shared::status::ServiceStatus;
+use shared::status::{Command, ServiceStatus};
 
 /// What fails in a drill.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -114,6 +114,15 @@ impl DrillService {
 }
 
 impl DrillReport {
+    /// The predicted moves, as requests.
+    pub fn moves(&self) -> Vec<Command> {
+        let request = |service: &DrillService| match &service.predicted {
+            DrillEffect::Starts { node } => Some(Command::move_to(service.name.clone(), node.clone())),
+            _ => None,
+        };
+        self.services.iter().filter_map(request).collect()
+    }
+
     /// For a drill that is predicted when its turn comes.
     pub fn unpredicted(target: DrillTarget) -> Self {
         Self {

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
+use shared::status::Command;
 
 use self::checks::target;
 use crate::cluster::{Cluster, model};
@@ -122,6 +123,10 @@ impl Procedure for FenceTest {
             }
         }
         Ok(())
+    }
+
+    fn moves(&self) -> Vec<Command> {
+        self.nodes.iter().filter(|_| self.power).map(|node| Command::Standby { node: node.clone() }).collect()
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

@@ -9,15 +9,15 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{Command, FencedHow, NodeStatus};
 
+use super::Step;
 use super::checks::{fingerprint, target};
 use crate::claims::is_at_rest;
 use crate::cluster::{View, unsolved};
 use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
+use crate::handover::{self, MOVE_WAIT};
 use crate::task::{Note, RequestState};
 
-/// Timeout for moving services away; a database can be slow to stop.
-const DRAIN_WAIT: Duration = Duration::from_secs(600);
 /// Longer than the timeout of methods whose devices hang.
 const FENCE_WAIT: Duration = Duration::from_secs(900);
 /// Allows for the memory test of large servers at boot.
@@ -77,14 +77,9 @@ pub(super) fn require_members(view: &View, name: &NodeName) -> Result<()> {
     }
 }
 
-fn owned(view: &View, name: &NodeName) -> Vec<String> {
-    let services = view.live().into_iter().flat_map(|status| &status.services);
-    services.filter(|service| service.owner.as_ref() == Some(name)).map(|service| service.name.to_string()).collect()
-}
-
 /// Waits until the previous node is in service again, with the copies of its databases.
 pub(super) async fn wait_for_rest(ctx: &Context<'_>) -> Result<()> {
-    if ctx.until(DRAIN_WAIT, &is_at_rest).await?.is_some() {
+    if ctx.until(MOVE_WAIT, &is_at_rest).await?.is_some() {
         return Ok(());
     }
     ctx.cluster.view().await.failure().map_or(Ok(()), |problem| Err(unsolved(problem)))
@@ -116,20 +111,8 @@ pub(super) async fn drain(ctx: &Context<'_>) -> Result<Text> {
         };
         ctx.keep(Note::PowerCycle(name), &card).await?;
     }
-    if !own.standby {
-        ctx.request(Command::Standby { node: name.clone() }).await?;
-    }
-    let is_drained = |view: &View| view.node(name).is_some_and(|own| own.standby) && owned(view, name).is_empty();
-    if ctx.until(DRAIN_WAIT, &is_drained).await?.is_some() {
-        return Ok("in standby, no services running".into());
-    }
-    let services = owned(&ctx.cluster.view().await, name).join(", ");
-    let text = sentence!(
-        "services still running on {name}: {services}; stop or relocate them, then try again",
-        name,
-        services
-    );
-    Err(Failure::refused(text))
+    handover::drain(ctx, Step::Drain.name()).await?;
+    Ok("in standby, no services running".into())
 }
 
 /// The node's last fencing as reported by the members, as a string for comparison.

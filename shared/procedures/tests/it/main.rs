@@ -8,6 +8,7 @@ mod data;
 mod fake;
 mod faults;
 mod folders;
+mod handover;
 mod network_work;
 #[path = "../../../../tests/sample.rs"]
 mod sample;

@@ -20,10 +20,11 @@ use shared::conf::model::{Conf, Service};
 use shared::conf::{digest, load};
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{
-    BackupStatus, ClusterStatus, Command, CopyRole, CopyStatus, DatabaseStatus, Fact, FactKind, FactSeverity,
-    FenceOutcome, FencedHow, Protection, Reason, RestorablePeriod, StoredBackup, Subject,
+    BackupStatus, ClientCheckState, ClientCheckStatus, ClusterStatus, Command, CopyRole, CopyStatus, DatabaseStatus,
+    Fact, FactKind, FactSeverity, FenceOutcome, FencedHow, Protection, Reason, Refusal, RestorablePeriod, StoredBackup,
+    Subject,
 };
-use shared::text::ServiceState;
+use shared::text::{ResultCode, ServiceState};
 use shared::why::{Assumption, PredictedChange, Prediction};
 
 use crate::administrator::shop;
@@ -56,6 +57,10 @@ pub(crate) struct Node {
     /// The node is down until then.
     pub(crate) back_at: Option<u64>,
     pub(crate) standby: bool,
+    /// All services move there when its standby ends.
+    pub(crate) is_preferred: bool,
+    /// The manager would refuse a relocation to it.
+    pub(crate) is_outdated: bool,
     pub(crate) has_conf: bool,
     /// Its ricci knows no claims.
     pub(crate) is_old: bool,
@@ -94,6 +99,8 @@ pub(crate) struct World {
     pub(crate) storage_steps: Vec<Value>,
     /// Enables `shop` as soon as this holds.
     pub(crate) colleague: Option<fn(&World) -> bool>,
+    /// Gives each service a client check, and says whether it passes on a node.
+    pub(crate) serves: Option<fn(&World, &str) -> bool>,
     last_owners: BTreeMap<ServiceName, NodeName>,
     disabled: Vec<ServiceName>,
     pub(crate) now: u64,
@@ -146,6 +153,7 @@ impl World {
             earlier: String::new(),
             storage_steps: Vec::new(),
             colleague: None,
+            serves: None,
             last_owners: BTreeMap::new(),
             disabled: Vec::new(),
             now: 1_800_000_000_000,
@@ -173,6 +181,7 @@ impl World {
         let before = self.restored();
         self.earlier.clone_from(&self.text);
         (self.conf, self.text) = (load(&text).accept().expect("a valid configuration"), text);
+        self.nodes.iter_mut().for_each(|(name, node)| node.standby &= self.conf.node(name).is_some());
         self.owners.retain(|service, _| self.conf.service(service).is_some());
         if self.restored() != before && self.conf.services.iter().any(|service| service.database.is_some()) {
             let is_released = self.backups.released.as_ref().is_some_and(|(_, number)| *number == self.restored());
@@ -232,7 +241,7 @@ impl World {
                     "name": service.name, "state": if owner.is_some() { "started" } else { idle }, "owner": owner,
                     "frozen": false, "partial": false, "restarts": 0, "reason": Reason::New, "resources": applications::resources(self, service),
                     "last_owner": self.last_owners.get(&service.name),
-                    "database": self.database(service),
+                    "database": self.database(service), "checks": Vec::from_iter(self.check(owner)),
                 })
             });
             let status = json!({
@@ -244,6 +253,14 @@ impl World {
             self.status = Some(Arc::new(serde_json::from_value(status).expect("a status")));
         }
         self.status.clone()
+    }
+
+    fn check(&self, owner: Option<&NodeName>) -> Option<ClientCheckStatus> {
+        let (state, cause) = match self.serves?(self, owner?.as_str()) {
+            true => (ClientCheckState::Passed, None),
+            false => (ClientCheckState::ErrorAnswer, Some("status 500".into())),
+        };
+        Some(ClientCheckStatus { name: "http".into(), state, cause, ..ClientCheckStatus::default() })
     }
 
     fn can_accept_loss(&self) -> bool {
@@ -301,7 +318,12 @@ impl World {
                 self.node(node.as_str()).standby = true;
                 self.vacate(&node);
             }
-            Command::Unstandby { node } => self.node(node.as_str()).standby = false,
+            Command::Unstandby { node } => {
+                self.node(node.as_str()).standby = false;
+                if self.nodes[&node].is_preferred {
+                    self.owners.values_mut().for_each(|owner| owner.clone_from(&node));
+                }
+            }
             Command::Fence { node } => {
                 let (at, how) = (Time(self.now), FencedHow::Agent { by: "n3".into(), method: "power".into() });
                 let outcome = FenceOutcome { at, how, witnessed_gone: true, witnessed_reboot: None };
@@ -352,6 +374,10 @@ impl World {
                         reason: Reason::New,
                     }
                 }));
+            }
+            Assumption::Request { command: Command::Relocate { to: Some(to), .. } } if self.nodes[&to].is_outdated => {
+                let refused = Some(Refusal { code: ResultCode::Failure, text: "the copy is outdated".into() });
+                return Prediction { refused, steps, changes };
             }
             Assumption::ServiceFails { service } => {
                 steps.push(fact(Subject::Service(service), FactKind::ServiceStarted))

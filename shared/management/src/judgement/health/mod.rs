@@ -30,7 +30,7 @@ pub use nodes::telling_line;
 pub use problem::{Acceptance, AgentFailure, Kind, Problem, Remedy, Severity};
 pub use questions::{Answer, Readiness, Verdict};
 pub use services::{is_down, why};
-pub use unanswered::trial_key;
+pub use unanswered::{failed_trials, trial_key};
 pub use work::{Work, WorkKind};
 
 /// Two members record the same event within this time.

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
-use shared::status::{ClusterStatus, FenceEvidence, FenceState, Hazard, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS};
+use shared::sentence::Text;
+use shared::status::{
+    ClusterStatus, Command, FenceEvidence, FenceState, Hazard, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS,
+};
 use shared::survival::{WeakPoint, Weakness};
 use shared::text::{ServiceState, shell_word};
 
@@ -110,6 +113,27 @@ fn silent(evidence: &FenceEvidence) -> Problem {
 /// The key of the problem of a failed trial.
 pub fn trial_key(service: &ServiceName, node: &NodeName) -> String {
     format!("{}/{service}/{node}", Kind::Failover.key())
+}
+
+/// The failed trials on the nodes to which these requests can move services, also if their risk is accepted.
+pub fn failed_trials(status: &ClusterStatus, requests: &[Command]) -> Vec<Text> {
+    let mut found = Vec::new();
+    for service in status.services.iter().filter(|service| !service.frozen) {
+        for NodeTrial { node, fault, .. } in service.evidence.iter().flat_map(|evidence| &evidence.standbys) {
+            let moves_there = |request: &Command| match request {
+                Command::Standby { node } | Command::Fence { node } => service.owner.as_ref() == Some(node),
+                _ if request.service() != Some(&service.name) => false,
+                Command::Relocate { to, .. } => to.as_ref().is_none_or(|to| to == node),
+                Command::Migrate { to, .. } => to == node,
+                _ => false,
+            };
+            if let Some(fault) = fault.as_ref().filter(|_| requests.iter().any(moves_there)) {
+                let name = service.name.bare();
+                found.push(sentence!("The trial of {name} on {node} failed: {fault}", name, node, fault).into());
+            }
+        }
+    }
+    found
 }
 
 fn failed_trial(service: &ServiceStatus, NodeTrial { node, fault, is_certain, .. }: &NodeTrial) -> Option<Problem> {

@@ -1,0 +1,124 @@
+//! Planned moves to a node on which clients get errors.
+
+use procedures::fence_test::FenceTest;
+use procedures::leave::DeleteNode;
+use procedures::maintenance::Maintenance;
+use procedures::rehearsal::Rehearsal;
+use procedures::{End, Plan};
+
+use crate::fake::{Fake, Fault, Job};
+use crate::faults::{carry_through, owner};
+use crate::world::{World, conf};
+
+/// `web` runs on n1. Its next node is n2.
+fn cluster(unit: &str, serves: fn(&World, &str) -> bool) -> Fake {
+    let service = format!(
+        "<service name='web'><fs name='data' device='/dev/sdb' mountpoint='/srv'/><ip address='10.0.0.5'/>\
+         <systemd name='server' unit='{unit}'/><clientcheck type='http'/></service>"
+    );
+    let mut world = World::new(conf(3, &service));
+    world.serves = Some(serves);
+    Fake::new(world)
+}
+
+fn update(nodes: &[&str]) -> Plan {
+    Maintenance { nodes: nodes.iter().map(|node| (*node).into()).collect(), update: true, reboot: false }.into()
+}
+
+fn moving_plans() -> [Plan; 4] {
+    [
+        update(&["n1"]),
+        FenceTest { nodes: vec!["n1".into()], testers: vec!["n3".into()], power: true, watchdogs: Vec::new() }.into(),
+        DeleteNode { node: "n1".into(), out_of_reach: false }.into(),
+        Rehearsal { service: "service:web".into(), nodes: vec!["n2".into(), "n1".into()] }.into(),
+    ]
+}
+
+fn failure(fake: &Fake, job: &Job<'_>) -> String {
+    match fake.block_on(job.run()) {
+        Some(Ok(End::Failed(steps))) => steps[0].1.to_string(),
+        other => panic!("{:?}: {other:?}", job.plan),
+    }
+}
+
+/// The owner of `web`, and whether n1 is in standby.
+fn place(fake: &Fake) -> (String, bool) {
+    let mut world = fake.world();
+    (owner(&world, "web"), world.node("n1").standby)
+}
+
+#[test]
+fn service_returns_to_its_untouched_node_and_the_task_continues_after_a_repair() {
+    for plan in moving_plans() {
+        let fake = cluster("mariadb", |_, node| node == "n1");
+        let (job, begun) = (Job::new(&fake, "task", plan), fake.world().now);
+        let said = failure(&fake, &job);
+        assert!(said.contains("status 500") && said.contains(" again"), "{said}");
+        assert_eq!(place(&fake), ("n1".into(), false));
+        let mut world = fake.world();
+        assert!(world.deeds.is_empty() && world.most_down == 0 && world.now < begun + 45_000, "{world:?}");
+        world.serves = Some(|_, _| true);
+        world.changed();
+        drop(world);
+        assert!(carry_through(&fake, &job));
+    }
+}
+
+#[test]
+fn service_returns_wherever_the_task_was_killed() {
+    for plan in moving_plans() {
+        let clean = cluster("nginx", |_, node| node == "n1");
+        failure(&clean, &Job::new(&clean, "task", plan.clone()));
+        for operation in clean.script().operations.iter().filter(|name| !name.contains(calls::CLAIM.spec.path)) {
+            let fake = cluster("nginx", |_, node| node == "n1");
+            fake.script().fault = Some((operation.clone(), Fault::Kill));
+            let job = Job::new(&fake, "task", plan.clone());
+            assert!(fake.block_on(job.run()).is_none());
+            failure(&fake, &job);
+            assert_eq!(place(&fake), ("n1".into(), false), "{operation}");
+            assert_eq!(fake.world().most_down, 0, "{operation}");
+        }
+    }
+}
+
+#[test]
+fn check_that_failed_before_the_move_is_not_required() {
+    let (fake, [_, fence_test, ..]) = (cluster("nginx", |_, _| false), moving_plans());
+    assert!(carry_through(&fake, &Job::new(&fake, "task", fence_test)));
+}
+
+#[test]
+fn data_that_updated_packages_may_have_converted_does_not_return() {
+    for (unit, words, expected) in [
+        (
+            "mariadb",
+            "converted the data of web. If the older packages can read it, run: clusvcadm --unstandby n1",
+            "n2",
+        ),
+        ("nginx", "Clients are served again", "n1"),
+    ] {
+        let fake = cluster(unit, |_, node| node == "n1");
+        let said = failure(&fake, &Job::new(&fake, "task", update(&["n2", "n1"])));
+        assert!(said.contains(words), "{said}");
+        assert_eq!(place(&fake), (expected.into(), expected == "n2"));
+    }
+}
+
+#[test]
+fn service_does_not_return_to_a_node_that_the_engine_refuses() {
+    let fake = cluster("nginx", |_, node| node == "n1");
+    fake.world().node("n1").is_outdated = true;
+    let said = failure(&fake, &Job::new(&fake, "task", update(&["n1"])));
+    assert!(said.contains("did not help") && said.contains("the copy is outdated"), "{said}");
+    assert_eq!(place(&fake), ("n2".into(), false));
+}
+
+#[test]
+fn service_leaves_a_node_that_its_update_has_broken() {
+    let fake = cluster("nginx", |world, node| !world.deeds.contains(&format!("update {node}")));
+    fake.world().node("n1").is_preferred = true;
+    let said = failure(&fake, &Job::new(&fake, "task", update(&["n1", "n2"])));
+    assert_eq!(said, "web fails a client check on n1: status 500. Clients are served again, and n1 is in standby");
+    assert_eq!(place(&fake), ("n2".into(), true));
+    assert_eq!(fake.world().deeds, ["update n1"]);
+}
