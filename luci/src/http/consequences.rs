@@ -6,6 +6,7 @@ use backend::app::{App, AppError};
 use backend::clock::seconds;
 use backend::repo::clusters::Cluster;
 use backend::repo::events::Event;
+use management::judgement::health;
 use shared::ids::{NodeId, ServiceName};
 use shared::placement::{Situation, level};
 use shared::sentence;
@@ -37,7 +38,17 @@ pub(super) async fn consequences(app: &App, cluster: &Cluster, node: &str, order
     };
     // The downtime of a fencing depends on the device, so earlier moves give no estimate.
     let events = if order == "fence" { Default::default() } else { app.latest_events(cluster).await? };
-    Ok(describe_all(prediction.as_ref().map_or(&[][..], |prediction| prediction.changes.as_slice()), &events))
+    let mut texts = prediction.map(|prediction| describe_all(&prediction.changes, &events)).unwrap_or_default();
+    if !texts.is_empty() {
+        texts.extend(failed_trials(app, cluster, &[Command::Standby { node: node.into() }]));
+    }
+    Ok(texts)
+}
+
+/// The failed trials on the nodes to which these requests can move services.
+pub(super) fn failed_trials(app: &App, cluster: &Cluster, requests: &[Command]) -> Vec<Text> {
+    let snapshot = app.watchers.snapshot_or_unknown(cluster);
+    snapshot.live().map(|status| health::failed_trials(status, requests)).unwrap_or_default()
 }
 
 /// Whether the other nodes would have no quorum after this action.

@@ -15,6 +15,7 @@ use views::head::HeadPanel;
 use views::readiness::VerdictPanel;
 
 use super::conf::frame;
+use super::consequences::failed_trials;
 use super::error::PageError;
 use super::pages::{Page, at, cluster_shell, render, render_refused, snapshot};
 use super::parts::drills::drill_panel;
@@ -84,7 +85,7 @@ async fn confirmation(app: &App, who: Who, cluster: &Cluster, target: &DrillTarg
         commands: Vec::new(),
         shell: cluster_shell(app, who, cluster, "drills", "").await?,
         heading: title(target),
-        paragraphs: announcement(&plan),
+        paragraphs: [announcement(&plan), failed_trials(app, cluster, &plan.moves())].concat(),
         action: at(cluster, "/start-drill"),
         button: "Start drill".into(),
         danger: true,

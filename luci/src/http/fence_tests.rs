@@ -10,11 +10,13 @@ use procedures::fence_test::Depth;
 use shared::conf::model::FenceMethod;
 use shared::sentence;
 use shared::sentence::Text;
+use shared::status::Command;
 use views::confirm::ConfirmPage;
 use views::fence_tests::{CardView, FenceTestPage, MethodLine, RungLine};
 use views::form_errors::FormErrors;
 
 use super::conf::frame;
+use super::consequences::failed_trials;
 use super::error::PageError;
 use super::pages::{Page, at, form_shell, go, render, snapshot};
 use super::session::Posted;
@@ -64,6 +66,7 @@ async fn page(
         rungs,
         card: cards.iter().find(|card| card.node == node).map(CardView::new),
         services,
+        failed_trials: failed_trials(app, cluster, &[Command::Standby { node: node.into() }]),
         obstacle,
         resets_first: methods.len() > 1 && methods.iter().any(FenceMethod::is_watchdog),
         cluster: cluster.name.clone(),
@@ -118,6 +121,8 @@ async fn all_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) ->
     if conf.iter().flat_map(|conf| &conf.nodes).any(|node| node.methods.len() > 1 && node.watchdog_method().is_some()) {
         paragraphs.push("Each node reboots twice, because its watchdog is tested first.".into());
     }
+    let moves: Vec<Command> = nodes.iter().map(|node| Command::Standby { node: node.as_str().into() }).collect();
+    paragraphs.extend(failed_trials(app, cluster, &moves));
     let host = nodes.first().map_or("", String::as_str);
     let command = ["ccs", "-h", host, "--runfencetest", &nodes.join(","), "powercycle"];
     Ok(ConfirmPage {

@@ -205,6 +205,10 @@ async fn failed_trial_is_one_verdict_everywhere_and_the_nodes_keep_its_acceptanc
         let page = stage.browser.get(&format!("/clusters/alpha/{tab}")).await;
         assert!(page.text().contains("the trial on node2 failed") && !page.body.contains("<disk>"), "{}", page.text());
     }
+    for review in ["maintenance", "nodes/node1/delete", "nodes/node1/fence-test", "services/web/rehearse"] {
+        let page = stage.browser.get(&format!("/clusters/alpha/{review}")).await.text();
+        assert!(page.contains("The trial of web on node2 failed"), "{review}: {page}");
+    }
     let until = backend::clock::date_text(backend::clock::now_ms());
     stage.done(RISKS, RISKS, &[("key", key), ("reason", "ordered"), ("until", &until)]).await;
     problems(&mut stage, NO_PROBLEMS).await;

@@ -155,6 +155,8 @@ pub struct FenceTestPage {
     pub card: Option<CardView>,
     /// Services that a power cycle moves away first.
     pub services: Vec<String>,
+    /// Of these services on other nodes.
+    pub failed_trials: Vec<Text>,
     /// Why the node must not be power-cycled now.
     pub obstacle: Option<Text>,
     /// The node has a watchdog behind a fence device.

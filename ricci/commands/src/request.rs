@@ -190,3 +190,10 @@ pub(super) fn unexpected(reply: Reply) -> Failed {
 pub(super) fn no_reply(error: &AskError) -> Failed {
     Failed(format!("Error receiving reply!\n{}", shared::chain(error)))
 }
+
+/// Prints the failed trials on the nodes to which these requests can move services.
+pub(crate) fn warn_of_trials(status: &ClusterStatus, requests: &[Command]) {
+    for trial in management::judgement::health::failed_trials(status, requests) {
+        crate::console::complain(&format!("Warning: {trial}"));
+    }
+}

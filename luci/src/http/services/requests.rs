@@ -7,7 +7,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::status::Command;
 use views::services::effect::{Effect, EffectPage};
 
-use crate::http::consequences::{caution, of_request};
+use crate::http::consequences::{caution, failed_trials, of_request};
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, cluster_shell, follow, render};
 use crate::http::parts::requests::{command_of, request_each};
@@ -41,6 +41,7 @@ async fn confirm(app: &App, who: Who, cluster: &Cluster, asked: Asked<'_>) -> Pa
         [command] => of_request(app, cluster, command).await?,
         _ => Vec::new(),
     };
+    changes.extend(failed_trials(app, cluster, commands));
     changes.extend(caution(app, cluster, commands));
     let shell = cluster_shell(app, who, cluster, "services", "").await?;
     render(&EffectPage { shell, effect, changes, action, hidden: hidden.collect(), back })

@@ -7,9 +7,11 @@ use backend::repo::clusters::Cluster;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
+use shared::status::Command;
 use views::confirm::ConfirmPage;
 use views::services::templates::ServiceLoginPage;
 
+use crate::http::consequences::failed_trials;
 use crate::http::pages::{Page, form_shell, render};
 use crate::http::parts::services::service_address;
 use crate::http::parts::tasks::task_shell;
@@ -44,13 +46,12 @@ pub(crate) async fn rehearse_form(
     if !absent.is_empty() {
         paragraphs.push(sentence!("Left out, because offline or in standby: {nodes}.", nodes = list(&absent)).into());
     }
+    let relocate = |node: &NodeName| Command::Relocate { service: service.clone(), to: Some(node.clone()) };
+    let moves: Vec<Command> = nodes.iter().map(relocate).collect();
+    paragraphs.extend(failed_trials(&app, &cluster, &moves));
     let (heading, back) = (Text::from(sentence!("Rehearse {name}", name)), service_address(&cluster, service.as_str()));
     render(&ConfirmPage {
-        commands: nodes
-            .iter()
-            .map(|node| shared::status::Command::Relocate { service: service.clone(), to: Some(node.clone()) })
-            .map(|command| management::formats::commands::of_request(&command))
-            .collect(),
+        commands: moves.iter().map(management::formats::commands::of_request).collect(),
         shell: form_shell(&app, who, &cluster, &heading, "services").await?,
         button: heading.clone(),
         heading,

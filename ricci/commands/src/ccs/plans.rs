@@ -21,7 +21,7 @@ use super::cluster::Nodes;
 use super::fault::Fault;
 use super::options::{Options, attributes, take};
 use super::remote::Remote;
-use super::run::{admit, block_on, predict, retry, start};
+use super::run::{admit, block_on, predict, retry, start, warn_of_trials};
 use super::target::{Target, host_conf, refuse_errors};
 use super::{applications, backups, storage, take_over, tasks, witness, wording};
 use crate::console::{complain, print};
@@ -287,10 +287,11 @@ fn run_drill(options: &Options, host: Remote, words: &[String]) -> Result<String
         // While another task has a node down, the drill is predicted when its turn comes.
         Err(_) => DrillReport::unpredicted(target),
     };
+    let plan = Drill { accepted }.into();
     if options.dry_run {
+        warn_of_trials(&nodes, &plan)?;
         return Ok("Nothing was changed.\n".to_owned());
     }
-    let plan = Drill { accepted }.into();
     admit(&nodes, &plan).map_err(|fault| match fault.text.contains("Fencing is untested") {
         true => Fault::new(format!("{}\nTest it with --runfencetest NODE powercycle, or add -i.", fault.text)),
         false => fault,

@@ -27,6 +27,17 @@ pub(super) fn admit(nodes: &Nodes, plan: &Plan) -> Result<bool, Fault> {
     block_on(procedures::admit(plan.procedure(), &plan.procedure().steps(), nodes))
 }
 
+/// Prints the failed trials of the services that the procedure moves.
+pub(super) fn warn_of_trials(nodes: &Nodes, plan: &Plan) -> Result<(), Fault> {
+    let moves = plan.procedure().moves();
+    if !moves.is_empty()
+        && let Some(status) = runtime()?.block_on(nodes.view()).live()
+    {
+        crate::request::warn_of_trials(status, &moves);
+    }
+    Ok(())
+}
+
 /// Returns the last lines of the output. With `--dry-run`, it only checks. `secret` is not saved.
 pub(super) fn start(
     options: &Options,
@@ -35,6 +46,7 @@ pub(super) fn start(
     secret: Option<String>,
 ) -> Result<String, Fault> {
     let plan = plan.into();
+    warn_of_trials(nodes, &plan)?;
     if options.dry_run {
         return predict(nodes, &plan);
     }

@@ -20,7 +20,9 @@ use self::options::{Action, Job, LockAction, Output, Parsed, parse};
 use self::progress::Progress;
 use super::console::{complain, print};
 use super::likeness::{Closest, closest, closest_service};
-use super::request::{Answered, Failed, Finished, Unreachable, ask_status, carry_out, connect, request};
+use super::request::{
+    Answered, Failed, Finished, Unreachable, ask_status, carry_out, connect, request, warn_of_trials,
+};
 use super::{VERSION, getopt};
 
 const USAGE: &str = "\
@@ -122,6 +124,7 @@ fn run(job: &Job) -> Result<u8, Failed> {
     {
         return Err(Failed(format!("'{target}' is offline")));
     }
+    warn_of_trials(&status, &[command(job, target.as_ref())]);
     if job.plan {
         return plan::show(&mut client, command(job, target.as_ref()), job.output);
     }
@@ -314,6 +317,7 @@ fn run_standby(node: &str, standby: bool, output: Output) -> Result<u8, Failed> 
     }
     let name = NodeName::from(node);
     let command = if standby { Command::Standby { node: name } } else { Command::Unstandby { node: name } };
+    warn_of_trials(&status, std::slice::from_ref(&command));
     let answer =
         carry_out(DEFINITION.program, client, request(&status, command), true).map_err(|Failed(why)| failed(&why))?;
     if let Some(finished) = answer.finished.filter(|finished| finished.code.exit_status() != 0) {

@@ -8,7 +8,7 @@ use super::DEFINITION;
 use super::options::Output;
 use crate::client::Client;
 use crate::console::{complain, print};
-use crate::request::{Failed, QUICK, Unreachable, ask_status, carry_out, connect, no_reply, request};
+use crate::request::{Failed, QUICK, Unreachable, ask_status, carry_out, connect, no_reply, request, warn_of_trials};
 
 fn open() -> Result<Client, Failed> {
     connect().map_err(|error| match error {
@@ -30,6 +30,7 @@ pub(super) fn run(apply: bool, output: Output) -> Result<u8, Failed> {
         return Err(Failed(format!("Cannot rebalance: {}", refusal.text)));
     }
     let requests = prediction.requests();
+    warn_of_trials(&status, &requests);
     let say = |text: &str| {
         if output == Output::Text {
             print(text);
