@@ -57,6 +57,7 @@ mod stalls;
 mod support;
 mod take_over;
 mod token;
+mod trials;
 mod unit_jobs;
 mod upkeep;
 mod watchdog;

@@ -1,0 +1,117 @@
+//! Trials and failed starts publish no setting and change no file. Planned work that fails ends with clients served.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+
+use lab::Place;
+use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
+
+use crate::advice::{SOON, no_problem, sh, shows};
+
+const PASSWORD: &str = "Zq7planted";
+const NGINX: &str = "<systemd name='server' unit='nginx.service'/>";
+
+/// Two nodes. The services have these names and resources, and start on node1.
+fn cluster(services: &[(&str, &str)]) -> Cluster {
+    let mut cluster =
+        Cluster::boot(ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(2) }).unwrap();
+    (1..=2).for_each(|host| cluster.wait_members(host, &[1, 2], 2 * SOON).unwrap());
+    (1..=2).for_each(|host| drop(sh(&cluster, host, "echo Listen 81 >/etc/apache2/ports.conf")));
+    let service = |(name, tree): &(&str, &str)| format!("<service name='{name}' autostart='0'>{tree}</service>");
+    cluster.options.rm.extend(services.iter().map(service));
+    cluster.put_conf(1, 2).unwrap();
+    for (name, _) in services {
+        shows(&cluster, 1, &format!("clusvcadm -e {name} -m node1"), "is now running on node1");
+    }
+    cluster
+}
+
+/// Fails unless the text has the place instead of the password, and a command that shows the password on node2.
+fn assert_withheld(cluster: &Cluster, said: &str, place: &str) {
+    assert!(said.contains(place) && !said.contains(PASSWORD), "{said}");
+    let command = said.split("run on that node: ").nth(1).and_then(|rest| rest.split([')', ';', '\n']).next());
+    shows(cluster, 2, command.unwrap_or_else(|| panic!("{said}")).split(". ").next().unwrap(), PASSWORD);
+}
+
+#[test]
+fn passwords_in_broken_settings_stay_on_their_node() {
+    let cluster = &cluster(&[
+        ("web", NGINX),
+        ("site", "<systemd name='apache' unit='apache2.service'/>"),
+        ("cache", "<systemd name='redis' unit='redis-server.service'/>"),
+    ]);
+    let proxy = "server { location / { proxy_pass http://shop:SECRET@10.77.0.80; } }";
+    for (service, file, line, place) in [
+        ("web", "nginx/conf.d/a.conf", proxy, "invalid port in upstream (hidden) in /etc/nginx/conf.d/a.conf:1"),
+        ("site", "apache2/conf-enabled/a.conf", "Options SECRET", "line 1 of /etc/apache2/conf-enabled/a.conf"),
+        ("cache", "redis/redis.conf", "requirepass two SECRET", "at line 1 >>> (hidden) wrong number of arguments"),
+    ] {
+        sh(cluster, 2, &format!("echo '{}' >/etc/{file}", line.replace("SECRET", PASSWORD)));
+        // Redis has no test of its settings.
+        if service != "cache" {
+            let verdict = format!("clustat --ready --try | grep 'rejects its configuration.*{file}'");
+            shows(cluster, 1, &verdict, "rejects its configuration");
+            assert_withheld(cluster, &sh(cluster, 1, &verdict), place);
+        }
+        let start = format!("clusvcadm -d {service}; clusvcadm -e {service} -m node2 2>&1");
+        assert_withheld(cluster, &sh(cluster, 1, &start), place);
+    }
+    sh(cluster, 1, "mkdir /root/b; cd /root/b; clustat --bundle && tar xf *.tar.gz && grep -r 'Illegal option' .");
+    for host in 1..=2 {
+        let files = "/root /var/log/cluster /var/lib/cluster";
+        let texts = "clustat -o json; clustat --problems; journalctl -u rgmanager";
+        assert_eq!(sh(cluster, host, &format!("({texts}) | grep -rs {PASSWORD} - {files} || true")), "");
+    }
+    sh(cluster, 2, "! runuser -u nobody ls /run/cluster/output");
+}
+
+#[test]
+fn trials_change_no_file() {
+    let agent = "<ocf name='agent' provider='heartbeat' type='nginx' configfile='/etc/nginx/nginx.conf' \
+                 status10url='http://localhost/'/>";
+    for server in [NGINX, agent] {
+        let cluster = &cluster(&[("web", server), ("site", "<systemd name='apache' unit='apache2.service'/>")]);
+        sh(cluster, 2, "rm -rf /var/log/nginx/* /var/lib/nginx/* /run/nginx.pid /run/apache2");
+        sh(cluster, 2, "mkdir '/srv/a 1' /srv/root; mount -t tmpfs x '/srv/a 1'");
+        let files = "find /srv /var/log/nginx /var/lib/nginx /run/nginx* /run/apache* -printf '%p %u %C@\\n' || true";
+        let before = sh(cluster, 2, files);
+        for (setting, verdict) in [
+            ("access_log /var/log/nginx/new.log;", "No problems."),
+            ("access_log /var/log/gone/new.log;", "\"/var/log/gone/new.log\" failed (2: No such file"),
+            ("access_log \"/srv/a 1/new.log\";", "No problems."),
+            ("lisen 80;", "unknown directive"),
+            ("proxy_cache_path /srv/cache keys_zone=c:1m;", "No problems."),
+            ("proxy_temp_path /srv/root;", "No problems."),
+        ] {
+            sh(cluster, 2, &format!("echo '{setting} # node-specific' >/etc/nginx/conf.d/a.conf"));
+            shows(cluster, 1, "clustat --problems --try", verdict);
+            assert_eq!(sh(cluster, 2, files), before, "{setting}");
+        }
+    }
+}
+
+#[test]
+fn maintenance_that_fails_on_the_standby_brings_the_service_back() {
+    let cluster =
+        &cluster(&[("web", &format!("<ip address='{SERVICE_ADDRESS}/24'/>{NGINX}<clientcheck type='http'/>"))]);
+    (1..=2).for_each(|host| drop(sh(cluster, host, "echo ricci:westos | chpasswd; touch /run/not-rebooted")));
+    let maintain = "HOME=/root ccs -h node2 -p westos --rollingmaintenance reboot nodes=node1 2>&1";
+    let warning = "Warning: The trial of web on node2 failed";
+    for (damage, found, cause) in [
+        ("echo Listen 80 >/etc/apache2/ports.conf; systemctl start apache2", "port 80 is in use", "web did not start"),
+        ("systemctl stop apache2; chmod 700 /var/www/html", "cannot read", "web fails a client check on node2"),
+    ] {
+        sh(cluster, 2, damage);
+        shows(cluster, 2, "clustat --problems --try", found);
+        shows(cluster, 2, &format!("{maintain} --dry-run"), warning);
+        let done = cluster.lab.exec_within(2 * SOON, Place::Host(2), &["sh", "-c", maintain]).unwrap();
+        let has_all = [warning, cause, "Clients are served again"].iter().all(|words| done.stdout.contains(words));
+        assert!(!done.ok() && has_all, "{done:?}");
+        assert!(sh(cluster, 2, &format!("curl -sf --max-time 9 {SERVICE_ADDRESS}")).contains("node1"));
+        sh(cluster, 1, "test -e /run/not-rebooted");
+        sh(cluster, 2, "export HOME=/root; ccs -h node2 --canceltask $(ccs -h node2 --lstasks | head -n1 | cut -c-12)");
+    }
+    shows(cluster, 1, "clusvcadm -r web --plan", warning);
+    assert!(sh(cluster, 1, "clusvcadm --standby node1 2>&1 >/dev/null").starts_with(warning));
+    sh(cluster, 2, "chmod 755 /var/www/html; clusvcadm --unstandby node1");
+    no_problem(cluster);
+}
