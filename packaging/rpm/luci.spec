@@ -277,6 +277,7 @@ fi
 if [ $1 -eq 0 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper remove-system-units rgmanager.service || :
     /usr/lib/systemd/systemd-update-helper remove-system-units ricci.service || :
+    rm -f /etc/systemd/system/*.d/zz-rgmanager-guard.conf
 fi
 
 %preun -n heartbeat-compat

@@ -7,8 +7,8 @@ use crate::conf::prerequisite::Prerequisite;
 use crate::conf::{backup, client_check};
 use crate::placement::rules;
 
-/// The protocol of this release. Earlier releases have 2, 7, 8 and 9.
-pub const PROTOCOL: u8 = 10;
+/// The protocol of this release. Earlier releases have 2, 7, 8, 9 and 10.
+pub const PROTOCOL: u8 = 11;
 
 /// A message, or a meaning of the shared state, that older members lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +71,8 @@ pub enum Feature {
     GuestFencing,
     /// Leases and waits of watchdogs follow the timeouts that corosync runs with.
     RunningTimes,
+    /// `guard_starts`.
+    StartGuards,
     /// `<probe>`, and client checks without an address.
     ProbePort,
     /// `work_interruption` of `<totem>`.
@@ -114,6 +116,7 @@ impl Feature {
             | Self::Promotion
             | Self::UpgradeRequired => 8,
             Self::EncryptedBackups => 10,
+            Self::StartGuards => 11,
             Self::StrayCopies
             | Self::AccessRules
             | Self::RollingRestart

@@ -105,6 +105,9 @@ pub(crate) fn uninstall(part: &Part) -> Result<()> {
     }
     files.iter().try_for_each(|file| remove(file))?;
     fs::remove_file(part.record())?;
+    if package.name == "ricci" {
+        run::program("find", &["/etc/systemd/system", "-name", "zz-rgmanager-guard.conf", "-delete"])?;
+    }
     run::program("systemctl", &["daemon-reload"])
 }
 

@@ -30,15 +30,22 @@ fn links(process: &Path, is_wanted: &dyn Fn(&str) -> bool) -> Vec<PathBuf> {
     entries(&process.join("fd")).chain(maps.lines().filter(|line| is_wanted(line)).filter_map(link)).collect()
 }
 
-/// The device and inode of each file that is open or mapped for writing, also in containers.
-pub fn written() -> BTreeSet<(u64, u64)> {
+/// The links to the files that a process has open or mapped for writing.
+fn written_links(process: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let is_shared = |line: &str| line.split(' ').nth(1).is_some_and(|mode| mode.ends_with('s'));
     // proc(5): the mode of the link shows how the file was opened.
     let writes = |link: &PathBuf| link.symlink_metadata().is_ok_and(|link| link.permissions().mode() & 0o200 != 0);
-    let files = processes()
-        .flat_map(|(_, process)| links(&process, &is_shared))
-        .filter(writes)
-        .filter_map(|link| status(&link));
+    links(process, &is_shared).into_iter().filter(writes)
+}
+
+/// The paths of the files that a process has open or mapped for writing.
+pub fn written_by(pid: u32) -> Vec<PathBuf> {
+    written_links(Path::new(&format!("/proc/{pid}"))).flat_map(fs::read_link).collect()
+}
+
+/// The device and inode of each file that is open or mapped for writing, also in containers.
+pub fn written() -> BTreeSet<(u64, u64)> {
+    let files = processes().flat_map(|(_, process)| written_links(&process)).filter_map(|link| status(&link));
     files.map(|file| (makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino)).collect()
 }
 

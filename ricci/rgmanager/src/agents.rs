@@ -24,6 +24,7 @@ use super::cgroup::Cgroups;
 use super::clock::millis;
 use super::file_system_check;
 use super::leftover;
+use super::leftover_processes::{self, Ending};
 use super::links;
 use super::masking::{mask, mask_log};
 use super::withheld::withhold_quotes;
@@ -121,6 +122,8 @@ pub struct RunSpec {
     pub address_to_probe: Option<IpAddr>,
     /// For a stop: the service is ready on the next node.
     pub hands_over: bool,
+    /// For a unit or script: its processes may outlive its stop.
+    pub allows_leftovers: bool,
     /// For a VM: the possible paths of its definition.
     pub definitions: Vec<String>,
     /// For `<replicated>`: the action of the agent, instead of that of `operation`. Its exit code keeps the role.
@@ -131,7 +134,7 @@ pub struct RunSpec {
 
 impl RunSpec {
     /// Whether the run only looks whether the resource runs. That it does not is no failure.
-    fn is_probe(&self) -> bool {
+    pub(crate) fn is_probe(&self) -> bool {
         self.operation == Operation::Monitor && self.interval_ms == 0
     }
 
@@ -184,6 +187,7 @@ struct Inner {
     tasks: Mutex<JoinSet<()>>,
     checks: Semaphore,
     changes: Semaphore,
+    servers: systemd::Servers,
 }
 
 /// Paths. They differ from the defaults only in tests.
@@ -193,6 +197,14 @@ pub struct Places {
     pub systemctl: PathBuf,
     /// Where systemd reads temporary unit settings.
     pub unit_drop_ins: PathBuf,
+    /// Where systemd reads lasting ones.
+    pub unit_guards: PathBuf,
+    /// The socket of systemd.
+    pub systemd: PathBuf,
+    /// Contains a file for every unit that may start here. Deleted by a reboot.
+    pub permits: PathBuf,
+    /// Contains a record of every started unit. Deleted by a reboot.
+    pub servers: PathBuf,
     /// Contains a file for every started grouping. Deleted by a reboot.
     pub groupings: PathBuf,
     /// Contains a record of every run, for the next daemon after a crash. Deleted by a reboot.
@@ -220,6 +232,10 @@ impl Default for Places {
             ocf_root: OCF_ROOT.into(),
             systemctl: "/usr/bin/systemctl".into(),
             unit_drop_ins: "/run/systemd/system".into(),
+            unit_guards: "/etc/systemd/system".into(),
+            systemd: systemd::SOCKET.into(),
+            permits: systemd::permits::FOLDER.into(),
+            servers: "/run/cluster/servers".into(),
             groupings: "/run/cluster/groupings".into(),
             records: leftover::RECORDS.into(),
             started: "/run/cluster/started".into(),
@@ -242,6 +258,7 @@ impl Runs {
                 tasks: Mutex::default(),
                 checks: Semaphore::new(CHECKS_MAX),
                 changes: Semaphore::new(CHANGES_MAX),
+                servers: systemd::Servers::default(),
             }),
         }
     }
@@ -293,6 +310,15 @@ impl Runs {
         if let Some(abort) = lock(&self.inner.aborts).get(&id) {
             abort.cancel();
         }
+    }
+
+    pub(crate) fn servers(&self) -> &systemd::Servers {
+        &self.inner.servers
+    }
+
+    /// Keeps the drop-ins of the units up to date. Never returns.
+    pub(crate) async fn keep_drop_ins(self) {
+        self.inner.servers.drop_ins.run(&self.inner.places).await;
     }
 
     /// The number of runs in progress.
@@ -347,8 +373,8 @@ impl Inner {
                 address::place(&spec);
             }
         }
-        if let Runner::Systemd { unit } = &spec.runner {
-            return self.run_unit(&spec, unit, &abort).await;
+        if let Some(unit) = Box::pin(self.unit_of(&spec.runner)).await {
+            return self.run_unit(&spec, &unit, &abort).await;
         }
         choose_definition(&spec.definitions, &mut spec.parameters).await;
         let program = self.resolve(&mut spec).and_then(|secrets| Ok((self.program(&spec)?, secrets)));
@@ -368,7 +394,40 @@ impl Inner {
         if spec.operation == Operation::MigrateTo && finished.code == Some(OCF_ERR_GENERIC) {
             return self.find_guest(spec, finished, abort).await;
         }
-        if finished.code == Some(0) { finished } else { with_earlier(finished, &earlier, &self.living(&spec)) }
+        if finished.code != Some(OCF_SUCCESS) {
+            return with_earlier(finished, &earlier, &self.living(&spec));
+        }
+        self.end_leftovers(&spec, finished).await
+    }
+
+    /// After the stop of a script.
+    async fn end_leftovers(&self, spec: &RunSpec, stopped: RunFinished) -> RunFinished {
+        let (Runner::Script { path }, Operation::Stop, Some(cgroups), false) =
+            (&spec.runner, spec.operation, &self.cgroups, spec.allows_leftovers)
+        else {
+            return stopped;
+        };
+        let (owner, cgroup) = (&path.to_string_lossy(), cgroups.of_resource(&spec.instance, &spec.resource));
+        let grace = Duration::from_millis(spec.timeout_told_ms.saturating_sub(stopped.duration_ms));
+        match (Ending { owner, cgroup, grace, may_kill: true }).run().await.as_slice() {
+            [] => stopped,
+            left => spec.refused(OCF_ERR_GENERIC, leftover_processes::text(owner, left)),
+        }
+    }
+
+    /// The unit that runs a resource. Most installed init scripts only pass their arguments to systemctl.
+    async fn unit_of(&self, runner: &Runner) -> Option<String> {
+        match runner {
+            Runner::Systemd { unit } => Some(if unit.contains('.') { unit.clone() } else { format!("{unit}.service") }),
+            Runner::Script { path } if systemd::is_running() && systemd::redirects(path) => {
+                let name = systemd::unit_of_script(path.to_str()?)?;
+                // A new script has no unit yet, and makes systemd generate one.
+                let is_new = !systemd::Record::load(&self.places.servers, &name).is_started()
+                    && systemd::Bus::at(&self.places.systemd).unit(&name).await.is_ok_and(|unit| unit.is_missing());
+                (!is_new).then_some(name)
+            }
+            _ => None,
+        }
     }
 
     async fn run_unit(&self, spec: &RunSpec, unit: &str, abort: &CancellationToken) -> RunFinished {
@@ -376,14 +435,9 @@ impl Inner {
         if let Err(refused) = check_word(unit).and_then(|()| check_executable(systemctl)) {
             return refused.finished(spec);
         }
-        let name = if unit.contains('.') { unit.to_owned() } else { format!("{unit}.service") };
-        let timeout = spec.timeout_ms.map(Duration::from_millis);
-        let unit = systemd::Unit { systemctl, name: &name, timeout, abort };
-        let mut ended = unit.run(spec.operation).await;
-        if spec.operation == Operation::Monitor && !spec.is_probe() {
-            ended = unit.with_log(ended).await;
-        }
-        finished(spec, ended, &[])
+        let ended = Box::pin(systemd::Resource::run(unit, spec, &self.places, &self.servers, abort)).await;
+        // Its exit codes are those of OCF, also for a script.
+        finished(&RunSpec { runner: Runner::Systemd { unit: unit.to_owned() }, ..spec.clone() }, ended, &[])
     }
 
     /// Prepares the output of a failure for other members and for people.

@@ -14,9 +14,10 @@ use shared::ids::{NodeName, ResourceName, ServiceName, Time};
 use shared::status::Failure;
 use tokio::sync::mpsc;
 
-use super::agents::{Places, RunFinished, Runs};
+use super::agents::{Places, RunFinished, RunSpec, Runs};
 use super::plan;
 use super::replicas::{Replicas, View};
+use super::systemd::{self, permits};
 use super::times::Times;
 
 /// The operation to run on each resource.
@@ -47,8 +48,52 @@ pub async fn run(
     verb: Verb,
     mut told: impl FnMut(&Resource, Option<Step>),
 ) -> bool {
+    let units = order.iter().copied().filter_map(shared::agents::servers::unit_of);
+    for unit in units.filter(|_| systemd::is_running()) {
+        match verb {
+            Verb::Start => permits::grant(permits::FOLDER.as_ref(), &unit),
+            Verb::Stop => permits::revoke(permits::FOLDER.as_ref(), &unit),
+            Verb::Status | Verb::Probe => {}
+        }
+    }
     let (runs, times, mut results) = prepare(conf).await;
     run_with((&runs, &times, &mut results), conf, (service, order), verb, &mut told).await
+}
+
+/// Stops the server of a unit that belongs to no service yet. `Err`: what is left of it.
+pub async fn stop_server(unit: &str) -> Result<(), String> {
+    stop_unit(&Runs::new(Places::default(), None, mpsc::channel(1).0), unit, false).await
+}
+
+/// A stop that the engine has not ordered.
+pub(crate) async fn stop_unit(runs: &Runs, unit: &str, allows_leftovers: bool) -> Result<(), String> {
+    let resource = Resource {
+        name: ResourceName::from(format!("systemd:{unit}")),
+        kind: "systemd".to_owned(),
+        attributes: [("unit".to_owned(), unit.to_owned())].into(),
+        isolation: shared::conf::model::Isolation::default(),
+        actions: Vec::new(),
+        children: Vec::new(),
+    };
+    let service = ServiceName::parse(unit);
+    let run = single(&service, &service, &resource, Operation::Stop);
+    let spec = plan::plan(RunId(0), &run, false, &Times::default()).map_err(|refused| refused.output)?;
+    let ended = runs.call(RunSpec { allows_leftovers, ..spec }, tokio_util::sync::CancellationToken::new()).await;
+    if ended.code == Some(0) { Ok(()) } else { Err(crate::cause::cause(&ended.output, Operation::Stop)) }
+}
+
+fn single(service: &ServiceName, instance: &ServiceName, resource: &Resource, operation: Operation) -> Run {
+    Run {
+        service: service.clone(),
+        instance: instance.clone(),
+        resource: resource.clone(),
+        operation,
+        depth: 0,
+        peer: None,
+        still_used_by: None,
+        is_first: false,
+        hands_over: false,
+    }
 }
 
 /// Asks the agents of all resources whether they run here.
@@ -94,21 +139,14 @@ async fn run_with(
             Verb::Stop => Operation::Stop,
             Verb::Status | Verb::Probe => Operation::Monitor,
         };
-        let run = Run {
-            service: service.clone(),
-            instance: conf.service(service).map_or(service, |known| known.instance()).clone(),
-            resource: (*resource).clone(),
-            operation,
-            depth: 0,
-            peer: None,
-            still_used_by: None,
-            is_first: false,
-            hands_over: false,
-        };
+        let run = single(service, conf.service(service).map_or(service, |known| known.instance()), resource, operation);
         let started = match replicated::part(resource) {
             // Agents take a probe as a sign that the node has just joined, and may reset their attributes.
             Some(_) => replicas.start(RunId(number), &run, false, times),
-            None => plan::plan(RunId(number), &run, verb == Verb::Probe, times).map(|spec| runs.start(spec)),
+            None => plan::plan(RunId(number), &run, verb == Verb::Probe, times).map(|spec| {
+                let allows_leftovers = conf.service(service).is_some_and(|known| known.allows_leftovers);
+                runs.start(RunSpec { allows_leftovers, ..spec });
+            }),
         };
         let finished = match started {
             Ok(()) => results.recv().await,

@@ -17,7 +17,7 @@ pub(super) const CAUSE_BYTES_MAX: usize = 300;
 const RECENT_LINES: usize = 5;
 
 /// The prefix with which OCF agents state why they failed.
-const EXIT_REASON: &str = "ocf-exit-reason:";
+pub(super) const EXIT_REASON: &str = "ocf-exit-reason:";
 
 /// Parts of the lines in which systemd reports that a unit failed, but not why.
 const OF_SYSTEMD: [&str; 9] = [

@@ -8,15 +8,13 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use shared::ids::{ResourceName, ServiceName};
 
 /// The cgroup for runs that leave no processes: checks and stops. It is separate, so that the cgroup of a resource is
 /// empty exactly when the resource has no processes.
 const RUNS: &str = "runs";
-
-/// Maximum depth of nested slices to search for a unit.
-const SLICES_DEEP: usize = 4;
 
 /// The parent of all service cgroups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,16 +76,6 @@ impl Cgroups {
         path.is_some_and(|path| self.mount.join(path).starts_with(self.of_service(service)))
     }
 
-    /// Where systemd keeps the processes of a unit, if it runs: below system.slice, for an instance of a template in a
-    /// slice of the template, or wherever `Slice=` puts it.
-    pub fn of_unit(&self, unit: &str) -> PathBuf {
-        let name = unit_directory(unit);
-        let usual = self.mount.join("system.slice");
-        find_unit(&usual, &name, SLICES_DEEP)
-            .or_else(|| find_unit(&self.mount, &name, SLICES_DEEP))
-            .unwrap_or_else(|| usual.join(name))
-    }
-
     fn of_service(&self, service: &ServiceName) -> PathBuf {
         self.root.join(file_name(service.as_str()))
     }
@@ -108,23 +96,25 @@ impl Cgroups {
     }
 }
 
-/// systemd puts an underscore before names that the kernel could mistake for its own files (cg_escape).
-fn unit_directory(unit: &str) -> String {
-    if unit.starts_with(['_', '.']) || unit.starts_with("cgroup.") { format!("_{unit}") } else { unit.to_owned() }
+/// The folder of the cgroup that systemd reports for a unit. `None` for an empty name, which would be the whole node.
+pub(crate) fn of_systemd(cgroup: &str) -> Option<PathBuf> {
+    static HIERARCHY: LazyLock<&Path> = LazyLock::new(|| {
+        // Unless there is only cgroup v2, systemd has a hierarchy of its own.
+        let own = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd"].map(Path::new);
+        own.into_iter().find(|path| path.join("init.scope").is_dir()).unwrap_or(Path::new("/sys/fs/cgroup"))
+    });
+    (!cgroup.is_empty()).then(|| HIERARCHY.join(cgroup))
 }
 
-fn find_unit(slice: &Path, name: &str, deep: usize) -> Option<PathBuf> {
-    let here = slice.join(name);
-    if here.is_dir() {
-        return Some(here);
-    }
-    let is_slice = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "slice");
-    let mut slices = subdirectories(slice).filter(is_slice);
-    if deep == 0 { None } else { slices.find_map(|slice| find_unit(&slice, name, deep - 1)) }
+/// The processes in a cgroup and below it.
+pub(crate) fn processes(cgroup: &Path) -> Vec<u32> {
+    let own = std::fs::read_to_string(cgroup.join("cgroup.procs")).unwrap_or_default();
+    own.lines().flat_map(str::parse).chain(subdirectories(cgroup).flat_map(|below| processes(&below))).collect()
 }
 
 fn subdirectories(path: &Path) -> impl Iterator<Item = PathBuf> {
-    std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()).filter(|path| path.is_dir())
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).map(|entry| entry.path())
 }
 
 /// Converts a name from cluster.conf to a directory name. A slash must not escape the cgroup, and the name must not
@@ -168,20 +158,6 @@ mod tests {
         assert_eq!(own_path("0::/"), Some("".into()));
         assert_eq!(own_path("0::/../other"), None);
         assert_eq!(own_path("1:cpu:/x"), None);
-    }
-
-    #[test]
-    fn an_instance_of_a_template_is_found_in_the_slice_of_its_template() {
-        let root = tempfile::tempdir().unwrap();
-        let instance = root.path().join("system.slice/system-postgresql.slice/postgresql@15-main.service");
-        let elsewhere = root.path().join("db.slice/db-fast.slice/redis.service");
-        for path in [&instance, &elsewhere] {
-            std::fs::create_dir_all(path).unwrap();
-        }
-        let cgroups = Cgroups { mount: root.path().to_owned(), root: root.path().join("x") };
-        assert_eq!(cgroups.of_unit("postgresql@15-main.service"), instance);
-        assert_eq!(cgroups.of_unit("redis.service"), elsewhere);
-        assert_eq!(cgroups.of_unit("nginx.service"), root.path().join("system.slice/nginx.service"));
     }
 
     #[test]

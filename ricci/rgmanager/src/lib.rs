@@ -43,6 +43,7 @@ mod identity;
 pub mod kernel_events;
 mod leaving;
 pub mod leftover;
+mod leftover_processes;
 mod links;
 pub mod log;
 mod masking;
@@ -77,6 +78,7 @@ mod watchdog;
 mod withdrawal;
 mod withheld;
 
+pub use client_checks::passes_client_check;
 pub use databases::{BackupRequest, BackupWork};
 pub use watchdog::watchdog_problem;
 

@@ -52,6 +52,7 @@ pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         depth: run.depth,
         peer: run.peer.as_ref().map(|peer| peer.0.clone()),
         hands_over: run.hands_over,
+        allows_leftovers: false,
         action: None,
         variables: if mapping::uses_crm_tools(resource) { crm_tools::variables() } else { Vec::new() },
         // A probe checks whether the resource runs here, a stop only whether it is gone.

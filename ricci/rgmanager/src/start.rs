@@ -58,6 +58,7 @@ async fn serve(options: Options) -> Result<End, StartError> {
         control::bind(&options.socket).map_err(|source| StartError::Socket { path: options.socket.clone(), source })?;
     if Mark::Release.is_set(&options) {
         take_over::release(&options);
+        crate::systemd::drop_ins::remove_guards(&options.places).await;
         drop(node::files::remove(&options.socket));
         return Ok(End::Done(ExitReason::Left));
     }

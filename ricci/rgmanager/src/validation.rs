@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use management::formats::quotes;
 use shared::agents::metadata::{self, AgentClass, AgentSchema};
+use shared::agents::servers;
 use shared::conf::Loaded;
 use shared::conf::finding::{Finding, Place, Severity};
 use shared::conf::validation::{Question, Word, findings, place_of_rm, questions, scripts, units};
@@ -21,7 +22,7 @@ use tokio::sync::{OnceCell, Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::agents::{Places, essentials};
+use crate::agents::essentials;
 use crate::masking::mask;
 use crate::{crm_tools, systemd, watchdog};
 use node::distribution;
@@ -58,29 +59,40 @@ pub async fn validate(ocf_root: &Path, secrets: &Secrets, text: &str, present: O
     found
 }
 
-/// New units that this node does not have, or that systemd also starts at boot.
+/// New units that this node does not have, that systemd also starts at boot, or that leave others running.
 async fn unsuitable_units(next: &Loaded, present: Option<&Loaded>) -> Vec<Finding> {
     let known = present.map(units).unwrap_or_default();
     let mut new = units(next);
     new.retain(|unit, _| !known.contains_key(unit));
     let names = new.keys().cloned().collect();
-    let unsuitable = systemd::unsuitable(&Places::default().systemctl, &names).await;
+    let unsuitable = Box::pin(systemd::unsuitable(&names)).await;
+    let configured = next.conf.as_ref().map(servers::all_of).unwrap_or_default();
     let mut findings = Vec::new();
     let mut tell = |unit: &str, rule: &str, text: Sentence, hint: Sentence| {
         if let Some(place) = new.remove(unit) {
             findings.push(Finding::new(rule, Severity::Warning, place, text, hint));
         }
     };
-    for unit in unsuitable.at_boot {
-        let text = sentence!("{unit} is enabled at boot on this node, so it can run on two nodes", unit);
-        tell(&unit, "unit-enabled-at-boot", text, sentence!("on every node, run: systemctl disable {unit}", unit));
+    for (unit, mut others) in unsuitable.incomplete {
+        others.retain(|other| configured.iter().all(|server| server.unit != *other));
+        if !others.is_empty() {
+            let (text, hint) = servers::outsiders_warning(&unit, &others);
+            tell(&unit, "unit-leaves-others", text, hint);
+        }
     }
-    for (unit, file) in unsuitable.quadlets {
+    for (unit, start) in unsuitable.at_boot {
         let text = sentence!("{unit} is enabled at boot on this node, so it can run on two nodes", unit);
-        let hint = sentence!(
-            "on every node, remove the section [Install] from {file}, and run: systemctl daemon-reload",
-            file
-        );
+        let hint = match (start.quadlet, next.conf.as_ref().and_then(|conf| servers::unguarded_service(conf, &unit))) {
+            _ if configured.iter().any(|server| server.unit == unit && server.is_guarded) => continue,
+            (Some(file), _) => sentence!(
+                "on every node, remove the section [Install] from {file}, and run: systemctl daemon-reload",
+                file
+            ),
+            (None, Some(service)) => {
+                sentence!("on one node, run: {command}", command = servers::guard_command(&service))
+            }
+            (None, None) => sentence!("on every node, run: systemctl disable {unit}", unit = start.enabled),
+        };
         tell(&unit, "unit-enabled-at-boot", text, hint);
     }
     for unit in unsuitable.missing {

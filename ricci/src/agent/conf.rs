@@ -297,6 +297,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
     super::tasks::forget(app).await?;
     if matches!(app.host, Host::Systemd(_)) {
         super::storage::remove_sbd().await?;
+        rgmanager::systemd::drop_ins::remove_guards(&rgmanager::agents::Places::default()).await;
     }
     // Delete cluster.conf last. While it exists, the node belongs to the cluster and the request can be retried.
     let of_rgmanager = &app.options.cluster_state_dir;

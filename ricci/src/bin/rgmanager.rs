@@ -99,12 +99,13 @@ fn options(arguments: Arguments) -> Options {
     let sets_addresses = arguments.root == Path::new("/");
     let ping = sets_addresses.then(|| PathBuf::from("/usr/bin/ping"));
     let fence_agents = FenceAgents::default().with_secrets(secrets.clone()).with_addresses(paths.corosync_dir());
+    let unit_guards = arguments.root.join("etc/systemd/system");
     Options {
         paths,
         socket: arguments.socket,
         root: arguments.root,
         cgroups,
-        places: Places { secrets, ping, sets_addresses, ..Places::default() },
+        places: Places { unit_guards, secrets, ping, sets_addresses, ..Places::default() },
         fence_agents,
         sysrq: arguments.sysrq,
         protocol: arguments.protocol,

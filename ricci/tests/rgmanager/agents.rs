@@ -30,6 +30,10 @@ impl Stage {
             ocf_root: directory.path().join("ocf"),
             systemctl: directory.path().join("systemctl"),
             unit_drop_ins: directory.path().join("units"),
+            unit_guards: directory.path().join("guards"),
+            systemd: directory.path().join("systemd"),
+            permits: directory.path().join("permits"),
+            servers: directory.path().join("servers"),
             groupings: directory.path().join("groupings"),
             records: directory.path().join("records"),
             started: directory.path().join("started"),
@@ -53,6 +57,12 @@ impl Stage {
         std::fs::write(&path, format!("#!/bin/sh\n{body}\n")).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
         path
+    }
+
+    fn systemd(&self, systemctl: &str) {
+        self.program("systemctl", systemctl);
+        std::fs::write(self.path("own"), "ActiveState=active").unwrap();
+        crate::fake_systemd::serve(self.directory.path());
     }
 
     fn agent(&self, body: &str) {
@@ -90,6 +100,7 @@ fn spec(operation: Operation) -> RunSpec {
         link_of: None,
         address_to_probe: None,
         hands_over: false,
+        allows_leftovers: false,
         action: None,
         variables: Vec::new(),
         definitions: Vec::new(),
@@ -400,7 +411,6 @@ async fn init_script_is_checked_with_status_and_lsb_exit_codes() {
 /// A fake systemd: `DIR/state` holds the unit's properties, and `DIR/slow` sets how long a stop takes.
 const SYSTEMCTL: &str = "echo \"$*\" >> DIR/asked
 case $2 in
-show) [ -e DIR/replaced ] && rm DIR/replaced && echo 'Transport endpoint is not connected' && exit 1; case $* in *rgmanager.service) echo ActiveState=active ;; *) cat DIR/state ;; esac ;;
 start) [ -e DIR/lost ] && rm DIR/lost && exit 1; [ -e DIR/works ] && exit 0; echo 'Job for nginx.service failed.'; exit 1 ;;
 status) echo 'nginx: cannot bind to port 80'; exit 3 ;;
 stop) . DIR/slow; echo ActiveState=inactive > DIR/state ;;
@@ -413,7 +423,7 @@ fn unit(operation: Operation) -> RunSpec {
 #[tokio::test(flavor = "multi_thread")]
 async fn unit_is_run_by_systemctl_and_failure_includes_the_cause() {
     let mut stage = Stage::new();
-    stage.program("systemctl", SYSTEMCTL);
+    stage.systemd(SYSTEMCTL);
     let state = stage.path("state");
     std::fs::write(&state, "Id=nginx.service\nActiveState=inactive\nSubState=dead\n").unwrap();
     let checked = stage.run(unit(Operation::Monitor)).await;
@@ -427,7 +437,8 @@ async fn unit_is_run_by_systemctl_and_failure_includes_the_cause() {
 #[tokio::test(flavor = "multi_thread")]
 async fn start_of_a_unit_fails_at_once_while_the_daemon_is_stopping() {
     let mut stage = Stage::new();
-    stage.program("systemctl", &SYSTEMCTL.replace("echo ActiveState=active", "echo ActiveState=deactivating"));
+    stage.systemd(SYSTEMCTL);
+    std::fs::write(stage.path("own"), "ActiveState=deactivating").unwrap();
     std::fs::write(stage.path("works"), "").unwrap();
     std::fs::write(stage.path("state"), "Id=nginx.service\nActiveState=inactive\n").unwrap();
     let started = stage.run(unit(Operation::Start)).await;
@@ -441,10 +452,7 @@ async fn start_of_a_unit_fails_at_once_while_the_daemon_is_stopping() {
 async fn a_unit_that_systemd_skips_has_not_started() {
     let mut stage = Stage::new();
     let cause = "nginx.service was skipped because of an unmet condition check (ConditionPathExists=/etc/nginx.conf).";
-    stage.program(
-        "systemctl",
-        &SYSTEMCTL.replace("nginx: cannot bind to port 80", &format!("Active: inactive\n{cause}")),
-    );
+    stage.systemd(&SYSTEMCTL.replace("nginx: cannot bind to port 80", &format!("Active: inactive\n{cause}")));
     std::fs::write(stage.path("works"), "").unwrap();
     std::fs::write(stage.path("state"), "Id=nginx.service\nActiveState=inactive\nConditionResult=no\n").unwrap();
     let started = stage.run(unit(Operation::Start)).await;
@@ -456,7 +464,7 @@ async fn a_unit_that_systemd_skips_has_not_started() {
 #[tokio::test(flavor = "multi_thread")]
 async fn systemd_reexec_does_not_fail_a_unit() {
     let mut stage = Stage::new();
-    stage.program("systemctl", SYSTEMCTL);
+    stage.systemd(SYSTEMCTL);
     std::fs::write(stage.path("state"), "ActiveState=active\n").unwrap();
     for operation in [Operation::Monitor, Operation::Start, Operation::Stop] {
         std::fs::write(stage.path("replaced"), "").unwrap();
@@ -474,22 +482,22 @@ async fn systemd_reexec_does_not_fail_a_unit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_unit_that_somebody_restarts_has_not_failed() {
     let mut stage = Stage::new();
-    stage.program("systemctl", SYSTEMCTL);
+    stage.systemd(SYSTEMCTL);
     let state = stage.path("state");
     std::fs::write(&state, "ActiveState=deactivating\nJob=712\n").unwrap();
     stage.runs.start(unit(Operation::Monitor));
     let asked = stage.path("asked");
-    until("asked again", || std::fs::read_to_string(&asked).is_ok_and(|asked| asked.lines().count() > 2)).await;
-    std::fs::write(&state, "ActiveState=active\n").unwrap();
+    until("asked again", || std::fs::read_to_string(&asked).is_ok_and(|asked| asked.lines().count() > 6)).await;
+    node::files::write_atomic(&state, b"ActiveState=active\n", 0o644).unwrap();
     assert_eq!(stage.result().await.code, Some(0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unit_stop_is_cut_short_only_by_a_configured_timeout() {
     let mut stage = Stage::new();
-    stage.program("systemctl", SYSTEMCTL);
+    stage.systemd(SYSTEMCTL);
     let (state, slow) = (stage.path("state"), stage.path("slow"));
-    std::fs::write(&state, "ActiveState=active\nTimeoutStopUSec=1min\n").unwrap();
+    std::fs::write(&state, "ActiveState=active\nTimeoutStopUSec=60000000\n").unwrap();
     std::fs::write(&slow, "sleep 1000").unwrap();
     let stopped = stage.run(RunSpec { timeout_ms: Some(200), ..unit(Operation::Stop) }).await;
     assert!(stopped.timed_out && stopped.code.is_none(), "{stopped:?}");

@@ -8,6 +8,7 @@ mod corosync;
 mod corosync_check;
 mod cpg_order;
 mod daemon;
+mod fake_systemd;
 mod fence;
 mod files;
 mod released;

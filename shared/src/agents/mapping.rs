@@ -351,7 +351,8 @@ fn is_file_name(text: &str) -> bool {
     !text.starts_with(['.', '-']) && !text.contains('/') && !text.chars().any(|c| c.is_whitespace() || c.is_control())
 }
 
-fn unit_name(unit: &str) -> String {
+/// With its suffix.
+pub fn unit_name(unit: &str) -> String {
     const SUFFIXES: [&str; 6] = [".service", ".socket", ".mount", ".timer", ".target", ".path"];
     if SUFFIXES.iter().any(|suffix| unit.ends_with(suffix)) { unit.to_owned() } else { format!("{unit}.service") }
 }

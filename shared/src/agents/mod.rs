@@ -10,3 +10,4 @@ pub mod metadata;
 pub mod packages;
 pub mod programs;
 pub mod sbd;
+pub mod servers;

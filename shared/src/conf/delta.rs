@@ -254,6 +254,8 @@ fn service_attributes(service: &Service) -> Attributes {
         ("depend_mode", service.depend.first().map(|_| if service.depend_hard { "hard" } else { "soft" }.to_owned())),
         ("priority", Some(service.priority.to_string())),
         ("hardrecovery", Some(u8::from(service.hard_recovery).to_string())),
+        ("guard_starts", service.guards_starts.then(|| "1".to_owned())),
+        ("allow_leftovers", service.allows_leftovers.then(|| "1".to_owned())),
         ("targets", service.targets.as_ref().map(|targets| targets.join(","))),
         ("copies", service.copies.then(|| "all".to_owned())),
         ("needs", service.needs.iter().map(ToString::to_string).reduce(|all, next| format!("{all},{next}"))),

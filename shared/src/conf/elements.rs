@@ -268,6 +268,14 @@ const SERVICE: &[Attribute] = &[
     text("after", "The start waits for these services while they are starting. Separated by commas."),
     text("memory", "The memory that the service needs on its node: 512M, 8G."),
     number("cpus", "The processors that the service needs on its node."),
+    attribute(
+        "guard_starts",
+        Values::OnOff("1", "0"),
+        "1: no boot, package or command starts its units on another node.",
+    )
+    .default("0"),
+    attribute("allow_leftovers", Values::OnOff("1", "0"), "1: processes of its units and scripts may outlive a stop.")
+        .default("0"),
 ];
 
 /// Attributes of `<require>` and `<prefer>`.

@@ -314,6 +314,12 @@ pub struct Service {
     /// `hardrecovery`: the node reboots itself if a resource fails to stop, as if each had `self_fence`.
     #[serde(default)]
     pub hard_recovery: bool,
+    /// `guard_starts`: only the cluster starts its units.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guards_starts: bool,
+    /// `allow_leftovers`: processes of its units and scripts may outlive a stop.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allows_leftovers: bool,
     /// `targets`: the connectivity targets that apply to the service. `None`: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub targets: Option<Vec<String>>,
@@ -447,6 +453,8 @@ impl Service {
             depend_hard: true,
             priority: 0,
             hard_recovery: false,
+            guards_starts: false,
+            allows_leftovers: false,
             targets: None,
             copies: false,
             needs: Vec::new(),

@@ -25,6 +25,7 @@ use crate::agents::fence_names::{is_same_argument, translated};
 use crate::agents::footprint;
 use crate::agents::kinds::Becomes;
 use crate::agents::mapping::{self, is_true};
+use crate::agents::servers::{ALLOW_LEFTOVERS, GUARD_STARTS};
 use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ResourceName, ServiceName};
 use crate::sentence;
 use crate::sentence::Text;
@@ -430,6 +431,8 @@ impl Reader<'_> {
             depend_hard: attribute("depend_mode") != Some("soft"),
             priority: count("priority"),
             hard_recovery: attribute("hardrecovery").is_some_and(is_true),
+            guards_starts: attribute(GUARD_STARTS).is_some_and(is_true),
+            allows_leftovers: attribute(ALLOW_LEFTOVERS).is_some_and(is_true),
             targets: attribute("targets")
                 .map(|text| words(text).filter(|name| *name != NO_TARGETS).map(str::to_owned).collect()),
             copies,

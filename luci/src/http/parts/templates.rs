@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
 use backend::app::services::check_name as check_service_name;
-use backend::app::templates::{Cloud, Created, Review, ServiceTemplate, Submitted, Wanted};
+use backend::app::templates::{Cloud, Created, Review, RunningServers, ServiceTemplate, Submitted, Wanted};
 use backend::app::{App, AppError, Who};
 use backend::repo::clusters::Cluster;
 use shared::ids::NodeName;
@@ -52,11 +52,16 @@ async fn page(
         cluster: known.cluster.name,
         errors: FormErrors::default(),
         review: None,
+        running: RunningServers::default(),
     })
 }
 
-pub(in crate::http) async fn form(app: &App, who: Who, cluster: &str, id: &str) -> Page {
-    render(&page(app, who, cluster, found(id)?, None).await?)
+pub(in crate::http) async fn form(app: &App, who: Who, cluster: &Cluster, id: &str, unit: Option<&str>) -> Page {
+    let mut page = page(app, who, &cluster.name, found(id)?, None).await?;
+    if page.template == ServiceTemplate::Systemd {
+        page.propose(Box::pin(app.running_servers(cluster)).await, unit);
+    }
+    render(&page)
 }
 
 /// The forms of earlier releases had fields for paths, which the nodes now report. A script may still send them.
@@ -93,6 +98,7 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<Wanted, AppError
         mountpoint: fields.optional("a-fs-mountpoint"),
         source: fields.optional("source").map(NodeName::from),
         unit: fields.optional("a-program-unit"),
+        units: fields.optional("a-program-units"),
         file: fields.optional("a-program-file"),
         port: fields.number("a-program-port", "the port")?,
         target: fields.optional("a-client-target"),

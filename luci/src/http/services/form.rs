@@ -108,6 +108,8 @@ async fn new_page(
 pub(crate) struct NewService {
     #[serde(default)]
     template: String,
+    /// The running server that was chosen.
+    unit: Option<String>,
     copies: Option<String>,
 }
 
@@ -118,7 +120,7 @@ pub(crate) async fn create_form(
     Query(new): Query<NewService>,
 ) -> Page {
     if !new.template.is_empty() {
-        return crate::http::parts::templates::form(&app, who, &cluster.name, &new.template).await;
+        return crate::http::parts::templates::form(&app, who, &cluster, &new.template, new.unit.as_deref()).await;
     }
     let known = known(&app, &who, &cluster.name).await?;
     let form = ServiceForm::empty(&known.conf);
@@ -160,7 +162,10 @@ pub(crate) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
         }
         let changes = service_attributes(&fields)?;
         let attributes = changes.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
-        let edit = Edit::AddService { service: ServiceSpec { name: name.clone(), attributes, resources } };
+        let mut service = ServiceSpec { name: name.clone(), attributes, resources: Vec::new() };
+        let guard = shared::agents::servers::guard_for(&service, &resources);
+        service.attributes.extend(guard.into_iter().filter_map(|(name, value)| Some((name, value?))));
+        let edit = Edit::AddService { service: ServiceSpec { resources, ..service } };
         app.change_conf(&who, &cluster, fields.base()?, sentence!("{name} added", name), |_| Ok(vec![edit])).await
     };
     let to = service_address(&cluster, name.as_str());

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use backend::app::known_storage::SeenNode;
-use backend::app::templates::{Review, ServiceLogin, ServiceTemplate};
+use backend::app::templates::{Review, RunningServers, ServiceLogin, ServiceTemplate};
 use backend::language::filters;
 use management::judgement::checks::Severity;
 use management::setup::storage::size_text;
@@ -29,6 +29,7 @@ pub const ENTRIES: &[(&str, &str, &str)] = &[
     ("space", "folder-space", ""),
     ("mountpoint", "fs-mountpoint", "fs"),
     ("unit", "program-unit", "systemd"),
+    ("units", "program-units", ""),
     ("file", "program-file", "script"),
     ("port", "program-port", ""),
     ("target", "client-target", "nfsclient"),
@@ -50,11 +51,12 @@ const CLOUDS: &[(&str, &str)] = &[
 fn entries(template: ServiceTemplate) -> [&'static [&'static str]; 2] {
     use ServiceTemplate::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba, Script, Systemd, Vm};
     match template {
-        Apache | Nginx | Mariadb | Samba => [&["address", "device", "size"], &["mountpoint", "space"]],
-        Postgresql | Redis => [&["address", "device", "size"], &["mountpoint", "space", "unit"]],
+        Apache | Nginx => [&["address", "units", "device", "size"], &["mountpoint", "space"]],
+        Mariadb | Samba => [&["address", "device", "size"], &["mountpoint", "space", "units"]],
+        Postgresql | Redis => [&["address", "device", "size"], &["mountpoint", "space", "unit", "units"]],
         Nfs => [&["address", "device", "size", "target"], &["mountpoint", "space", "options"]],
-        Systemd => [&["unit", "address", "port", "device", "size", "mountpoint"], &["space"]],
-        Script => [&["file", "address", "port", "device", "size", "mountpoint"], &["space"]],
+        Systemd => [&["unit", "address", "port", "units", "device", "size", "mountpoint"], &["space"]],
+        Script => [&["file", "address", "port", "units", "device", "size", "mountpoint"], &["space"]],
         Vm => [&["xmlfile"], &[]],
     }
 }
@@ -73,6 +75,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
                 "interface" => ("Network interface", Widget::Text),
                 "size" => ("Size of the replicated folder", Widget::Text),
                 "space" => ("Space for the copies", Widget::Text),
+                "units" => ("Further units", Widget::Text),
                 "route_table" => ("Route table", Widget::Text),
                 "probe_port" => ("Probe port", Widget::Number),
                 _ => ("Port", Widget::Number),
@@ -89,7 +92,8 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         "space" => (super::reviewed::SPACE_HELP, ""),
         "mountpoint" => ("Default: the data directory of the server, or a new directory in /srv.", ""),
         "unit" if is_server => ("Default: the unit of the distribution.", ""),
-        "port" => ("The TCP port that clients use. The client check connects to it.", ""),
+        "units" => ("They run with the server, such as PHP-FPM or a timer. Separate them with commas.", ""),
+        "port" => ("The client check connects to this port. Default: a port of the running server.", ""),
         "cloud" => ("Adds the agent that routes the address to the active node. Not tested in a cloud.", ""),
         "interface" => ("Required in AWS and Google Cloud.", "eth0"),
         "route_table" => {
@@ -156,7 +160,11 @@ impl ReviewPanel {
             errors: with(true),
             warnings: with(false),
             corrections: review.corrections.clone(),
-            found: found.into_iter().filter_map(|(label, value)| Some((label, value?))).collect(),
+            found: found
+                .into_iter()
+                .filter_map(|(label, value)| Some((label, value?)))
+                .chain(review.details())
+                .collect(),
             sources: sources
                 .map(|(node, bytes)| (node.to_string(), size(*bytes), review.source.as_ref() == Some(node)))
                 .collect(),
@@ -184,6 +192,39 @@ pub struct ServiceTemplatePage {
     pub save: String,
     pub errors: FormErrors,
     pub review: Option<ReviewPanel>,
+    /// The servers to choose from, or the chosen one.
+    pub running: RunningServers,
+}
+
+impl ServiceTemplatePage {
+    /// Offers the running servers, and fills in the form for the chosen one.
+    pub fn propose(&mut self, mut running: RunningServers, chosen: Option<&str>) {
+        let all = running.servers.iter().map(|(server, _)| server);
+        let (own, others): (Vec<_>, Vec<_>) = all.partition(|server| Some(server.unit.as_str()) == chosen);
+        let ports = own.iter().flat_map(|server| &server.ports).filter(|port| !port.is_udp);
+        let folders = own.iter().flat_map(|server| &server.folders);
+        let choice = |value: String| (value.clone(), Text::from(value));
+        for field in self.main.iter_mut().chain(&mut self.data) {
+            match field.name.as_str() {
+                "program-unit" => field.value = chosen.unwrap_or_default().to_owned(),
+                "program-units" => {
+                    field.value = own.first().map(|server| server.outsiders.join(", ")).unwrap_or_default();
+                    field.choices = others.iter().map(|server| choice(server.unit.clone())).collect();
+                }
+                "program-port" => field.choices = ports.clone().map(|port| choice(port.number.to_string())).collect(),
+                "fs-mountpoint" => {
+                    field.choices = folders.clone().map(|folder| choice(folder.mountpoint.clone())).collect();
+                    field.placeholder = field.choices.first().map(|(_, text)| text.clone()).unwrap_or_default();
+                }
+                _ => {}
+            }
+        }
+        if let Some(chosen) = chosen {
+            self.name = chosen.split(['.', '@']).next().unwrap_or_default().to_owned();
+            running.servers.retain(|(server, _)| server.unit == chosen);
+        }
+        self.running = running;
+    }
 }
 
 /// The login that a template has created.

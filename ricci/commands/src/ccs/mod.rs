@@ -33,6 +33,7 @@ mod released_tasks;
 mod remote;
 mod run;
 mod section;
+mod servers;
 mod setup;
 mod storage;
 mod storage_plan;
@@ -221,7 +222,11 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
     let Some(edited) = edit::edit(command, options, &document) else {
         return Err(Fault::usage(format!("invalid use of --{command}")));
     };
-    let edited = edited?;
+    let mut edited = edited?;
+    // A file may be meant for RHEL 6, or for an earlier release.
+    if let ("addsubservice", None, Some(service)) = (command, &options.file, options.words.first()) {
+        servers::guard_first_server(service, &document, &mut edited.document)?;
+    }
     if options.backup {
         target.back_up()?;
     }

@@ -41,6 +41,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("growfolder", applications::grow_folder, true),
     ("hand-back", take_over::hand_back, false),
     ("lsbackups", backups::list, false),
+    ("lsservers", super::servers::list, false),
     ("lstasks", tasks::list, false),
     ("networkwork", super::network_work::run, true),
     ("rehearse", rehearse, true),
@@ -205,6 +206,7 @@ fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Resul
     let wanted = wanted(name, rest)?;
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let review = block_on(async { template::review(&nodes, &wanted, &nodes.conf().await?).await })?;
+    review.details().iter().for_each(|(label, value)| print(&format!("{label}: {value}\n")));
     wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
     print(&wording::changes(&review.corrections));
     refuse_used_addresses(options, &nodes, |text| Ok(review.creation.edits(text)))?;

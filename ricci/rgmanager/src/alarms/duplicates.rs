@@ -6,9 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use node::addresses::Addresses;
+use shared::agents::servers::{self, ConfiguredServer};
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
@@ -17,10 +19,11 @@ use shared::text::ServiceState;
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::Report;
+use crate::address;
 use crate::kernel_events::{self, Appeared};
 use crate::netlink::{self, OwnAddress};
 use crate::options::Options;
-use crate::{address, systemd};
+use crate::systemd::{Bus, Server};
 
 /// How long the alarm for a removed address lasts, so that operators and monitoring see it.
 const REMOVED_SHOWN_MS: u64 = 60_000;
@@ -45,10 +48,12 @@ pub(super) struct Duplicates {
     links: Vec<String>,
     corosync_dir: PathBuf,
     sets_addresses: bool,
-    /// The units that must not run here.
-    forbidden_units: watch::Sender<BTreeSet<String>>,
-    /// Those of them that ran at the last query.
-    pub(super) units: BTreeSet<String>,
+    /// The services with `allow_leftovers`.
+    with_leftovers: BTreeSet<ServiceName>,
+    /// The units that must not run here, each with whether it may have leftovers.
+    forbidden_units: watch::Sender<BTreeMap<String, bool>>,
+    /// Those of them that ran at the last query, each with the command that stops it.
+    pub(super) units: BTreeMap<String, String>,
     removed: BTreeMap<IpAddr, Alarm>,
 }
 
@@ -65,7 +70,8 @@ impl Duplicates {
             corosync_dir: options.paths.corosync_dir().to_owned(),
             sets_addresses: options.places.sets_addresses,
             forbidden_units: watch::Sender::default(),
-            units: BTreeSet::new(),
+            with_leftovers: BTreeSet::new(),
+            units: BTreeMap::new(),
             removed: BTreeMap::new(),
         }
     }
@@ -75,6 +81,7 @@ impl Duplicates {
         let anywhere: BTreeSet<Thing> = overlapping.flat_map(|service| things(&service)).collect();
         let exclusive = |service| things(service).into_iter().filter(|thing| !anywhere.contains(thing)).collect();
         self.configured = conf.services.iter().map(|service| (service.name.clone(), exclusive(service))).collect();
+        self.with_leftovers = conf.services.iter().filter(|it| it.allows_leftovers).map(|it| it.name.clone()).collect();
         self.links = conf.nodes.iter().flat_map(|node| node.altname.iter().chain([&node.name.0])).cloned().collect();
     }
 
@@ -101,7 +108,7 @@ impl Duplicates {
     pub(super) fn check(&mut self, node: &str, status: &ClusterStatus) -> Vec<Alarm> {
         let forbidden = self.forbidden(status);
         let own = if forbidden.is_empty() { Vec::new() } else { netlink::addresses().unwrap_or_default() };
-        let (mut alarms, mut units) = (Vec::new(), BTreeSet::new());
+        let (mut alarms, mut units) = (Vec::new(), BTreeMap::new());
         self.removed.retain(|_, alarm| status.at.since_ms(alarm.since) < REMOVED_SHOWN_MS);
         for (thing, place) in forbidden {
             match thing {
@@ -111,8 +118,8 @@ impl Duplicates {
                     }
                 }
                 Thing::Unit(unit) => {
-                    alarms.extend(self.units.contains(&unit).then(|| unit_alarm(node, &unit, place, status.at)));
-                    units.insert(unit);
+                    alarms.extend(self.units.get(&unit).map(|stop| unit_alarm(node, &unit, stop, place, status.at)));
+                    units.insert(unit, self.with_leftovers.contains(&place.0.name));
                 }
             }
         }
@@ -187,27 +194,29 @@ impl Duplicates {
     /// The task that queries the forbidden units when they or their list change.
     pub(super) fn watch(
         &self,
-        systemctl: PathBuf,
+        systemd: PathBuf,
+        conf: watch::Receiver<Option<Arc<Conf>>>,
         mut appeared: broadcast::Receiver<Appeared>,
         reports: mpsc::Sender<Report>,
     ) -> impl Future<Output = ()> + use<> {
         let mut forbidden = self.forbidden_units.subscribe();
         async move {
             let mut query = tokio::time::interval(UNITS_EVERY);
-            let (mut known, mut is_due_soon) = (BTreeSet::new(), false);
+            let (mut known, mut paths, mut is_due_soon) = (BTreeMap::new(), BTreeSet::new(), false);
             loop {
                 let has_changed = tokio::select! {
                     Ok(()) = forbidden.changed() => true,
                     event = appeared.recv() => match event {
                         Ok(Appeared::Address | Appeared::Link) => false,
-                        Ok(Appeared::Unit(path)) => forbidden.borrow().iter().any(|unit| kernel_events::path_of(unit) == path),
+                        Ok(Appeared::Unit(path)) => paths.contains(&path),
                         Err(broadcast::error::RecvError::Lagged(_)) => true,
                         Err(broadcast::error::RecvError::Closed) => return,
                     },
                     _ = query.tick() => {
                         is_due_soon = false;
                         let units = forbidden.borrow().clone();
-                        let running = systemd::active(&systemctl, &units).await;
+                        let all = conf.borrow().as_deref().map(servers::all_of).unwrap_or_default();
+                        let running = Box::pin(running(Bus::at(&systemd), units, &all, &mut paths)).await;
                         if running != known && reports.send(Report::Units(running.clone())).await.is_err() {
                             return;
                         }
@@ -223,13 +232,29 @@ impl Duplicates {
     }
 }
 
-fn unit_alarm(node: &str, unit: &str, (service, owner): (&ServiceStatus, &NodeName), at: Time) -> Alarm {
+/// The commands that stop what runs of these servers. `paths` gets the D-Bus objects of all their units.
+async fn running(
+    mut bus: Bus,
+    units: BTreeMap<String, bool>,
+    all: &[ConfiguredServer],
+    paths: &mut BTreeSet<String>,
+) -> BTreeMap<String, String> {
+    let mut found = BTreeMap::new();
+    paths.clear();
+    for (name, allows_leftovers) in units {
+        let Ok(server) = Server::read(&mut bus, &name).await else { continue };
+        let is_resource = |unit: &str| all.iter().any(|other| other.unit == unit);
+        let Ok(server) = server.without(is_resource).without_shared(&mut bus, is_resource).await else { continue };
+        paths.extend(server.units().iter().map(|unit| kernel_events::path_of(&unit.id)));
+        found.extend(server.stop_command(allows_leftovers).map(|command| (name, command)));
+    }
+    found
+}
+
+fn unit_alarm(node: &str, unit: &str, stop: &str, (service, owner): (&ServiceStatus, &NodeName), at: Time) -> Alarm {
     let name = service.name.bare();
     let cause =
         sentence!("{unit} is running on {node}, but its service {name} runs on {owner}", unit, node, name, owner);
-    let remedy = Alarm::remedy_with(
-        sentence!("Run on {host}:", host = node),
-        format!("systemctl disable --now {}", shared::text::shell_word(unit)),
-    );
+    let remedy = Alarm::remedy_with(sentence!("Run on {host}:", host = node), stop.to_owned());
     Alarm { service: Some(service.name.clone()), ..Alarm::new(AlarmKind::DuplicateUnit, cause, remedy, at) }
 }

@@ -2,7 +2,7 @@
 //!
 //! Background tasks send reports to the driver, which passes them to [`Alarms`] and adds the result to the status.
 //! `checks` tests corosync and looks for other cluster managers, `disks` tests the folders that the node will need,
-//! `links` finds dead cluster links,
+//! `links` finds dead cluster links, `planned_work` shows servers that a restart or an upgrade interrupts,
 //! `duplicates` finds resources of other nodes, `evacuation` moves services away from a node that is about to fail,
 //! and `exchange` carries the alarms between members. They do not pass through the engine.
 
@@ -12,8 +12,9 @@ mod duplicates;
 mod evacuation;
 mod exchange;
 mod links;
+mod planned_work;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use shared::conf::model::Conf;
@@ -43,6 +44,7 @@ pub(super) enum Source {
     Folders,
     FenceSwitches,
     Links,
+    PlannedWork,
     Watchdog,
 }
 
@@ -53,8 +55,8 @@ pub(super) enum Report {
     Found(Source, Vec<Alarm>),
     /// All current alarms of the other members.
     Members(BTreeMap<NodeId, Vec<Alarm>>),
-    /// The units that run here although they belong on other nodes.
-    Units(BTreeSet<String>),
+    /// The units that run here although they belong on other nodes, each with the command that stops it.
+    Units(BTreeMap<String, String>),
 }
 
 /// What the tasks know of this node.
@@ -96,7 +98,13 @@ impl Alarms {
     }
 
     /// Starts the tasks, once the node is admitted to the cluster and has its configuration.
-    pub(super) fn start(&mut self, local: NodeId, options: &Options, appeared: broadcast::Receiver<Appeared>) {
+    pub(super) fn start(
+        &mut self,
+        local: NodeId,
+        options: &Options,
+        appeared: broadcast::Receiver<Appeared>,
+        down: planned_work::Down,
+    ) {
         if let Some(own) = self.conf.borrow().as_ref().and_then(|conf| conf.node_by_id(local)) {
             self.context.node.clone_from(&own.name.0);
         }
@@ -104,7 +112,13 @@ impl Alarms {
         self.tasks.spawn(checks::run(context.clone(), options.paths.clone(), self.conf.subscribe()));
         self.tasks.spawn(disks::run(context.clone(), options.paths.clone()));
         self.tasks.spawn(exchange::run(self.sent.subscribe(), context.reports.clone()));
-        self.tasks.spawn(self.duplicates.watch(options.places.systemctl.clone(), appeared, context.reports.clone()));
+        self.tasks.spawn(planned_work::run(context.clone(), down));
+        self.tasks.spawn(self.duplicates.watch(
+            options.places.systemd.clone(),
+            self.conf.subscribe(),
+            appeared,
+            context.reports.clone(),
+        ));
     }
 
     /// For an observer outside of this module: the configurations, and the way for its alarms.

@@ -31,6 +31,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 pub(super) use self::exchange::Update;
+pub use self::protocols::passes_client_check;
 pub(super) use self::protocols::{MysqlSession, http, read_answer, tls};
 use self::tracker::{Duty, Phase, Report, Role};
 use self::verdict::{NodeReport, Situation};
@@ -44,7 +45,7 @@ const REPORTS_MAX: usize = 100_000;
 const RECOVERIES_MAX: usize = 3;
 const RECOVERIES_WINDOW_MS: u64 = 3_600_000;
 /// A recovery that the engine has not begun is requested again after this time.
-const REQUEST_AGAIN_MS: u64 = 5_000;
+pub(super) const REQUEST_AGAIN_MS: u64 = 5_000;
 /// From this delay of the token on, a node may have failed.
 const ALERT_LATE_MS: u64 = 150;
 /// Requests are quick for one to two times this long after the token was late.
@@ -168,6 +169,13 @@ impl ClientChecks {
             times.insert(0, fact.at);
             times.truncate(RECOVERIES_MAX);
         }
+    }
+
+    /// How long a check of the service has had no good answer on this node.
+    pub(super) fn silence(&self, service: &ServiceName, now: Time) -> Option<std::time::Duration> {
+        let reports = self.entries.get(service)?.iter().filter_map(|entry| self.own.get(&entry.key));
+        let last_answer = reports.filter(|it| it.is_overdue).filter_map(|it| it.gap?.last_answer).min()?;
+        Some(std::time::Duration::from_millis(now.since_ms(last_answer)))
     }
 
     /// The token is late. If a node has failed, quick requests record when its services stopped answering.

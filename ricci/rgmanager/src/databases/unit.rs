@@ -17,8 +17,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::folder::text;
 use super::server::Outcome;
-use crate::systemd::{OWN_UNIT, Unit};
 use crate::withheld::FULL_OUTPUT;
+use crate::systemd::{Jobs, OWN_UNIT};
 
 /// For commands that only read or change a few files.
 pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(60);
@@ -80,10 +80,9 @@ pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> 
     // systemd expands variables in the arguments, but not in the path of the program.
     let escaped: Vec<String> = command.iter().skip(1).map(|word| word.replace('$', "$$")).collect();
     arguments.extend(command.first().copied().into_iter().chain(escaped.iter().map(String::as_str)));
-    let abort = tokio_util::sync::CancellationToken::new();
-    let queued = Unit { systemctl: Path::new("systemctl"), name: unit, timeout: None, abort: &abort };
+    let queued = Jobs { places: &crate::agents::Places::default(), units: &[unit] };
     let ended = Box::pin(queued.unless_held(run("systemd-run", &arguments, "", COMMAND_WAIT))).await;
-    output("systemd-run", ended.ok_or_else(|| queued.too_late().output)??).map(drop)
+    output("systemd-run", ended.ok_or_else(|| queued.too_late())??).map(drop)
 }
 
 /// Whether the unit may have processes.

@@ -65,10 +65,12 @@ impl Driver {
     /// `Err`: the result of a run that cannot be attempted.
     pub(super) fn start_run(&mut self, id: RunId, run: &Run) -> Result<(), RunFinished> {
         let is_probe = !self.agents.probed;
+        self.permit_run(run);
         if replicated::part(&run.resource).is_none() {
             return plan::plan(id, run, is_probe, &self.agents.times).map(|mut spec| {
                 // A switch that reboots takes the carrier with it.
                 spec.link_of.take_if(|_| self.conf.model.as_ref().is_some_and(|conf| conf.totem.work.is_some()));
+                spec.allows_leftovers = self.servers.with_leftovers.contains(&run.service);
                 self.agents.runs.start(spec);
             });
         }

@@ -170,9 +170,12 @@ impl Driver {
         for node in status.nodes.iter_mut().filter(|node| node.local) {
             node.watches = self.watched.sources();
         }
-        self.watched.follow(&status);
+        self.watched.follow(&status, &self.options.places.servers);
         self.alarms.complete(&mut status);
-        self.events.extend(self.client_checks.complete(&mut status));
+        self.follow_permits(&status);
+        for event in self.client_checks.complete(&mut status) {
+            self.recover_unless_planned(event, &status);
+        }
         for request in self.evacuation.requests(&status, |service| self.engine.explain(status.at, service)) {
             self.happen(Event::RequestReceived { request });
         }

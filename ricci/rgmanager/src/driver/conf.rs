@@ -9,13 +9,12 @@ use shared::conf::{Finding, Severity, validation};
 use shared::ids::{ConfVersion, ServiceName};
 use shared::socket::PutConf;
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
 
 use super::connection::count_votes;
 use super::{Beside, Driver};
 use crate::disk::Done;
 use crate::waiting::Accepted;
-use crate::{address_probe, qdevice, reload, systemd};
+use crate::{address_probe, qdevice, reload};
 
 /// The active configuration; empty before the engine has booted.
 #[derive(Default)]
@@ -24,7 +23,6 @@ pub(super) struct ActiveConf {
     pub(super) model: Option<Arc<Conf>>,
     /// Read by the thread that records pauses.
     pub(super) has_network_work: Arc<AtomicBool>,
-    units_prepared: Option<JoinHandle<()>>,
     /// corosync-qdevice must end after the next reload of corosync.
     pub(super) qdevice_outdated: bool,
     /// It still runs with old settings, because quorum depended on its vote.
@@ -84,31 +82,7 @@ impl Driver {
             }
             let _ = done.send(Beside::Times(None)).await;
         });
-        self.prepare_units(&conf);
-    }
-
-    /// Tells systemd which units the cluster manages, and warns of those that systemd starts by itself at boot.
-    fn prepare_units(&mut self, conf: &Conf) {
-        let units = systemd::managed(conf);
-        let places = self.options.places.clone();
-        // Runs in order, so that an older configuration cannot overwrite a newer one.
-        let before = self.conf.units_prepared.take();
-        self.conf.units_prepared = Some(tokio::spawn(async move {
-            if let Some(before) = before {
-                // The task logs its own errors.
-                let _ = before.await;
-            }
-            systemd::drop_ins::follow(&places.unit_drop_ins, &places.systemctl, &units).await;
-            let unsuitable = systemd::unsuitable(&places.systemctl, &units).await;
-            for unit in unsuitable.at_boot {
-                tracing::warn!("{}", systemd::enabled_text(&unit));
-            }
-            for (unit, file) in unsuitable.quadlets {
-                tracing::warn!(
-                    "{unit} belongs to the cluster but also starts at boot. Remove the section [Install] from {file}"
-                );
-            }
-        }));
+        self.follow_servers(&conf);
     }
 
     pub(super) fn switch_conf(&mut self, conf: ConfText, reload_corosync: bool) {

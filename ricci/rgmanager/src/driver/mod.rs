@@ -15,6 +15,7 @@ mod fence_checks;
 mod fencing;
 mod planned_moves;
 mod replication;
+mod servers;
 mod shutdown;
 mod stalls;
 mod watchdog;
@@ -126,6 +127,8 @@ enum Beside {
     /// The machine is shutting down and has waited long enough for these.
     Stuck(Vec<ServiceName>),
     Validated(Validated),
+    /// A client check asks for a recovery. `None`: it has waited for planned work.
+    ClientsUnserved(Option<Box<servers::Unexcused>>),
     /// The token is overdue: a member may have failed.
     TokenLate {
         late_ms: u64,
@@ -205,6 +208,7 @@ pub(super) struct Driver {
     clock: Clock,
     options: Options,
     agents: Agents,
+    servers: servers::ServerState,
     connection: Connection,
     conf: ActiveConf,
     fencing: Fencing,
@@ -273,11 +277,13 @@ impl Driver {
         let runs = Runs::new(options.places.clone(), options.cgroups.clone().ok(), run_ended);
         let ((conf, found), mut tasks) = (alarms.connect(), JoinSet::new());
         tasks.spawn(Observer { conf, feed: feed.clone(), errands: errand.clone(), alarms: found, clock }.run());
+        tasks.spawn(runs.clone().keep_drop_ins());
         let driver = Self {
             engine,
             clock,
             replication: Replication::new(Replicas::new(runs.clone(), Some(errand))),
             agents: Agents::new(runs, Started::new(options.places.started.clone())),
+            servers: servers::ServerState::default(),
             databases: Databases::new(&options),
             options,
             connection: Connection::new(NodeId(0)),
@@ -331,7 +337,7 @@ impl Driver {
         if let Err(error) = node::refusal::clear(&self.options.socket) {
             tracing::warn!("{}", shared::chain(&error));
         }
-        self.alarms.start(node, &self.options, self.watched.appeared());
+        self.alarms.start(node, &self.options, self.watched.appeared(), self.agents.runs.servers().down.subscribe());
         self.start_evidence();
         // Its start at boot fails if that of corosync does.
         if self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some()) {
@@ -471,6 +477,7 @@ impl Driver {
                 self.client_checks.token_is_late(late_ms, self.clock.now());
                 self.prepare_fencing(late_ms);
             }
+            Woken::Beside(Beside::ClientsUnserved(failure)) => self.take_unserved(failure),
             Woken::Beside(Beside::WatchdogDue) => self.retry_watchdog(),
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
             Woken::Beside(Beside::Power { node, method, power, took }) => self.take_power(node, &method, power, took),

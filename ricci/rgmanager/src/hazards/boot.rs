@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use management::judgement::diagnosis::facts::{Lack, LackFault};
-use shared::agents::mapping::{self, Runner};
-use shared::conf::model::{Conf, Node};
+use shared::agents::{mapping, servers};
+use shared::conf::model::{Conf, Node, Resource};
 
 use super::{LIMIT, output};
 use crate::systemd;
@@ -23,27 +23,29 @@ pub(super) async fn is_cluster_enabled() -> Option<bool> {
 
 pub(super) async fn started_at_boot(conf: &Conf, node: &Node) -> Vec<Lack> {
     let services = conf.services.iter().filter(|it| !it.copies && shared::placement::is_allowed(conf, it, node.id));
-    let (mut units, mut directories) = (BTreeSet::new(), BTreeSet::new());
-    for resource in services.flat_map(shared::tree::start_order) {
-        let Ok(mut mapped) = mapping::map(resource) else { continue };
-        let is_exclusive = mapped.parameters.get("fstype").is_some_and(|it| EXCLUSIVE_TYPES.contains(&it.as_str()));
-        match mapped.runner {
-            Runner::Systemd { unit } => drop(units.insert(unit)),
-            _ if resource.kind == "fs" || is_exclusive => directories.extend(mapped.parameters.remove("directory")),
-            _ => {}
-        }
-    }
-    let enabled = tokio::time::timeout(LIMIT, Box::pin(systemd::unsuitable(Path::new("systemctl"), &units)));
-    let (enabled, fstab) = tokio::join!(enabled, tokio::time::timeout(LIMIT, tokio::fs::read("/etc/fstab")));
-    let (enabled, fstab) = (enabled.unwrap_or_default(), fstab.ok().and_then(Result::ok).unwrap_or_default());
+    let resources: Vec<&Resource> = services.flat_map(shared::tree::start_order).collect();
+    let units = resources.iter().copied().filter_map(servers::unit_of).collect();
+    let directories: BTreeSet<String> = resources.into_iter().filter_map(exclusive_directory).collect();
+    let fstab = tokio::time::timeout(LIMIT, tokio::fs::read("/etc/fstab"));
+    let (enabled, fstab) = tokio::join!(Box::pin(systemd::unsuitable(&units)), fstab);
+    let fstab = fstab.ok().and_then(Result::ok).unwrap_or_default();
     let fstab = String::from_utf8_lossy(&fstab);
     let mounts = directories.into_iter().filter_map(|path| {
         let field = entry_for_boot(&fstab, &path)?.to_owned();
-        Some((path, LackFault::InFstab { field }))
+        Some(Lack { name: path, service: None, fault: LackFault::InFstab { field } })
     });
-    let plain = enabled.at_boot.into_iter().map(|unit| (unit, LackFault::Enabled { quadlet: None }));
-    let quadlets = enabled.quadlets.into_iter().map(|(unit, file)| (unit, LackFault::Enabled { quadlet: Some(file) }));
-    mounts.chain(plain).chain(quadlets).map(|(name, fault)| Lack { name, service: None, fault }).collect()
+    let started = enabled.at_boot.into_iter().map(|(unit, start)| {
+        let service = servers::unguarded_service(conf, &unit).filter(|_| !systemd::is_needed_by_node(&start.unit));
+        let name = if service.is_some() { start.unit } else { start.enabled };
+        Lack { name, service, fault: LackFault::Enabled { quadlet: start.quadlet } }
+    });
+    mounts.chain(started).collect()
+}
+
+fn exclusive_directory(resource: &Resource) -> Option<String> {
+    let mut parameters = mapping::map(resource).ok()?.parameters;
+    let is_exclusive = parameters.get("fstype").is_some_and(|it| EXCLUSIVE_TYPES.contains(&it.as_str()));
+    parameters.remove("directory").filter(|_| resource.kind == "fs" || is_exclusive)
 }
 
 /// The mount point of an entry of fstab(5) that is mounted at this path without a command.

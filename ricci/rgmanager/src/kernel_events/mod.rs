@@ -13,7 +13,7 @@ mod units;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -32,6 +32,7 @@ pub(crate) use units::path_of;
 
 use super::cgroup::Cgroups;
 use super::links;
+use super::systemd::{LASTING, Record};
 
 /// Maximum queued notices. Excess notices are dropped, and the regular checks find the failure.
 const NOTICES_MAX: usize = 256;
@@ -66,8 +67,7 @@ pub(crate) fn address_and_unit(resource: &Resource) -> Option<(Option<IpAddr>, O
         Runner::Ocf { agent, .. } if ["IPaddr2", "IPaddr", "IPv6addr"].contains(&agent.as_str()) => {
             (mapped.parameters.get("ip").and_then(|text| text.parse().ok()), None)
         }
-        Runner::Systemd { unit } => (None, Some(unit)),
-        Runner::Ocf { .. } | Runner::Lsb { .. } | Runner::Builtin => (None, None),
+        _ => (None, shared::agents::servers::unit_of(resource)),
     })
 }
 
@@ -84,27 +84,21 @@ fn note(concerned: &mut Concerned, name: &Notice, evidence: Option<String>) {
 struct Target {
     address: Option<IpAddr>,
     directory: Option<String>,
-    group: Option<Group>,
-    /// The D-Bus object path of the unit.
+    groups: Vec<PathBuf>,
+    /// The unit that cluster.conf names.
     unit: Option<String>,
+    /// The D-Bus object paths of all units of its server.
+    objects: Vec<String>,
     /// When it was started; a restarted one has new processes.
     since: Time,
 }
 
-/// The cgroup of a resource.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Group {
-    Own(PathBuf),
-    /// systemd decides where it is when the unit starts.
-    OfUnit(Cgroups, String),
-}
-
-impl Group {
-    fn path(&self) -> PathBuf {
-        match self {
-            Self::Own(path) => path.clone(),
-            Self::OfUnit(cgroups, unit) => cgroups.of_unit(unit),
-        }
+impl Target {
+    /// The units and cgroups of a server are known only when it has started.
+    fn started(&self, since: Time, records: &Path) -> Self {
+        let record = self.unit.as_ref().map(|unit| Record::load(records, unit)).unwrap_or_default();
+        let objects = record.units.iter().map(|unit| path_of(unit)).collect();
+        Self { since, objects, groups: self.groups.iter().cloned().chain(record.cgroups).collect(), ..self.clone() }
     }
 }
 
@@ -172,22 +166,18 @@ impl Watched {
                 let (address, unit) = address_and_unit(resource).unwrap_or_default();
                 let is_mount = matches!(&mapped.runner, Runner::Ocf { agent, .. } if agent == "Filesystem");
                 let directory = mapped.parameters.get("directory").filter(|_| is_mount).cloned();
-                let group = self.cgroups.as_ref().and_then(|cgroups| match &mapped.runner {
-                    Runner::Systemd { unit } => Some(Group::OfUnit(cgroups.clone(), unit.clone())),
-                    Runner::Ocf { .. } | Runner::Lsb { .. } => {
-                        Some(Group::Own(cgroups.of_resource(service.instance(), &resource.name)))
-                    }
-                    Runner::Builtin => None,
-                });
-                let unit = unit.as_deref().map(path_of);
+                let cgroups =
+                    self.cgroups.iter().filter(|_| matches!(mapped.runner, Runner::Ocf { .. } | Runner::Lsb { .. }));
+                let groups = cgroups.map(|cgroups| cgroups.of_resource(service.instance(), &resource.name)).collect();
                 let name = Notice { service: service.name.clone(), resource: resource.name.clone() };
-                self.configured.insert(name, Target { address, directory, group, unit, since: Time(0) });
+                self.configured
+                    .insert(name, Target { address, directory, groups, unit, objects: Vec::new(), since: Time(0) });
             }
         }
     }
 
-    /// Applies a new status: monitors exactly the resources that run here.
-    pub fn follow(&mut self, status: &ClusterStatus) {
+    /// Applies a new status: monitors exactly the resources that run here. `records`: those of servers.
+    pub fn follow(&mut self, status: &ClusterStatus, records: &Path) {
         let local = status.nodes.iter().find(|node| node.local).map(|node| &node.name);
         let here = status.services.iter().filter(|service| service.owner.is_some() && service.owner.as_ref() == local);
         let mut started = Targets::new();
@@ -195,7 +185,7 @@ impl Watched {
             for resource in service.resources.iter().filter(|resource| resource.state == ResourceState::Started) {
                 let name = Notice { service: service.name.clone(), resource: resource.name.clone() };
                 if let Some(target) = self.configured.get(&name) {
-                    started.insert(name, Target { since: resource.at, ..target.clone() });
+                    started.insert(name, target.started(resource.at, records));
                 }
             }
         }
@@ -204,7 +194,7 @@ impl Watched {
         for service in status.services.iter().filter(|service| service.copies).filter(runs_here) {
             for (name, target) in self.configured.iter().filter(|(name, _)| name.service == service.name) {
                 let since = self.started.get(name).map_or(status.at, |known| known.since);
-                started.insert(name.clone(), Target { since, ..target.clone() });
+                started.insert(name.clone(), target.started(since, records));
             }
         }
         if started == self.started {
@@ -239,6 +229,8 @@ struct Listener {
     mounts: Option<Mounts>,
     processes: Processes,
     look_again: BTreeMap<Notice, Instant>,
+    /// When the processes of a new server count as lasting. A check records them then.
+    settles: BTreeMap<Notice, Instant>,
 }
 
 impl Listener {
@@ -264,6 +256,7 @@ impl Listener {
             mounts: mounts.ok(),
             processes: processes.unwrap_or_default(),
             look_again: BTreeMap::new(),
+            settles: BTreeMap::new(),
         };
         (listener, sources)
     }
@@ -291,6 +284,9 @@ impl Listener {
                 self.take_processes(&mut concerned);
             }
             self.look_again();
+            for (name, _) in self.settles.extract_if(.., |_, at| *at <= Instant::now()) {
+                note(&mut concerned, &name, None);
+            }
             for told in concerned {
                 // Full: see NOTICES_MAX.
                 let _ = self.notices.try_send(told);
@@ -310,7 +306,7 @@ impl Listener {
             source(self.mounts.as_ref().map(Mounts::fd), PollFlags::PRI),
         ];
         fds.extend(self.processes.fds().map(|fd| source(Some(fd), PollFlags::IN)));
-        let timeout = self.look_again.values().min().map(|at| {
+        let timeout = self.look_again.values().chain(self.settles.values()).min().map(|at| {
             let left = at.saturating_duration_since(Instant::now()) + Duration::from_millis(1);
             Timespec {
                 tv_sec: i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
@@ -337,14 +333,16 @@ impl Listener {
             if next.get(name) != Some(target) {
                 self.processes.forget(name);
                 self.look_again.remove(name);
+                self.settles.remove(name);
             }
         }
         for (name, target) in &next {
             if self.targets.get(name) == Some(target) {
                 continue;
             }
-            if let Some(group) = &target.group {
-                self.processes.watch(name, &group.path());
+            target.groups.iter().for_each(|group| self.processes.watch(name, group));
+            if !target.objects.is_empty() {
+                self.settles.insert(name.clone(), Instant::now() + LASTING);
             }
             // Events between the resource's start and now were missed.
             if self.is_gone(target) {
@@ -414,8 +412,8 @@ impl Listener {
             self.look_again.iter().filter(|(_, at)| **at <= now).map(|(name, _)| name.clone()).collect();
         for name in due {
             self.look_again.remove(&name);
-            if let Some(group) = self.targets.get(&name).and_then(|target| target.group.as_ref()) {
-                self.processes.watch(&name, &group.path());
+            for group in self.targets.get(&name).into_iter().flat_map(|target| &target.groups) {
+                self.processes.watch(&name, group);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Receives events of systemd units over D-Bus.
 //!
-//! Works like the notice thread: an event causes a check with `is-active`, which decides. Without D-Bus, the node's
+//! Works like the notice thread: an event causes a check, which decides. Without D-Bus, the node's
 //! status reports this, and failures are detected by the processes in the cgroup of the unit and by the regular
 //! checks. systemd sends events of all units; those of other units are ignored.
 
@@ -188,7 +188,7 @@ fn said(message: &Message) -> Said {
 /// Triggers a check of the resources for these units.
 fn notice(shared: &Shared, notices: &mpsc::Sender<Noticed>, concerns: impl Fn(&String) -> bool) {
     let targets = shared.targets.lock().unwrap_or_else(PoisonError::into_inner);
-    for (name, _) in targets.iter().filter(|(_, target)| target.unit.as_ref().is_some_and(&concerns)) {
+    for (name, _) in targets.iter().filter(|(_, target)| target.objects.iter().any(&concerns)) {
         // Full: see NOTICES_MAX.
         let _ = notices.try_send((name.clone(), None));
     }
@@ -318,8 +318,9 @@ mod tests {
         let target = |unit: &str| Target {
             address: None,
             directory: None,
-            group: None,
-            unit: Some(path_of(unit)),
+            groups: Vec::new(),
+            unit: None,
+            objects: vec![path_of(unit)],
             since: Time(0),
         };
         let targets = [("systemd:nginx", "nginx.service"), ("systemd:db", "postgresql@15-main.service")];

@@ -11,6 +11,7 @@ mod inputs;
 mod network;
 mod programs;
 mod read_only;
+mod server;
 mod unit;
 
 use std::collections::BTreeMap;
@@ -191,11 +192,13 @@ impl Step<'_> {
             Err(refused) => return self.find(Weight::Certain, refused.output),
         };
         match &spec.runner {
-            Runner::Systemd { unit } => drop(self.unit(unit).await),
+            Runner::Systemd { unit } => self.server(unit).await,
             Runner::Script { path } => {
                 let path = &*path.to_string_lossy();
                 self.program(path).await;
-                self.inputs(path, None, &[path]).await;
+                if !self.native_unit(path).await {
+                    self.inputs(path, None, &[path]).await;
+                }
             }
             Runner::Ocf { kind, .. } => {
                 let validates = times.schema_of(resource).is_some_and(|schema| schema.has_action("validate-all"));

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use rustix::net::{RecvFlags, recv};
 use shared::agents::footprint::{Thing, things};
-use shared::agents::mapping::{self, Runner};
+use shared::agents::servers::unit_of;
 use shared::sentence;
 use shared::tree::start_order;
 use tokio::net::TcpSocket;
 
 use super::{Outcome, Role, Trial, Weight, run};
-use crate::{links, netlink, ports};
+use crate::systemd::Record;
+use crate::{cgroup, links, netlink, ports};
 
 /// The kernel sends a connection request three times in this time.
 const CONNECT_WAIT: Duration = Duration::from_secs(4);
@@ -94,15 +95,12 @@ impl Trial {
 
     /// How `ss` names the processes of the service on this node.
     fn process_marks(&self) -> Vec<String> {
-        let Some(cgroups) = &self.cgroups else { return Vec::new() };
         let mut marks = Vec::new();
         for resource in start_order(&self.service) {
-            let group = match mapping::map(resource).map(|mapped| mapped.runner) {
-                Ok(Runner::Systemd { unit }) => cgroups.of_unit(&unit),
-                _ => cgroups.of_resource(self.service.instance(), &resource.name),
-            };
-            let processes = std::fs::read_to_string(group.join("cgroup.procs")).unwrap_or_default();
-            marks.extend(processes.lines().map(|pid| format!(",pid={pid},")));
+            let own = self.cgroups.iter().map(|cgroups| cgroups.of_resource(self.service.instance(), &resource.name));
+            let record = unit_of(resource).map(|unit| Record::load(&self.places.servers, &unit)).unwrap_or_default();
+            let processes = own.chain(record.cgroups).flat_map(|group| cgroup::processes(&group));
+            marks.extend(processes.map(|pid| format!(",pid={pid},")));
         }
         marks
     }

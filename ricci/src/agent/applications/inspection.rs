@@ -283,7 +283,7 @@ pub(super) async fn host(needs: &HostNeeds) -> Result<HostFacts, ApiError> {
         let volume = docker::volume(name).await.map_err(refused)?;
         facts.own_volumes.extend(volume.and_then(|volume| volume.own_folder).map(|_| name.clone()));
     }
-    facts.listeners = system::listeners(needs.address)
+    facts.listeners = servers::listeners::at(needs.address)
         .await?
         .into_iter()
         .filter(|(port, _)| needs.tcp_ports.contains(port))

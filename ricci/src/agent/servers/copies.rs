@@ -176,7 +176,7 @@ async fn describe(found: Found, port: Option<u16>) -> Result<Installed, ApiError
         free_bytes: free_bytes(&found.data),
         is_mounted: data.is_shared || disk::is_mounted(&found.data),
         port,
-        listeners: system::other_listeners(port, found.unit.as_deref().unwrap_or("no unit")).await?,
+        listeners: super::listeners::beside(port, found.unit.as_deref().unwrap_or_default()).await?,
         unit: found.unit,
         provides: Some(found.provides),
     })

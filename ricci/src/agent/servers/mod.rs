@@ -5,9 +5,12 @@
 mod backups;
 mod config;
 mod copies;
+mod data_folders;
 pub(super) mod disk;
+pub(super) mod listeners;
 mod mariadb;
 mod postgresql;
+mod profile;
 mod redis;
 mod samba;
 pub(super) mod system;
@@ -21,7 +24,9 @@ use axum::Json;
 use axum::extract::{Extension, State};
 use management::setup::storage::drbd;
 use management::wire::api::StepDone;
-use management::wire::servers::{InspectServer, Program, Server, ServerFacts, ServerStep, Settings, Setup, Step};
+use management::wire::servers::{
+    InspectServer, Profile, Program, Server, ServerFacts, ServerStep, Settings, Setup, Step,
+};
 use shared::agents::programs::Platform;
 use shared::conf::addresses::is_in_subnet;
 use shared::sentence;
@@ -102,9 +107,12 @@ pub(super) async fn inspect(JsonBody(asked): JsonBody<InspectServer>) -> Result<
         if let Some(server) = asked.server {
             facts.settings = Some(settings(server, &program.name).await?);
         }
-        if let Some(port) = facts.settings.as_ref().map(|settings| settings.port).or(asked.port) {
-            facts.listeners = system::other_listeners(port, &program.name).await?;
+        if asked.profile || asked.port.is_some() || asked.server.is_some() {
+            Box::pin(describe(&asked, &program.name, &mut facts)).await?;
         }
+    }
+    if asked.running {
+        facts.running = Box::pin(profile::running(&listeners::all().await?)).await?;
     }
     if let Some(device) = &asked.device {
         facts.disk = disk::inspect(device).await?;
@@ -116,6 +124,28 @@ pub(super) async fn inspect(JsonBody(asked): JsonBody<InspectServer>) -> Result<
         facts.network = attached_network(address).await?;
     }
     Ok(Json(ServerFacts { program, ..facts }))
+}
+
+/// Adds what the program and the further units consist of, and who else has the port.
+async fn describe(asked: &InspectServer, program: &str, facts: &mut ServerFacts) -> Result<(), ApiError> {
+    let sockets = listeners::all().await?;
+    // A script also runs without systemd.
+    let mut servers = Vec::from_iter(system::server(program).await.ok().flatten());
+    facts.profile = match servers.first() {
+        _ if !asked.profile => None,
+        Some(server) if asked.server.is_some() => Some(profile::of_units(server).await?),
+        Some(server) => Some(profile::whole(server, &sockets, asked.mountpoint.as_deref()).await?),
+        None => Some(Profile::default()),
+    };
+    for name in &asked.units {
+        let Some((program, server)) = system::unit(name).await?.zip(system::server(name).await?) else { continue };
+        facts.units.insert(name.clone(), (program, profile::whole(&server, &sockets, None).await?));
+        servers.push(server);
+    }
+    if let Some(port) = facts.settings.as_ref().map(|settings| settings.port).or(asked.port) {
+        facts.listeners = listeners::of_others(&sockets, port, &servers);
+    }
+    Ok(())
 }
 
 pub(super) async fn attached_network(address: IpAddr) -> Result<Option<String>, ApiError> {
@@ -177,34 +207,36 @@ fn credentials(app: &App, setup: &Setup) -> Result<Option<Credentials>, ApiError
     Ok(Some(Credentials { user, password }))
 }
 
-async fn installed_unit(setup: &Setup) -> Result<Program, ApiError> {
-    let unit = setup.unit.as_deref().unwrap_or_default();
-    let missing = || ApiError::refused(sentence!("systemd on this node does not know {unit}", unit));
-    system::unit(unit).await?.ok_or_else(missing)
+async fn installed_units(setup: &Setup) -> Result<Vec<Program>, ApiError> {
+    let mut found = Vec::new();
+    for unit in setup.unit.iter().chain(&setup.units) {
+        let missing = || ApiError::refused(sentence!("systemd on this node does not know {unit}", unit));
+        found.push(system::unit(unit).await?.ok_or_else(missing)?);
+    }
+    Ok(found)
 }
 
 async fn stop(setup: &Setup) -> Result<Text, ApiError> {
-    let unit = installed_unit(setup).await?.name;
-    if setup.server == Some(Server::Postgresql) {
-        postgresql::start_manually(&unit).await?;
+    let units: Vec<String> = installed_units(setup).await?.into_iter().map(|program| program.name).collect();
+    for unit in units.iter().rev() {
+        if setup.server == Some(Server::Postgresql) {
+            postgresql::start_manually(unit).await?;
+        }
+        Box::pin(system::take_from_systemd(unit, setup.is_guarded)).await?;
     }
-    system::run("systemctl", &["disable", "--now", "--", &unit]).await?;
     // nfsdcld outlives its server. It can then read the closed pipe in an endless loop, and log each attempt.
     if setup.server == Some(Server::Nfs)
         && let Some(tracker) = system::unit("nfsdcld.service").await?
     {
         system::run("systemctl", &["stop", "--", &tracker.name]).await?;
     }
-    Ok(sentence!("{unit} stopped and disabled at boot", unit).into())
+    Ok(sentence!("{unit} stopped and disabled at boot", unit = units.join(", ")).into())
 }
 
 /// A running server would change its data during the copy, and ignore its new configuration.
 async fn require_stopped(setup: &Setup) -> Result<(), ApiError> {
-    if setup.unit.is_none() {
-        return Ok(());
-    }
-    match installed_unit(setup).await? {
-        Program { name: unit, is_running: true, .. } => {
+    match installed_units(setup).await?.into_iter().find(|program| program.is_running) {
+        Some(Program { name: unit, .. }) => {
             Err(ApiError::refused(sentence!("{unit} is running again. Stop it with: systemctl stop {unit}", unit)))
         }
         _ => Ok(()),

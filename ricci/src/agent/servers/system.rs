@@ -1,13 +1,13 @@
-//! Units, init scripts and listening sockets of this node, and the programs that the steps run.
+//! Units and init scripts of this node, and the programs that the steps run.
 
-use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use management::wire::servers::{Listener, Program};
+use management::wire::servers::Program;
+use rgmanager::systemd::{Bus, BusError, Server, unit_of_script};
+use shared::agents::mapping::unit_name;
 use shared::sentence;
 
-use super::config;
 use crate::agent::problem::ApiError;
 use node::process::{Ended, Run, capture};
 
@@ -56,20 +56,53 @@ pub(super) fn failure(program: &str, ended: &Ended) -> ApiError {
     ApiError::refused(sentence!("{program} ended with an error: {output}", program, output))
 }
 
-/// A unit that systemd can start, under its main name.
-pub(super) async fn unit(name: &str) -> Result<Option<Program>, ApiError> {
+impl From<BusError> for ApiError {
+    fn from(error: BusError) -> Self {
+        Self::refused(sentence!(
+            "{program} ended with an error: {output}",
+            program = "systemd",
+            output = error.to_string()
+        ))
+    }
+}
+
+/// The server of a unit or an installed script, if systemd can start it.
+pub(super) async fn server(program: &str) -> Result<Option<Server>, ApiError> {
+    let name = unit_of_script(program).unwrap_or_else(|| program.to_owned());
     // systemctl would expand a pattern.
     if name.is_empty() || !name.chars().all(|letter| letter.is_ascii_alphanumeric() || ":-_.@\\".contains(letter)) {
         return Ok(None);
     }
-    let shown = output("systemctl", &["show", "--property=Id,LoadState,ActiveState", "--", name]).await?;
-    let value = |key: &str| shown.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default();
-    if value("LoadState=") != "loaded" {
-        return Ok(None);
+    let server = Box::pin(Server::read(&mut Bus::default(), &unit_name(&name))).await?;
+    Ok(Some(server).filter(|server| server.main().load == "loaded"))
+}
+
+/// A unit that systemd can start, under its main name.
+pub(super) async fn unit(name: &str) -> Result<Option<Program>, ApiError> {
+    let Some(server) = server(name).await? else { return Ok(None) };
+    let starts_at_boot = Box::pin(server.boot_start(&mut Bus::default())).await?.is_some();
+    Ok(Some(Program { name: server.main().id.clone(), starts_at_boot, is_running: server.is_present(false) }))
+}
+
+/// Disables the unit at boot, and stops its whole server.
+pub(super) async fn take_from_systemd(unit: &str, is_guarded: bool) -> Result<(), ApiError> {
+    // `systemctl disable` also deletes the aliases that other units need, and the link to a unit file elsewhere.
+    let server = Box::pin(Server::read(&mut Bus::default(), unit)).await?;
+    let names = server.main().names.iter().filter(|name| is_guarded || *name == unit);
+    let paths = names.map(|name| Path::new("/etc/systemd/system").join(name));
+    let links: Vec<_> = paths.filter_map(|path| Some((std::fs::read_link(&path).ok()?, path))).collect();
+    let disabled = run("systemctl", &["disable", "--no-reload", "--", unit]).await;
+    for (target, link) in links.iter().filter(|(_, link)| !link.is_symlink()) {
+        std::os::unix::fs::symlink(target, link).map_err(super::config::failed("write", link))?;
     }
-    let name = value("Id=").to_owned();
-    let is_running = !matches!(value("ActiveState="), "inactive" | "failed");
-    Ok(Some(Program { starts_at_boot: is_enabled(&name).await?, name, is_running }))
+    disabled?;
+    // It also disables the units in `Also=`, and the cluster starts only the enabled ones.
+    for part in server.units()[1..].iter().filter(|part| is_guarded && part.file_state == "enabled") {
+        run("systemctl", &["enable", "--no-reload", "--", &part.id]).await?;
+    }
+    run("systemctl", &["daemon-reload"]).await?;
+    let stopped = Box::pin(rgmanager::by_hand::stop_server(unit)).await;
+    stopped.map_err(|why| ApiError::refused(sentence!("{unit} did not stop: {why}", unit, why)))
 }
 
 pub(super) async fn is_enabled(unit: &str) -> Result<bool, ApiError> {
@@ -80,51 +113,12 @@ pub(super) async fn property(unit: &str, name: &str) -> Result<String, ApiError>
     output("systemctl", &["show", "--value", "--property", name, "--", unit]).await
 }
 
-/// systemd runs a script in /etc/init.d as a unit with the same name.
-fn unit_of_script(path: &str) -> Option<String> {
-    path.strip_prefix("/etc/init.d/").map(|name| format!("{name}.service"))
-}
-
 pub(super) async fn script(path: &str) -> Option<Program> {
     if !Path::new(path).is_file() {
         return None;
     }
-    let unit = unit(&unit_of_script(path).unwrap_or_default()).await.ok().flatten();
+    let unit = unit(path).await.ok().flatten();
     Some(Program { name: path.to_owned(), ..unit.unwrap_or_default() })
-}
-
-/// The sockets on a TCP port that do not belong to this unit or script.
-pub(super) async fn other_listeners(port: u16, program: &str) -> Result<Vec<Listener>, ApiError> {
-    let sockets = output("ss", &["-Hltnp", "sport", "=", &format!(":{port}")]).await?;
-    let unit = unit_of_script(program).unwrap_or_else(|| program.to_owned());
-    let is_own = |pid: Option<u32>| match pid {
-        Some(pid) => {
-            let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
-            groups.split(['/', '\n']).any(|group| group == unit)
-        }
-        // The NFS server runs in the kernel.
-        None => unit == "nfs-server.service",
-    };
-    Ok(sockets.lines().flat_map(read_socket).filter(|(_, pid)| !is_own(*pid)).map(|(listener, _)| listener).collect())
-}
-
-/// A line of ss, once for each address family, with the ID of a process.
-fn read_socket(line: &str) -> Vec<(Listener, Option<u32>)> {
-    let local = line.split_whitespace().nth(3).and_then(|local| local.rsplit_once(':'));
-    let address = local.and_then(|(address, _)| address.split('%').next()).unwrap_or_default();
-    let program = line.split('"').nth(1).unwrap_or("kernel");
-    let pid = line.split_once(",pid=").and_then(|(_, rest)| rest.split(',').next()?.parse().ok());
-    config::addresses(address).into_iter().map(|address| (Listener { address, program: program.into() }, pid)).collect()
-}
-
-/// The TCP ports that are in use at an address, with their programs.
-pub(in crate::agent) async fn listeners(address: IpAddr) -> Result<Vec<(u16, String)>, ApiError> {
-    let of_line = |line: &str| {
-        let port = line.split_whitespace().nth(3)?.rsplit(':').next()?.parse().ok()?;
-        let (found, _) = read_socket(line).into_iter().find(|(it, _)| config::covers(&[it.address], address))?;
-        Some((port, found.program))
-    };
-    Ok(output("ss", &["-Hltnp"]).await?.lines().filter_map(of_line).collect())
 }
 
 pub(in crate::agent) async fn is_on_shared_file_system(path: &str) -> bool {
@@ -147,21 +141,4 @@ pub(in crate::agent) fn free_bytes(path: &Path) -> u64 {
 
 pub(super) async fn user_id(user: &str) -> Result<Option<u32>, ApiError> {
     Ok(query("id", &["-u", "--", user]).await?.stdout.trim().parse().ok())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sockets_are_read_with_address_program_and_process() {
-        let read = |line: &str| {
-            let sockets = read_socket(line).into_iter();
-            sockets.map(|(it, pid)| format!("{} {} {pid:?}", it.address, it.program)).collect::<Vec<_>>()
-        };
-        let apache = "LISTEN 0 511 *:80 *:* users:((\"apache2\",pid=71,fd=4),(\"apache2\",pid=70,fd=4))";
-        assert_eq!(read(apache), ["0.0.0.0 apache2 Some(71)", ":: apache2 Some(71)"]);
-        assert_eq!(read("LISTEN 0 64 [::]:2049 [::]:*"), [":: kernel None"]);
-        assert_eq!(read("LISTEN 0 5 127.0.0.53%lo:53 0.0.0.0:*"), ["127.0.0.53 kernel None"]);
-    }
 }

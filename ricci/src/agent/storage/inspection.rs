@@ -14,7 +14,6 @@ use crate::agent::app::App;
 use crate::agent::clock::now_ms;
 use crate::agent::problem::ApiError;
 use node::files::off_loop;
-use rgmanager::agents::Places;
 use rgmanager::systemd;
 
 const STATUS_WAIT: std::time::Duration = std::time::Duration::from_secs(5);
@@ -42,7 +41,12 @@ pub(in crate::agent) async fn inspect(app: &App, subjects: Inspect) -> Result<In
         multipath_queues: found.is_multipath() && multipath::queues(&found.disk.name).await,
         filtered: is_filtered(&device).await,
         system_id: system_id().await,
-        units_at_boot: systemd::unsuitable(&Places::default().systemctl, &units).await.at_boot,
+        units_at_boot: Box::pin(systemd::unsuitable(&units))
+            .await
+            .at_boot
+            .into_iter()
+            .map(|(_, start)| start.enabled)
+            .collect(),
         fencing_untested: is_fencing_untested(app).await,
         ..off_loop(move || read_files(&found)).await
     };

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use shared::agents::mapping::{Runner, map};
+use shared::agents::servers::unit_of;
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeName, ServiceName};
 use shared::tree::start_order;
@@ -152,12 +152,7 @@ impl Selection {
     pub fn new(query: &LogQuery, conf: Option<&Conf>, mask: Mask) -> Self {
         let services = conf.iter().flat_map(|conf| &conf.services);
         let services = services.filter(|service| query.service.as_ref().is_none_or(|name| *name == service.name));
-        let units = services.flat_map(start_order).filter_map(|resource| match map(resource).ok()?.runner {
-            Runner::Systemd { unit } => Some(unit),
-            // systemd redirects an init script to a unit of its name.
-            Runner::Lsb { script } => Some(format!("{}.service", script.strip_prefix("/etc/init.d/")?)),
-            Runner::Ocf { .. } | Runner::Builtin => None,
-        });
+        let units = services.flat_map(start_order).filter_map(unit_of);
         let configured = |name| conf?.service(name).map(Service::instance);
         let instance = query.service.as_ref().map(|name| configured(name).unwrap_or(name).as_str());
         Self {

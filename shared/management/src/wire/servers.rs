@@ -3,10 +3,13 @@
 //! ricci reads the facts and runs single steps; luci compares the nodes and decides which node does what. No request
 //! contains a command or a password.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::path::Path;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use shared::conf::client_check::CheckKind;
 
 /// A server whose packages ricci knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -40,6 +43,12 @@ pub struct InspectServer {
     pub device: Option<String>,
     /// Default: the mount point that suits the server.
     pub mountpoint: Option<String>,
+    /// Further units of the service.
+    pub units: Vec<String>,
+    /// Also report what the unit or script consists of. That sends a request to its ports.
+    pub profile: bool,
+    /// Also list all servers that run on the node.
+    pub running: bool,
 }
 
 /// What a node found.
@@ -60,6 +69,75 @@ pub struct ServerFacts {
     pub is_mountpoint_taken: bool,
     /// The attached network that contains the address: `192.0.2.0/24`.
     pub network: Option<String>,
+    /// `None` from a release without `guard_starts`.
+    pub profile: Option<Profile>,
+    /// Each of the further units that is installed, by the name in the request.
+    pub units: BTreeMap<String, (Program, Profile)>,
+    pub running: Vec<Profile>,
+}
+
+/// What a server consists of. Only a running one shows its ports, and all its folders.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+pub struct Profile {
+    /// Under its real name.
+    pub unit: String,
+    pub description: String,
+    /// Its parts, sockets, timers and paths.
+    pub parts: Vec<String>,
+    /// The services that it starts and does not stop, if it only groups others.
+    pub outsiders: Vec<String>,
+    /// The best one for a client check first.
+    pub ports: Vec<Port>,
+    /// Where it keeps data; the most likely folder first.
+    pub folders: Vec<Data>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Port {
+    pub number: u16,
+    pub is_udp: bool,
+    /// It would not listen on a new address.
+    pub is_bound: bool,
+    /// The best check that it passes at a new address.
+    pub check: Option<CheckKind>,
+}
+
+impl Profile {
+    /// The port for the client check.
+    pub fn checked_port(&self) -> Option<u16> {
+        self.ports.iter().find(|port| port.check.is_some()).map(|port| port.number)
+    }
+
+    /// `53/tcp, 53/udp`.
+    pub fn ports_text(&self) -> String {
+        let text = |port: &Port| format!("{}/{}", port.number, if port.is_udp { "udp" } else { "tcp" });
+        self.ports.iter().map(text).collect::<Vec<_>>().join(", ")
+    }
+
+    pub fn folders_text(&self) -> String {
+        self.folders.iter().map(|folder| folder.directory.as_str()).collect::<Vec<_>>().join(", ")
+    }
+}
+
+impl ServerFacts {
+    /// The folders of the server, then those of the further units.
+    pub fn folders(&self) -> impl Iterator<Item = &Data> {
+        let known = self.settings.iter().filter_map(|settings| settings.data.as_ref());
+        known.chain(self.profiles().flat_map(|profile| &profile.folders))
+    }
+
+    pub fn profiles(&self) -> impl Iterator<Item = &Profile> {
+        self.profile.iter().chain(self.units.values().map(|(_, profile)| profile))
+    }
+
+    /// The data that a disk at this mount point is to hold.
+    pub fn data_at(&self, mountpoint: &str) -> Option<&Data> {
+        let known = self.settings.as_ref().and_then(|settings| settings.data.as_ref());
+        known.or_else(|| self.folders().find(|data| Path::new(&data.directory).starts_with(mountpoint)))
+    }
 }
 
 /// An installed unit or script.
@@ -145,6 +223,12 @@ pub struct Setup {
     pub server: Option<Server>,
     /// The unit; `None` for an init script.
     pub unit: Option<String>,
+    /// Further units, which are stopped too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub units: Vec<String>,
+    /// The service gets `guard_starts`, so its units can keep their aliases.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_guarded: bool,
     /// The server is to listen on this address.
     pub listen: Option<IpAddr>,
     pub account: Option<Account>,

@@ -62,8 +62,8 @@ pub(super) fn faults(wanted: &Wanted) -> Vec<FieldError> {
     faults
 }
 
-/// The resources for the address, with the program that starts after it.
-pub(super) fn with_address(wanted: &Wanted, program: Option<ResourceSpec>) -> Vec<ResourceSpec> {
+/// The resources for the address, with the programs that start after it.
+pub(super) fn with_address(wanted: &Wanted, programs: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
     let (name, interface) = (("name", wanted.name.as_str()), wanted.interface.as_deref().unwrap_or_default());
     if wanted.cloud.is_some_and(Cloud::is_aws) {
         // This agent also adds the address to the interface.
@@ -73,7 +73,7 @@ pub(super) fn with_address(wanted: &Wanted, program: Option<ResourceSpec>) -> Ve
         return vec![resource(
             "ocf",
             &[&[name, ("type", "aws-vpc-move-ip")], &route[..], login.as_slice()].concat(),
-            Vec::from_iter(program),
+            programs,
         )];
     }
     let address = |address| resource("ip", &[("address", address), ("prefer_interface", interface)], Vec::new());
@@ -85,5 +85,5 @@ pub(super) fn with_address(wanted: &Wanted, program: Option<ResourceSpec>) -> Ve
         let agent = if wanted.cloud == Some(Cloud::Azure) { "azure-lb" } else { "gcp-ilb" };
         resource("ocf", &[name, ("type", agent), ("port", &port.to_string())], Vec::new())
     });
-    wanted.address.as_deref().map(address).into_iter().chain(program).chain(probe).collect()
+    wanted.address.as_deref().map(address).into_iter().chain(programs).chain(probe).collect()
 }

@@ -4,9 +4,10 @@ use std::net::IpAddr;
 
 use management::setup::probe_port;
 use management::setup::review::{self, Finding, error, unchecked, warning};
-use management::wire::servers::{Login, ServerFacts, Settings};
+use management::wire::servers::{Login, Profile, ServerFacts, Settings};
 use schemars::JsonSchema;
 use shared::agents::footprint::{Thing, is_on_device, things};
+use shared::agents::servers::outsiders_warning;
 use shared::conf::client_check::{self, CheckKind};
 use shared::conf::model::{Conf, Service};
 use shared::conf::probe;
@@ -16,7 +17,7 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::tree::start_order;
 
-use super::wanted::{Resolved, ServiceTemplate, Wanted};
+use super::wanted::{Resolved, ServiceTemplate, Wanted, distinct};
 
 /// An error prevents the service from being created. A warning must be accepted.
 // Only a name in the schemas of the API.
@@ -62,7 +63,8 @@ pub(super) fn of_nodes(wanted: &Wanted, found: &Resolved, reports: &[Report]) ->
     let mut findings: Vec<Finding> = reports.iter().filter_map(|report| unanswered(wanted, report)).collect();
     let hosts = hosts(reports);
     findings.extend(missing_program(wanted, found, &hosts));
-    findings.extend(differences(wanted, &hosts));
+    findings.extend(other_units(wanted, found, &hosts));
+    findings.extend(differences(wanted, found, &hosts));
     findings.extend(network(wanted, found, &hosts));
     findings.extend(logins(wanted, found, &hosts));
     findings.extend(local_data(wanted, found, &hosts));
@@ -111,8 +113,29 @@ fn missing_program(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Ve
         .collect()
 }
 
+/// The further units that a node lacks, and the units that would stay behind at a move.
+fn other_units(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+    let is_old = |facts: &ServerFacts| wanted.units.is_some() && facts.program.is_some() && facts.profile.is_none();
+    if let Some(nodes) = those(hosts, is_old) {
+        let text = sentence!("ricci on {nodes} is too old for further units", nodes);
+        return vec![error(text, sentence!("Upgrade it, or add the units to the service afterwards."))];
+    }
+    let missing = wanted.further_units().into_iter().filter_map(|program| {
+        let nodes = those(hosts, |facts| facts.program.is_some() && !facts.units.contains_key(&program))?;
+        let remedy = sentence!("Correct the name, or install it on every node of the service.");
+        Some(error(sentence!("{program} is not installed on {nodes}", program, nodes), remedy))
+    });
+    let staying = hosts.iter().take(1).flat_map(|(_, facts)| facts.profiles()).filter_map(|profile| {
+        let mut others = profile.outsiders.clone();
+        others.retain(|other| *other != found.unit && !found.further_units.contains(other));
+        let (text, remedy) = outsiders_warning(&profile.unit, &others);
+        (!others.is_empty()).then(|| warning(text, remedy))
+    });
+    missing.chain(staying).collect()
+}
+
 /// What must be the same on all nodes, because cluster.conf or the disk has it only once.
-fn differences(wanted: &Wanted, hosts: &[Known<'_>]) -> Vec<Finding> {
+fn differences(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
     let differing = |groups: Vec<(String, String)>| {
         let values: Vec<String> = groups.iter().map(|(value, nodes)| format!("{value} ({nodes})")).collect();
         (values.len() > 1).then(|| values.join(", "))
@@ -132,12 +155,13 @@ fn differences(wanted: &Wanted, hosts: &[Known<'_>]) -> Vec<Finding> {
         let places = setting(|it| Some(it.data.as_ref()?.directory.clone()));
         texts
             .push(places.map(|values| sentence!("The nodes keep the data in different directories: {values}", values)));
-        users = setting(|it| Some(it.data.as_ref()?.user_id?.to_string())).map(|values| {
-            error(
-                sentence!("The user of the server has different IDs: {values}", values),
-                sentence!("Give it the same ID on all nodes with usermod, or they cannot read each other's files."),
-            )
-        });
+        users =
+            differing(grouped(hosts, |it| Some(it.data_at(&found.mountpoint)?.user_id?.to_string()))).map(|values| {
+                error(
+                    sentence!("The user of the server has different IDs: {values}", values),
+                    sentence!("Give it the same ID on all nodes with usermod, or they cannot read each other's files."),
+                )
+            });
     }
     let same = |text| error(text, sentence!("Install and configure the server in the same way on all nodes."));
     texts.into_iter().flatten().map(same).chain(users).collect()
@@ -156,6 +180,11 @@ fn network(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Findin
     {
         let text = sentence!("{address} is in no network of {nodes}", address, nodes);
         findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
+    }
+    let is_bound = |it: &Profile| !it.ports.is_empty() && it.ports.iter().all(|port| port.is_bound);
+    if let Some(nodes) = those(hosts, |facts| address.is_ipv4() && facts.profile.as_ref().is_some_and(is_bound)) {
+        let text = sentence!("The server on {nodes} listens only on some addresses", nodes);
+        findings.push(warning(text, sentence!("Make sure that its settings include {address}.", address)));
     }
     let Some(port) = found.port else { return findings };
     // ricci changes the addresses of databases itself.
@@ -207,21 +236,26 @@ fn is_below(path: &str, directory: &str) -> bool {
     std::path::Path::new(path).starts_with(directory)
 }
 
-fn local_data(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Option<Finding> {
-    let data = hosts.iter().filter_map(|(_, facts)| facts.settings.as_ref()?.data.as_ref()).find(|it| !it.is_shared);
-    let directory = match data {
-        Some(data) => &data.directory,
-        None if wanted.template == ServiceTemplate::Samba => &found.mountpoint,
-        None => return None,
-    };
-    if wanted.device.is_some() && is_below(directory, &found.mountpoint) {
-        return None;
-    }
+fn local_data(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+    let local = hosts.iter().flat_map(|(_, facts)| facts.folders()).filter(|data| !data.is_shared);
+    let share = (wanted.template == ServiceTemplate::Samba).then(|| found.mountpoint.clone());
+    let all = distinct(share.into_iter().chain(local.map(|data| data.directory.clone())));
+    let moves = |directory: &String| wanted.device.is_some() && is_below(directory, &found.mountpoint);
+    let holds_other = all.iter().any(moves) || wanted.template.server().is_none();
+    all.iter().filter(|it| !moves(it)).map(|directory| local_folder(wanted, directory, holds_other)).collect()
+}
+
+/// `holds_other`: the disk, if there is one, is meant for another folder.
+fn local_folder(wanted: &Wanted, directory: &str, holds_other: bool) -> Finding {
     let text = sentence!(
         "The data in {directory} stays on the local disk of each node. After a move, clients lose what they wrote",
         directory
     );
-    Some(match wanted.device {
+    match wanted.device {
+        Some(_) if holds_other => warning(
+            text,
+            sentence!("If clients need it, enter it as the mount point, or replicate it as a second folder."),
+        ),
         Some(_) => warning(text, sentence!("Leave the mount point empty, so that the disk holds the data.")),
         None => warning(
             text,
@@ -229,7 +263,7 @@ fn local_data(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Option<
                 "Enter the size of a replicated folder or a shared disk, unless all nodes have the same read-only data."
             ),
         ),
-    })
+    }
 }
 
 fn disk(device: &str, mountpoint: &str, hosts: &[Known<'_>]) -> Vec<Finding> {

@@ -5,6 +5,7 @@ mod cloud;
 pub mod findings;
 mod replicated;
 mod review;
+mod running;
 mod wanted;
 
 use calls::claims::Claim;
@@ -31,7 +32,11 @@ use crate::{folder, guard};
 pub use cloud::Cloud;
 pub use management::setup::review::Finding;
 pub use review::{Creation, Review, Step};
+pub use running::{RunningServers, running_servers};
 pub use wanted::{ServiceTemplate, Wanted};
+
+/// Further units of one service.
+const UNITS_MAX: usize = 16;
 
 /// The configuration with the service added; fails if that causes errors.
 pub fn with_service(text: &str, service: &ServiceSpec) -> Result<Conf> {
@@ -65,6 +70,11 @@ fn check_entries(wanted: &Wanted, service: &ServiceSpec) -> Result<()> {
             missing.map(|(parameter, _)| FieldError::new(parameter, sentence!("{parameter} is required", parameter))),
         );
     }
+    if wanted.units.is_some() && matches!(wanted.template, ServiceTemplate::Nfs | ServiceTemplate::Vm) {
+        fields.push(FieldError::new("units", sentence!("this template has no further units")));
+    } else if wanted.further_units().len() > UNITS_MAX {
+        fields.push(FieldError::new("units", sentence!("enter at most {count} units", count = UNITS_MAX)));
+    }
     if wanted.mountpoint.is_some() && wanted.device.is_none() && wanted.template != ServiceTemplate::Samba {
         fields.push(FieldError::new("device", sentence!("{parameter} is required", parameter = "device")));
     }
@@ -85,16 +95,8 @@ pub async fn inspect(cluster: &dyn Cluster, subject: &InspectServer, hosts: &[No
     Ok(join_all(asked).await)
 }
 
-/// Checks a new service against the nodes and the configuration `text`. Changes nothing.
-pub async fn review(cluster: &dyn Cluster, wanted: &Wanted, text: &str) -> Result<Review> {
-    let (entered, wanted) = (wanted, &replicated::with_device(wanted)?);
-    let assumed = wanted.service(&wanted.assumed());
-    check_entries(wanted, &assumed)?;
-    let hosts = nodes_of(&with_service(text, &assumed)?, std::slice::from_ref(&assumed.name));
-    if let Some(node) = wanted.source.as_ref().filter(|node| !hosts.contains(node)) {
-        return Err(Failure::field("source", sentence!("the service cannot run on {node}", node)));
-    }
-    let subject = InspectServer {
+fn subject(wanted: &Wanted) -> InspectServer {
+    InspectServer {
         server: wanted.template.server(),
         unit: wanted.unit.clone().filter(|_| wanted.template != ServiceTemplate::Script),
         script: wanted.file.clone(),
@@ -105,11 +107,31 @@ pub async fn review(cluster: &dyn Cluster, wanted: &Wanted, text: &str) -> Resul
             None | Some(Server::Nfs | Server::Samba) => Some(wanted.assumed().mountpoint),
             Some(_) => wanted.mountpoint.clone(),
         },
-    };
-    let reports = match wanted.template {
+        units: wanted.further_units(),
+        profile: true,
+        running: false,
+    }
+}
+
+/// Checks a new service against the nodes and the configuration `text`. Changes nothing.
+pub async fn review(cluster: &dyn Cluster, wanted: &Wanted, text: &str) -> Result<Review> {
+    let (entered, wanted) = (wanted, &replicated::with_device(wanted)?);
+    let assumed = wanted.service(&wanted.assumed());
+    check_entries(wanted, &assumed)?;
+    let hosts = nodes_of(&with_service(text, &assumed)?, std::slice::from_ref(&assumed.name));
+    if let Some(node) = wanted.source.as_ref().filter(|node| !hosts.contains(node)) {
+        return Err(Failure::field("source", sentence!("the service cannot run on {node}", node)));
+    }
+    let mut reports = match wanted.template {
         ServiceTemplate::Vm => Vec::new(),
-        _ => inspect(cluster, &subject, &hosts).await?,
+        _ => inspect(cluster, &subject(wanted), &hosts).await?,
     };
+    let proposed = &running::with_proposals(wanted, &reports);
+    if proposed != wanted {
+        // The port or the mount point may be taken on another node.
+        reports = inspect(cluster, &subject(proposed), &hosts).await?;
+    }
+    let wanted = proposed;
     let mut review = review::review(wanted, &reports, cluster.unique());
     review.creation.accepted.iter_mut().for_each(|(accepted, _)| accepted.clone_from(entered));
     if !review.has_errors() {

@@ -57,10 +57,10 @@ pub(super) async fn add_folder(
     let query = FolderQuery { name: own.name.clone(), mountpoint: Some(own.mountpoint.clone()) };
     let mut survey = folder::survey(cluster, hosts, &query).await?;
     // The packages put files there on every node.
-    for (_, facts) in survey
-        .folders
-        .iter_mut()
-        .filter(|(node, _)| wanted.template.server().is_some() && review.source.as_ref() != Some(node))
+    let is_of_package =
+        wanted.template.server().is_some() || (own.mountpoint.starts_with("/var/") && !review.sources.is_empty());
+    for (_, facts) in
+        survey.folders.iter_mut().filter(|(node, _)| is_of_package && review.source.as_ref() != Some(node))
     {
         facts.iter_mut().for_each(|facts| facts.bytes = 0);
     }

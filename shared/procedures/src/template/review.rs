@@ -4,7 +4,7 @@
 use management::judgement::checks::Severity;
 use management::setup::folders::{Layout, words};
 use management::setup::review::Finding;
-use management::wire::servers::{Account, Login, Settings, Setup};
+use management::wire::servers::{Account, Login, Profile, Program, ServerFacts, Settings, Setup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::conf::edit::ServiceSpec;
@@ -13,7 +13,7 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
 use super::findings::{self, Known, Report, hosts, listens_on, those};
-use super::wanted::{Resolved, ServiceTemplate, Wanted};
+use super::wanted::{Resolved, ServiceTemplate, Wanted, distinct};
 use crate::procedure::Stage;
 
 steps! {
@@ -56,6 +56,11 @@ pub struct Review {
     pub unit: Option<String>,
     /// The configuration of the server on the first node.
     pub settings: Option<Settings>,
+    /// What the server consists of, on a node where it runs.
+    pub profile: Option<Profile>,
+    /// The type and the port of the client check.
+    #[serde(skip)]
+    pub check: Option<String>,
     /// The node whose data is copied to an empty disk.
     pub source: Option<NodeName>,
     /// The nodes that have data, with its size in bytes.
@@ -72,6 +77,18 @@ impl Review {
 
     pub fn is_clean(&self) -> bool {
         self.findings.is_empty() && self.corrections.is_empty()
+    }
+
+    /// What the nodes report of a unit or script: label and value.
+    pub fn details(&self) -> Vec<(&'static str, String)> {
+        let Some(profile) = &self.profile else { return Vec::new() };
+        let all = [
+            ("Its other units", profile.parts.join(", ")),
+            ("Ports", profile.ports_text()),
+            ("Client check", self.check.clone().unwrap_or_default()),
+            ("Data folders", profile.folders_text()),
+        ];
+        all.into_iter().filter(|(_, value)| !value.is_empty()).collect()
     }
 
     /// Identifies what the administrator has read, so that nothing else is accepted.
@@ -103,6 +120,13 @@ fn resolve(wanted: &Wanted, hosts: &[Known<'_>], unique: u32) -> Resolved {
         found.target = facts().find_map(|facts| facts.network.clone()).unwrap_or_default();
     }
     found.port = settings.map(|settings| settings.port).or(wanted.port);
+    let ports = facts().filter_map(|facts| facts.profile.as_ref()).flat_map(|profile| &profile.ports);
+    found.check = ports.filter(|port| Some(port.number) == found.port).find_map(|port| port.check);
+    let real_name =
+        |unit: String| facts().find_map(|facts| Some(facts.units.get(&unit)?.0.name.clone())).unwrap_or(unit);
+    found.further_units = distinct(wanted.further_units().into_iter().map(real_name).filter(|it| *it != found.unit));
+    let is_supported = !hosts.is_empty() && facts().all(|facts| facts.profile.is_some());
+    found.is_guarded = is_supported && wanted.template != ServiceTemplate::Nfs;
     let is_samba = wanted.template == ServiceTemplate::Samba;
     if settings.is_some_and(|settings| settings.login == Login::NewAccount) && (is_samba || wanted.listen().is_some()) {
         // luci deletes a secret that ends in a dot and a number when cluster.conf does not use it, as with Samba.
@@ -118,7 +142,7 @@ fn setup(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Setup {
     let has_disk = wanted.device.is_some();
     let unit = match wanted.template {
         // systemd runs such a script as a unit.
-        ServiceTemplate::Script => found.unit.strip_prefix("/etc/init.d/").map(|name| format!("{name}.service")),
+        ServiceTemplate::Script => shared::agents::servers::unit_of_script(&found.unit),
         _ => Some(found.unit.clone()),
     };
     let is_active =
@@ -127,6 +151,8 @@ fn setup(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Setup {
     Setup {
         server: wanted.template.server(),
         unit: unit.filter(|_| wanted.template != ServiceTemplate::Script || hosts.iter().any(is_active)),
+        units: found.further_units.clone(),
+        is_guarded: found.is_guarded,
         listen: wanted.listen(),
         account: found.account.clone(),
         sync_writes: has_disk && is_redis,
@@ -140,11 +166,16 @@ fn setup(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Setup {
 
 fn corrections(wanted: &Wanted, setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>) -> Vec<Sentence> {
     let mut all = Vec::new();
-    let unit = setup.unit.clone().unwrap_or_default();
-    let running = those(hosts, |facts| facts.program.as_ref().is_some_and(|it| it.is_running));
-    all.extend(running.map(|nodes| sentence!("Stop {unit} on {nodes}", unit, nodes)));
-    let enabled = those(hosts, |facts| facts.program.as_ref().is_some_and(|it| it.starts_at_boot));
-    all.extend(enabled.map(|nodes| sentence!("Disable {unit} at boot on {nodes}", unit, nodes)));
+    for unit in setup.unit.iter().chain(&setup.units) {
+        let is = |facts: &ServerFacts, test: fn(&Program) -> bool| match setup.unit.as_ref() == Some(unit) {
+            true => facts.program.as_ref().is_some_and(test),
+            false => facts.units.values().any(|(program, _)| program.name == *unit && test(program)),
+        };
+        let running = those(hosts, |facts| is(facts, |program| program.is_running));
+        all.extend(running.map(|nodes| sentence!("Stop {unit} on {nodes}", unit, nodes)));
+        let enabled = those(hosts, |facts| is(facts, |program| program.starts_at_boot));
+        all.extend(enabled.map(|nodes| sentence!("Disable {unit} at boot on {nodes}", unit, nodes)));
+    }
     if let (Some(_), Some(directory), Some(node)) = (&wanted.size, &setup.directory, source) {
         all.push(words::copy_in(directory, node));
     } else if let (Some(device), Some(directory), Some(node)) = (&setup.device, &setup.directory, source) {
@@ -182,7 +213,7 @@ fn stages(setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>, correct
     };
     let mut stages = Vec::from_iter(setup.account.as_ref().map(|_| Stage::once(Step::Passwords)));
     if corrects {
-        if setup.unit.is_some() {
+        if setup.unit.is_some() || !setup.units.is_empty() {
             stages.push(Stage::on(Step::Stop, &nodes(&|_| true)));
         }
         if setup.device.is_some() {
@@ -194,7 +225,12 @@ fn stages(setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>, correct
         let has_login = |(_, facts): &Known<'_>| facts.settings.iter().any(|it| it.login != Login::None);
         stages.push(Stage::on(Step::Configure, &nodes(&has_login)));
     }
-    stages.extend([Step::Save, Step::Start].map(Stage::once));
+    // Only that node has the local data that clients know.
+    let start = match &nodes(&|(_, facts)| facts.program.as_ref().is_some_and(|it| it.is_running))[..] {
+        [node] if setup.device.is_none() && hosts.len() > 1 => Stage::at(Step::Start, node),
+        _ => Stage::once(Step::Start),
+    };
+    stages.extend([Stage::once(Step::Save), start]);
     stages
 }
 
@@ -203,7 +239,7 @@ pub(super) fn review(wanted: &Wanted, reports: &[Report], unique: u32) -> Review
     let hosts = hosts(reports);
     let found = resolve(wanted, &hosts, unique);
     let setup = setup(wanted, &found, &hosts);
-    let size = |(node, facts): &Known<'_>| Some(((*node).clone(), facts.settings.as_ref()?.data.as_ref()?.bytes));
+    let size = |(node, facts): &Known<'_>| Some(((*node).clone(), facts.data_at(&found.mountpoint)?.bytes));
     let sources: Vec<(NodeName, u64)> = hosts.iter().filter(|_| wanted.device.is_some()).filter_map(size).collect();
     let largest = sources.iter().rev().max_by_key(|(_, bytes)| *bytes).map(|(node, _)| node);
     let source = wanted.source.as_ref().or(largest).or(hosts.first().map(|(node, _)| *node));
@@ -217,6 +253,8 @@ pub(super) fn review(wanted: &Wanted, reports: &[Report], unique: u32) -> Review
         corrections,
         unit: hosts.iter().find_map(|(_, facts)| Some(facts.program.as_ref()?.name.clone())),
         settings: hosts.iter().find_map(|(_, facts)| facts.settings.clone()),
+        profile: hosts.iter().rev().filter_map(|(_, facts)| facts.profile.clone()).max_by_key(|it| it.ports.len()),
+        check: wanted.listen().and(found.check).zip(found.port).map(|(kind, port)| format!("{} {port}", kind.name())),
         source,
         sources,
         creation: Creation { service: wanted.service(&found), setup, stages, folder: None, accepted },

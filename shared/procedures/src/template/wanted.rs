@@ -1,11 +1,13 @@
 //! The templates, what an administrator enters, and the service that results from it.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use management::wire::servers::{Account, Server};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::agents::footprint::parse_address;
+use shared::agents::servers::GUARD_STARTS;
 use shared::conf::client_check::{self, CheckKind};
 use shared::conf::edit::{Attributes, ResourceSpec, ServiceSpec};
 use shared::conf::sealed;
@@ -122,9 +124,12 @@ pub struct Wanted {
     pub source: Option<NodeName>,
     /// Required for `systemd`. For a server: one of several instances.
     pub unit: Option<String>,
+    /// Further units that run with the server, separated by commas: a back end, or a timer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub units: Option<String>,
     /// The path of the init script.
     pub file: Option<String>,
-    /// For `systemd` and `script`: the TCP port for the client check.
+    /// For `systemd` and `script`: the TCP port for the client check. Default: a port of the running server.
     pub port: Option<u16>,
     /// The NFS clients. Default: the network of the address.
     pub target: Option<String>,
@@ -145,7 +150,17 @@ pub(super) struct Resolved {
     pub(super) fstype: String,
     pub(super) target: String,
     pub(super) port: Option<u16>,
+    /// What the running server answers on that port.
+    pub(super) check: Option<CheckKind>,
+    pub(super) further_units: Vec<String>,
+    pub(super) is_guarded: bool,
     pub(super) account: Option<Account>,
+}
+
+/// In the order of their first appearance.
+pub(super) fn distinct(names: impl Iterator<Item = String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    names.filter(|name| seen.insert(name.clone())).collect()
 }
 
 fn attributes(pairs: &[(&str, &str)]) -> Attributes {
@@ -169,7 +184,8 @@ impl Wanted {
         self.name = self.name.trim().to_owned();
         let network = [&mut self.domain, &mut self.address, &mut self.interface, &mut self.route_table];
         let data = [&mut self.device, &mut self.size, &mut self.space, &mut self.mountpoint];
-        let program = [&mut self.unit, &mut self.file, &mut self.target, &mut self.options, &mut self.xmlfile];
+        let program =
+            [&mut self.unit, &mut self.units, &mut self.file, &mut self.target, &mut self.options, &mut self.xmlfile];
         for field in network.into_iter().chain(data).chain(program) {
             *field = field.take().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         }
@@ -179,6 +195,14 @@ impl Wanted {
     /// The disk, unless the template creates it as a replicated folder.
     pub(super) fn shared_device(&self) -> Option<&String> {
         self.device.as_ref().filter(|_| self.size.is_none())
+    }
+
+    pub(super) fn further_units(&self) -> Vec<String> {
+        let words =
+            self.units.iter().flat_map(|list| list.split(|it: char| it.is_whitespace() || ",;，、".contains(it)));
+        distinct(
+            words.map(|word| word.trim_matches(['"', '\'', '“', '”', '‘', '’']).to_owned()).filter(|it| !it.is_empty()),
+        )
     }
 
     pub(super) fn ip(&self) -> Option<IpAddr> {
@@ -204,7 +228,8 @@ impl Wanted {
             fstype: "ext4".into(),
             target: self.target.clone().unwrap_or_else(|| "localhost".into()),
             port: self.port,
-            account: None,
+            further_units: self.further_units(),
+            ..Resolved::default()
         }
     }
 
@@ -238,7 +263,9 @@ impl Wanted {
             }
             _ => Some(resource("systemd", &[("name", name), ("unit", &found.unit)], Vec::new())),
         };
-        resources.extend(with_address(self, program));
+        let further = found.further_units.iter().map(|unit| resource("systemd", &[("unit", unit)], Vec::new()));
+        resources.extend(with_address(self, program.into_iter().chain(further).collect()));
+        own.extend(attributes(&[(GUARD_STARTS, if found.is_guarded { "1" } else { "" })]));
         resources.extend(self.client_check(found));
         ServiceSpec { name: ServiceName::from(format!("service:{name}")), attributes: own, resources }
     }
@@ -255,7 +282,7 @@ impl Wanted {
 
     fn client_check(&self, found: &Resolved) -> Option<ResourceSpec> {
         let (address, port) = self.listen().zip(found.port)?;
-        let kind = self.template.check(port);
+        let kind = found.check.unwrap_or(self.template.check(port));
         let port = if kind.port() == Some(port) { String::new() } else { port.to_string() };
         let address = if self.cloud.is_some_and(Cloud::is_aws) { address.to_string() } else { String::new() };
         let own = [("type", kind.name()), ("address", &address), ("port", &port)];

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use shared::agents::mapping;
+use shared::agents::servers::guard_for;
 use shared::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec};
 use shared::ids::ServiceName;
 
@@ -211,7 +212,9 @@ pub fn edit(
     let (mut tree, checks) = client_checks::split(&current.loaded.document, service)?;
     change(&mut tree)?;
     tree.extend(checks);
-    Ok(Edit::SetService { name: service.clone(), attributes: AttributeChanges::new(), resources: Some(tree) })
+    let before = shared::conf::edit::ServiceSpec::read(&current.loaded.document, service);
+    let attributes = before.map_or_else(AttributeChanges::new, |before| guard_for(&before, &tree));
+    Ok(Edit::SetService { name: service.clone(), attributes, resources: Some(tree) })
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use management::wire::api::Secret;
 use management::wire::servers::{Account, Server};
 use procedures::Plan;
 use procedures::rehearsal::Rehearsal;
-use procedures::template::{review, with_service};
+use procedures::template::{review, running_servers, with_service};
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::conf::edit::Edit;
@@ -22,7 +22,10 @@ use super::tasks::Start;
 use super::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 
-pub use procedures::template::{Cloud, Finding, Review, ServiceTemplate, Wanted};
+pub use procedures::template::{Cloud, Finding, Review, RunningServers, ServiceTemplate, Wanted};
+
+/// A user waits for the form.
+const LIST_WAIT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// The result of submitting a template.
 #[derive(Debug)]
@@ -63,6 +66,15 @@ pub fn account_of(plan: &Plan) -> Option<(&Account, Option<Server>)> {
 }
 
 impl App {
+    /// The servers that a template could protect. The form also works without them.
+    pub async fn running_servers(&self, cluster: &Cluster) -> RunningServers {
+        let (reach, current) = (self.reach(cluster), self.current_conf(cluster).await);
+        let text = current.map(|current| current.stored.text).unwrap_or_default();
+        let found = tokio::time::timeout(LIST_WAIT, Box::pin(running_servers(&reach, &text))).await;
+        let gaps = vec!["Cannot list the servers of all nodes. Enter the name of the unit.".into()];
+        found.ok().and_then(Result::ok).unwrap_or(RunningServers { servers: Vec::new(), gaps })
+    }
+
     /// Checks a new service on all nodes. Changes nothing.
     pub async fn review_service(&self, cluster: &Cluster, wanted: Wanted) -> Result<Review, AppError> {
         let current = self.current_conf(cluster).await?;

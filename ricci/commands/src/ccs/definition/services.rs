@@ -22,6 +22,8 @@ pub(super) const SERVICES: Topic = Topic {
                 "web template=nginx address=192.0.2.80/24",
                 "shop template=systemd unit=shop.service port=8080 address=192.0.2.81/24 size=20G",
             ]),
+        long("lsservers", "list the servers that run on the nodes and belong to no service")
+            .about("It shows their units, ports and data folders. --addfromtemplate protects one."),
         long("lsservices", "list resources and services"),
         long("lsserviceopts", "list service types, or the options of a type").then("[TYPE]").examples(&["vm"]),
         long("lsresourceopts", "list resource types, or the options of a type").then("[TYPE]").examples(&["fs"]),
@@ -162,8 +164,10 @@ const ADDFROMTEMPLATE: &[Key] = &[
     key("source", "NODE", "Its data is copied.").by_default("the node with the most data"),
     key("domain", "DOMAIN", "The failover domain.").by_default("all nodes"),
     key("unit", "UNIT", "Required for systemd. For a server, it selects one of several instances."),
+    key("units", "UNIT,...", "Further units that run with the server, such as PHP-FPM or a timer."),
     key("file", "PATH", "Required for script: the init script."),
-    key("port", "PORT", "For systemd and script: the TCP port of the client check."),
+    key("port", "PORT", "For systemd and script: the TCP port of the client check.")
+        .by_default("a port of the running server"),
     key("target", "NETWORK", "For nfs: the clients.").by_default("the network of the address"),
     key("options", "OPTION,...", "For nfs: the export options.").by_default("rw,sync"),
     key("xmlfile", "PATH", "For vm: its definition."),

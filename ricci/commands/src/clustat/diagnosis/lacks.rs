@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use management::judgement::diagnosis::facts::{Lack, LackFault};
 use rgmanager::fence::FenceAgents;
-use rgmanager::hazards::output;
+use rgmanager::systemd;
 use shared::agents::mapping::{self, Runner};
 use shared::conf::model::{Conf, Node};
 use shared::ids::ServiceName;
@@ -40,14 +40,13 @@ async fn units(needs: &Needs) -> Vec<Lack> {
         Runner::Systemd { unit } => Some((unit.as_str(), Some(service))),
         _ => None,
     }));
-    let options = ["show", "--value", "--property=LoadState", "--"];
-    let shown = output("systemctl", &Vec::from_iter(options.into_iter().chain(units.iter().map(|it| it.0)))).await;
-    // An invalid name has no line.
-    let states = Some(Vec::from_iter(shown.split_whitespace())).filter(|states| states.len() == units.len());
-    let lacks = units.into_iter().zip(states.unwrap_or_default()).filter_map(|((unit, service), state)| {
-        let fault = match state {
-            "masked" => LackFault::Masked,
-            "not-found" if service.is_some() => LackFault::Missing { command: None },
+    let names = units.iter().map(|(unit, _)| (*unit).to_owned()).collect();
+    let found = Box::pin(systemd::unsuitable(&names)).await;
+    let lacks = units.into_iter().filter_map(|(unit, service)| {
+        let is_in = |list: &[String]| list.iter().any(|name| name == unit);
+        let fault = match service {
+            _ if is_in(&found.masked) => LackFault::Masked,
+            Some(_) if is_in(&found.missing) => LackFault::Missing { command: None },
             _ => return None,
         };
         Some(Lack { name: unit.to_owned(), service: service.cloned(), fault })

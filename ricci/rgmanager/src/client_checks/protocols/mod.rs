@@ -172,6 +172,27 @@ impl Request<'_> {
     }
 }
 
+/// Whether a server passes a check of this type that has no further settings.
+pub async fn passes_client_check(kind: CheckKind, server: SocketAddr) -> bool {
+    const TIMEOUT_MS: u64 = 5_000;
+    let check = &ClientCheck {
+        name: String::new(),
+        kind,
+        address: Some(server.ip()),
+        follows_owner: false,
+        port: Some(server.port()),
+        interval_ms: 0,
+        timeout_ms: TIMEOUT_MS,
+        recover_after_ms: 0,
+        recovers: false,
+        recovers_errors: false,
+        attributes: std::collections::BTreeMap::new(),
+    };
+    let (service, salted) = (&ServiceName::parse(""), &SaltedPassword::default());
+    let connect_limit = Duration::from_millis(TIMEOUT_MS);
+    Box::pin(Request { service, check, password: None, salted, connect_limit }.send()).await.is_ok()
+}
+
 fn no_answer(limit: Duration) -> Fault {
     Fault::silent(sentence!("no answer within {seconds} s", seconds = limit.as_secs()))
 }

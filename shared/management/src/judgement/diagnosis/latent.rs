@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use shared::ids::NodeName;
+use shared::agents::servers::guard_command;
+use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{FenceState, Hazard};
@@ -89,7 +90,7 @@ fn of_lack(node: &NodeName, Lack { name, service, fault }: &Lack) -> Option<Caus
             sentence!("The unit {unit} is masked on {node}.", unit = name, node),
             Some(format!("systemctl unmask {}", word(name))),
         ),
-        LackFault::Enabled { quadlet } => return Some(enabled(node, name, quadlet.as_deref())),
+        LackFault::Enabled { quadlet } => return Some(enabled(node, name, quadlet.as_deref(), service.as_ref())),
         LackFault::InFstab { field } => return Some(in_fstab(node, name, field)),
         LackFault::Unknown => return None,
     };
@@ -104,11 +105,12 @@ fn of_lack(node: &NodeName, Lack { name, service, fault }: &Lack) -> Option<Caus
     })
 }
 
-fn enabled(node: &NodeName, unit: &str, quadlet: Option<&str>) -> Cause {
+/// `unguarded`: the service of the unit, if a guard would help.
+fn enabled(node: &NodeName, unit: &str, quadlet: Option<&str>, unguarded: Option<&ServiceName>) -> Cause {
     let problem = sentence!("{node} starts {unit} at boot, so it can run on two nodes.", node, unit);
     let command = match quadlet {
         Some(file) => format!("sed -i '/^WantedBy/d' {} && systemctl daemon-reload", word(file)),
-        None => format!("systemctl disable {}", word(unit)),
+        None => unguarded.map_or_else(|| format!("systemctl disable {}", word(unit)), guard_command),
     };
     Cause::of_node("unit-enabled", node, problem).run_on(node, command)
 }

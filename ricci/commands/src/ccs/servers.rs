@@ -1,0 +1,56 @@
+//! `--lsservers`, and the guard that a service gets with its first unit or script.
+
+use procedures::Cluster as _;
+use procedures::template::running_servers;
+use serde_json::json;
+use shared::agents::servers::guard_for;
+use shared::conf::Document;
+use shared::conf::edit::{Edit, ServiceSpec, apply};
+use shared::ids::{NodeName, ServiceName};
+
+use super::cluster::Nodes;
+use super::fault::Fault;
+use super::json;
+use super::options::Options;
+use super::remote::Remote;
+use super::run::block_on;
+use crate::console::complain;
+
+pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let ([], Some(name)) = (words, &options.host) else { return Err(options.misused()) };
+    let nodes = Nodes::of_host(options, host)?;
+    let found = block_on(async { running_servers(&nodes, &nodes.conf().await?).await })?;
+    found.gaps.iter().for_each(|gap| complain(&format!("ccs: {gap}")));
+    json::extend("items", found.servers.iter().map(|(server, nodes)| json!({"server": server, "nodes": nodes})));
+    if found.servers.is_empty() {
+        return Ok("No node reports a server that belongs to no service.\n".to_owned());
+    }
+    let mut text = String::new();
+    for (server, nodes) in &found.servers {
+        text += &format!("{}: {}\n", server.unit, server.description.replace(char::is_control, " "));
+        let nodes = nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
+        let details = [
+            ("nodes", nodes),
+            ("units", server.parts.join(", ")),
+            ("ports", server.ports_text()),
+            ("data", server.folders_text()),
+        ];
+        for (label, value) in details.into_iter().filter(|(_, value)| !value.is_empty()) {
+            text += &format!("  {label:<6}{}\n", value.replace(char::is_control, " "));
+        }
+    }
+    Ok(text
+        + &format!(
+            "To protect one: ccs -h {name} --addfromtemplate NAME template=systemd unit=UNIT address=ADDRESS/PREFIX\n"
+        ))
+}
+
+pub(super) fn guard_first_server(name: &str, before: &Document, after: &mut Document) -> Result<(), Fault> {
+    let name = ServiceName::parse(name);
+    let Some((old, new)) = ServiceSpec::read(before, &name).zip(ServiceSpec::read(after, &name)) else { return Ok(()) };
+    let attributes = guard_for(&old, &new.resources);
+    if attributes.is_empty() {
+        return Ok(());
+    }
+    Ok(apply(after, &Edit::SetService { name, attributes, resources: None })?)
+}

@@ -1,0 +1,28 @@
+//! Shows the servers that are down for planned work. Their services stay started meanwhile.
+
+use std::collections::BTreeMap;
+
+use shared::ids::ServiceName;
+use shared::sentence;
+use shared::sentence::Sentence;
+use shared::status::{Alarm, AlarmKind};
+use tokio::sync::watch;
+
+use super::{Context, Report, Source};
+
+pub(crate) type Down = watch::Receiver<BTreeMap<String, (ServiceName, Sentence)>>;
+
+pub(super) async fn run(Context { node, clock, reports }: Context, mut down: Down) {
+    while down.changed().await.is_ok() {
+        let alarm = |(service, work): &(ServiceName, Sentence)| {
+            let name = service.bare();
+            let cause = sentence!("{name} is interrupted on {node}, because {work}", name, node, work);
+            let remedy = sentence!("Wait until that has ended, or relocate the service");
+            Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Other, cause, remedy, clock.now()) }
+        };
+        let alarms = down.borrow().values().map(alarm).collect();
+        if reports.send(Report::Found(Source::PlannedWork, alarms)).await.is_err() {
+            return;
+        }
+    }
+}
