@@ -115,6 +115,31 @@ const NFS: Server = Server {
     stranger: None,
 };
 
+/// The queue holds each value as the sender of a mail that cannot be delivered.
+const POSTFIX: Server = Server {
+    template: "systemd",
+    entries: &[],
+    unit: "postfix",
+    existing: "",
+    write: "echo text | curl -s smtp://$A/client.test --mail-from $V@a.test --mail-rcpt root@localhost -T -",
+    read: "postqueue -p | grep -oP '\\w+(?=@a.test)' | sort | grep .",
+    stranger: None,
+};
+
+const SLAPD: Server = Server {
+    unit: "slapd",
+    write: "printf 'dn: ou=%s,dc=shop\\nobjectClass: organizationalUnit\\n' $V | \
+        ldapadd -H ldap://$A -D cn=admin,dc=shop -w westos",
+    read: "timeout 5 ldapsearch -xH ldap://$A -b dc=shop | grep -oP '^ou: \\K.*'",
+    ..POSTFIX
+};
+
+/// What apt installs for the servers that the hosts lack, and the answers to its questions.
+const PACKAGES: [&str; 3] = ["postfix", "slapd", "ldap-utils"];
+const ANSWERS: &str = "printf 'slapd slapd/%s\\n' 'domain string shop' 'password1 password westos' \
+    'password2 password westos' | debconf-set-selections";
+const HOLD_MAIL: &str = "postconf myhostname=mail.test defer_transports=local,smtp smtpd_peername_lookup=no";
+
 /// A blank loop device; detached when dropped.
 struct Disk {
     device: String,
@@ -163,6 +188,11 @@ async fn create(stage: &Stage, server: &Server) -> Result<String> {
     let window = &stage.browser;
     window.visit(&stage.cluster_url("/add-service")).await?;
     window.go(&test(&format!("template-{}", server.template))).await?;
+    if PACKAGES.contains(&server.unit) {
+        window.pictures("template-running-servers").await?;
+        window.go(&format!("[data-test='choose-{}.service']", server.unit)).await?;
+        window.pictures("template-chosen-server").await?;
+    }
     window.fill("#name", "shop").await?;
     window.fill("#a-ip-address", ADDRESS).await?;
     window.fill("#a-fs-device", DISK).await?;
@@ -190,16 +220,26 @@ async fn create(stage: &Stage, server: &Server) -> Result<String> {
 async fn story(stage: &Stage, server: &Server) -> Result<()> {
     let lab = &stage.suite.lab;
     for host in 1..=lab.hosts() {
+        if PACKAGES.contains(&server.unit) {
+            let line = format!("{ANSWERS} && {} && {HOLD_MAIL}", lab::archives::install_line(&PACKAGES));
+            let installed = lab.exec_within(SOON * 4, Place::Host(host), &["sh", "-c", &line])?;
+            ensure!(installed.ok(), "{installed:?}");
+        }
         lab.sh_ok(Place::Host(host), &format!("systemctl enable --now {} 2>&1", server.unit))?;
     }
     lab.sh_ok(Place::Host(2), server.existing)?;
     let login = create(stage, server).await?;
     let standby = Place::Host(owner(stage, 1)? % lab.hosts() + 1);
     let running = lab.sh_ok(standby, "ps -eo comm")?;
-    let servers = ["apache2", "mariadbd", "nfsd", "nfsdcld", "nginx", "postgres", "redis-server", "smbd"];
+    let servers =
+        ["apache2", "mariadbd", "master", "slapd", "nfsd", "nfsdcld", "nginx", "postgres", "redis-server", "smbd"];
     ensure!(!running.lines().any(|name| servers.contains(&name)), "a server is left on the standby:\n{running}");
     // This machine's kernel may lack NFS, so that client is libnfs, which is not part of the hosts' system.
     let client = if lab.has_kernels { Place::Client } else { CLIENT };
+    if PACKAGES.contains(&server.unit) {
+        let installed = lab.exec_within(SOON, client, &["sh", "-c", &lab::archives::install_line(&["ldap-utils"])])?;
+        ensure!(installed.ok(), "{installed:?}");
+    }
     let write = |value: &str| {
         let place = if server.write.contains("$A") { client } else { Place::Host(owner(stage, 1)?) };
         lab.sh_ok(place, &format!("{login} V={value}; {}", server.write))
@@ -220,6 +260,7 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
     write("second")?;
     lab.power_off(next)?;
     let read = format!("{login}; {}", server.read);
+    let client = if server.read.contains("$A") { client } else { Place::Host(first) };
     let rows = wait_for("the client to read", patience(stage), || lab.sh_ok(client, &read).ok())?;
     let expected = if server.existing.is_empty() { "first\nsecond\n" } else { "old\nfirst\nsecond\n" };
     ensure!(rows == expected, "the client read {rows:?}");
@@ -300,4 +341,14 @@ async fn systemd_unit_serves_a_client_through_a_move_and_a_power_cut() -> Result
 #[tokio::test(flavor = "multi_thread")]
 async fn init_script_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(SCRIPT, LabOptions::hosts(2))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_postfix_keeps_its_queue_through_a_power_cut() -> Result<()> {
+    Box::pin(show(POSTFIX, LabOptions::hosts(2).with_archives(&PACKAGES)?)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_slapd_keeps_its_entries_through_a_power_cut() -> Result<()> {
+    Box::pin(show(SLAPD, LabOptions::hosts(2).with_archives(&PACKAGES)?)).await
 }

@@ -399,7 +399,8 @@ fn quadlet_fails_over_and_must_not_start_at_boot() -> Result<()> {
         let resources = format!(
             "{CCS} --addsubservice shop ip address={ADDRESS}/24; {CCS} --addsubservice shop systemd name=shop unit=shop.service"
         );
-        let said = shop.sh(1, &format!("exec 2>&1; {CCS} --addservice shop recovery=relocate; {resources}"))?;
+        let said =
+            shop.sh(1, &format!("exec 2>&1; {CCS} --addservice shop recovery=relocate guard_starts=0; {resources}"))?;
         ensure!(said.contains("shop.service is enabled at boot") && said.contains(FILE), "{said}");
         let owner = shop.owner()?;
         shop.shows(owner, "curl -s localhost:8080", "podman")?;

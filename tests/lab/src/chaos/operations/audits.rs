@@ -14,7 +14,7 @@ use crate::{Place, host_name, wait_for};
 /// A promise of the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audit {
-    /// No two hosts have the address of a service.
+    /// No two hosts have the address, the server or the mount of a service.
     OneOwner,
     /// Every acknowledged write is there, and a restore gives exactly the rows of its time.
     Data,
@@ -127,6 +127,14 @@ impl Run<'_> {
         // A watch cannot see into an emulated host. The second look rules out a move between the queries.
         if self.site.lab.has_kernels && (0..2).all(|_| self.site.holders(Service::Files).len() > 1) {
             self.report(Audit::OneOwner, "two hosts have the address of files".to_owned());
+        }
+        for service in Vec::from_iter(self.clients.iter().map(|client| client.service)) {
+            let Some(line) = service.presence() else { continue };
+            let has = |host: &usize| self.site.lab.sh_ok(Place::Host(*host), line).is_ok();
+            let hosts = Vec::from_iter(self.site.running().into_iter().filter(has));
+            if hosts.len() > 1 && hosts.iter().filter(|host| has(host)).count() > 1 {
+                self.report(Audit::OneOwner, format!("the hosts {hosts:?} have processes or mounts of {service}"));
+            }
         }
     }
 }

@@ -44,6 +44,16 @@ impl Service {
         Ipv4Addr::new(10, 77, 0, last).into()
     }
 
+    /// A line that succeeds on a host that has its server or its mount. Every node has a server of the database.
+    pub(super) fn presence(self) -> Option<&'static str> {
+        match self {
+            Self::Web => Some("pgrep -f '^nginx: '"),
+            Self::Shop => Some("pgrep -f '^httpd -f -p 8080'"),
+            Self::Files => Some("grep ' /srv/files ' /proc/1/mounts || grep -qs /files.service /proc/[0-9]*/cgroup"),
+            Self::Db => None,
+        }
+    }
+
     /// `request`: a statement, or the port and path of a URL.
     fn send(self, lab: &Lab, request: &str) -> Option<String> {
         let words = match self {
