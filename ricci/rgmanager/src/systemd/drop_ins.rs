@@ -68,8 +68,8 @@ impl DropIns {
         }
     }
 
-    pub(super) fn is_resource(&self, unit: &str) -> bool {
-        self.progress.borrow().wanted.iter().flat_map(|wanted| &wanted.servers).any(|server| server.unit == unit)
+    pub(super) fn has_resource(&self, test: impl Fn(&str) -> bool) -> bool {
+        self.progress.borrow().wanted.iter().flat_map(|wanted| &wanted.servers).any(|server| test(&server.unit))
     }
 
     /// A server has these units. systemd shows some of them only while they run.

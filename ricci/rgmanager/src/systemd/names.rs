@@ -28,7 +28,18 @@ pub(crate) fn redirects(script: &Path) -> bool {
     if !is_installed(script) || fs::read_link(script).is_ok_and(|to| !is_installed(&script.with_file_name(to))) {
         return false;
     }
-    loads_redirection(&String::from_utf8_lossy(&fs::read(script).unwrap_or_default()))
+    let read = |path: &Path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
+    // The script of Debian's PostgreSQL loads them through a library of its own.
+    let text = read(script);
+    let libraries =
+        text.lines().filter_map(|line| line.trim().strip_prefix(". ")).filter(|path| path.starts_with("/usr/"));
+    loads_redirection(&libraries.fold(text.clone(), |all, path| all + "\n" + &read(Path::new(path))))
+}
+
+/// Whether the unit in this file is the group of the instances of its name, as Debian's postgresql.service is.
+pub(super) fn groups_instances(unit: &str, file: &str) -> bool {
+    let template = file.strip_suffix(".service").and_then(|name| fs::read_to_string(format!("{name}@.service")).ok());
+    template.is_some_and(|text| text.lines().any(|line| line.trim().strip_prefix("PartOf=") == Some(unit)))
 }
 
 fn loads_redirection(script: &str) -> bool {

@@ -15,6 +15,7 @@ use super::bus::{ANSWER_WAIT, Bus, BusError};
 use super::drop_ins::DropIns;
 use super::jobs::{Jobs, systemctl};
 use super::liveness::{Liveness, judge, starting};
+use super::names::groups_instances;
 use super::record::Record;
 use super::server::Server;
 use super::unit::Unit;
@@ -112,7 +113,7 @@ impl<'a> Resource<'a> {
 
     pub(super) async fn read(&mut self) -> Outcome<Server> {
         let server = Box::pin(Server::read_again(&mut self.bus, self.name, &self.record.units)).await?;
-        let is_resource = |unit: &str| self.servers.drop_ins.is_resource(unit);
+        let is_resource = |unit: &str| self.servers.drop_ins.has_resource(|own| own == unit);
         if !self.record.is_started() && server.main().is_at_rest() {
             return Ok(server.without(is_resource).without_shared(&mut self.bus, is_resource).await?);
         }
@@ -196,8 +197,21 @@ impl<'a> Resource<'a> {
             Liveness::Dead(part) if part.id != main.id => {
                 Err(exited(OCF_ERR_GENERIC, &self.with_log(part, &part.cause(), ANSWER_WAIT).await))
             }
+            _ if self.is_empty_group(&server) => {
+                Err(exited(OCF_ERR_GENERIC, &format!("{} has started none of its instances on this node", main.id)))
+            }
             _ => Ok(()),
         }
+    }
+
+    /// Its instances may also be resources of their own.
+    fn is_empty_group(&self, server: &Server) -> bool {
+        let main = server.main();
+        let instances = main.id.replace(".service", "@");
+        main.is_group()
+            && !server.units[1..].iter().any(Unit::is_active)
+            && groups_instances(&main.id, &main.file)
+            && !self.servers.drop_ins.has_resource(|unit| unit.starts_with(&instances))
     }
 
     /// The server after its jobs.

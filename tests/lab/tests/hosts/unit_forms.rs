@@ -329,3 +329,16 @@ fn connections_shared_parts_and_starts_by_hand_have_one_owner() {
     assert!(review.contains("listens only on some addresses"), "{review}");
     assert_eq!(sh(cluster, 1, "redis-cli get kept").trim(), "1");
 }
+
+#[test]
+fn script_of_postgresql_stands_for_its_instance() {
+    let cluster = &Cluster::boot(options(&["/etc/init.d/postgresql"], Vec::new())).unwrap();
+    enable(cluster, &["postgresql"]);
+    shows(cluster, 1, "pg_isready", "accepting");
+    sh(cluster, 1, "pkill -9 -ox postgres");
+    shows(cluster, 1, "pg_isready", "accepting");
+    sh(cluster, 2, "echo manual | tee /etc/postgresql/*/main/start.conf && systemctl daemon-reload");
+    let output = said(cluster, 1, "clusvcadm -r postgresql -m node2");
+    assert!(!output.contains("Success"), "{output}");
+    shows(cluster, 1, "pg_isready", "accepting");
+}
