@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::{endpoint, is_on, uses_tls};
+use super::{REFUSAL, endpoint, host_of, is_on, uses_tls};
 use crate::client_checks::{http, tls};
 
 const REQUEST_LIMIT: Duration = Duration::from_secs(8);
@@ -37,12 +37,29 @@ struct Api {
 
 /// `None` if only the agent can list them. The device has its secrets resolved.
 pub async fn guests(device: &FenceInstance) -> Option<Result<Vec<Guest>, Sentence>> {
+    read(device, &mut Vec::new()).await
+}
+
+/// Whether the guest of the device is listed, or may be on a host that runs without its API.
+pub(super) async fn may_have_live_host(device: &FenceInstance) -> bool {
+    let mut failures = Vec::new();
+    match read(device, &mut failures).await {
+        Some(Ok(guests)) if host_of(device, &guests).is_some() => return true,
+        Some(Err(failure)) => failures.push(failure),
+        _ => {}
+    }
+    // Proxmox VE passes on the error of its connection to another host: "595 Connection refused".
+    failures.iter().any(|failure| failure.text().to_lowercase().contains(REFUSAL))
+}
+
+/// Adds the failures of single hosts to `failures`.
+async fn read(device: &FenceInstance, failures: &mut Vec<Sentence>) -> Option<Result<Vec<Guest>, Sentence>> {
     let (_, password) = device.arguments.iter().find(|(name, _)| matches!(name.as_str(), "password" | "passwd"))?;
     let user = device.argument("username").unwrap_or("root@pam");
     let api = Api::of(Some(device).filter(|it| matches!(it.agent.as_str(), PROXMOX | VMWARE))?).await?;
     let list = async {
         match device.agent.as_str() {
-            PROXMOX => api.proxmox(user, password, device.argument("vmtype").unwrap_or("qemu")).await,
+            PROXMOX => api.proxmox(user, password, device.argument("vmtype").unwrap_or("qemu"), failures).await,
             _ => api.vmware(user, password, device.argument("api_path").unwrap_or("/rest")).await,
         }
     };
@@ -115,16 +132,22 @@ impl Api {
         let stream = Box::pin(self.connect()).await.map_err(|error| self.failure(&error))?;
         let answer = timeout(REQUEST_LIMIT, Box::pin(http::call(stream, &request, ANSWER_BYTES_MAX))).await;
         match answer.map_err(|error| self.failure(&error))?.map_err(|error| self.failure(&error))? {
-            (200..300, body) => serde_json::from_slice(&body).map_err(|error| self.failure(&error)),
-            (401, _) => Err(sentence!(
+            (200..300, _, body) => serde_json::from_slice(&body).map_err(|error| self.failure(&error)),
+            (401, ..) => Err(sentence!(
                 "{address} rejects the login; check the password, and the part of the user name after @",
                 address
             )),
-            (status, _) => Err(self.failure(&format!("HTTP {status}"))),
+            (_, status, _) => Err(self.failure(&format!("HTTP {status}"))),
         }
     }
 
-    async fn proxmox(&self, user: &str, password: &str, kind: &str) -> Result<Vec<Guest>, Sentence> {
+    async fn proxmox(
+        &self,
+        user: &str,
+        password: &str,
+        kind: &str,
+        failures: &mut Vec<Sentence>,
+    ) -> Result<Vec<Guest>, Sentence> {
         const FORM: &str = "Content-Type: application/x-www-form-urlencoded";
         let form = format!("username={}&password={}", encode(user), encode(password));
         let login = self.send("POST /api2/json/access/ticket".to_owned(), FORM, &form).await?;
@@ -132,11 +155,11 @@ impl Api {
         let get = |path: &str| self.send(format!("GET /api2/json/{path}"), &cookie, "");
         let (hosts, rights) = (get("nodes").await?, get("access/permissions").await.unwrap_or_default());
         let hosts = items(&hosts["data"]).filter(|host| host["status"] != "offline").map(|host| text(&host["node"]));
-        let (hosts, mut guests, mut failure) = (Vec::from_iter(hosts), Vec::new(), None);
+        let (hosts, mut guests) = (Vec::from_iter(hosts), Vec::new());
         for host in hosts {
             let list = get(&format!("nodes/{}/{}", encode(&host), encode(kind))).await;
             // A dead host can also be listed as online or unknown.
-            let list = list.map_err(|error| failure = Some(error)).unwrap_or_default();
+            let list = list.map_err(|error| failures.push(error)).unwrap_or_default();
             guests.extend(items(&list["data"]).map(|guest| {
                 let plug = text(&guest["vmid"]);
                 // A guest is listed if it has rights of its own or belongs to a pool.
@@ -145,7 +168,7 @@ impl Api {
                 Guest { plug, name: text(&guest["name"]), host: Some(host.clone()), missing_right }
             }));
         }
-        visible(guests, user, "VM.Audit, VM.PowerMgmt").map_err(|error| failure.unwrap_or(error))
+        visible(guests, user, "VM.Audit, VM.PowerMgmt").map_err(|error| failures.pop().unwrap_or(error))
     }
 
     async fn vmware(&self, user: &str, password: &str, root: &str) -> Result<Vec<Guest>, Sentence> {

@@ -25,6 +25,8 @@ const HOSTS_EVERY: Duration = Duration::from_secs(5 * 60);
 const AFTER_FAILURE: Duration = Duration::from_secs(3600);
 /// The API may start later than the guests.
 const AFTER_SILENCE: Duration = Duration::from_secs(30);
+/// In the message about a host that runs while its API is stopped.
+const REFUSAL: &str = "connection refused";
 
 fn is_on(device: &FenceInstance, switch: &str) -> bool {
     device.argument(switch).and_then(parse_switch) == Some(true)
@@ -48,10 +50,14 @@ fn endpoint(device: &FenceInstance) -> Option<(&str, u16)> {
     Some((device.argument("ip")?.trim_matches(['[', ']']), port))
 }
 
+async fn with_secrets(agents: &FenceAgents, device: &FenceInstance) -> FenceInstance {
+    let arguments = agents.resolve(device.arguments.clone()).await.unwrap_or_default().arguments;
+    FenceInstance { arguments, ..device.clone() }
+}
+
 /// The guests on the hosts that respond; empty after a failure.
 async fn list(agents: &FenceAgents, device: &FenceInstance) -> Vec<Guest> {
-    let arguments = agents.resolve(device.arguments.clone()).await.unwrap_or_default().arguments;
-    Box::pin(guests(&FenceInstance { arguments, ..device.clone() })).await.and_then(Result::ok).unwrap_or_default()
+    Box::pin(guests(&with_secrets(agents, device).await)).await.and_then(Result::ok).unwrap_or_default()
 }
 
 fn host_of(device: &FenceInstance, list: &[Guest]) -> Option<String> {
@@ -77,7 +83,7 @@ pub(crate) async fn watch_hosts(
                 let found = list(&agents, device).await;
                 pause = pause.max(if !found.is_empty() {
                     HOSTS_EVERY
-                } else if uses_tls(device) && power::is_unreachable(&agents, device).await != Some(false) {
+                } else if uses_tls(device) && power::port(&agents, device).await != Some(power::Port::Open) {
                     AFTER_SILENCE
                 } else {
                     AFTER_FAILURE

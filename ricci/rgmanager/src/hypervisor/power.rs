@@ -1,5 +1,6 @@
 //! Tells a dead hypervisor from one that gives no answer. Fence agents report both with the same message.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use engine::GuestPower;
@@ -9,11 +10,21 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::{REFUSAL, inventory, with_secrets};
 use crate::fence::{FenceAction, FenceAgents};
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// How agents without an address report that nothing responds.
-const SILENCE: [&str; 4] = ["timed out", "no route to host", "unreachable", "connection refused"];
+const SILENCE: [&str; 3] = ["timed out", "no route to host", "unreachable"];
+
+/// The result of a connection to the API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Port {
+    Open,
+    /// The host refuses the connection, so it runs, and so may its guests.
+    Closed,
+    Silent,
+}
 
 /// The answer of the hypervisors of one guest.
 pub(crate) async fn guest_power(agents: &FenceAgents, devices: &[FenceInstance]) -> GuestPower {
@@ -30,10 +41,12 @@ async fn query(agents: &FenceAgents, device: &FenceInstance) -> GuestPower {
         // otherwise a right is missing, or the guest is not where cluster.conf says. The dead host may be another one.
         Some(_) if device.agent == PROXMOX && output.contains("plug status") => {
             run(agents, device, FenceAction::List).await.1.contains("list option is not working")
-                && super::host_of(device, &super::list(agents, device).await).is_none()
+                && !Box::pin(inventory::may_have_live_host(&with_secrets(agents, device).await)).await
         }
-        _ if super::endpoint(device).is_none() => SILENCE.iter().any(|words| output.contains(words)),
-        _ => is_unreachable(agents, device).await.unwrap_or(false),
+        _ if super::endpoint(device).is_none() => {
+            !output.contains(REFUSAL) && SILENCE.iter().any(|words| output.contains(words))
+        }
+        _ => port(agents, device).await == Some(Port::Silent),
     };
     if is_gone { GuestPower::Gone } else { GuestPower::Refused }
 }
@@ -46,14 +59,16 @@ async fn run(agents: &FenceAgents, device: &FenceInstance, action: FenceAction) 
 }
 
 /// `None` if the address of the device is unknown.
-pub(super) async fn is_unreachable(agents: &FenceAgents, device: &FenceInstance) -> Option<bool> {
-    let arguments = agents.resolve(device.arguments.clone()).await.ok()?.arguments;
-    let device = FenceInstance { arguments, ..device.clone() };
+pub(super) async fn port(agents: &FenceAgents, device: &FenceInstance) -> Option<Port> {
+    let device = with_secrets(agents, device).await;
     let addresses: Vec<_> = timeout(CONNECT_LIMIT, lookup_host(super::endpoint(&device)?)).await.ok()?.ok()?.collect();
+    let mut port = Port::Silent;
     for address in addresses {
-        if let Ok(Ok(_)) = timeout(CONNECT_LIMIT, TcpStream::connect(address)).await {
-            return Some(false);
+        match timeout(CONNECT_LIMIT, TcpStream::connect(address)).await.map(|it| it.map_err(|error| error.kind())) {
+            Ok(Ok(_)) => return Some(Port::Open),
+            Ok(Err(ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset)) => port = Port::Closed,
+            _ => {}
         }
     }
-    Some(true)
+    Some(port)
 }

@@ -7,6 +7,7 @@ Files in the current folder:
   password     the password of every user
   locked-N     the task that would switch nodeN fails after its request has succeeded
   dead-hostN   requests that Proxmox forwards to this host fail
+  closed-hostN the same, because the host refuses the connection
   stalled-N    the status of nodeN fails, as when its QEMU does not respond
   one-host     all guests are on host1
   audit-only   the user lacks VM.PowerMgmt
@@ -84,7 +85,9 @@ def proxmox(path, headers, form):
                 for it in hosts
             ]
         case ["nodes", host, *_] if exists(f"dead-{host}"):
-            return 595, None
+            return 595, "No route to host"
+        case ["nodes", host, *_] if exists(f"closed-{host}"):
+            return 595, "Connection refused"
         case ["nodes", host, "qemu"]:
             return 200, [
                 {"vmid": 100 + it, "name": f"node{it}", "status": "running"}
@@ -152,8 +155,9 @@ class Handler(BaseHTTPRequestHandler):
             else (proxmox, "data", 3)
         )
         code, result = api(url.path.split("/")[start:], self.headers, values)
+        reason, result = (result, None) if code == 595 else (None, result)
         body = json.dumps({key: result}).encode()
-        self.send_response(code)
+        self.send_response(code, reason)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)

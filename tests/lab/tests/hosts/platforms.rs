@@ -50,6 +50,10 @@ fn guests_with_watchdogs(options: &str) -> Fresh {
 fn pause_owner(fresh: &Fresh, reason: &str) {
     fresh.lab.pause(1).unwrap();
     fresh.shows(2, "journalctl -u rgmanager", "Fencing node1");
+    stays_down(fresh, reason);
+}
+
+fn stays_down(fresh: &Fresh, reason: &str) {
     let second = wait_for("a second owner", Duration::from_secs(35), || fresh.served_by());
     assert!(second.is_err(), "the service runs beside the paused node1\n{}", fresh.logs());
     fresh.shows(2, "journalctl -u rgmanager", reason);
@@ -98,6 +102,19 @@ fn watchdog_of_a_stalled_guest_does_not_count_because_another_host_is_dead() {
     on_hypervisor(&fresh, "touch dead-host9 stalled-1");
     pause_owner(&fresh, "its hypervisor refused the query");
     on_hypervisor(&fresh, "rm stalled-1");
+    fresh.wait_served(|host| host != 1);
+}
+
+#[test]
+fn watchdog_does_not_count_while_a_host_runs_without_its_api() {
+    let fresh = guests_with_watchdogs("");
+    // First the host of the guest, then the one that the device names.
+    on_hypervisor(&fresh, "touch closed-host1");
+    pause_owner(&fresh, "its hypervisor refused the query");
+    on_hypervisor(&fresh, "systemctl stop mock");
+    stays_down(&fresh, "its hypervisor refused the query");
+    fresh.lab.power_off(1).unwrap();
+    fresh.sh(2, "echo absolutely | fence_ack_manual node1");
     fresh.wait_served(|host| host != 1);
 }
 

@@ -53,17 +53,18 @@ pub(super) async fn get(check: &ClientCheck, mut wire: Wire) -> Result<(), Fault
     }
 }
 
-/// Sends a complete request to an API. Returns the status and the body.
+/// Sends a complete request to an API. Returns the status, the status with its reason, and the body.
 pub(crate) async fn call(
     stream: TlsStream<TcpStream>,
     request: &str,
     bytes_max: u64,
-) -> Result<(u16, Vec<u8>), Sentence> {
+) -> Result<(u16, String, Vec<u8>), Sentence> {
     let mut wire: Wire = Box::new(stream);
     send(&mut wire, request.as_bytes()).await.map_err(|error| Fault::from(error).text)?;
     let mut wire = BufReader::new(wire);
     let head = read_head(&mut wire).await.map_err(|fault| fault.text)?;
-    Ok((head.status, read_body(&mut wire, &head, bytes_max).await.map_err(|fault| fault.text)?))
+    let body = read_body(&mut wire, &head, bytes_max).await.map_err(|fault| fault.text)?;
+    Ok((head.status, quote(head.line.as_bytes()), body))
 }
 
 fn host(check: &ClientCheck) -> String {
