@@ -1,5 +1,5 @@
-//! Reports what a leaving node is still waiting for, in the log and in `systemctl status rgmanager`, and decides when
-//! to stop waiting.
+//! Reports what a leaving node is still waiting for, in the log, in `systemctl status rgmanager` and as alarms, and
+//! decides when to stop waiting.
 //!
 //! Used by the driver from the stop request to the end of the daemon. Starts and stops nothing.
 
@@ -7,8 +7,9 @@ use std::os::unix::net::UnixDatagram;
 use std::time::{Duration, Instant};
 
 use shared::ids::{NodeName, ServiceName, Time};
-use shared::status::{ClusterStatus, Failure, ResourceState, ServiceStatus};
-use shared::text::ServiceState;
+use shared::sentence;
+use shared::status::{Alarm, AlarmKind, ClusterStatus, Failure, Phase, ResourceState, ServiceStatus};
+use shared::text::{ServiceState, shell_word};
 
 /// Interval between reports.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
@@ -54,6 +55,21 @@ impl Leaving {
         let since = *self.stuck.get_or_insert(now);
         (now >= since + SHUTDOWN_PATIENCE).then(|| here.iter().map(|service| service.name.clone()).collect())
     }
+}
+
+/// For the other members: a machine that shuts down no longer accepts logins.
+pub(super) fn alarms(node: &str, status: &ClusterStatus) -> Vec<Alarm> {
+    if status.phase != Phase::Leaving {
+        return Vec::new();
+    }
+    let alarm = |service: &ServiceStatus| {
+        let name = service.name.bare();
+        let cause = sentence!("{node} cannot leave the cluster or shut down while {name} is frozen", node, name);
+        let advice = sentence!("To let {name} move, run on any member:", name);
+        let remedy = Alarm::remedy_with(advice, format!("clusvcadm -U {}", shell_word(&service.name)));
+        Alarm { service: Some(service.name.clone()), ..Alarm::new(AlarmKind::LeaveWaits, cause, remedy, status.at) }
+    };
+    services_here(status).into_iter().filter(|service| service.frozen).map(alarm).collect()
 }
 
 fn services_here(status: &ClusterStatus) -> Vec<&ServiceStatus> {

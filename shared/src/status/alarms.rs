@@ -58,6 +58,8 @@ pub enum AlarmKind {
     MembershipStuck,
     /// The node has stopped its corosync for a while, because it could not join the others and disturbed them.
     Withdrawn,
+    /// The node is leaving the cluster, and waits for a frozen service.
+    LeaveWaits,
     /// Any other fault, including the kinds of later releases.
     #[serde(other)]
     Other,

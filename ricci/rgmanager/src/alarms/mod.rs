@@ -43,6 +43,7 @@ pub(super) enum Source {
     Duplicates,
     Folders,
     FenceSwitches,
+    Leaving,
     Links,
     PlannedWork,
     Watchdog,
@@ -156,6 +157,7 @@ impl Alarms {
     pub(super) fn complete(&mut self, status: &mut ClusterStatus) {
         let found = self.duplicates.check(&self.context.node, status);
         self.set(Source::Duplicates, found);
+        self.set(Source::Leaving, crate::leaving::alarms(&self.context.node, status));
         for node in &mut status.nodes {
             node.alarms.extend(match node.local {
                 true => self.sent.borrow().clone(),

@@ -84,6 +84,7 @@ impl Cause {
             AlarmKind::LinkDown => "link-down",
             AlarmKind::ChangeWaits => "change-waits",
             AlarmKind::MembershipStuck => "membership-stuck",
+            AlarmKind::LeaveWaits => "leave-waits",
             AlarmKind::Withdrawn => "withdrawn",
             _ => "alarm",
         };
