@@ -75,6 +75,13 @@ pub(super) async fn admit(
     Ok(enter(options, conf, local).await)
 }
 
+/// Whether the previous daemon has ended without leaving the cluster, while corosync kept running. `has_signs`: there
+/// is other evidence of that; releases before 0.3.0 set no key.
+pub(super) async fn is_successor(has_signs: bool) -> bool {
+    let joined = query::values(JOINED, DEADLINE).await;
+    joined.is_ok_and(|joined| has_signs || joined.iter().any(|(_, name)| matches!(name, Value::Text(_))))
+}
+
 /// The daemon has left the cluster: the next one is checked again.
 pub(super) async fn leave() {
     // Without corosync, the key is gone too.

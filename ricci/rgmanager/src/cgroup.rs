@@ -134,6 +134,8 @@ fn mount_point(mountinfo: &str) -> Option<PathBuf> {
 /// The relative cgroup v2 path of this process. `None` if it is outside the visible hierarchy.
 fn own_path(cgroup: &str) -> Option<PathBuf> {
     let path = cgroup.lines().find_map(|line| line.strip_prefix("0::/"))?;
+    // systemd runs `ExecStopPost=` in this subgroup.
+    let path = path.strip_suffix("/.control").unwrap_or(path);
     (!path.split('/').any(|part| part == "..")).then(|| PathBuf::from(path))
 }
 
@@ -155,6 +157,7 @@ mod tests {
             own_path("1:cpu:/x\n0::/system.slice/rgmanager.service\n"),
             Some("system.slice/rgmanager.service".into())
         );
+        assert_eq!(own_path("0::/a.service/.control"), Some("a.service".into()));
         assert_eq!(own_path("0::/"), Some("".into()));
         assert_eq!(own_path("0::/../other"), None);
         assert_eq!(own_path("1:cpu:/x"), None);

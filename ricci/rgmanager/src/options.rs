@@ -28,6 +28,10 @@ pub struct Options {
     pub sysrq: PathBuf,
     /// Highest protocol version to use with the other members.
     pub protocol: u8,
+    /// Leave the cluster in place of the previous daemon.
+    pub leaves: bool,
+    /// The previous daemon is known to have ended for a reload.
+    pub follows_reload: bool,
 }
 
 /// Why the daemon could not start.

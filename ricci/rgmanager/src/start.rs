@@ -75,13 +75,18 @@ async fn serve(options: Options) -> Result<End, StartError> {
     let (driver, mut reports) = Driver::start(options.clone(), files, listener)?;
     watchdog.feed_during(super::leftover::end_all(&options.places.records)).await;
     let started = Started::new(options.places.started.clone()).read();
+    let has_signs = options.follows_reload || !started.is_empty();
+    let is_successor = watchdog.feed_during(Box::pin(admission::is_successor(has_signs))).await;
+    if options.leaves && !is_successor {
+        return Ok(End::Done(ExitReason::Left));
+    }
     let model = shared::conf::load_view(&conf.text);
     let admit =
         admission::admit(&options, model.as_ref().map(|model| (model, conf.text.as_str())), !started.is_empty());
     let node = tokio::select! {
         node = watchdog.feed_during(Box::pin(admit)) => node?,
-        // This daemon has started nothing that would have to be stopped.
-        _ = reports.terminate.recv() => return Ok(End::Done(ExitReason::Left)),
+        // This daemon has started nothing that would have to be stopped. A successor handles the signal in its loop.
+        _ = reports.terminate.recv(), if !is_successor => return Ok(End::Done(ExitReason::Left)),
     };
     if let Some(model) = &model {
         FenceAddresses::in_folder(options.paths.corosync_dir()).remember(model);
@@ -89,7 +94,8 @@ async fn serve(options: Options) -> Result<End, StartError> {
     watchdog.feed_during(Box::pin(unfence(node, model.as_ref(), &options.fence_agents))).await?;
     Mark::AwaitAllNodes.clear(&options);
     let incarnation = Incarnation(uuid::Uuid::new_v4().as_u64_pair().0);
-    Box::pin(driver.drive(reports, watchdog, Booted { node, incarnation, boot, conf, intents, started })).await
+    Box::pin(driver.drive(reports, watchdog, Booted { node, incarnation, boot, conf, intents, started, is_successor }))
+        .await
 }
 
 fn conf_on_disk(files: &Files) -> Result<ConfText, StartError> {

@@ -46,6 +46,9 @@ struct Arguments {
     /// Highest protocol version to use with other members, for upgrade tests.
     #[arg(long, default_value_t = engine::PROTOCOL)]
     protocol: u8,
+    /// Take over from a daemon that has ended for a reload, then leave the cluster. For the unit.
+    #[arg(long)]
+    leave: bool,
 }
 
 fn main() -> ExitCode {
@@ -109,6 +112,9 @@ fn options(arguments: Arguments) -> Options {
         fence_agents,
         sysrq: arguments.sysrq,
         protocol: arguments.protocol,
+        leaves: arguments.leave,
+        // systemd sets it for ExecStopPost=.
+        follows_reload: std::env::var("EXIT_STATUS").is_ok_and(|status| status.parse() == Ok(EXIT_RESTART)),
     }
 }
 

@@ -91,6 +91,8 @@ pub(super) struct Booted {
     pub(super) conf: ConfText,
     pub(super) intents: Option<Intents>,
     pub(super) started: BTreeMap<ServiceName, Vec<Service>>,
+    /// The members wait for this daemon, and fence the node unless it joins.
+    pub(super) is_successor: bool,
 }
 
 /// Everything that can wake the loop.
@@ -317,7 +319,8 @@ impl Driver {
         watchdog: Watchdog,
         booted: Booted,
     ) -> Result<End, StartError> {
-        let Booted { node, incarnation, boot, conf, intents, started } = booted;
+        let Booted { node, incarnation, boot, conf, intents, started, is_successor } = booted;
+        self.shutdown = Shutdown::new(is_successor);
         (self.connection, self.replication.me) = (Connection::new(node), node);
         (self.watchdog, self.reported.node) = (watchdog, Some(node));
         self.fence_checks = FenceChecks::new(Note::take(&self.options.paths.fence_note(), &boot));
@@ -355,8 +358,13 @@ impl Driver {
         for change in crate::take_over::take_attributes(&self.options) {
             self.set_attribute(change, tokio::sync::oneshot::channel().0);
         }
+        if self.options.leaves {
+            tracing::info!("leaving the cluster: the unit was stopped during a reload");
+            self.leave();
+        }
         let reason = loop {
             self.settle();
+            self.pass_on_leave();
             self.report_watchdog();
             self.report_times();
             self.settle();
@@ -513,6 +521,7 @@ impl Driver {
                 tracing::info!("leaving the cluster: {why}");
                 self.leave();
             }
+            Woken::RestartWanted if self.shutdown.leaving.is_some() => {}
             Woken::RestartWanted => {
                 tracing::info!("SIGUSR2 received: restarting rgmanager; services keep running");
                 self.happen(Event::RestartRequested);

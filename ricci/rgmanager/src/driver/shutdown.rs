@@ -13,6 +13,9 @@ use crate::systemd;
 /// How long to wait for the threads at exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long the members wait for the daemon after a reload.
+const JOIN_PATIENCE: Duration = Duration::from_secs(30);
+
 /// How far the daemon is on its way out.
 #[derive(Default)]
 pub(super) struct Shutdown {
@@ -22,6 +25,16 @@ pub(super) struct Shutdown {
     pub(super) exit: Option<End>,
     /// This node must reset: the watchdog is no longer updated.
     pub(super) starving: bool,
+    /// Until then, a successor joins before it leaves: only a member can leave without being fenced.
+    joins_until: Option<Instant>,
+    /// The engine has not received the request to leave yet.
+    is_leave_pending: bool,
+}
+
+impl Shutdown {
+    pub(super) fn new(is_successor: bool) -> Self {
+        Self { joins_until: is_successor.then(|| Instant::now() + JOIN_PATIENCE), ..Self::default() }
+    }
 }
 
 impl Driver {
@@ -30,7 +43,16 @@ impl Driver {
             self.watchdog.warn_without_end();
             self.shutdown.leaving = Some(Leaving::begin(Instant::now()));
         }
-        self.happen(Event::LeaveRequested);
+        self.shutdown.is_leave_pending = true;
+    }
+
+    /// Called in every round of the loop. The reports of `Leaving` keep the rounds coming.
+    pub(super) fn pass_on_leave(&mut self) {
+        let has_joined = self.engine.replicated().is_some();
+        self.shutdown.joins_until.take_if(|until| has_joined || *until <= Instant::now());
+        if self.shutdown.joins_until.is_none() && std::mem::take(&mut self.shutdown.is_leave_pending) {
+            self.happen(Event::LeaveRequested);
+        }
     }
 
     pub(super) fn report_leaving(&mut self) {

@@ -48,15 +48,16 @@ impl Systemd {
     }
 
     pub(super) async fn state(&self, daemon: Daemon) -> Result<DaemonState, HostError> {
-        let shown = ask(
-            &["show", "--property=LoadState", "--property=ActiveState", "--property=UnitFileState", unit(daemon)],
-            ASK_WAIT,
-        )
-        .await?;
+        let shown =
+            ask(&["show", "--property=LoadState,ActiveState,SubState,Result,UnitFileState", unit(daemon)], ASK_WAIT)
+                .await?;
         let has = |line: &str| shown.stdout.lines().any(|each| each == line);
+        // rgmanager's unit pauses here before it restarts.
+        let has_failed = has("SubState=stop-post") && !has("Result=success");
+        let is_stopping = has("ActiveState=deactivating") && !has_failed;
         Ok(DaemonState {
             installed: has("LoadState=loaded"),
-            running: has("ActiveState=active") || has("ActiveState=deactivating") || has("ActiveState=reloading"),
+            running: has("ActiveState=active") || is_stopping || has("ActiveState=reloading"),
             enabled_at_boot: has("UnitFileState=enabled") || has("UnitFileState=enabled-runtime"),
             version: None,
         })

@@ -9,6 +9,8 @@ use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, SERVICE_ADDRESS};
 use lab::{HolderWatch, HttpPoller, Place, wait_for};
 use shared::text::ServiceState;
 
+use crate::advice::{follow, sh, shows};
+
 const SOON: Duration = Duration::from_secs(120);
 
 fn watch(cluster: &Cluster) -> HolderWatch {
@@ -102,6 +104,56 @@ fn rgmanager_is_replaced_by_a_newer_one_on_every_node_in_turn_and_no_request_fai
     assert_eq!(poller.outage(at), Duration::ZERO, "requests failed\n{}", cluster.log(owner));
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new(), "{}", cluster.log(owner));
     assert_eq!(watch.finish().unwrap().len(), 1, "the address stayed where it was");
+}
+
+/// Runs `leave` with web on node1. The node must hand web over, and join again without having been fenced.
+fn owner_leaves(cluster: &Cluster, leave: impl FnOnce()) {
+    if cluster.formed().unwrap() != 1 {
+        sh(cluster, 2, "clusvcadm -r web -m node1");
+    }
+    let departures = || cluster.log(2).matches("node1 left the cluster").count();
+    let (before, watch, poller) = (departures(), watch(cluster), poll(cluster));
+    leave();
+    poller.wait_page(SystemTime::UNIX_EPOCH, SOON, |page| page == "node2").unwrap();
+    assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new(), "{}", cluster.log(2));
+    wait_for("the departure", SOON, || (departures() > before).then_some(())).unwrap();
+    cluster.wait_members(2, &[1, 2], SOON).unwrap();
+    watch.finish().unwrap();
+}
+
+#[test]
+fn stop_or_reboot_during_a_reload_moves_the_service_without_fencing() {
+    const PID: &str = "$(systemctl show --value -p MainPID rgmanager)";
+    // While the file exists, a check lasts until the unit is stopped, so a new daemon does not join before that.
+    const GATE: &str = "#!/bin/sh
+        case $1 in start) exec touch /run/gate ;; stop) exec rm -f /run/gate ;; esac
+        while [ -e /run/closed ] && systemctl -q is-active rgmanager; do touch /run/waits; sleep 0.1; done
+        rm -f /run/closed; test -e /run/gate || exit 3";
+    let mut options = ClusterOptions::web(2);
+    options.rm += r#"<service name="gate" autostart="0"><script name="gate" file="/opt/gate"/></service>"#;
+    options.files.push(("/opt/gate".into(), GATE.into(), 0o755));
+    let cluster = Cluster::boot(options).unwrap();
+    let stop = format!("systemctl stop rgmanager && ! ip addr | grep {SERVICE_ADDRESS}/ && systemctl start rgmanager");
+    let reload = format!("old={PID}; systemctl reload rgmanager");
+    let gap = format!("{reload}; while [ -e /proc/$old ]; do sleep 0.02; done");
+    let probing = format!("touch /run/closed; {gap}; until [ -e /run/waits ]; do sleep 0.1; done");
+    for moment in [&probing, &gap, &reload] {
+        owner_leaves(&cluster, || drop(sh(&cluster, 1, &format!("{moment}; {stop}"))));
+    }
+    // The command may end with its node.
+    owner_leaves(&cluster, || drop(cluster.lab.sh(Place::Host(1), &format!("{gap}; systemctl reboot"))));
+}
+
+#[test]
+fn other_node_reports_a_reboot_that_waits_for_a_frozen_service() {
+    let cluster = Cluster::boot(ClusterOptions::web(2)).unwrap();
+    owner_leaves(&cluster, || {
+        sh(&cluster, 1, "clusvcadm -Z web");
+        drop(cluster.lab.sh(Place::Host(1), "systemctl reboot"));
+        shows(&cluster, 2, "clustat --problems", "node1 cannot leave the cluster or shut down while web is frozen");
+        follow(&cluster, 2, "leave-waits");
+    });
+    shows(&cluster, 2, "clustat --problems | grep -q frozen || echo solved", "solved");
 }
 
 fn relocation_completes_when_the_coordinator_is_killed(cluster: &Cluster) {

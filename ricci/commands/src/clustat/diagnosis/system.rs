@@ -31,10 +31,15 @@ pub(super) async fn other_manager() -> Option<OtherManager> {
 }
 
 async fn unit(name: &str) -> Unit {
-    let shown = output("systemctl", &["show", "--property=LoadState,ActiveState,SubState,InvocationID", name]).await;
+    let shown =
+        output("systemctl", &["show", "--property=LoadState,ActiveState,SubState,Result,InvocationID", name]).await;
     let value = |key: &str| shown.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap_or("");
     match (value("LoadState"), value("ActiveState"), value("SubState")) {
         (_, "failed", _) | (_, _, "auto-restart") => Unit::Failed { log: first_error(value("InvocationID")).await },
+        // rgmanager's unit pauses here before it restarts.
+        (_, _, "stop-post") if value("Result") != "success" => {
+            Unit::Failed { log: first_error(value("InvocationID")).await }
+        }
         (_, "active" | "activating" | "reloading" | "deactivating", _) => Unit::Running,
         ("masked", ..) => Unit::Masked,
         _ => Unit::Stopped,
