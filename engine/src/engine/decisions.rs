@@ -8,7 +8,7 @@ use shared::sentence;
 use shared::status::{FactKind, Subject};
 
 use crate::engine::fencing::method_of;
-use crate::engine::{Engine, HELD_BACK_MS, Joined, Out, SILENT_FOUNDER_MS};
+use crate::engine::{Engine, HELD_BACK_MS, Joined, Out};
 use crate::law::Proposal;
 use crate::message::{Decide, Decision, Message};
 use crate::policy::agenda::Agenda;
@@ -25,9 +25,8 @@ impl Engine {
         if joined.state.coordinator() != Some(self.me) || !self.is_quorate() {
             return None;
         }
-        // Two histories in one quorate group would both make decisions. A member that does not respond for a long time
-        // has no state.
-        if self.joining.histories_open && now < self.view_at.plus_ms(SILENT_FOUNDER_MS) {
+        // Two histories in one quorate group would both make decisions.
+        if self.awaits_histories(now) {
             return None;
         }
         let local = Local {

@@ -55,6 +55,11 @@ impl Engine {
         })));
     }
 
+    /// Whether a member may still report another history. One that does not respond for a long time has no state.
+    pub(crate) fn awaits_histories(&self, now: Time) -> bool {
+        self.joining.histories_open && now < self.view_at.plus_ms(SILENT_FOUNDER_MS)
+    }
+
     /// The history of this node, as other members compare it with theirs.
     fn state_tag(&self) -> Option<StateTag> {
         self.replicated().map(|state| StateTag {

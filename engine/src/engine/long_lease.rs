@@ -40,7 +40,9 @@ impl Engine {
         let (long, Some(joined)) = (&mut self.lease.long, &self.joined) else { return };
         if is_settled && request == (self.me, self.incarnation, long.request) && lease_ms >= long.wanted_ms {
             long.seen_by.insert(from);
-            if joined.state.members_with_state().all(|node| long.seen_by.contains(&node)) {
+            // A lost node has the previous promise, and counts down with it if its history continues.
+            let is_anyone_lost = joined.state.lost.values().any(|lost| lost.boot.is_some());
+            if !is_anyone_lost && joined.state.members_with_state().all(|node| long.seen_by.contains(&node)) {
                 long.granted_ms = long.wanted_ms;
             }
         }

@@ -614,8 +614,8 @@ impl Engine {
     }
 
     fn react(&mut self, now: Time, out: &mut Out) {
-        self.tell_quorum(now, out);
         self.joining.histories_open &= !self.view.iter().all(|member| self.joining.hellos.contains_key(&member.node));
+        self.tell_quorum(now, out);
         if self.joined.as_ref().is_some_and(|joined| !joined.state.members.contains_key(&self.me)) {
             // The node was marked for fencing while it is alive. If the nodes that should fence it fail first, no
             // node could join one that has a state without being a member.

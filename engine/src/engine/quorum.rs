@@ -32,7 +32,8 @@ impl Engine {
             QuorumHere::No => false,
             QuorumHere::Unknown => return,
         };
-        if quorate && self.joined.is_some() {
+        // The ring in which two histories meet counts only for the one that continues.
+        if quorate && self.joined.is_some() && !self.awaits_histories(now) {
             // Kept without quorum: members that were quorate later made decisions that this node has not received.
             self.quorate.last_ring = self.ring.seq;
         }
