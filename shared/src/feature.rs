@@ -90,6 +90,10 @@ pub enum Feature {
     Prerequisites,
     /// `skip` and `jobs` of `<compose>`.
     SkippedContainers,
+    /// A database whose rosters are lost does not begin anew beside a copy that has its data.
+    LostRosters,
+    /// A service stops if a copy that it needs cannot start before another service has.
+    DelayedCopies,
 }
 
 impl Feature {
@@ -132,6 +136,7 @@ impl Feature {
             | Self::RunningTimes
             | Self::NetworkWork
             | Self::ProbePort => 10,
+            Self::LostRosters | Self::DelayedCopies => 11,
         }
     }
 

@@ -234,13 +234,17 @@ impl Replicated {
             .into_iter()
             .filter(|node| view.replication.disks.get(node).is_none_or(Option::is_none))
             .collect();
+        let survivor = view.survivor();
         let lacks_votes = !could_have_quorum(conf, |node| self.members.contains_key(&node));
         self.change_database((at, conf, service), folded, |replication, _| match command {
             Command::RebuildCopy { node, .. } | Command::DiscardData { node, .. } => {
                 let keeps_folder = matches!(command, Command::RebuildCopy { .. });
                 replication.erasures.extend(conf.node(node).map(|node| (node.id, keeps_folder)));
             }
-            _ => replication.accept_loss(&absent, lacks_votes),
+            _ => match survivor {
+                Some(node) => replication.continue_with(node),
+                None => replication.accept_loss(&absent, lacks_votes),
+            },
         });
     }
 }
@@ -345,7 +349,7 @@ impl Consequence {
         if !view.replication.is_in_force {
             return view.unsaved(roster).is_none().then(|| Self::Saved { has_votes: view.has_votes() });
         }
-        let may_change = roster.term == 0 && view.state.lost.is_empty();
+        let may_change = roster.term == 0 && view.state.lost.is_empty() && !view.keeps_survivor(roster);
         view.source().filter(|source| may_change && *source != roster.primary).map(Self::Source)
     }
 }
@@ -420,6 +424,15 @@ impl Replication {
         // Copies that reported before were not counted.
         let reporters: Vec<NodeId> = self.reports.keys().copied().collect();
         reporters.into_iter().for_each(|node| self.count_position(node));
+    }
+
+    /// Begins a new lineage with the data of this node. The other copies keep their data until it is discarded.
+    fn continue_with(&mut self, primary: NodeId) {
+        self.take_over(primary);
+        let Some(mut roster) = self.roster.clone() else { return };
+        roster.version.forced = roster.version.forced.saturating_add(1);
+        self.vacancy.iter_mut().for_each(|vacancy| vacancy.positions.clear());
+        self.propose(Roster { lineage: roster.round, primary, guarantors: BTreeSet::from([primary]), ..roster });
     }
 
     fn accept_loss(&mut self, absent: &[NodeId], lacks_votes: bool) {

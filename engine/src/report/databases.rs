@@ -108,6 +108,12 @@ impl DatabaseView<'_> {
         if let Some(roster) = replication.roster.clone().filter(|_| !replication.saved_by.contains_key(&node)) {
             return Some(DatabaseNews::Saved { roster, failed: None });
         }
+        if replication.roster.is_none() && replication.term() == 0 {
+            let (conf_version, observation) = (self.conf.version, Condition::Empty.into());
+            let report = CopyReport { term: 0, conf_version, purpose: Purpose::Demote, observation };
+            let is_due = self.involves(node) && !replication.reports.contains_key(&node);
+            return is_due.then_some(DatabaseNews::Copy(report));
+        }
         let (role, purpose) = self.role(node).filter(|_| self.involves(node))?;
         let before = replication.reports.get(&node);
         if let Some(before) = before.filter(|_| purpose == Purpose::Freeze && replication.is_stray(node)) {

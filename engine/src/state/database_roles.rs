@@ -215,7 +215,8 @@ impl DatabaseView<'_> {
         if !self.is_wanted() || !self.keeps_running(node, &roster.informants()) {
             return Some((Role::Stop, Purpose::Stop));
         }
-        if roster.term == 0 && node == roster.primary {
+        // Without a roster, the lineage can still change, and a position would be that of the previous one.
+        if roster.term == 0 && (node == roster.primary || replication.roster.is_none()) {
             return replication.in_force().map(|_| (Role::Create, Purpose::Freeze));
         }
         let is_behind = |best: Position| match replication.position(node) {

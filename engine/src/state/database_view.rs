@@ -71,7 +71,9 @@ impl DatabaseView<'_> {
                 !self.is_member(*node) && (may_have_continued || source == Some(*node) || self.is_copy_node(*node))
             };
             let nodes = self.names(self.conf.nodes.iter().map(|node| node.id).filter(is_needed));
-            return (!nodes.is_empty()).then_some(DatabaseReason::FirstStart { nodes });
+            return (!nodes.is_empty())
+                .then_some(DatabaseReason::FirstStart { nodes })
+                .or_else(|| self.doubts_first_start());
         };
         // A node without a roster may have lost the newest one.
         let is_absent = |node: NodeId| disks.get(&node).is_none_or(Option::is_none);
@@ -225,7 +227,9 @@ impl DatabaseView<'_> {
         let is_useful = match self.obstacle() {
             Some(DatabaseReason::TooFewMembers) => true,
             Some(DatabaseReason::NewerRecord { .. } | DatabaseReason::MissingCopies { .. }) => {
-                self.replication.best().is_some() || self.replication.best_stray().is_some()
+                self.replication.best().is_some()
+                    || self.replication.best_stray().is_some()
+                    || self.survivor().is_some()
             }
             _ => false,
         };

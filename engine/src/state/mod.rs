@@ -9,6 +9,7 @@ pub(crate) mod database_view;
 pub(crate) mod dependency;
 pub(crate) mod doubts;
 pub(crate) mod features;
+mod first_start;
 pub(crate) mod guests;
 pub(crate) mod leftovers;
 pub(crate) mod losses;

@@ -30,6 +30,13 @@ pub struct DatabaseStatus {
     pub copies: Vec<CopyStatus>,
 }
 
+impl DatabaseStatus {
+    /// Copies have data, but no node has a record of their roles.
+    pub fn has_lost_roles(&self) -> bool {
+        self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::MissingCopies { .. }))
+    }
+}
+
 /// Where acknowledged commits are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]

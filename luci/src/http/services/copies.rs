@@ -130,6 +130,10 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
         let state = Text::list([Text::from(words::role(copy.role))].into_iter().chain(last_commit(copy)));
         texts.push(sentence!("{node}: {role}", node = copy.node, role = state).into());
     }
+    if database.is_some_and(DatabaseStatus::has_lost_roles) {
+        texts.push("One copy with data becomes the primary. The others keep their data until you discard it.".into());
+        return texts;
+    }
     texts.push(
         "The most advanced available copy becomes the primary. Commits that only a missing node has are lost, although \
             clients were told that they were saved. How many there are cannot be known."

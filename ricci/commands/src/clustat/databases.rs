@@ -33,8 +33,11 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
             line(out, &format!("  Open restore : {}", backups::words::open_restore(node, open)));
         }
         if database.can_accept_loss {
-            let advice = "Bring the missing nodes back, or continue and possibly lose commits: clusvcadm --accept-loss";
-            line(out, &format!("  What to do   : {advice} {name}"));
+            let advice = match database.has_lost_roles() {
+                true => "The saved roles of the copies are lost. To continue with the remaining data",
+                false => "Bring the missing nodes back, or continue and possibly lose commits",
+            };
+            line(out, &format!("  What to do   : {advice}: clusvcadm --accept-loss {name}"));
         }
     }
 }

@@ -97,6 +97,26 @@ fn postgresql_standby_that_is_promoted_by_hand_is_set_aside() -> Result<()> {
 }
 
 #[test]
+fn postgresql_does_not_start_empty_beside_a_copy_without_a_roster() -> Result<()> {
+    let db = boot(POSTGRESQL, 2)?;
+    ensure!(db.healthy()? == 1, "node1 is not the source");
+    let writer = db.writer()?;
+    wait_commits(&db, &writer, 20)?;
+    let acknowledged = writer.finish()?;
+    db.sh(1, "clusvcadm -d db")?;
+    for (host, data) in [(1, POSTGRESQL.folder), (2, "")] {
+        db.sh(host, &format!("systemctl stop rgmanager && rm -r /var/lib/cluster/databases {data}"))?;
+    }
+    [1, 2].into_iter().try_for_each(|host| db.sh(host, "systemctl start rgmanager").map(drop))?;
+    db.cluster.wait_members(1, &[1, 2], db.limit)?;
+    db.sh(1, "! clusvcadm -e db")?;
+    crate::advice::shows(&db.cluster, 1, "clustat --problems", "remaining data: clusvcadm --accept-loss db");
+    db.sh(1, "clusvcadm --accept-loss db")?;
+    db.healthy()?;
+    db.check_kept(&acknowledged)
+}
+
+#[test]
 fn mariadb_standby_that_is_written_to_is_set_aside() -> Result<()> {
     let db = boot(MARIADB, 3)?;
     db.healthy()?;

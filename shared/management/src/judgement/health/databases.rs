@@ -33,6 +33,10 @@ fn offer_loss(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut
         problems.len() - 1
     });
     let advice = match super::problem::list(nodes) {
+        _ if database.has_lost_roles() => sentence!(
+            "The saved roles of the copies are lost. To continue with the remaining data: clusvcadm --accept-loss {name}",
+            name
+        ),
         nodes if nodes.is_empty() => {
             sentence!("To continue now and possibly lose commits: clusvcadm --accept-loss {name}", name)
         }
