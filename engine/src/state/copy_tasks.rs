@@ -187,7 +187,15 @@ impl Replicated {
 
     fn has_copy_ended(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let Some(record) = self.services.get(name) else { return true };
-        let has_ended = matches!(record.copies.nodes.get(&node), Some(CopyState::Failed(_) | CopyState::Stopping));
+        let has_ended = match record.copies.nodes.get(&node) {
+            Some(copy) => matches!(copy, CopyState::Failed(_) | CopyState::Stopping),
+            // A joining node reports its copies before it is clean.
+            None => {
+                self.members.get(&node).is_some_and(|member| member.clean)
+                    && dependency::missing(self, conf, name).is_some()
+                    && self.supports(Feature::DelayedCopies)
+            }
+        };
         has_ended || !record.wants_copies() || !is_in_domain(conf, name, node)
     }
 }
