@@ -53,6 +53,7 @@ impl Engine {
                 _ => Vec::new(),
             },
             evidence: None,
+            protocol: state.map(Replicated::protocol),
             waits_for_fencing_of: state
                 .map(|state| state.lost.keys().map(|&id| self.name_of(id)).collect())
                 .unwrap_or_default(),

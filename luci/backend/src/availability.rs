@@ -488,6 +488,7 @@ mod tests {
             locked: false,
             nodes: Vec::new(),
             services: vec![web],
+            protocol: None,
             waits_for_fencing_of: Vec::new(),
             evidence: None,
         }

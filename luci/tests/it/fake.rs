@@ -496,6 +496,7 @@ impl World {
             locked: self.locked,
             services: services.collect(),
             nodes,
+            protocol: None,
             waits_for_fencing_of: victims,
             evidence: self.evidence.clone().map(Box::new),
         }

@@ -232,6 +232,7 @@ fn head_of(status: &ClusterStatus) -> ClusterStatus {
         services: Vec::new(),
         cluster: status.cluster.clone(),
         conf: status.conf.clone(),
+        protocol: None,
         waits_for_fencing_of: status.waits_for_fencing_of.clone(),
         evidence: status.evidence.clone(),
         ..*status

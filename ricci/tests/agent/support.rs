@@ -387,6 +387,7 @@ pub fn empty_status() -> shared::status::ClusterStatus {
         locked: false,
         nodes: Vec::new(),
         services: Vec::new(),
+        protocol: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }

@@ -264,6 +264,7 @@ pub(crate) fn cluster(nodes: Vec<NodeStatus>, services: Vec<ServiceStatus>) -> C
         locked: false,
         nodes,
         services,
+        protocol: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }

@@ -91,6 +91,7 @@ fn status() -> ClusterStatus {
         locked: false,
         nodes: Vec::new(),
         services: Vec::new(),
+        protocol: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }

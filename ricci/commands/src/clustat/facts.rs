@@ -129,6 +129,7 @@ fn status_of(members: members::Members) -> ClusterStatus {
         locked: false,
         nodes: nodes.collect(),
         services: Vec::new(),
+        protocol: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }

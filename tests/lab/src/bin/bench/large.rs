@@ -168,6 +168,7 @@ fn status() -> ClusterStatus {
         locked: false,
         nodes: (1..=NODES).map(node).collect(),
         services: (1..=SERVICES).map(service).collect(),
+        protocol: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }
