@@ -6,6 +6,7 @@ use crate::conf::model::Conf;
 use crate::conf::prerequisite::Prerequisite;
 use crate::conf::{backup, client_check};
 use crate::placement::rules;
+use crate::status::ClusterStatus;
 
 /// The protocol of this release. Earlier releases have 2, 7, 8, 9 and 10.
 pub const PROTOCOL: u8 = 11;
@@ -94,6 +95,8 @@ pub enum Feature {
     LostRosters,
     /// A service stops if a copy that it needs cannot start before another service has.
     DelayedCopies,
+    /// `store` of `<compose>`.
+    VolumeStore,
 }
 
 impl Feature {
@@ -120,7 +123,6 @@ impl Feature {
             | Self::Promotion
             | Self::UpgradeRequired => 8,
             Self::EncryptedBackups => 10,
-            Self::StartGuards => 11,
             Self::StrayCopies
             | Self::AccessRules
             | Self::RollingRestart
@@ -136,13 +138,20 @@ impl Feature {
             | Self::RunningTimes
             | Self::NetworkWork
             | Self::ProbePort => 10,
-            Self::LostRosters | Self::DelayedCopies => 11,
+            Self::LostRosters | Self::DelayedCopies | Self::StartGuards | Self::VolumeStore => 11,
         }
     }
 
     /// Whether a member with this protocol has it.
     pub fn is_in(self, protocol: u8) -> bool {
         protocol >= self.since()
+    }
+}
+
+impl ClusterStatus {
+    /// Whether every member is known to support the feature.
+    pub fn supports(&self, feature: Feature) -> bool {
+        self.protocol.is_some_and(|protocol| feature.is_in(protocol))
     }
 }
 
@@ -193,6 +202,10 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     {
         let attribute = if found.skip.is_empty() { "jobs" } else { "skip" };
         return Some(Requirement { attribute, feature: Feature::SkippedContainers });
+    }
+    let mut applications = conf.services.iter().flat_map(crate::conf::compose::Application::all_of);
+    if !Feature::VolumeStore.is_in(protocol) && applications.any(|it| it.store_path().is_some()) {
+        return Some(Requirement { attribute: "store", feature: Feature::VolumeStore });
     }
     if !Feature::Promotion.is_in(protocol) && conf.replicas().next().is_some() {
         return Some(Requirement { attribute: crate::conf::replicated::ELEMENT, feature: Feature::Promotion });

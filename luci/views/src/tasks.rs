@@ -61,6 +61,7 @@ fn service_of(plan: &Plan) -> Option<&ServiceName> {
         Plan::Database(database) => Some(&database.creation.service.name),
         Plan::Application(application) => Some(&application.service.name),
         Plan::UpdateApplication(update) => Some(&update.service),
+        Plan::MoveVolumes(moved) => Some(&moved.service),
         Plan::AddFolder(folder) => Some(&folder.service),
         Plan::RemoveFolder(folder) => folder.service.as_ref(),
         Plan::Copy(copy) => Some(&copy.service),

@@ -108,6 +108,12 @@ pub enum Notice {
     MountsChanged {
         mounts: String,
     },
+    /// The folder of a volume was deleted.
+    Deleted {
+        volume: String,
+    },
+    /// The directory has volumes, although the application uses those in its store.
+    UnusedVolumes,
     /// Docker has other data under the name of a volume.
     NameTaken {
         volume: String,

@@ -12,6 +12,7 @@ pub mod distribution;
 pub mod docker;
 pub mod fence_addresses;
 pub mod files;
+pub mod folder_parts;
 pub mod folders;
 pub mod guests;
 pub mod ipmi_password;

@@ -1,5 +1,5 @@
-//! What the daemon does around the agent `Filesystem`: it empties the mount point of a replicated folder, and ends
-//! foreign processes that keep a file system busy. Called by `agents`. It never fails a start or a stop.
+//! What the daemon does around the agent `Filesystem`: it empties the mount point of a replicated folder, mounts its
+//! parts, and ends foreign processes that keep a file system busy. Called by `agents`. It never fails a start or a stop.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use engine::Operation;
 use management::setup::storage::drbd::resource_of;
 use node::files::off_loop;
-use node::{mount_points, open_files};
+use node::{folder_parts, mount_points, open_files};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::agents::{RunSpec, Runner};
@@ -28,17 +28,30 @@ pub(super) async fn around<T>(spec: &RunSpec, cgroups: Option<&Cgroups>, agent: 
     let is_folder =
         || spec.parameters.get("device").and_then(|device| node::folders::mountpoint(resource_of(device)?)).is_some();
     match spec.operation {
-        Operation::Start if is_folder() => empty(directory).await,
+        Operation::Start if is_folder() => {
+            empty(directory).await;
+            let ended = agent.await;
+            // An application does not start without its store.
+            warn(Box::pin(folder_parts::mount(directory)).await);
+            return ended;
+        }
         // From now on, the disk has the newer files.
         Operation::Start => drop(mount_points::forget(directory)),
         Operation::Stop => {
             // Release 0.4.0 left the originals below the mount.
             let hides_files =
                 is_folder() && mount_points::record(directory).is_none() && mount_points::is_mounted(directory);
+            let store = folder_parts::store_of(directory);
+            let device = spec.parameters.get("device").filter(|_| is_folder()).map(Path::new);
+            let has_store = device.is_some_and(|it| folder_parts::is_on(&store, it));
             let ended = tokio::select! {
                 ended = agent => ended,
+                never = end_holders(spec, cgroups, &store), if has_store => match never {},
                 never = end_holders(spec, cgroups, directory) => match never {},
             };
+            if let Some(device) = device {
+                warn(Box::pin(folder_parts::release(directory, device)).await);
+            }
             if hides_files {
                 empty(directory).await;
             }
@@ -47,6 +60,12 @@ pub(super) async fn around<T>(spec: &RunSpec, cgroups: Option<&Cgroups>, agent: 
         Operation::Monitor | Operation::MigrateTo | Operation::MigrateFrom => {}
     }
     agent.await
+}
+
+fn warn(result: Result<(), node::files::FileError>) {
+    if let Err(error) = result {
+        tracing::warn!("{}", shared::chain(&error));
+    }
 }
 
 /// Sets the files in the mount point of a folder aside.

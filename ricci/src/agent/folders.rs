@@ -14,7 +14,8 @@ use management::setup::folders::{
 use management::setup::storage::{drbd, size_text};
 use management::wire::api::StepDone;
 use node::files::{self, off_loop};
-use node::mount_points;
+use node::{folder_parts, mount_points};
+use shared::conf::compose::store_beside;
 use shared::sentence;
 use shared::sentence::Sentence;
 
@@ -53,15 +54,33 @@ pub(super) async fn inspect(JsonBody(query): JsonBody<FolderQuery>) -> Result<Js
     facts.data = Some(read_data(&query.name).await?);
     let Some(mountpoint) = mountpoint else { return Ok(Json(facts)) };
     let path = Path::new(&mountpoint);
-    let real = path.ancestors().find_map(|above| Some(above.canonicalize().ok()?.join(path.strip_prefix(above).ok()?)));
+    let real = Some(files::resolved(path));
     facts.real_path = real.filter(|real| real != path).map(|real| real.components().as_path().display().to_string());
     facts.free_bytes = system::free_bytes(path.parent().unwrap_or(path));
     let mounts = system::output("findmnt", &["--noheadings", "--list", "--output", "TARGET"]).await?;
     facts.mounts = mounts.lines().filter(|target| Path::new(target).starts_with(path)).map(str::to_owned).collect();
     if mount_points::has_files(path) {
         facts.bytes = system::used_bytes(&mountpoint).await.max(1);
+        if let Some(store) = store(&mountpoint) {
+            facts.bytes += system::used_bytes(&store).await;
+        }
     }
     Ok(Json(facts))
+}
+
+/// The store of the applications in a directory, which goes into its folder with it.
+fn store(mountpoint: &str) -> Option<String> {
+    Some(store_beside(mountpoint)).filter(|it| folder_parts::is_store(Path::new(it)))
+}
+
+/// Each part of the folder at `WORK`, with its mount point. The files come last.
+async fn parts(mountpoint: &str) -> Result<Vec<(String, String)>, ApiError> {
+    if !folder_parts::has_parts(Path::new(WORK)) {
+        return Ok(vec![(WORK.to_owned(), mountpoint.to_owned())]);
+    }
+    folder_parts::gather(Path::new(WORK)).await?;
+    let all = [(folder_parts::STORE, store_beside(mountpoint)), (folder_parts::FILES, mountpoint.to_owned())];
+    Ok(all.map(|(part, place)| (format!("{WORK}/{part}"), place)).into())
 }
 
 /// Runs a step. Only one runs at a time, and no storage step beside it.
@@ -116,6 +135,7 @@ async fn perform(app: &App, step: FolderStep) -> Result<Sentence, ApiError> {
         FolderStep::Abort { name } => {
             if let Some(mountpoint) = node::folders::mountpoint(&name) {
                 remove_incomplete(&mountpoint).await?;
+                remove_incomplete(&store_beside(&mountpoint)).await?;
             }
             Ok(sentence!("aborted"))
         }
@@ -145,13 +165,22 @@ async fn fill(app: &App, name: &str, pass: Pass) -> Result<Sentence, ApiError> {
 pub(super) async fn copy_in(name: &str, pass: Pass) -> Result<Sentence, ApiError> {
     let (mountpoint, device) = (folder_space::find(name).await?.mountpoint, drbd::device(name));
     let work = async {
-        if pass == Pass::First {
-            return copy(name, &mountpoint, WORK, pass).await;
+        let mut all = vec![(WORK.to_owned(), mountpoint.clone())];
+        if store(&mountpoint).is_some() {
+            folder_parts::create(Path::new(WORK)).await?;
+            all = parts(&mountpoint).await?;
         }
-        require_at_rest(&mountpoint).await?;
-        mount_points::record_copy(Path::new(&mountpoint)).await?;
-        copy(name, &mountpoint, WORK, pass).await?;
-        require_at_rest(&mountpoint).await
+        for (part, place) in &all {
+            if pass == Pass::First {
+                copy(name, place, part, pass).await?;
+                continue;
+            }
+            require_at_rest(place).await?;
+            mount_points::record_copy(Path::new(place)).await?;
+            copy(name, place, part, pass).await?;
+            require_at_rest(place).await?;
+        }
+        Ok(())
     };
     disk::while_at_work(&device, Box::pin(work)).await?;
     let root = mountpoint.clone();
@@ -258,9 +287,10 @@ async fn copy_out(name: &str, source: &str, mountpoint: &str, pass: Pass) -> Res
 
 async fn prepare_unpack(name: &str) -> Result<Sentence, ApiError> {
     let mountpoint = folder_space::find(name).await?.mountpoint;
-    let (place, device) = (std::fs::metadata(&mountpoint).ok(), std::fs::metadata(drbd::device(name)).ok());
-    if place.zip(device).is_some_and(|(place, device)| place.dev() == device.rdev()) {
-        copy_out(name, &mountpoint, &mountpoint, Pass::First).await?;
+    for place in [store_beside(&mountpoint), mountpoint] {
+        if folder_parts::is_on(Path::new(&place), Path::new(&drbd::device(name))) {
+            copy_out(name, &place, &place, Pass::First).await?;
+        }
     }
     Ok(sentence!("the data is ready"))
 }
@@ -286,16 +316,29 @@ async fn unpack(name: &str, in_place: bool) -> Result<Sentence, ApiError> {
     let work = async {
         let copy = async {
             let contents = node::folders::contents_of(&device).await;
-            Ok((contents, copy_out(name, WORK, &mountpoint, Pass::Last).await?))
+            let mut copies = Vec::new();
+            for (part, place) in parts(&mountpoint).await? {
+                copies.push((copy_out(name, &part, &place, Pass::Last).await?, place));
+            }
+            Ok((contents, copies))
         };
-        let (contents, copy) = disk::while_at_work(&device, Box::pin(copy)).await?;
+        let (contents, copies) = disk::while_at_work(&device, Box::pin(copy)).await?;
         // The kernel does not count a second mount beside ours.
         let users = storage::users(&[device.clone().into()]).await.join(", ");
         if !users.is_empty() {
             return Err(ApiError::refused(sentence!("the disk {id} is in use: {users}", id = device, users)));
         }
-        let (target, done) = put_in_place(&copy, &mountpoint, in_place).await?;
-        folder_data::record_copy(name, contents, &target).await.map(|()| done)
+        let mut placed = Vec::new();
+        for (copy, place) in &copies {
+            placed.push(put_in_place(copy, place, in_place).await?);
+        }
+        let (target, done) = placed.pop().ok_or_else(|| ApiError::refused(words::not_copied(name)))?;
+        let store = placed.pop().map(|(store, _)| store);
+        folder_data::record_copy(name, contents, &target, store.as_deref()).await?;
+        Ok(match store {
+            Some(store) => sentence!("{done}; the volumes are in {store}", done, store),
+            None => done,
+        })
     };
     storage::while_primary(name, Box::pin(work)).await
 }

@@ -24,7 +24,7 @@ pub(super) fn is_replacement(seen: &Seen, record: &Record) -> bool {
         }
 }
 
-/// Notes in the directory what clients have seen, so that no node returns to what ran before.
+/// Notes in the data folder what clients have seen, so that no node returns to what ran before.
 pub(super) async fn remember(application: &Application, record: &Record, all: &[Seen]) -> Result<()> {
     let own = all.iter().filter(|it| compose::is_by_hand(&it.container) && it.has_started());
     let own = Vec::from_iter(own.filter(|it| !application.skip.iter().any(|name| name == it.container.label(SERVICE))));

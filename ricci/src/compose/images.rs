@@ -1,5 +1,5 @@
 //! Which image each container gets. cluster.conf names them, unless somebody has run the application with others by
-//! hand: these may have migrated the data, so a note in the directory keeps every node from returning to the old ones.
+//! hand: these may have migrated the data, so a note with the data keeps every node from returning to the old ones.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -87,11 +87,14 @@ impl Action<'_> {
     async fn run(&self, record: &mut Record, Prepared { config, project, images }: Prepared) -> Result<()> {
         let (application, mut kept) = (self.application, project.kept());
         volumes::note_newer(application, &kept, !record.parts.is_empty()).await?;
+        volumes::require_data(application, &kept).await?;
         images::note_others(application, &project)?;
         record.phase = Phase::Removing;
         record.write(application)?;
         self.take_down(record).await?;
         self.store_volumes().await?;
+        // The newer volume may have been removed meanwhile.
+        volumes::require_data(application, &kept).await?;
         let mut memory = Memory::read(application);
         memory.provide_networks(&project.external_networks).await?;
         for volume in &mut kept {
@@ -114,7 +117,7 @@ impl Action<'_> {
         self.bring_up(record).await
     }
 
-    /// Copies the volumes that have newer data into the directory. No container may run.
+    /// Copies the volumes that have newer data into the data folder. No container may run.
     pub(super) async fn store_volumes(&self) -> Result<()> {
         for name in volumes::newer(self.application)?.into_keys() {
             self.budget.allow(COPY_WAIT);

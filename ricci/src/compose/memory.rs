@@ -1,4 +1,4 @@
-//! What the last start has noted in the directory of an application, for the next start on any node. Only root can read
+//! What the last start has noted in the data folder of an application, for the next start on any node. Only root can read
 //! it, because it contains the environment.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ pub(crate) struct Memory {
     pub(super) config: Option<Value>,
     /// The host name of that node.
     pub(super) node: String,
-    /// Its volumes that led into the directory.
+    /// Its volumes that led into the data folder.
     pub(super) bound: BTreeSet<String>,
     /// The attribute `updates` at that start.
     pub(super) updates: Option<String>,
@@ -40,6 +40,11 @@ impl Memory {
     /// For an adoption, which lists jobs and tools in cluster.conf.
     pub(crate) fn reviewed() -> Self {
         Self { doubtful: Some(Names::new()), ..Self::default() }
+    }
+
+    /// Whether an adoption has written it, and not `examined`.
+    pub(super) fn is_reviewed(&self, Application { profiles, needed, .. }: &Application) -> bool {
+        self.doubtful.is_some() && (profiles.is_empty() || !needed.is_empty())
     }
 
     /// The services that are not started until the administrator has set `skip`.

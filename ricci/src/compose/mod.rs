@@ -11,6 +11,7 @@ pub(crate) mod plain;
 pub(crate) mod repairs;
 pub mod resource;
 pub(crate) mod states;
+pub(crate) mod store;
 pub(crate) mod tool;
 pub(crate) mod trial;
 pub(crate) mod volumes;

@@ -1,5 +1,5 @@
-//! Writes the notes in the directory of an application that keep every node from returning to older volumes or images.
-//! They matter most when the directory is full, so each has room in reserve.
+//! Writes the notes in the data folder of an application that keep every node from returning to older volumes or images.
+//! They matter most when it is full, so each has room in reserve.
 
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ pub(super) const LAST_RUN: &str = "last-run.json";
 const RESERVE_BYTES: usize = 16 * 1024;
 
 pub(super) fn path(application: &Application, name: &str) -> PathBuf {
-    Path::new(&application.directory).join(".cluster").join(name)
+    Path::new(&application.data_folder()).join(name)
 }
 
 /// Creates the reserves. Also keeps Git from committing, stashing or cleaning away the volumes.

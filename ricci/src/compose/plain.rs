@@ -18,7 +18,7 @@ use super::{images, notes, volumes};
 use crate::tree_copy::{self, Pass};
 
 /// The volumes as they were when Docker got them.
-pub(crate) const HANDED_BACK: &str = ".cluster/handed-back";
+pub(crate) const HANDED_BACK: &str = "handed-back";
 
 /// In the copy of a directory: names its source.
 const ORIGIN: &str = "origin";
@@ -33,7 +33,7 @@ async fn stage(application: &Application, volume: &Kept, pass: Pass) -> Result<P
     copied.inspect_err(|_| drop(files::remove_all(&staged))).map(|()| staged)
 }
 
-/// The volumes whose newest data is in the directory. Fails if Docker has other data under one of their names.
+/// The volumes whose newest data is in the data folder. Fails if Docker has other data under one of their names.
 async fn stored(application: &Application, project: &Project) -> Result<Vec<Kept>> {
     let (newer, mut all) = (volumes::newer(application)?, project.kept());
     all.retain(|it| {
@@ -62,6 +62,7 @@ pub(crate) async fn prepare(application: &Application, addresses: &[IpAddr]) -> 
             );
         }
     }
+    volumes::require_data(application, &project.kept()).await?;
     for volume in stored(application, &project).await? {
         stage(application, &volume, Pass::First).await?;
     }
@@ -113,9 +114,9 @@ pub(crate) async fn prepare_move(application: &Application, to: &Application) ->
 /// The original gets another name, so that an earlier cluster.conf cannot start it with the older data.
 pub(crate) async fn move_out(application: &Application, to: &Application) -> Result<()> {
     let directory = &application.directory;
-    if files::read(&notes::path(to, ORIGIN))?.as_deref() != Some(directory.as_bytes()) {
+    if files::read(&notes::path(&to.without_store(), ORIGIN))?.as_deref() != Some(directory.as_bytes()) {
         require_unstarted(application).await?;
-        let staged = copy_directory(application, to, Pass::Last).await?;
+        let staged = copy_directory(application, to, Pass::Last).await?.without_store();
         volumes::create_parents(&staged)?;
         files::write_atomic(&notes::path(&staged, ORIGIN), directory.as_bytes(), 0o600)?;
         volumes::rename(Path::new(&staged.directory), Path::new(&to.directory))?;
@@ -179,7 +180,7 @@ async fn require_unstarted(application: &Application) -> Result<()> {
     }
 }
 
-/// After an adoption that has removed the containers. Named volumes stay in the directory, where Compose finds them.
+/// After an adoption that has removed the containers. Named volumes stay in the data folder, where Compose finds them.
 pub(crate) async fn recreate(application: &Application) -> Result<()> {
     let (project, present) = (provide(application).await?, tool::containers(application).await?);
     let is_original = |part: &str| present.iter().any(|it| it.label(compose::SERVICE) == part && it.state != "created");
@@ -195,7 +196,7 @@ pub(crate) async fn recreate(application: &Application) -> Result<()> {
     up(application, &project, "--detach").await
 }
 
-/// The way out. A volume leaves the directory when Docker has it, so a repetition never overwrites newer data.
+/// The way out. A volume leaves the data folder when Docker has it, so a repetition never overwrites newer data.
 pub(crate) async fn hand_back(application: &Application) -> Result<()> {
     let project = provide(application).await?;
     let (named, anonymous): (Vec<_>, Vec<_>) =

@@ -17,7 +17,7 @@ use super::launch::Action;
 use super::memory::Memory;
 use super::states::{Seen, State, expected, observe};
 use super::tool::{self, QUERY_WAIT};
-use super::{by_hand, images, repairs, trial, volumes};
+use super::{by_hand, images, repairs, store, trial, volumes};
 
 const SUCCESS: u8 = 0;
 const FAILED: u8 = 1;
@@ -90,6 +90,7 @@ async fn start(action: &Action<'_>, record: Option<Record>) -> Result<()> {
     }
     let mut record = Record::default();
     record.write(action.application)?;
+    Box::pin(store::enter(action.application, action.budget)).await?;
     action.launch(&mut record).await
 }
 

@@ -1,4 +1,4 @@
-//! Keeps the volumes of an application in its directory. They keep their names, so that `docker compose up` by hand
+//! Keeps the volumes of an application in its data folder. They keep their names, so that `docker compose up` by hand
 //! finds the same data. No data is deleted before a complete copy of it exists.
 
 use std::collections::BTreeMap;
@@ -6,13 +6,13 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use management::setup::applications::project::{Kept, VOLUMES};
+use management::setup::applications::project::Kept;
 use node::compose::{self, Notice, PROJECT, SERVICE};
 use node::corosync_conf::hostname;
 use node::docker::{self, Container};
 use node::files;
 use serde::{Deserialize, Serialize};
-use shared::conf::compose::Application;
+use shared::conf::compose::{Application, VOLUMES};
 
 use super::memory::Memory;
 use super::notes::{self, NEWER_VOLUMES};
@@ -21,22 +21,18 @@ use super::tool;
 use crate::tree_copy::{self, Pass};
 
 /// The former data of volumes that were created anew.
-const REPLACED: &str = ".cluster/replaced";
+const REPLACED: &str = "replaced";
 
-/// Volumes of one node that have newer data than the directory.
+/// Volumes of one node that have newer data than the data folder.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Newer {
     node: String,
-    /// For the name in the directory, that in Docker.
+    /// For the name in the data folder, that in Docker.
     volumes: BTreeMap<String, String>,
 }
 
-fn inside(application: &Application, path: &str) -> PathBuf {
-    Path::new(&application.directory).join(path)
-}
-
 pub(super) fn folder(application: &Application, name: &str) -> String {
-    format!("{}/{VOLUMES}/{name}", application.directory)
+    format!("{}/{name}", application.volumes_folder())
 }
 
 /// A folder that cannot be read is not empty.
@@ -47,7 +43,7 @@ pub(super) fn is_empty(folder: &str) -> bool {
 
 /// Only root may enter, as with Docker's own folder.
 pub(crate) fn create_parents(application: &Application) -> Result<()> {
-    Ok(files::create_folder(&Path::new(&application.directory).join(VOLUMES), 0o700)?)
+    Ok(files::create_folder(Path::new(&application.volumes_folder()), 0o700)?)
 }
 
 /// The name and the folder of the volume in which Docker itself has the data, if it does.
@@ -70,9 +66,9 @@ pub(super) fn rename(from: &Path, to: &Path) -> Result<()> {
     renamed.with_context(|| format!("cannot rename {} to {}", from.display(), to.display()))
 }
 
-/// Moves the data of a volume to the first free `NAME.NUMBER` in another folder of the directory.
+/// Moves the data of a volume to the first free `NAME.NUMBER` in another folder of the data folder.
 pub(super) fn set_aside(application: &Application, name: &str, place: &str) -> Result<()> {
-    let (present, place) = (folder(application, name), inside(application, place));
+    let (present, place) = (folder(application, name), notes::path(application, place));
     if is_empty(&present) {
         drop(std::fs::remove_dir(&present));
         return Ok(());
@@ -84,10 +80,10 @@ pub(super) fn set_aside(application: &Application, name: &str, place: &str) -> R
 
 /// Names the source of a folder that is a mere copy. No other folder is ever overwritten.
 pub(super) fn copy_note(application: &Application, name: &str) -> PathBuf {
-    inside(application, &format!(".cluster/{name}.source"))
+    notes::path(application, &format!("{name}.source"))
 }
 
-/// For the adoption: copies the data of a volume into the directory.
+/// For the adoption: copies the data of a volume into the data folder.
 pub(crate) async fn copy(application: &Application, volume: &Kept, source: &str, pass: Pass) -> Result<()> {
     create_parents(application)?;
     let (note, target) = (copy_note(application, &volume.name), folder(application, &volume.name));
@@ -145,17 +141,20 @@ pub(super) async fn note_newer(application: &Application, kept: &[Kept], is_owne
     let (mut all, was_last) = (before.clone(), memory.node == hostname());
     for volume in kept {
         let Some((name, source)) = in_docker(volume, &containers).await? else { continue };
-        let has_served =
-            (is_owner || was_last) && containers.iter().flat_map(Container::mounts).any(|it| it.name == name);
+        let is_mounted = containers.iter().flat_map(Container::mounts).any(|it| it.name == name);
+        let has_served = (is_owner || was_last) && is_mounted;
+        // A forgotten volume of this node is no substitute for deleted data.
+        let is_only_one = !Path::new(&folder(application, &volume.name)).exists()
+            && (is_owner || is_mounted || !has_had_data(application, &memory, &volume.name).await?);
         let was_refilled = was_last && memory.bound.contains(&name) && !is_empty(&source);
-        if has_served || was_refilled || !Path::new(&folder(application, &volume.name)).exists() {
+        if has_served || was_refilled || is_only_one {
             all.insert(volume.name.clone(), name);
         }
     }
     if all == before { Ok(()) } else { write_newer(application, all) }
 }
 
-/// Copies one of `newer` into the directory, and keeps the former data beside it.
+/// Copies one of `newer` into the data folder, and keeps the former data beside it.
 pub(super) async fn store(application: &Application, name: &str) -> Result<()> {
     let (mut all, target) = (newer(application)?, folder(application, name));
     let Some(own) = all.remove(name) else { return Ok(()) };
@@ -180,11 +179,60 @@ fn alias(application: &Application, name: &str) -> String {
     format!("{name}-{}", shared::conf::digest(&folder(application, name)).0.chars().take(8).collect::<String>())
 }
 
+/// The data folder to which Docker's volume of this name leads.
+pub(crate) async fn bound_to(name: &str) -> Result<Option<String>> {
+    let end = format!("/{VOLUMES}/{name}");
+    Ok(docker::volume(name).await?.and_then(|it| it.device.strip_suffix(&end).map(str::to_owned)))
+}
+
+/// For a volume without a folder. The notes may have been deleted with it.
+async fn has_had_data(application: &Application, memory: &Memory, name: &str) -> Result<bool> {
+    if !memory.node.is_empty() {
+        return Ok(memory.bound.contains(name) || memory.bound.contains(&alias(application, name)));
+    }
+    // An adoption records the images, and writes the notes.
+    let has_lost_notes = !application.images.is_empty() && !memory.is_reviewed(application);
+    Ok(has_lost_notes || bound_to(name).await?.is_some())
+}
+
+/// The volumes that have had data, and have none now.
+async fn deleted(application: &Application, kept: &[Kept]) -> Result<Vec<String>> {
+    let mut all = Vec::new();
+    for Kept { name, .. } in kept {
+        if !Path::new(&folder(application, name)).exists()
+            && !newer(application)?.contains_key(name)
+            && has_had_data(application, &Memory::read(application), name).await?
+        {
+            all.push(name.clone());
+        }
+    }
+    Ok(all)
+}
+
+/// Clients must not get an empty volume in place of their data, unless somebody has created it.
+pub(super) async fn require_data(application: &Application, kept: &[Kept]) -> Result<()> {
+    let paths = Vec::from_iter(deleted(application, kept).await?.iter().map(|name| folder(application, name)));
+    ensure!(
+        paths.is_empty(),
+        "the data of a volume is missing. Mount or restore it, or start empty after: mkdir -p {}",
+        paths.join(" ")
+    );
+    Ok(())
+}
+
 /// Makes sure that Docker has a volume with the newest data, and returns its name.
 pub(super) async fn provide(application: &Application, volume: &Kept) -> Result<String> {
     let (target, mut name) = (folder(application, &volume.name), volume.name.clone());
     if let Some(own) = newer(application)?.remove(&name) {
         return Ok(own);
+    }
+    // It leads to a former place of the data. Docker refuses while another container uses it.
+    let is_former = |path: String| {
+        path != application.data_folder()
+            && (path == application.without_store().data_folder() || !Path::new(&path).exists())
+    };
+    if bound_to(&name).await?.is_some_and(is_former) {
+        drop(docker::remove_volume(&name).await);
     }
     if let Some(other) = docker::volume(&name).await?.filter(|found| found.device != target)
         && !(other.own_folder.is_some_and(|it| is_empty(&it)) && docker::remove_volume(&name).await.is_ok())
@@ -207,15 +255,22 @@ pub(super) async fn provide(application: &Application, volume: &Kept) -> Result<
     Ok(name)
 }
 
-/// Where two sets of data exist. Takes the true name of a volume back as soon as it is free.
+/// Where no data or two sets of it exist. Takes the true name of a volume back as soon as it is free.
 pub(super) async fn notices(application: &Application, kept: &[Kept], all: &[Seen]) -> Result<Vec<Notice>> {
     let mut notices = Vec::from_iter(newer(application)?.into_keys().map(|volume| Notice::NotStored { volume }));
-    for former in std::fs::read_dir(inside(application, REPLACED)).into_iter().flatten().flatten().map(|it| it.path()) {
+    for former in
+        std::fs::read_dir(notes::path(application, REPLACED)).into_iter().flatten().flatten().map(|it| it.path())
+    {
         let volume = former.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         notices.push(Notice::TwoSets { volume, former: former.display().to_string() });
     }
+    if application.store_path().is_some() && !is_empty(&application.without_store().volumes_folder()) {
+        notices.push(Notice::UnusedVolumes);
+    }
+    let deleted = deleted(application, kept).await?;
+    notices.extend(deleted.iter().cloned().map(|volume| Notice::Deleted { volume }));
     let is_used = |name: String| all.iter().flat_map(|it| it.container.mounts()).any(|it| it.name == name);
-    for volume in kept.iter().filter(|it| is_used(alias(application, &it.name))) {
+    for volume in kept.iter().filter(|it| !deleted.contains(&it.name) && is_used(alias(application, &it.name))) {
         if provide(application, volume).await? != volume.name {
             notices.push(Notice::NameTaken { volume: volume.name.clone() });
         }

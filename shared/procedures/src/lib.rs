@@ -64,6 +64,7 @@ plans! {
     Database(database::AddDatabase) is CreateService,
     Application(application::adopt::AddApplication) is CreateService,
     UpdateApplication(application::update::UpdateApplication) is UpdateApplication,
+    MoveVolumes(application::move_volumes::MoveVolumes) is UpdateApplication,
     RemoveApplication(application::remove::RemoveApplication) is RemoveApplication,
     AddFolder(folder::add::AddFolder) is Folder,
     GrowFolder(folder::grow::GrowFolder) is Folder,

@@ -2,6 +2,7 @@
 //! function.
 
 use std::collections::BTreeMap;
+use std::path::{Component, Path};
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -17,6 +18,15 @@ pub const REPOSITORY: &str = "localhost/cluster";
 
 /// The value of `needed` if no failure of a container is to move the service.
 pub const NONE_NEEDED: &str = "none";
+
+/// The value of `store` if the volumes are to stay in the directory.
+pub const NO_STORE: &str = "none";
+
+/// In the data folder.
+pub const VOLUMES: &str = "volumes";
+
+/// In the directory of a project without a store. Also the end of the name of a default store.
+const OWN: &str = ".cluster";
 
 /// As many digits as Docker shows.
 const ID_DIGITS: usize = 12;
@@ -56,6 +66,20 @@ pub struct Application {
     pub needed: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_wait_s: Option<u64>,
+    /// The folder outside of the directory that has the volumes, or `none`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store: Option<String>,
+}
+
+/// The default store of a directory, and the only one of a replicated folder.
+pub fn store_beside(directory: &str) -> String {
+    format!("{}{OWN}", directory.trim_end_matches('/'))
+}
+
+/// Whether `store` is a full path that neither contains the directory nor is in it.
+pub fn is_apart(store: &Path, directory: &Path) -> bool {
+    let is_full = store.is_absolute() && store.components().all(|it| it != Component::ParentDir);
+    is_full && !store.starts_with(directory) && !directory.starts_with(store)
 }
 
 /// What Compose makes of a name, or of the last part of a path.
@@ -107,7 +131,12 @@ impl Application {
         if start_wait.as_ref().is_some_and(|text| !is_duration(text) || parse_duration_s(text) > START_WAIT_MAX_S) {
             return Err(("start_wait", "enter a duration of at most 12 hours, for example 90m"));
         }
+        let store = text("store").map(|it| it.trim_end_matches('/').to_owned());
+        if store.as_ref().is_some_and(|it| it != NO_STORE && !is_apart(Path::new(it), Path::new(&directory))) {
+            return Err(("store", "enter the full path of a folder that is neither in the directory nor above it"));
+        }
         Ok(Self {
+            store,
             skip: list("skip"),
             jobs: list("jobs"),
             needed: list("needed"),
@@ -143,12 +172,36 @@ impl Application {
             ("env_files", self.env_files.join(",")),
             ("profiles", self.profiles.join(",")),
             ("images", write_images(&self.images)),
+            ("store", self.store.clone().unwrap_or_default()),
             ("skip", self.skip.join(",")),
             ("jobs", self.jobs.join(",")),
             ("needed", self.needed.join(",")),
             ("start_wait", self.start_wait_s.map(|seconds| seconds.to_string()).unwrap_or_default()),
         ];
         all.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+
+    /// `None`: the volumes are in the directory.
+    pub fn store_path(&self) -> Option<&str> {
+        self.store.as_deref().filter(|it| *it != NO_STORE)
+    }
+
+    /// Has the volumes and the notes of the cluster.
+    pub fn data_folder(&self) -> String {
+        match self.store_path() {
+            Some(store) => format!("{store}/{}", self.project),
+            None => format!("{}/{OWN}", self.directory),
+        }
+    }
+
+    /// Has a folder for each volume.
+    pub fn volumes_folder(&self) -> String {
+        format!("{}/{VOLUMES}", self.data_folder())
+    }
+
+    /// With the paths that the application has before it gets a store.
+    pub fn without_store(&self) -> Self {
+        Self { store: None, ..self.clone() }
     }
 
     /// How long a new container may take to become healthy.
@@ -182,6 +235,18 @@ mod tests {
         assert_eq!(read(&[("directory", "/srv/a"), ("project", "../b")]).unwrap().project, "b");
         assert_eq!(read(&[("directory", "/srv/商店")]), Err("project"));
         assert_eq!(read(&[("directory", "shop")]), Err("directory"));
+    }
+
+    #[test]
+    fn store_is_apart_from_the_directory() {
+        let volumes = |store| read(&[("directory", "/srv/a"), ("store", store)]).map(|it| it.volumes_folder());
+        assert_eq!(volumes("/srv/a.cluster/").unwrap(), "/srv/a.cluster/a/volumes");
+        for store in ["", "none"] {
+            assert_eq!(volumes(store).unwrap(), "/srv/a/.cluster/volumes");
+        }
+        for store in ["/", "/srv", "/srv/a", "/srv//a/b", "/mnt/../srv/a/b", "b"] {
+            assert_eq!(volumes(store), Err("store"), "{store}");
+        }
     }
 
     #[test]

@@ -81,6 +81,7 @@ fn change(Subject { form, service, folder }: &Subject, fields: &Fields) -> Resul
                 port,
                 local,
                 needed: text("needed"),
+                store: text("store"),
                 space,
                 erase,
                 accept: false,

@@ -30,6 +30,7 @@ const LABELS: &[(&str, &str)] = &[
     ("former_images", "Former images"),
     ("updates", "Updates"),
     ("max_repairs", "Repairs"),
+    ("store", "Store for the volumes"),
     ("device", "Device"),
     ("fstype", "File system type"),
     ("options", "Mount options"),

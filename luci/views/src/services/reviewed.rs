@@ -82,7 +82,7 @@ impl Form {
         match self {
             Self::AddApplication => [
                 &["name", "directory", "address", "data", "size"],
-                &["probe_port", "source", "port", "needed", "local", "space", "erase"],
+                &["probe_port", "source", "port", "needed", "local", "store", "space", "erase"],
             ],
             Self::UpdateApplication => [&["project", "images"], &[]],
             Self::RemoveApplication => [&["project"], &[]],
@@ -175,6 +175,11 @@ impl Subject {
             }
             "port" => text("Port", "The client check connects to it. Default: a published port.", ""),
             "local" => text("Data that stays on each node", "Paths and external volumes outside of the directory.", ""),
+            "store" => text(
+                "Store for the volumes",
+                "With shared data: a folder outside of the directory that all nodes mount.",
+                "",
+            ),
             "space" => text("Space for the copies", SPACE_HELP, ""),
             _ => text("Disks to erase", "Type the ID of each disk whose data may be erased.", ""),
         }

@@ -4,6 +4,7 @@ use management::setup::applications::{ImageSource, NewApplication};
 use management::setup::folders::NewFolder;
 use management::setup::review::Review;
 use procedures::application::adopt::AddApplication;
+use procedures::application::move_volumes::MoveVolumes;
 use procedures::application::remove::RemoveApplication;
 use procedures::application::update::UpdateApplication;
 use procedures::folder::add::AddFolder;
@@ -87,10 +88,11 @@ pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<S
         "port",
         "local",
         "needed",
+        "store",
         "space",
         "erase",
     ];
-    let [directory, address, probe_port, size, data, chosen, source, port, local, needed, space, erase] =
+    let [directory, address, probe_port, size, data, chosen, source, port, local, needed, store, space, erase] =
         take("addapp", rest, names)?.map(Option::unwrap_or_default);
     require(&[("directory", &directory)])?;
     let entries = NewApplication {
@@ -105,6 +107,7 @@ pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<S
         port,
         local,
         needed,
+        store,
         space,
         erase,
         accept: true,
@@ -135,6 +138,13 @@ pub(super) fn update(options: &Options, host: Remote, words: &[String]) -> Resul
     let (review, update) =
         block_on(UpdateApplication::plan_project(&nodes, &ServiceName::parse(name), &project, source))?;
     carry_out(options, &nodes, (review, Some(update)))
+}
+
+pub(super) fn move_volumes(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let [store] = take("movevolumes", rest, ["store"])?.map(Option::unwrap_or_default);
+    let nodes = nodes(options, host)?;
+    carry_out(options, &nodes, block_on(MoveVolumes::plan(&nodes, &ServiceName::parse(name), &store))?)
 }
 
 pub(super) fn remove(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {

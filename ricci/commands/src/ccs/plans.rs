@@ -43,6 +43,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("lsbackups", backups::list, false),
     ("lsservers", super::servers::list, false),
     ("lstasks", tasks::list, false),
+    ("movevolumes", applications::move_volumes, true),
     ("networkwork", super::network_work::run, true),
     ("rehearse", rehearse, true),
     ("restartdatabase", restart_database, true),

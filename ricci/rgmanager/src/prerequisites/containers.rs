@@ -11,6 +11,7 @@ use shared::attributes::Values;
 use shared::conf::compose::Application;
 use shared::conf::model::{Conf, Service};
 use shared::conf::prerequisite::application_attribute;
+use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
 use shared::placement::is_allowed;
 use shared::sentence;
@@ -60,11 +61,19 @@ impl Watched {
         Self { service, application, complete_at: None, lacks_image: false, mountpoint, holders: Vec::new() }
     }
 
-    fn alarms(&self, node: &NodeName, now: Time) -> Vec<Alarm> {
+    fn alarms(&self, status: &ClusterStatus, node: &NodeName, now: Time) -> Vec<Alarm> {
         let Some(record) = Record::read(&self.application) else { return Vec::new() };
         let found = record.notices.iter().map(|it| super::notices::texts(it, &self.application, &self.service, node));
         let held = self.mountpoint.iter().flat_map(|path| self.holders.iter().map(|name| holder_texts(name, path)));
-        let alarms = found.chain(held).map(|(cause, remedy)| Alarm::new(AlarmKind::Application, cause, remedy, now));
+        // The remedy works only when all members are upgraded.
+        let is_exposed = self.application.store.is_none()
+            && status.supports(Feature::VolumeStore)
+            && record.project.as_ref().is_some_and(|it| !it.kept().is_empty());
+        let exposed = is_exposed.then(|| super::notices::exposed(&self.application, &self.service, node));
+        let alarms = found
+            .chain(held)
+            .chain(exposed)
+            .map(|(cause, remedy)| Alarm::new(AlarmKind::Application, cause, remedy, now));
         alarms.map(|alarm| Alarm { service: Some(self.service.clone()), ..alarm }).collect()
     }
 }
@@ -119,7 +128,7 @@ impl Docker {
             faults.into_iter().find(|(applies, _)| *applies).map(|(_, fault)| (name, fault.name().to_owned()))
         };
         let values = all.iter().filter_map(value).collect();
-        self.set_lasting(all.iter().flat_map(|one| one.alarms(&local.name, now)));
+        self.set_lasting(all.iter().flat_map(|one| one.alarms(&status, &local.name, now)));
         self.applications = Some((conf.version, all));
         values
     }

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use management::setup::folders::{DataState, find, words};
 use node::files::off_loop;
-use node::folders;
 use node::mount_points::{self, Record};
+use node::{folder_parts, folders};
 use shared::conf::model::Conf;
 use shared::conf::prerequisite::Prerequisite;
 use shared::ids::{NodeName, ServiceName};
@@ -70,6 +70,10 @@ async fn of_folders(conf: &Conf, status: &ClusterStatus, node: &NodeName) -> Vec
                 let runs_elsewhere = own.and_then(|own| own.owner.as_ref()).is_some_and(|owner| owner != node);
                 if runs_elsewhere && mount_points::record(Path::new(mountpoint)) != Some(Record::Emptied) {
                     crate::mounts::empty(Path::new(mountpoint)).await;
+                    let store = folder_parts::store_of(Path::new(mountpoint));
+                    if folder_parts::is_store(&store) {
+                        crate::mounts::empty(&store).await;
+                    }
                 }
                 let (directory, node) = (Path::new(mountpoint).to_owned(), node.clone());
                 let found =

@@ -1,12 +1,21 @@
 //! The texts for what the agent of `<compose>` has found.
 
-use management::setup::applications::not_ready_text;
-use management::setup::applications::project::VOLUMES;
+use management::setup::applications::{not_ready_text, store};
 use node::compose::Notice;
 use shared::conf::compose::Application;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Sentence;
+
+/// For volumes in the directory.
+pub(super) fn exposed(application: &Application, service: &ServiceName, node: &NodeName) -> (Sentence, Sentence) {
+    let remedy = sentence!(
+        "Moving them restarts the service, and changes the path to back up. Run: ccs -h {node} --movevolumes {name}",
+        node,
+        name = shared::text::shell_word(service.bare())
+    );
+    (store::exposed_text(application), remedy)
+}
 
 /// The cause and the remedy.
 pub(super) fn texts(
@@ -55,7 +64,7 @@ pub(super) fn texts(
             sentence!(
                 "To keep the new data, delete that folder on {node}. To return, freeze the service, stop the containers, and move it in place of {present}",
                 node,
-                present = format!("{directory}/{VOLUMES}/{volume}")
+                present = format!("{}/{volume}", application.volumes_folder())
             ),
         ),
         Notice::NotStored { volume } => (
@@ -67,7 +76,7 @@ pub(super) fn texts(
             ),
             sentence!(
                 "Check the free space in {directory}. To copy the data now, run: clusvcadm -R {name}",
-                directory,
+                directory = application.store_path().unwrap_or(directory),
                 name
             ),
         ),
@@ -105,6 +114,31 @@ pub(super) fn texts(
                 "If that is a mistake, correct the files in {directory}. To apply it now, run: clusvcadm -R {name}",
                 directory,
                 name
+            ),
+        ),
+        Notice::Deleted { volume } => (
+            sentence!(
+                "The data of the volume {volume} was deleted, so {name} cannot restart or fail over",
+                volume,
+                name
+            ),
+            sentence!(
+                "On {node}, restore {path} from a backup, or create that folder for an empty volume. Then run: clusvcadm -R {name}",
+                node,
+                path = format!("{}/{volume}", application.volumes_folder()),
+                name
+            ),
+        ),
+        Notice::UnusedVolumes => (
+            sentence!(
+                "{name} does not use the volumes in {path}",
+                name,
+                path = application.without_store().data_folder()
+            ),
+            sentence!(
+                "Delete that folder on {node}. Backups of volumes are now restored to {path}",
+                node,
+                path = application.volumes_folder()
             ),
         ),
         Notice::NameTaken { volume } => (

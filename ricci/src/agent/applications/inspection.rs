@@ -8,17 +8,17 @@ use std::time::Duration;
 use anyhow::Result;
 use management::setup::applications::project::{Part, Place, Project};
 use management::setup::applications::selection::{self, Activity};
-use management::setup::applications::{Found, HostFacts, HostNeeds, ProjectFacts, ProjectQuery};
+use management::setup::applications::{Found, HostFacts, HostNeeds, ProjectFacts, ProjectQuery, StoreFacts};
 use node::compose::{self, DIRECTORY, PROJECT, SERVICE};
 use node::docker::{self, Container};
-use shared::conf::compose::{Application, short_id};
+use shared::conf::compose::{Application, VOLUMES, is_apart, short_id};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::refused;
 use crate::agent::problem::ApiError;
 use crate::agent::servers::{self, system};
 use crate::compose::tool::{self, FILES, QUERY_WAIT, Resolved};
-use crate::compose::{trial, volumes};
+use crate::compose::{store, trial, volumes};
 
 const OVERRIDES: [&str; 4] =
     ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
@@ -230,6 +230,10 @@ async fn add_storage(found: &mut Found, own: &[Container], all: &[Container], sh
     for volume in &kept {
         if let Some((_, folder)) = volumes::in_docker(volume, own).await? {
             found.volume_bytes += system::used_bytes(&folder).await;
+        } else {
+            let places = volumes::bound_to(&volume.name).await?.into_iter().chain([application.data_folder()]);
+            let mut places = places.filter(|it| Path::new(it).join(VOLUMES).join(&volume.name).exists());
+            found.earlier_data = found.earlier_data.take().or(places.next());
         }
     }
     found.free_bytes = system::free_bytes(Path::new(&application.directory));
@@ -265,6 +269,11 @@ pub(super) async fn host(needs: &HostNeeds) -> Result<HostFacts, ApiError> {
         is_attached: servers::attached_network(needs.address).await?.is_some(),
         ..HostFacts::default()
     };
+    if let Some(path) = application.store_path() {
+        let [own, directory] = [path, &application.directory].map(|it| node::files::resolved(Path::new(it)));
+        let is_beside = store::is_beside(&application, path).await.map_err(refused)?;
+        facts.store = Some(StoreFacts { is_beside, overlaps: !is_apart(&own, &directory) });
+    }
     for path in &needs.paths {
         if !Path::new(path).exists() {
             facts.missing_paths.push(path.clone());

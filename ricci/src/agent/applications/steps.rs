@@ -18,7 +18,7 @@ use crate::agent::app::App;
 use crate::agent::problem::ApiError;
 use crate::compose::memory::Memory;
 use crate::compose::tool::{self, COPY_WAIT, HOOK_WAIT, QUERY_WAIT};
-use crate::compose::{images, plain, trial, volumes};
+use crate::compose::{images, plain, store, trial, volumes};
 use crate::tree_copy::Pass;
 
 pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<ApplicationDone, ApiError> {
@@ -35,6 +35,7 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
             false => checked(application),
         }
     };
+    let ready = |()| sentence!("the data is ready");
     let text = match step {
         ApplicationStep::Renew { application, pulls } => {
             return renew(checked(&application)?, pulls).await.map_err(refused);
@@ -48,7 +49,15 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
         ApplicationStep::Prefill { application } => prefill(&unadopted(&application)?).await,
         ApplicationStep::Stop { application } => Box::pin(stop(app, &unadopted(&application)?)).await,
         ApplicationStep::Resume { application } => Box::pin(resume(app, &unadopted(&application)?)).await,
+        ApplicationStep::MarkStore { application, mark } => mark_store(&checked(&application)?, &mark).map(ready),
+        ApplicationStep::CheckStore { application, mark } => {
+            Ok(require_store_mark(&checked(&application)?, &mark).map(ready)?)
+        }
+        ApplicationStep::PrepareStore { application } => {
+            Box::pin(store::prepare(&checked(&application)?)).await.map(ready)
+        }
         ApplicationStep::PrepareReturn { application, addresses } => {
+            require_store(conf.as_ref(), &application)?;
             Box::pin(plain::prepare(&checked(&application)?, &addresses)).await.map(|()| sentence!("volumes copied"))
         }
         ApplicationStep::CopyOut { application, to, is_last } => {
@@ -63,7 +72,7 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
         }
         ApplicationStep::Return { application } => {
             plain::await_stop(&checked(&application)?).await.map_err(refused)?;
-            let (name, path) = (&application.project, format!("{}/{}", application.directory, plain::HANDED_BACK));
+            let (name, path) = (&application.project, format!("{}/{}", application.data_folder(), plain::HANDED_BACK));
             Box::pin(plain::hand_back(&unadopted(&application)?)).await.map(|()| match Path::new(&path).exists() {
                 true => {
                     sentence!("{name} runs with plain Compose; a spare copy of its volumes is in {path}", name, path)
@@ -76,13 +85,22 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
     Ok(ApplicationDone { text: text.map_err(refused)?.into(), ..ApplicationDone::default() })
 }
 
+/// With a store, the mark does not stay in the directory.
 fn mark_file(application: &Application) -> PathBuf {
-    Path::new(&application.directory).join(".cluster/mark")
+    let name = if application.store_path().is_some() { ".cluster-mark" } else { ".cluster/mark" };
+    Path::new(&application.directory).join(name)
+}
+
+fn has_mark(file: &Path, mark: &str) -> bool {
+    // NFS caches the absence of a name until its directory is opened.
+    Vec::from_iter(file.ancestors().skip(1)).into_iter().rev().for_each(|it| drop(std::fs::read_dir(it)));
+    std::fs::read_to_string(file).is_ok_and(|found| found == mark)
 }
 
 fn require_mark(application: &Application, mark: Option<String>) -> Result<(), ApiError> {
-    if mark.is_none_or(|mark| std::fs::read_to_string(mark_file(application)).is_ok_and(|found| found == mark)) {
-        return Ok(());
+    let Some(mark) = mark else { return Ok(()) };
+    if has_mark(&mark_file(application), &mark) {
+        return require_store_mark(application, &mark);
     }
     let directory = &application.directory;
     Err(ApiError::refused(sentence!(
@@ -91,11 +109,38 @@ fn require_mark(application: &Application, mark: Option<String>) -> Result<(), A
     )))
 }
 
+fn require_store_mark(application: &Application, mark: &str) -> Result<(), ApiError> {
+    match application.store_path().zip(store::mark_file(application)) {
+        Some((store, file)) if !has_mark(&file, mark) => Err(ApiError::refused(sentence!(
+            "{store} is not the same folder on all nodes; enter one that all of them mount, as store=PATH",
+            store
+        ))),
+        _ => Ok(()),
+    }
+}
+
+fn mark_store(application: &Application, mark: &str) -> Result<()> {
+    let Some((store, file)) = application.store_path().zip(store::mark_file(application)) else { return Ok(()) };
+    files::create_folder(Path::new(store), 0o700)?;
+    Ok(files::write_atomic(&file, mark.as_bytes(), 0o600)?)
+}
+
+/// luci and `ccs` of earlier releases leave the store out, and would hand back no volumes.
+fn require_store(conf: Option<&Conf>, application: &Application) -> Result<(), ApiError> {
+    let mut all = conf.iter().flat_map(|conf| &conf.services).flat_map(Application::all_of);
+    if all.any(|it| it.project == application.project && it.store_path() != application.store_path()) {
+        let name = &application.project;
+        return Err(ApiError::refused(sentence!("{name} has a store; upgrade luci or ccs first", name)));
+    }
+    Ok(())
+}
+
 async fn pin(app: &App, application: &Application, mark: Option<String>) -> Result<Sentence> {
     images::pin(application).await?;
     files::remove(&stopped_note(app, application))?;
     if let Some(mark) = mark {
         volumes::create_parents(application)?;
+        mark_store(application, &mark)?;
         files::write_atomic(&mark_file(application), mark.as_bytes(), 0o600)?;
     }
     Ok(recorded(application))
@@ -192,6 +237,9 @@ async fn copy_volumes(application: &Application, project: &Project, pass: Pass) 
 }
 
 async fn prefill(application: &Application) -> Result<Sentence> {
+    files::remove(&mark_file(application))?;
+    // The first copy to a replicated folder must find the store.
+    volumes::create_parents(application)?;
     copy_volumes(application, &project(application).await?, Pass::First).await.map(|()| sentence!("volumes copied"))
 }
 

@@ -7,7 +7,7 @@ use management::setup::folders::contents::COPYING;
 use management::setup::folders::{Contents, DataState, words};
 use management::setup::storage::drbd;
 use node::mount_points::{self, RECORDS};
-use node::{files, folders};
+use node::{files, folder_parts, folders};
 
 use super::drbd::{require_unused, skip_first_copy, while_primary};
 use super::{end_of, folder_space, run};
@@ -42,17 +42,30 @@ fn copy_file(name: &str) -> PathBuf {
     Path::new(RECORDS).join(format!("{name}.copy"))
 }
 
+/// Names the copy of the store, if the folder has one.
+fn store_file(name: &str) -> PathBuf {
+    Path::new(RECORDS).join(format!("{name}.store-copy"))
+}
+
 /// The directory of this node that has exactly this data.
 pub(in crate::agent) fn copied_to(name: &str, contents: &Contents) -> Option<String> {
     let file = (contents.state == DataState::Copied).then(|| copy_file(name))?;
     let (copied, path): (Contents, String) = serde_json::from_slice(&std::fs::read(file).ok()?).ok()?;
-    (copied == *contents && Path::new(&path).is_dir()).then_some(path)
+    let store = std::fs::read_to_string(store_file(name)).unwrap_or_default();
+    let has_store = store.is_empty() || Path::new(&store).is_dir();
+    (copied == *contents && has_store && Path::new(&path).is_dir()).then_some(path)
 }
 
 /// On the primary. `copied`: as read while the folder was mounted for the copy.
-pub(in crate::agent) async fn record_copy(name: &str, copied: Contents, path: &str) -> Result<(), ApiError> {
+pub(in crate::agent) async fn record_copy(
+    name: &str,
+    copied: Contents,
+    path: &str,
+    store: Option<&str>,
+) -> Result<(), ApiError> {
     let copied = Contents { state: DataState::Copied, ..copied };
     files::create_folder(Path::new(RECORDS), 0o755)?;
+    files::write_atomic(&store_file(name), store.unwrap_or_default().as_bytes(), 0o600)?;
     files::write_atomic(&copy_file(name), &serde_json::to_vec(&(&copied, path)).unwrap_or_default(), 0o600)?;
     run("e2label", &[&drbd::device(name), &copied.receipt(DataState::Copied)]).await.map(drop)
 }
@@ -66,6 +79,8 @@ pub(in crate::agent) async fn free(app: &App, name: &str, given_up: Option<&Cont
     }
     folder_space::destroy(name).await?;
     files::remove(&copy_file(name))?;
+    files::remove(&store_file(name))?;
+    mount_points::forget(&folder_parts::store_of(Path::new(&mountpoint)))?;
     Ok(mount_points::forget(Path::new(&mountpoint))?)
 }
 
@@ -91,9 +106,12 @@ async fn make_file_system(name: &str, source: &Path) -> Result<(), ApiError> {
     let (source, device) = (source.to_owned(), drbd::device(name));
     let counted = files::off_loop(move || {
         let mut count = 0_u64;
-        let walked = files::walk(&source, &mut |_, _| {
-            count += 1;
-            Ok(())
+        let store = Some(folder_parts::store_of(&source)).filter(|it| folder_parts::is_store(it));
+        let walked = store.iter().chain([&source]).try_for_each(|root| {
+            files::walk(root, &mut |_, _| {
+                count += 1;
+                Ok(())
+            })
         });
         walked.map(|()| count)
     });

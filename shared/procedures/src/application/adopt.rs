@@ -7,7 +7,9 @@ use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::formats::commands;
 use management::judgement::checks::Severity;
-use management::setup::applications::{ApplicationStep, Data, Found, NewApplication, Tags, Wanted, edits, selection};
+use management::setup::applications::{
+    ApplicationStep, Data, Found, NewApplication, Tags, Wanted, edits, selection, store,
+};
 use management::setup::folders::{self, FolderQuery, Layout};
 use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
@@ -109,13 +111,14 @@ fn listed<'a>(names: impl IntoIterator<Item = &'a String>) -> Option<String> {
 }
 
 fn changes_of_project(node: &NodeName, Found { application, project, .. }: &Found) -> Vec<Sentence> {
-    let (directory, started) = (&application.directory, selection::started(project, application));
+    let (path, started) = (application.data_folder(), selection::started(project, application));
     let needed = if application.needed.is_empty() { started.clone() } else { selection::needed(project, application) };
     let all = [
         listed(project.parts.iter().map(|part| &part.name))
             .map(|names| sentence!("Stop and remove the containers on {node}: {names}", node, names)),
         listed(project.kept().iter().map(|volume| &volume.name))
-            .map(|volumes| sentence!("Move these volumes into {directory}/.cluster: {volumes}", directory, volumes)),
+            .map(|volumes| sentence!("Move these volumes into {path}: {volumes}", path, volumes)),
+        store::backup_text(application),
         listed(&needed)
             .map(|names| sentence!("Start, and move the service if they keep failing (needed=): {names}", names)),
         listed(started.difference(&needed))

@@ -30,7 +30,7 @@ pub(super) struct Leaving {
     to: Option<String>,
 }
 
-fn owner<'a>(view: &'a View, service: &ServiceName) -> Option<&'a NodeName> {
+pub(super) fn owner<'a>(view: &'a View, service: &ServiceName) -> Option<&'a NodeName> {
     let own = view.live().filter(|it| it.quorum.quorate)?.service(service)?;
     own.owner.as_ref().filter(|_| own.state == ServiceState::Started && !own.frozen)
 }

@@ -1,10 +1,12 @@
 //! Compose applications: `adopt` makes projects that run on one node a service, `update` gives one new images, and
-//! `remove` hands them back to plain Compose, with `leave` for one of several. `survey` asks the nodes, and
-//! `management::setup::applications` has the checks.
+//! `remove` hands them back to plain Compose, with `leave` for one of several. `move_volumes` gives them a `store`.
+//! `survey` asks the nodes, and `management::setup::applications` has the checks.
 
 pub mod adopt;
 mod leave;
+pub mod move_volumes;
 pub mod remove;
+mod store;
 mod survey;
 pub mod update;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use management::setup::applications::{self, Found, Hosts, Wanted, selection};
 use management::setup::review::{Finding, Review};
-use shared::conf::compose::NONE_NEEDED;
+use shared::conf::compose::{Application, NONE_NEEDED};
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 
@@ -62,6 +62,9 @@ impl Survey {
                 Ok(source) => source,
                 Err(review) => return Ok(Err(review)),
             };
+            let (store, exposed) = Box::pin(super::store::choose(cluster, &own, conf, found)).await?;
+            let found = &Found { application: Application { store, ..found.application.clone() }, ..found.clone() };
+            findings.extend(exposed);
             let needs = applications::needs(&own, found);
             let facts = join_all(own.nodes.iter().map(|it| cluster.call(it, calls::INSPECT_APPLICATION, &needs))).await;
             let facts =

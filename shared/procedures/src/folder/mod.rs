@@ -26,7 +26,7 @@ use crate::task::Note;
 pub(crate) use files::*;
 
 /// A database can be slow to stop.
-const STOP_WAIT: Duration = Duration::from_secs(900);
+pub(crate) const STOP_WAIT: Duration = Duration::from_secs(900);
 /// The nodes report a new folder within seconds.
 const REPORT_WAIT: Duration = Duration::from_secs(60);
 
@@ -92,7 +92,7 @@ pub(crate) async fn pause(ctx: &Context<'_>, service: &ServiceName) -> Result<()
 }
 
 /// Undoes `pause`, on the node of the step. Ends with a client's answer.
-async fn resume(ctx: &Context<'_>, service: &ServiceName) -> Result<Text> {
+pub(crate) async fn resume(ctx: &Context<'_>, service: &ServiceName) -> Result<Text> {
     if model(&ctx.cluster.conf().await?)?.service(service).is_none() {
         return Ok(sentence!("{name} deleted", name = service.bare()).into());
     }
@@ -137,7 +137,7 @@ pub(crate) async fn roll_back(ctx: &Context<'_>, name: &str, service: &ServiceNa
 }
 
 /// Waits for a stop that is in progress, also in a canceled task.
-async fn enable_again(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
+pub(crate) async fn enable_again(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
     if ctx.recall(was_enabled(ctx)).await? != Some(true) {
         return Ok(());
     }

@@ -77,7 +77,8 @@ pub(crate) fn shop() -> ServiceName {
 /// Retries a task an hour after the actions. The retry may be refused.
 pub(crate) fn interfere(fake: &Fake, job: &Job<'_>, actions: &[Action], case: &str) {
     let runs = |world: &World| world.data.runs_by_hand || world.owners.contains_key(&shop());
-    let is_owed_a_start = job.plan.kind() == Kind::Folder || matches!(job.plan, Plan::RemoveApplication(_));
+    let is_owed_a_start =
+        job.plan.kind() == Kind::Folder || matches!(job.plan, Plan::RemoveApplication(_) | Plan::MoveVolumes(_));
     for action in actions {
         action.on(&mut fake.world());
         if *action == Cancel {

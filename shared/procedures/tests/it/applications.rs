@@ -4,6 +4,7 @@ use management::setup::applications::project::Project;
 use management::setup::applications::{Found, ImageSource, ProjectFacts};
 use procedures::Plan;
 use procedures::application::adopt::AddApplication;
+use procedures::application::move_volumes::MoveVolumes;
 use procedures::application::remove::RemoveApplication;
 use procedures::application::update::UpdateApplication;
 use serde_json::{Value, json};
@@ -19,6 +20,7 @@ use crate::folders::{accepted, after, by_hand, is_on_folder, of_0_4_0};
 use crate::sample::sample;
 use crate::world::World;
 
+const STORE: &str = ".cluster\"";
 const NEW_IMAGE: &str = "ba9876543210";
 
 pub(crate) fn project(node: &NodeName) -> ProjectFacts {
@@ -63,7 +65,7 @@ fn adopted() -> World {
 
 #[test]
 pub(crate) fn application_is_adopted() {
-    withstands(by_hand, adopt, is_on_folder);
+    withstands(by_hand, adopt, |world| is_on_folder(world) && world.text.contains(STORE));
 }
 
 #[test]
@@ -74,6 +76,18 @@ fn adoption_keeps_the_data_on_nodes_of_release_0_4_0() {
 #[test]
 pub(crate) fn application_is_updated() {
     withstands(adopted, update, |world| is_on_folder(world) && world.text.contains(NEW_IMAGE));
+}
+
+#[test]
+pub(crate) fn volumes_are_moved() {
+    let upgraded = || {
+        let mut world = after(of_0_4_0(by_hand()), adopt);
+        world.data.is_old = false;
+        assert!(!world.text.contains(STORE), "older members got a store");
+        world
+    };
+    let plan = |fake: &Fake| accepted(fake.get(MoveVolumes::plan(fake, &shop(), "")));
+    withstands(upgraded, plan, |world| is_on_folder(world) && world.text.contains(STORE));
 }
 
 #[test]

@@ -164,6 +164,7 @@ fn every_procedure_has_a_fault_test() {
     folders::folder_is_removed();
     applications::application_is_adopted();
     applications::application_is_updated();
+    applications::volumes_are_moved();
     applications::application_is_handed_back();
     crate::network_work::timeouts_are_raised();
     let seen = SEEN.take().expect("a list");

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::agents::footprint::{Thing, things};
 use crate::conf::Loaded;
+use crate::conf::compose::Application;
 use crate::conf::document::ElementId;
 use crate::conf::finding::{Finding, Severity};
 use crate::conf::model::{Resource, Service};
@@ -75,6 +76,13 @@ fn generations(loaded: &Loaded) -> BTreeMap<ServiceName, (ElementId, u64)> {
         .collect()
 }
 
+/// A project whose volumes would stay behind in its store.
+fn leaves_store(service: &Service, successor: &Service) -> Option<Application> {
+    Application::all_of(service)
+        .filter(|it| it.store_path().is_some())
+        .find(|old| Application::all_of(successor).any(|new| new.project == old.project && new.store != old.store))
+}
+
 /// Errors for a service that would run on older files, and warnings for data that loses its service.
 pub fn check_data(old: &Loaded, new: &Loaded) -> Vec<Finding> {
     let (Some(before), Some(after), Some(root)) = (&old.conf, &new.conf, new.document.root()) else {
@@ -94,6 +102,14 @@ pub fn check_data(old: &Loaded, new: &Loaded) -> Vec<Finding> {
         let mut report = |rule, severity, text: Sentence, hint: Sentence| {
             findings.push(Finding::new(rule, severity, new.document.place(element), text, hint));
         };
+        if let Some(left) = successor.and_then(|it| leaves_store(service, it)) {
+            let text = sentence!("The volumes of {name} are in {path}", name = left.project, path = left.data_folder());
+            let hint = sentence!(
+                "keep the attribute store. If you have moved them yourself, set data_generation=\"{number}\" in the service",
+                number = active.saturating_add(1)
+            );
+            report("store-dropped", Severity::Error, text, hint);
+        }
         let (had, has) = (mounts(service), successor.map(mounts).unwrap_or_default());
         let hint = sentence!(
             "move them with ccs --addfolder or --rmfolder. If you have moved them yourself, set data_generation=\"{number}\" in the service",

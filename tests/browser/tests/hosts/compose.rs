@@ -70,7 +70,7 @@ async fn adopt(stage: &Stage, shop: Shop<'_>, size: Option<&str>) -> Result<()> 
 #[tokio::test(flavor = "multi_thread")]
 async fn application_is_adopted_watched_and_updated() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let hosts = LabOptions::hosts(2).with_docker()?.share(directory.path(), DIRECTORY);
+    let hosts = shop::on_shared_folder(LabOptions::hosts(2), directory.path())?;
     tell(two_nodes(hosts, 2000), async |stage| {
         let (window, shop) = (&stage.browser, Shop { lab: &stage.suite.lab, limit: Duration::from_secs(90) });
         adopt(stage, shop, None).await?;

@@ -52,11 +52,16 @@ pub fn unpack_release(commit: &str) -> Result<tempfile::TempDir> {
 impl LoopFolder {
     /// `release`: an unpacked package, whose programs run first.
     pub fn boot(release: Option<&Path>) -> Result<Self> {
+        Self::boot_on(LabOptions::hosts(2), release)
+    }
+
+    /// Like `boot`, on two hosts with further equipment.
+    pub fn boot_on(hosts: LabOptions, release: Option<&Path>) -> Result<Self> {
         let devices = [loop_device(700)?, loop_device(2000)?, loop_device(2000)?];
         let [shared, first, second] = devices.each_ref().map(|(path, _)| path.clone());
         let fence_daemon = "post_join_delay='200'".to_owned();
         let options = ClusterOptions { rm: SERVICE.into(), token_ms: 10_000, fence_daemon, ..ClusterOptions::web(2) };
-        let hosts = LabOptions::hosts(2)
+        let hosts = hosts
             .file("/usr/sbin/drbdadm", include_str!("drbdadm.sh"), 0o755)
             .file("/opt/equip", include_str!("equip.sh"), 0o755)
             .file(

@@ -5,7 +5,7 @@ mod faults;
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -13,6 +13,8 @@ use anyhow::{Context, Result, ensure};
 use crate::{DiskOptions, Lab, LabOptions, Place, Running, wait_for};
 
 pub const DIRECTORY: &str = "/srv/shop";
+/// Has the volumes and the notes of the cluster.
+pub const DATA: &str = "/srv/shop.cluster/shop";
 pub const ADDRESS: &str = "10.77.0.80";
 pub const COMPOSE_FILE: &str = include_str!("compose.yaml");
 
@@ -37,6 +39,12 @@ for number in itertools.count(1):
         print(f"{number}\n", end="", flush=True)
     time.sleep(min(max(0.2, 2 * (time.monotonic() - begun)), 3))
 "#;
+
+/// Hosts with Docker that share the parent of the directory.
+pub fn on_shared_folder(options: LabOptions, folder: &Path) -> Result<LabOptions> {
+    fs::create_dir_all(folder.join("shop"))?;
+    Ok(options.with_docker()?.share(folder, "/srv"))
+}
 
 /// Hosts with kernels, Docker and an empty disk. Docker gets a disk too, because it cannot store layers on 9p.
 pub fn on_kernels(options: LabOptions) -> Result<LabOptions> {

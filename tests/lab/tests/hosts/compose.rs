@@ -1,6 +1,7 @@
 //! Compose applications with the Docker of Debian 13. These hosts have no DRBD, so they share the directory.
 
 mod data;
+mod deployments;
 mod newest;
 mod paired;
 mod projects;
@@ -9,7 +10,7 @@ mod running;
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::shop::{ADDRESS, COMPOSE_FILE, DIRECTORY, Shop};
+use lab::shop::{ADDRESS, COMPOSE_FILE, DATA, DIRECTORY, Shop};
 use lab::{LabOptions, Place, wait_for};
 
 use crate::advice::{SOON, cause, follow, no_problem, sh};
@@ -37,7 +38,10 @@ fn tell_in(
     hosts: LabOptions,
     story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>,
 ) -> Result<()> {
-    let hosts = hosts.with_docker()?.share(directory, DIRECTORY);
+    tell_as_given(lab::shop::on_shared_folder(hosts, directory)?, story)
+}
+
+fn tell_as_given(hosts: LabOptions, story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>) -> Result<()> {
     let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(2) };
     let cluster = Cluster::boot_named(options, |_| hosts)?;
     let shop = Shop { lab: &cluster.lab, limit: 2 * SOON };
@@ -292,9 +296,9 @@ fn commands_of_the_diagnosis_and_a_restore_repair_the_application() -> Result<()
         shop.wait_page("second")?;
 
         // As in docs/operating/folders.md.
-        shop.sh(2, &format!("cd {DIRECTORY}; tar -cf /root/backup.tar .; rm data/shop.db .cluster/volumes/*/0"))?;
+        shop.sh(2, &format!("cd {DIRECTORY}; tar -Pcf /root/backup.tar . {DATA}; rm data/shop.db {DATA}/volumes/*/0"))?;
         ensure!(shop.get("/cgi-bin/orders").is_some_and(|orders| orders.trim().is_empty()), "nothing was lost");
-        let restore = "clusvcadm -Z shop; docker compose stop; tar -xf /root/backup.tar; clusvcadm -U shop";
+        let restore = "clusvcadm -Z shop; docker compose stop; tar -Pxf /root/backup.tar; clusvcadm -U shop";
         shop.sh(2, &format!("cd {DIRECTORY}; {restore}"))?;
         shop.customer()?.verify().map(drop)
     })
@@ -314,7 +318,7 @@ const FILES: &[(&str, &str, &str, &str)] = &[
     ("compose.yaml", "volumes: ['/var/mail:/mail']", "", "can write to /var/mail, which is outside"),
     ("compose.yaml", "volumes: ['../mail:/mail']", "", "enter local=/srv/mail"),
     ("compose.yaml", "volumes: ['/var/mail:/mail:ro']", "", "reads /var/mail"),
-    ("compose.yaml", "volumes: ['.:/www']", "", "web mounts all of /srv/shop"),
+    ("compose.yaml", "volumes: ['.:/www']", "", "Add /srv/shop.cluster to your backups"),
     ("compose.yaml", "volumes: ['/var/run/docker.sock:/socket']", "", "controls Docker"),
     (
         "compose.yaml",

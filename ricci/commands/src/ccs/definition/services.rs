@@ -95,6 +95,11 @@ pub(super) const APPLICATIONS: Topic = Topic {
             .about("It then restarts the application.")
             .keys(Keys::Only(&[UPDATEAPP]))
             .examples(&["shop", "shop images=former"]),
+        long_value("movevolumes", "SERVICE", SERVICE, "move the volumes of an application out of its directory")
+            .then("[OPTIONS]")
+            .about("Deployments can then no longer delete them. The service restarts.")
+            .keys(Keys::Only(&[&[STORE]]))
+            .examples(&["shop"]),
         long_value("rmapp", "SERVICE", SERVICE, "hand an application back to plain Compose on one node")
             .about("The service is removed. Its projects start on its owner, with all their volumes.")
             .then("[OPTIONS]")
@@ -176,6 +181,9 @@ const ADDFROMTEMPLATE: &[Key] = &[
     key("route_table", "ID,...", "For AWS: the route tables."),
 ];
 
+const STORE: Key = key("store", "DIR", "With shared data: a folder for the volumes that all nodes mount.")
+    .by_default("DIRECTORY.cluster");
+
 const ADDAPP: &[Key] = &[
     key("directory", "DIR", "It has the Compose file, or several running projects, which become one service.")
         .required(),
@@ -187,6 +195,7 @@ const ADDAPP: &[Key] = &[
     key("source", "NODE", "Its data is copied.").by_default("the node on which the project runs"),
     key("port", "PORT", "The TCP port of the client check.").by_default("a published port"),
     key("needed", "NAME,...", "The Compose services that clients need, or none.").by_default("those behind the port"),
+    STORE,
     key("local", "PATH,...", "Paths and external volumes whose data may stay on each node."),
     SPACE,
     key("erase", "DISK,...", "Erase these disks although they contain data."),

@@ -1,11 +1,12 @@
 //! What a Compose application changes in cluster.conf.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use shared::agents::footprint::parse_address;
 use shared::conf::client_check;
 use shared::conf::compose::{Application, ELEMENT, Images, NONE_NEEDED, project_name, read_images, write_images};
-use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
+use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec, apply_all};
 use shared::conf::model::{Conf, Service};
 use shared::conf::{Document, EditError};
 use shared::ids::{ResourceName, ServiceName};
@@ -137,12 +138,12 @@ fn named<'a>(resources: &'a mut [ResourceSpec], name: &ResourceName) -> Option<&
     resources.iter_mut().find_map(|it| if is_named(it, name) { Some(it) } else { named(&mut it.children, name) })
 }
 
-/// Sets the images. The containers restart even if they are the same, and so follow a changed Compose file.
-pub fn update(
+/// Sets attributes of a project, in the service or in the shared resource. `changes` gets the present ones.
+fn set_attributes(
     document: &Document,
     service: &ServiceName,
     resource: &ResourceName,
-    images: &Images,
+    changes: impl FnOnce(&BTreeMap<String, String>) -> Vec<(String, String)>,
 ) -> Result<Vec<Edit>, EditError> {
     let mut resources = ServiceSpec::read(document, service).ok_or_else(|| missing(service))?.resources;
     let own = named(&mut resources, resource).ok_or_else(|| missing(service))?;
@@ -150,17 +151,45 @@ pub fn update(
         .reference
         .as_ref()
         .and_then(|name| Some((name.clone(), ResourceSpec::read_shared(document, ELEMENT, name)?)));
-    let present = shared.as_ref().map_or(&own.attributes, |(_, definition)| &definition.attributes);
-    let count = present.get(UPDATES).and_then(|text| text.trim().parse::<u32>().ok()).unwrap_or_default();
-    let images = write_images(images);
-    let former = present.get("images").filter(|present| **present != images).map(|it| (FORMER.to_owned(), it.clone()));
-    let changes = [("images".to_owned(), images), (UPDATES.to_owned(), count.wrapping_add(1).to_string())]
-        .into_iter()
-        .chain(former);
+    let changes = changes(shared.as_ref().map_or(&own.attributes, |(_, definition)| &definition.attributes));
     if let Some((name, _)) = shared {
-        let attributes = changes.map(|(name, value)| (name, Some(value))).collect();
+        let attributes = changes.into_iter().map(|(name, value)| (name, Some(value))).collect();
         return Ok(vec![Edit::SetResource { kind: ELEMENT.into(), name, attributes, actions: None }]);
     }
     own.attributes.extend(changes);
     Ok(set_resources(service, resources))
+}
+
+/// Sets the images. The containers restart even if they are the same, and so follow a changed Compose file.
+pub fn update(
+    document: &Document,
+    service: &ServiceName,
+    resource: &ResourceName,
+    images: &Images,
+) -> Result<Vec<Edit>, EditError> {
+    set_attributes(document, service, resource, |present| {
+        let count = present.get(UPDATES).and_then(|text| text.trim().parse::<u32>().ok()).unwrap_or_default();
+        let images = write_images(images);
+        let former = present.get("images").filter(|it| **it != images).map(|it| (FORMER.to_owned(), it.clone()));
+        let changes = [("images".to_owned(), images), (UPDATES.to_owned(), count.wrapping_add(1).to_string())];
+        changes.into_iter().chain(former).collect()
+    })
+}
+
+/// Gives projects their stores, in one version.
+pub fn set_stores(
+    mut document: Document,
+    conf: &Conf,
+    service: &ServiceName,
+    projects: &[Application],
+) -> Result<Vec<Edit>, EditError> {
+    let mut all = Vec::new();
+    for Application { project, store, .. } in projects {
+        let resource = find(conf, service, project).ok_or_else(|| missing(service))?.resource;
+        let change = vec![("store".to_owned(), store.clone().unwrap_or_default())];
+        let edits = set_attributes(&document, service, &resource, |_| change)?;
+        apply_all(&mut document, &edits).map_err(|(_, error)| error)?;
+        all.extend(edits);
+    }
+    Ok(all)
 }

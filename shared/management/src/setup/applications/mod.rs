@@ -2,13 +2,14 @@
 //!
 //! Pure. Compose reads the user's files; `project` reads what Compose has resolved, and makes from it the file that the
 //! agent runs. `selection` decides which containers run, and which of them clients need. `wanted` reads the entries,
-//! `review` names what cannot follow the service, and `edits` changes cluster.conf.
+//! `review` names what cannot follow the service, `store` places the volumes, and `edits` changes cluster.conf.
 //! ricci runs the steps of `wire`, in the order that `procedures::application` gives them.
 
 pub mod edits;
 pub mod project;
 mod review;
 pub mod selection;
+pub mod store;
 mod wanted;
 mod wire;
 
@@ -16,5 +17,5 @@ pub use review::{Hosts, holder_texts, needs, not_ready_text, review_project, rev
 pub use wanted::{Data, ImageSource, NewApplication, Wanted};
 pub use wire::{
     ApplicationDone, ApplicationStep, ContainerStatus, Found, HostFacts, HostNeeds, ImagesQuestion, ProjectFacts,
-    ProjectQuery, Tags,
+    ProjectQuery, StoreFacts, Tags,
 };

@@ -12,9 +12,6 @@ use shared::conf::duration::parse_duration_s;
 /// The label of the containers that the cluster has created.
 pub const MANAGED: &str = "cluster.managed";
 
-/// Where the volumes are stored, below the directory of the application.
-pub const VOLUMES: &str = ".cluster/volumes";
-
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ComposeProject")]
 pub struct Project {
@@ -134,7 +131,7 @@ pub enum Place {
     Driver(String),
 }
 
-/// A volume that the cluster stores in the directory of the application.
+/// A volume that the cluster stores in the data folder of the application.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kept {
     pub key: String,

@@ -389,7 +389,9 @@ fn of_volumes(wanted: &Wanted, found: &Found) -> Vec<Finding> {
     }));
     for part in &found.project.parts {
         let directory = &wanted.query.directory;
-        if part.mounts.iter().any(|it| it.kind == "bind" && Path::new(&it.source) == Path::new(directory)) {
+        if found.application.store_path().is_none()
+            && part.mounts.iter().any(|it| it.kind == "bind" && Path::new(&it.source) == Path::new(directory))
+        {
             findings.push(warning(
                 sentence!(
                     "{by} mounts all of {directory}, where the volumes and secrets of all containers will be",

@@ -47,6 +47,9 @@ pub struct NewApplication {
     /// The services of the Compose file that clients need, or `none`. Default: those behind the port.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub needed: String,
+    /// With shared data: a folder for the volumes that all nodes mount, or `none`. Default: `DIRECTORY.cluster`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub store: String,
     /// As for a replicated folder.
     pub space: String,
     pub erase: String,
@@ -76,6 +79,7 @@ pub struct Wanted {
     pub source: Option<NodeName>,
     pub(super) local: Vec<String>,
     pub needed: Vec<String>,
+    pub store: Option<String>,
     /// The service exists.
     pub joins: bool,
 }
@@ -168,6 +172,7 @@ impl NewApplication {
             [node] if chosen.contains(node) => Some(node.clone()),
             _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
         };
+        let store = super::store::parse(&self.store, &directory)?;
         let ip = parse_address(&address).unwrap_or(IpAddr::from([0; 4]));
         let query = ProjectQuery { directory, address: ip, port: port.transpose()?, shared_folder };
         Ok(Wanted {
@@ -180,6 +185,7 @@ impl NewApplication {
             source,
             local: items(&self.local).map(clean_path).collect(),
             needed: items(&self.needed).map(str::to_owned).collect(),
+            store,
             joins: joined.is_some(),
         })
     }

@@ -66,6 +66,8 @@ pub struct Found {
     pub left_volumes: Vec<String>,
     /// The data in Docker's volumes.
     pub volume_bytes: u64,
+    /// The data folder that has volumes of the project from an earlier service.
+    pub earlier_data: Option<String>,
     /// Free space in the directory.
     pub free_bytes: u64,
     /// The ports that answer `GET /` without an error.
@@ -111,28 +113,47 @@ pub struct HostFacts {
     pub listeners: Vec<(u16, String)>,
     /// The address is in a network of the node.
     pub is_attached: bool,
+    /// `None`: the application has no store, or the release of the node supports none.
+    pub store: Option<StoreFacts>,
+}
+
+/// The place of a store on one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+pub struct StoreFacts {
+    /// It is on the same mount as the directory.
+    pub is_beside: bool,
+    /// A symbolic link leads into the directory, or above it.
+    pub overlaps: bool,
 }
 
 /// A step on one node. Each can be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "step", rename_all = "kebab-case")]
 pub enum ApplicationStep {
-    /// Tags the images of the application. With `mark`, also writes that text into its directory.
+    /// Tags the images of the application. With `mark`, also writes that text into its directory and its store.
     Pin { application: Application, mark: Option<String> },
     /// Pins the images that the Compose file names now. With `pulls`, it pulls and builds them first.
     Renew { application: Application, pulls: bool },
     /// Gets the missing images from one of these nodes, and gives all of them the names in `tags`. With `mark`, fails
-    /// unless the directory has that text.
+    /// unless both have that text.
     Fetch { application: Application, from: Vec<NodeName>, tags: Tags, mark: Option<String> },
-    /// Copies the volumes into the directory while the containers run, so that `stop` has little left to copy.
+    /// Copies the volumes to the data folder while the containers run, so that `stop` has little left to copy.
     Prefill { application: Application },
-    /// Stops the containers, and copies their volumes into the directory. This and the next two steps are refused once
+    /// Stops the containers, and copies their volumes to the data folder. This and the next two steps are refused once
     /// cluster.conf has the application.
     Stop { application: Application },
     /// Undoes `stop` and `release`.
     Resume { application: Application },
     /// Removes the stopped containers, and replaces their volumes with the copies.
     Release { application: Application },
+    /// Writes a text into the store.
+    MarkStore { application: Application, mark: String },
+    /// Fails unless the store has that text.
+    CheckStore { application: Application, mark: String },
+    /// On the owner: prepares the move of the volumes to the store, which the next start completes.
+    PrepareStore { application: Application },
     /// Checks that plain Compose can run the project without these addresses, and copies the volumes to Docker's disk
     /// while the containers run.
     PrepareReturn { application: Application, addresses: Vec<IpAddr> },

@@ -32,7 +32,7 @@ fn seconds(shop: Shop<'_>, script: &str) -> Result<f64> {
 /// From power off to the first answer. The hosts share the directory.
 pub(crate) fn failover(runs: usize) -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let hosts = LabOptions::hosts(2).with_docker()?.share(directory.path(), DIRECTORY);
+    let hosts = lab::shop::on_shared_folder(LabOptions::hosts(2), directory.path())?;
     let cluster = boot(ClusterOptions { rm: String::new(), ..ClusterOptions::web(2) }, hosts)?;
     let (lab, shop) = (&cluster.lab, Shop { lab: &cluster.lab, limit: LIMIT });
     shop.start_by_hand(1)?;

@@ -104,9 +104,9 @@ impl Run<'_> {
                 self.note_end(&done);
             }
         }
-        if problems.contains(".cluster/replaced") {
+        if problems.contains("shop/replaced") {
             // Of two sets of data, the clients have seen the one that is served.
-            site.administer(Place::Luci, "rm -rf /srv/shop/.cluster/replaced/*")?;
+            site.administer(Place::Luci, "rm -rf /srv/shop.cluster/shop/replaced/*")?;
         }
         if problems.contains(".stray") {
             // No client has written to a copy that was promoted by hand.

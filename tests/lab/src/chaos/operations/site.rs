@@ -39,8 +39,8 @@ wsgiref.simple_server.make_server("", 8080, answer).serve_forever()
 pub(super) struct Site {
     pub lab: Lab,
     pub patience: Duration,
-    /// The repository and the application's directory. They outlive the lab.
-    shares: [TempDir; 2],
+    /// The repository, the application's directory and its store. They outlive the lab.
+    shares: [TempDir; 3],
 }
 
 /// An operation with the nodes that its roles meant when it began.
@@ -63,7 +63,7 @@ impl Placed {
 
 impl Site {
     pub(super) fn create(script: &Script, token_ms: Option<u64>) -> Result<Self> {
-        let shares = [tempfile::tempdir()?, tempfile::tempdir()?];
+        let shares = [tempfile::tempdir()?, tempfile::tempdir()?, tempfile::tempdir()?];
         limit_room(shares[0].path())?;
         let mut options = LabOptions::hosts(2 + usize::from(script.has(Part::ThirdNode))).with_console();
         if script.has(Part::Folder) {
@@ -73,6 +73,7 @@ impl Site {
             options = options.file("/usr/local/bin/files", FILES_SERVER, 0o644);
         } else {
             options = options.share(shares[0].path(), "/srv/backup").share(shares[1].path(), shop::DIRECTORY);
+            options = options.share(shares[2].path(), "/srv/shop.cluster");
         }
         if script.has(Part::Application) {
             options = options.with_docker()?;

@@ -14,7 +14,7 @@ const ADD_CLUSTER: &str = r#"log_in; api POST import-cluster "$(login_of node1)"
     for it in ${nodes//,/ }; do test $it = node1 || api POST clusters/lab/nodes/$it/pair "$(login_of $it)"; done"#;
 const ADD_WEB: &str = "ccs --addfromtemplate web template=nginx address=$address/24";
 const ADD_FOLDER: &str = "ccs --addfolder files mountpoint=/srv/files size=64M nodes=$nodes";
-const ADD_SHOP: &str = "ccs --addapp shop directory=/srv/shop address=$address/24 data=shared";
+const ADD_SHOP: &str = "ccs --addapp shop directory=/srv/shop address=$address/24 data=shared store=/srv/shop.cluster";
 const SET_BACKUP: &str =
     "install -d -o postgres /srv/backup/$number; ccs --setbackup db repository=/srv/backup/$number";
 const RENEW_BACKUP: &str = "ccs --runbackup db; ccs --testrestore db";
@@ -181,8 +181,8 @@ pub(super) const STEPS: &[Step] = &[
     .needs(Application),
     on_owner(
         "restore-volumes",
-        "cd /srv/shop; clusvcadm -Z shop; compose stop; tar --numeric-owner -cf /root/shop.tar .
-        find . -mindepth 1 -delete; tar --numeric-owner -xf /root/shop.tar",
+        "cd /srv; clusvcadm -Z shop; compose stop; tar --numeric-owner -cf /root/shop.tar shop shop.cluster
+        find shop shop.cluster -mindepth 1 -delete; tar --numeric-owner -xf /root/shop.tar",
     )
     .needs(Application)
     .until(Intended, "clusvcadm -U shop"),
@@ -224,6 +224,7 @@ mod tests {
         ("Database", Ok("create-database")),
         ("Application", Ok("create-application")),
         ("UpdateApplication", Ok("update-application")),
+        ("MoveVolumes", Err("a new application has a store already")),
         ("RemoveApplication", Ok("remove-application")),
         ("AddFolder", Ok("create-folder")),
         ("GrowFolder", Ok("grow-folder")),

@@ -61,7 +61,7 @@ fn only_what_ran_is_started_and_plain_compose_gets_all_volumes_back() -> Result<
             1,
             &format!("cp /etc/cluster/cluster.conf /root; {CCS} --rmapp shop; ! grep shop /etc/cluster/cluster.conf"),
         )?;
-        shop.sh(2, &format!("rm -r {DIRECTORY}/.cluster/handed-back; systemctl restart docker"))?;
+        shop.sh(2, &format!("rm -r {DATA}/handed-back; systemctl restart docker"))?;
         expect_orders(shop, NODE2, "0 1 2")?;
         ensure!(fetch(shop, &format!("{NODE2}:8080"))? == "second\n", "plain Compose runs another image");
         shop.sh(2, "docker exec shop-web-1 ls /cache/old /cache/new; ls /var/lib/docker/volumes/shop_uploads/_data/2")?;
@@ -84,7 +84,10 @@ fn volume_that_was_created_anew_is_served_and_the_former_one_is_kept() -> Result
         adopt(shop)?;
         let frozen = |host, script: &str| shop.sh(host, &format!("cd {DIRECTORY}; clusvcadm -Z shop; {script}"));
         // The backup of the manual.
-        frozen(1, "docker compose stop; tar --numeric-owner -cf /root/shop.tar .; clusvcadm -U shop")?;
+        frozen(
+            1,
+            "docker compose stop; tar --numeric-owner -C /srv -cf /root/shop.tar shop shop.cluster; clusvcadm -U shop",
+        )?;
         order(shop, ADDRESS, 1)?;
 
         frozen(1, "docker compose down -v; docker compose up -d")?;
@@ -94,7 +97,7 @@ fn volume_that_was_created_anew_is_served_and_the_former_one_is_kept() -> Result
         order(shop, ADDRESS, 3)?;
         expect_orders(shop, ADDRESS, "2 3")?;
         ensure!(compose(shop, 1, "run --rm -T worker ls /uploads")? == "2\n3\n", "a job sees other data");
-        shop.shows(2, PROBLEMS, "its former data is in /srv/shop/.cluster/replaced/shop_uploads.1")?;
+        shop.shows(2, PROBLEMS, "its former data is in /srv/shop.cluster/shop/replaced/shop_uploads.1")?;
 
         // No container is left, and no check comes before the move.
         frozen(1, "docker compose down -v; docker compose up -d")?;
@@ -102,14 +105,18 @@ fn volume_that_was_created_anew_is_served_and_the_former_one_is_kept() -> Result
         compose(shop, 1, "down; clusvcadm -U shop; clusvcadm -r shop -m node2")?;
         expect_orders(shop, ADDRESS, "4")?;
 
-        let back = "cd .cluster; rm -r volumes/shop_uploads; mv replaced/shop_uploads.1 volumes/shop_uploads";
-        frozen(2, &format!("docker compose stop; {back}; rm -r replaced/shop_uploads.2; clusvcadm -U shop"))?;
+        let back = "rm -r volumes/shop_uploads; mv replaced/shop_uploads.1 volumes/shop_uploads";
+        frozen(
+            2,
+            &format!("docker compose stop; cd {DATA}; {back}; rm -r replaced/shop_uploads.2; clusvcadm -U shop"),
+        )?;
         expect_orders(shop, ADDRESS, "0 1")?;
         relocate(shop, 1)?;
         // The restore of the manual.
         frozen(
             1,
-            "docker compose stop; find . -mindepth 1 -delete; tar --numeric-owner -xf /root/shop.tar; clusvcadm -U shop",
+            "docker compose stop; find /srv/shop /srv/shop.cluster -mindepth 1 -delete
+            tar --numeric-owner -C /srv -xf /root/shop.tar; clusvcadm -U shop",
         )?;
         expect_orders(shop, ADDRESS, "0")?;
         no_problem(cluster);
@@ -141,7 +148,7 @@ fn full_folder_does_not_bring_the_former_volume_back() -> Result<()> {
     let folder = SmallFolder::mount()?;
     tell_in(folder.0.path(), LabOptions::hosts(2), |_, shop| {
         shop.start_by_hand(1)?;
-        adopt(shop)?;
+        shop.sh(1, &add_app("store=none"))?;
         order(shop, ADDRESS, 1)?;
         shop.sh(1, &format!("clusvcadm -Z shop; ! cat /dev/zero >{DIRECTORY}/ballast"))?;
         compose(shop, 1, "down -v; docker compose up -d; docker exec shop-web-1 sh -c 'echo 1 >/uploads/1'")?;
@@ -152,7 +159,7 @@ fn full_folder_does_not_bring_the_former_volume_back() -> Result<()> {
         shop.sh(1, &format!("rm {DIRECTORY}/ballast; clusvcadm -R shop"))?;
 
         // Neither does Git delete one.
-        let git = |words: &[&str]| Command::new("git").arg("-C").arg(folder.0.path()).args(words).output();
+        let git = |words: &[&str]| Command::new("git").arg("-C").arg(folder.0.path().join("shop")).args(words).output();
         git(&["init"])?;
         let said = String::from_utf8(git(&["clean", "-d", "--dry-run"])?.stdout)?;
         ensure!(said.contains("compose.yaml") && !said.contains(".cluster"), "{said}");
@@ -171,11 +178,7 @@ fn power_cut_in_a_frozen_service_does_not_bring_former_images_or_volumes_back() 
         compose(shop, 1, "down -v; docker compose up -d")?;
         order(shop, ADDRESS, 1)?;
         // Clients judge the result, also without the note.
-        drop(Shop { limit: SOON / 2, ..shop }.shows(
-            1,
-            &format!("cat {DIRECTORY}/.cluster/newer-volumes.json"),
-            "node1",
-        ));
+        drop(Shop { limit: SOON / 2, ..shop }.shows(1, &format!("cat {DATA}/newer-volumes.json"), "node1"));
         cluster.lab.power_off(1)?;
         shop.shows(1, "systemctl is-active docker && echo runs", "runs")?;
         cluster.wait_members(1, &[1, 2], SOON)?;
@@ -218,10 +221,7 @@ fn failed_or_interrupted_adoption_starts_the_containers_again() -> Result<()> {
         let retry = said.rsplit("run: ").next().unwrap_or_default();
         shop.sh(1, &format!("{CCS} --rmservice shop; HOME=/root {retry}"))?;
         expect_orders(shop, ADDRESS, "0 1 2 3")?;
-        shop.sh(
-            1,
-            &format!("docker exec shop-web-1 ls /cache/old /cache/new; test ! -e {DIRECTORY}/.cluster/replaced"),
-        )?;
+        shop.sh(1, &format!("docker exec shop-web-1 ls /cache/old /cache/new; test ! -e {DATA}/replaced"))?;
         expect_runs(shop, 1, 1)
     })
 }

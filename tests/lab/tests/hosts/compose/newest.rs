@@ -129,6 +129,6 @@ fn added_volume_belongs_to_the_root_of_userns_remap() -> Result<()> {
         adopt(shop)?;
         extend(shop, &format!("{services}\n    volumes: ['more:/more']\nvolumes: {{more: }}"))?;
         relocate(shop, 2)?;
-        expect_texts(&shop.sh(2, &format!("stat -c %u {DIRECTORY}/.cluster/volumes/shop_more"))?, &["100000"])
+        expect_texts(&shop.sh(2, &format!("stat -c %u {DATA}/volumes/shop_more"))?, &["100000"])
     })
 }

@@ -1,6 +1,7 @@
 //! The same habits strike a shop under plain Docker and one in the cluster. The first serves after each, so the second
 //! must, with the same orders. `SEED` draws another sequence.
 
+use super::deployments::{DEPLOYMENTS, with_git};
 use super::*;
 
 /// Run in the directory of each project. A command may fail if the cluster repairs a container meanwhile.
@@ -21,13 +22,25 @@ const HABITS: [&str; 15] = [
     "sed -i 's/sleep 99999 & wait/exit 1/' compose.yaml && docker compose up -d",
     "sed -i s/uploads:/files:/ compose.yaml && sed -i s,/files:,/uploads:, compose.yaml && docker compose up -d",
 ];
+/// A fresh checkout in a new directory.
+const REPLACEMENT: &str =
+    "d=$PWD; mkdir $d.new; mv compose.yaml .env data $d.new; rm -rf $d; mv $d.new $d; cd $d; docker compose up -d";
 const PLAIN: &str = "/root/plain";
 
 #[test]
 fn shop_is_never_worse_off_than_under_plain_docker() -> Result<()> {
-    let (seed, mut habits) = (std::env::var("SEED").unwrap_or_default(), HABITS);
+    compare(&HABITS)
+}
+
+#[test]
+fn deployments_keep_the_volumes_as_under_plain_docker() -> Result<()> {
+    compare(&[&DEPLOYMENTS[..], &[REPLACEMENT]].concat())
+}
+
+fn compare(habits: &[&str]) -> Result<()> {
+    let (seed, mut habits) = (std::env::var("SEED").unwrap_or_default(), habits.to_vec());
     habits.sort_by_key(|habit| shared::conf::digest(&format!("{seed}{habit}")).0);
-    tell(|_, shop| {
+    tell_on(with_git(), |_, shop| {
         shop.build(1, "docker", "plain")?;
         shop.sh(1, "docker tag localhost/shop localhost/plain")?;
         shop.start_by_hand(1)?;
@@ -50,7 +63,7 @@ fn shop_is_never_worse_off_than_under_plain_docker() -> Result<()> {
                 shop.owner().ok().filter(|it| shop.sh(*it, settled).is_ok())
             })
         };
-        for (number, habit) in (1..).zip(habits) {
+        for (number, habit) in (1..).zip(&habits) {
             let strike = || {
                 shop.lab.note(habit)?;
                 let script = format!("sed -i s/restrat:/restart:/ compose.yaml; {habit}");

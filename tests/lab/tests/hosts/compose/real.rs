@@ -43,7 +43,7 @@ fn kinto(mut hosts: LabOptions) -> Result<()> {
         cluster.lab.power_off(1)?;
         visit(2, ADDRESS, new, "moved")?;
         cluster.wait_members(1, &[1, 2], SOON)?;
-        shop.sh(1, &format!("{CCS} --rmapp shop; rm -r {DIRECTORY}/.cluster"))?;
+        shop.sh(1, &format!("{CCS} --rmapp shop; rm -r {DIRECTORY}.cluster"))?;
         visit(2, NODE2, new, "back")
     })
 }

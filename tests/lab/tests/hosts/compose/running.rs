@@ -76,7 +76,7 @@ fn typo_is_reported_and_the_project_that_last_ran_starts() -> Result<()> {
         edit("s/restart:/restrat:/")?;
         relocate(shop, 2)?;
         expect_orders(shop, ADDRESS, "0")?;
-        shop.shows(1, &format!("stat -c %U%a {DIRECTORY}/.cluster/last-run.json"), "root600")?;
+        shop.shows(1, &format!("stat -c %U%a {DATA}/last-run.json"), "root600")?;
 
         // Only Docker refuses this one.
         edit("s/restrat:.*/runtime: absent/")?;

@@ -1,0 +1,194 @@
+//! A deployment replaces the files of a project, and must not reach its volumes.
+
+use lab::cluster::built_programs;
+use lab::loop_folder::{BUILT, LoopFolder, RELEASED, unpack_release};
+
+use super::*;
+
+/// Run in the directory. Each keeps `.env` and `data`, as it must under plain Docker.
+pub(super) const DEPLOYMENTS: [&str; 3] = [
+    "new=$(mktemp -d); cp compose.yaml $new; rsync -a --delete --exclude .env --exclude /data $new/ .; docker compose up -d",
+    "git init -q; git add compose.yaml; git clean -ffdx -e .env -e /data; docker compose up -d",
+    "new=$(mktemp -d); cp -a compose.yaml .env data $new; git -C $new init -q; git -C $new add compose.yaml
+    git -C $new -c user.name=a -c user.email=a@example.org commit -qm one
+    find . -mindepth 1 -delete; git clone -qu 'git upload-pack' $new .; cp -a $new/{.env,data} .
+    docker compose up -d --force-recreate",
+];
+const EXPOSED: &str = "A deployment can delete the volumes of shop, because they are in /srv/shop/.cluster";
+
+pub(super) fn with_git() -> LabOptions {
+    LabOptions::hosts(2).bind("/usr/bin/git", "/usr/bin/git")
+}
+
+fn deploy(shop: Shop<'_>, host: usize, script: &str) -> Result<()> {
+    shop.sh(host, &format!("cd {DIRECTORY}; {script}"))?;
+    wait_no_restart_policy(shop, host)
+}
+
+fn refused(shop: Shop<'_>, command: &str, text: &str) -> Result<()> {
+    expect_texts(&shop.sh(1, &format!("! {command} 2>&1"))?, &[text])
+}
+
+/// Runs the command of the problem.
+fn follow_advice(shop: Shop<'_>) -> Result<()> {
+    shop.shows(2, PROBLEMS, EXPOSED)?;
+    let said = shop.sh(2, &format!("HOME=/root $({PROBLEMS} | grep -o 'ccs -h .* --movevolumes [a-z]*') -p westos"))?;
+    expect_texts(&said, &["Add /srv/shop.cluster to your backups", "a client got an answer"])
+}
+
+#[test]
+fn shop_of_release_d291225a_keeps_its_paths_until_one_command_moves_them() -> Result<()> {
+    let (old, new) = (built_programs()?.join("../releases/d291225a").canonicalize()?, built_programs()?.join("debian"));
+    tell_on(with_git().bind(old, "/opt/old").bind(new, "/opt/new"), |cluster, shop| {
+        for script in ["systemctl stop rgmanager; dpkg -i /opt/old/ricci.deb", "systemctl start --no-block rgmanager"] {
+            [1, 2].into_iter().try_for_each(|host| shop.sh(host, script).map(drop))?;
+        }
+        cluster.wait_members(1, &[1, 2], SOON)?;
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        let upgrade = |host| {
+            shop.sh(host, "dpkg -i $(ls -t /opt/new/ricci_*.deb | head -n 1); systemctl reload rgmanager")?;
+            shop.shows(host, "clustat -o json", "\"protocol\"")?;
+            cluster.wait_members(host, &[1, 2], SOON)
+        };
+        upgrade(1)?;
+        refused(shop, &format!("{CCS} --movevolumes shop"), "older release")?;
+        refused(shop, &format!("{CCS} --expset rm:service:compose store=/srv/other"), "older release")?;
+        upgrade(2)?;
+        relocate(shop, 2)?;
+        order(shop, ADDRESS, 1)?;
+        shop.sh(1, &format!("ls {DIRECTORY}/.cluster/volumes/shop_uploads/1; test ! -e {DATA}"))?;
+        shop.sh(1, r#"sed 's/config_version="[0-9]*/config_version="50/' /etc/cluster/cluster.conf >/root/earlier"#)?;
+
+        follow_advice(shop)?;
+        order(shop, ADDRESS, 2)?;
+        refused(shop, &format!("{CCS} -f /root/earlier --setconf"), &format!("The volumes of shop are in {DATA}"))?;
+        let released = "dpkg -x /opt/old/ricci.deb /root/old; ! HOME=/root /root/old/usr/sbin/ccs -h node1 -p westos";
+        expect_texts(&shop.sh(1, &format!("{released} --rmapp shop 2>&1"))?, &["upgrade luci or ccs first"])?;
+        // Docker's volume on node1 still leads into the directory.
+        relocate(shop, 1)?;
+        deploy(shop, 1, DEPLOYMENTS[1])?;
+        expect_orders(shop, ADDRESS, "0 1 2")?;
+        shop.shows(1, PROBLEMS, "No problems.")
+    })
+}
+
+/// The hosts share the directory and `/mnt/volumes`, but not `/srv`.
+fn tell_on_mount_point(story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>) -> Result<()> {
+    let (directory, other) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let hosts = LabOptions::hosts(2).with_docker()?;
+    tell_as_given(hosts.share(directory.path(), DIRECTORY).share(other.path(), "/mnt/volumes"), story)
+}
+
+#[test]
+fn store_is_used_only_if_all_nodes_share_it() -> Result<()> {
+    tell_on_mount_point(|cluster, shop| {
+        extend(shop, "services: {worker: {volumes: ['.:/project:ro']}}")?;
+        shop.start_by_hand(1)?;
+        refused(shop, &add_app("store=/srv/own"), "/srv/own is not the same folder on all nodes")?;
+        expect_texts(&shop.sh(1, &add_app("2>&1"))?, &[EXPOSED, "as store=PATH", "worker mounts all of /srv/shop"])?;
+        let containers = shop.sh(1, &format!("ln -s {DIRECTORY}/data /mnt/volumes/link; docker ps -q"))?;
+        for (words, text) in [
+            ("", "The nodes share no folder beside /srv/shop"),
+            ("store=/srv/other", "/srv/other is not the same folder on all nodes"),
+            ("store=/srv/shop/volumes", "neither in the directory nor above it"),
+            ("store=/mnt/volumes/link/new", "neither in the directory nor above it"),
+        ] {
+            refused(shop, &format!("{CCS} --movevolumes shop {words}"), text)?;
+        }
+        ensure!(shop.sh(1, "docker ps -q")? == containers, "a refusal has restarted the containers");
+
+        let customer = shop.customer()?;
+        shop.sh(1, &format!("{CCS} --movevolumes shop store=/mnt/volumes; test ! -e {DIRECTORY}/.cluster"))?;
+        customer.verify()?;
+        shop.sh(1, &format!("mkdir -p {DIRECTORY}/.cluster/volumes/shop_uploads"))?;
+        shop.shows(2, PROBLEMS, "shop does not use the volumes in /srv/shop/.cluster")?;
+        cluster.lab.power_off(1)?;
+        customer.verify().map(drop)
+    })
+}
+
+#[test]
+fn deleted_volume_is_not_created_empty_unasked() -> Result<()> {
+    tell_on_mount_point(|_, shop| {
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        // node2 has never run the shop, and has a forgotten volume of that name.
+        shop.sh(2, "docker volume create shop_uploads")?;
+        shop.sh(1, &format!("cd {DIRECTORY}; tar -cf /root/shop.tar .cluster; rm -rf .cluster"))?;
+        refused(shop, "clusvcadm -r shop -m node2", "the data of a volume is missing")?;
+        ensure!(shop.get("/").is_none(), "clients get an empty volume");
+        shop.sh(1, &format!("tar -C {DIRECTORY} -xf /root/shop.tar; clusvcadm -e shop -m node1"))?;
+        expect_orders(shop, ADDRESS, "0")?;
+
+        let (owner, volume) = (shop.owner()?, format!("{DIRECTORY}/.cluster/volumes/shop_uploads"));
+        shop.sh(owner, &format!("rm -r {volume}"))?;
+        shop.shows(2, PROBLEMS, "The data of the volume shop_uploads was deleted")?;
+        refused(shop, &format!("{CCS} --rmapp shop"), &format!("mkdir -p {volume}"))?;
+        shop.sh(owner, &format!("mkdir {volume}; clusvcadm -R shop"))?;
+        order(shop, ADDRESS, 1)?;
+        expect_orders(shop, ADDRESS, "1")
+    })
+}
+
+/// The shop is the service `files`, on a loop device in place of DRBD. `release`: the one that adopts it.
+fn tell_on_folder(release: Option<&str>, story: impl FnOnce(&LoopFolder, Shop<'_>) -> Result<()>) -> Result<()> {
+    let release = release.map(unpack_release).transpose()?;
+    let folder = LoopFolder::boot_on(with_git().with_docker()?, release.as_ref().map(tempfile::TempDir::path))?;
+    let shop = Shop { limit: 2 * SOON, ..folder.hosts() };
+    shop.start_by_hand(1)?;
+    let add = format!("--addapp files directory={DIRECTORY} address={ADDRESS}/24 size=700M");
+    let script = format!("chown 33 {DIRECTORY}; PATH={RELEASED}:$PATH; {CCS} --rmservice files; {CCS} {add}");
+    shop.explained(shop.sh(1, &script).and_then(|_| story(&folder, shop)))
+}
+
+fn move_folder_to_node2(shop: Shop<'_>) -> Result<()> {
+    shop.sh(1, &format!("systemd-run --working-directory={DATA} sh -c 'trap \"\" TERM; sleep infinity'"))?;
+    shop.sh(1, "clusvcadm -r files -m node2; ! findmnt --source /dev/drbd/by-res/files/0")?;
+    ensure!(shop.owner()? == 2, "the service did not start on node2");
+    Ok(())
+}
+
+#[test]
+fn folder_keeps_the_volumes_out_of_sight_and_hands_them_back() -> Result<()> {
+    tell_on_folder(None, |_, shop| {
+        ensure!(shop.sh(1, &format!("ls -A {DIRECTORY}"))? == ".env\ncompose.yaml\ndata\n", "the directory has more");
+        order(shop, ADDRESS, 1)?;
+        deploy(shop, 1, DEPLOYMENTS[2])?;
+        move_folder_to_node2(shop)?;
+        order(shop, ADDRESS, 2)?;
+
+        // As in the manual, for a service that does not start.
+        shop.sh(2, &format!("mv {DATA}/volumes/shop_uploads /root; ! clusvcadm -R files"))?;
+        shop.sh(
+            2,
+            "clusvcadm -d files; drbdadm primary files; mount /dev/drbd/by-res/files/0 /mnt
+            cp -a /root/shop_uploads /mnt/.cluster-store/shop/volumes
+            umount /mnt; drbdadm secondary files; clusvcadm -e files -m node2",
+        )?;
+        expect_orders(shop, ADDRESS, "0 1 2")?;
+        shop.sh(2, &format!("{CCS} --rmapp files; rm -r {DIRECTORY}.cluster"))?;
+        expect_orders(shop, NODE2, "0 1 2")
+    })
+}
+
+#[test]
+fn shop_of_release_d291225a_gets_a_store_in_its_folder() -> Result<()> {
+    tell_on_folder(Some("d291225a"), |folder, shop| {
+        for host in [1, 2] {
+            folder.install(host, BUILT)?;
+            folder.cluster.wait_members(host, &[1, 2], SOON)?;
+        }
+        order(shop, ADDRESS, 1)?;
+        let identity = |data: &str| shop.sh(1, &format!("stat -c %u:%a {DIRECTORY}; stat -c %i {data}/volumes/*/1"));
+        let before = identity(&format!("{DIRECTORY}/.cluster"))?;
+        follow_advice(shop)?;
+        ensure!(identity(DATA)? == before, "the volume was copied, or the directory has other rights");
+        order(shop, ADDRESS, 2)?;
+        deploy(shop, 1, DEPLOYMENTS[0])?;
+        move_folder_to_node2(shop)?;
+        expect_orders(shop, ADDRESS, "0 1 2")?;
+        shop.sh(2, &format!("{CCS} --rmfolder files"))?;
+        expect_orders(shop, ADDRESS, "0 1 2")
+    })
+}
