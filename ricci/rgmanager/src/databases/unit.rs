@@ -17,8 +17,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::folder::text;
 use super::server::Outcome;
-use crate::withheld::FULL_OUTPUT;
 use crate::systemd::{Jobs, OWN_UNIT};
+use crate::withheld::FULL_OUTPUT;
 
 /// For commands that only read or change a few files.
 pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(60);
