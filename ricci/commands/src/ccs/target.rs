@@ -385,7 +385,7 @@ impl Target {
 /// Names the data that a version takes from its service, and refuses one that would serve older files.
 fn announce_data(present: &str, text: &str, terms: Terms) -> Result<(), Fault> {
     // Loading a large configuration takes time.
-    if !present.contains("mountpoint") && !present.contains(GENERATION) {
+    if !["mountpoint", "<compose", GENERATION].iter().any(|word| present.contains(word)) {
         return Ok(());
     }
     let findings = check_data(&load(present), &load(text));
