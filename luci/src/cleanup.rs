@@ -58,7 +58,7 @@ async fn remove_older(app: &App, before: i64) -> Result<(), backend::repo::RepoE
 }
 
 /// Data that `luci restore` has set aside.
-fn remove_folders(state_dir: &Path, before: i64) -> std::io::Result<()> {
+pub fn remove_folders(state_dir: &Path, before: i64) -> std::io::Result<()> {
     for entry in fs::read_dir(state_dir)? {
         let entry = entry?;
         let name = entry.file_name();
@@ -69,24 +69,4 @@ fn remove_folders(state_dir: &Path, before: i64) -> std::io::Result<()> {
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_old_folders_of_a_restore_are_removed() {
-        let folder = tempfile::tempdir().expect("folder");
-        for name in ["before-restore-1000", "before-restore-3000", "before-restore-x", "1000", "luci.db"] {
-            fs::create_dir(folder.path().join(name)).expect("made");
-        }
-        remove_folders(folder.path(), 2000).expect("removed");
-        let mut left: Vec<String> = fs::read_dir(folder.path())
-            .expect("read")
-            .map(|entry| entry.expect("entry").file_name().to_string_lossy().into_owned())
-            .collect();
-        left.sort();
-        assert_eq!(left, ["1000", "before-restore-3000", "before-restore-x", "luci.db"]);
-    }
 }

@@ -76,7 +76,7 @@ impl Places {
     }
 
     /// A slot for a connection from this address; `None` if none is left.
-    fn take(&self, address: IpAddr) -> Option<Place> {
+    pub fn take(&self, address: IpAddr) -> Option<Place> {
         let mut taken = self.taken();
         let from_here = taken.by_address.get(&address).copied().unwrap_or_default();
         let too_many_from_here = from_here >= self.limits.from_one_address && !self.proxies.trusts(address);
@@ -158,7 +158,7 @@ pub struct Guarded<S> {
 }
 
 impl<S> Guarded<S> {
-    fn new(inner: S, place: Place, idle: Duration) -> Self {
+    pub fn new(inner: S, place: Place, idle: Duration) -> Self {
         Self { inner, place, idle, silent: None, stalled: None }
     }
 
@@ -201,68 +201,5 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
     fn poll_shutdown(mut self: Pin<&mut Self>, ctx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let outcome = Pin::new(&mut self.inner).poll_shutdown(ctx);
         self.limit_write(ctx, outcome)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-
-    use super::*;
-
-    const IDLE: Duration = Duration::from_millis(30);
-
-    fn places() -> Places {
-        let proxies = "10.0.0.9".parse().expect("an address");
-        Places::new(Limits { from_one_address: 2, in_all: 3, idle: IDLE }, proxies)
-    }
-
-    #[test]
-    fn unauthenticated_connections_are_limited_per_address() {
-        let (places, here, there) = (places(), IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
-        let first = places.take(here).expect("a place");
-        let _second = places.take(here).expect("a place");
-        assert!(places.take(here).is_none());
-        let other = places.take(there).expect("others have theirs");
-        assert!(places.take(there).is_none(), "too many in all");
-        first.free();
-        first.free();
-        let third = places.take(here).expect("a known user takes no place");
-        drop((first, third, other));
-        assert!(places.take(there).is_some() && places.take(here).is_some());
-    }
-
-    #[test]
-    fn trusted_proxy_is_exempt_from_per_address_limit() {
-        let places = places();
-        let taken: Vec<Option<Place>> = (0..4).map(|_| places.take(IpAddr::from([10, 0, 0, 9]))).collect();
-        assert_eq!(taken.iter().flatten().count(), 3, "the limit in all applies to everybody");
-    }
-
-    #[tokio::test]
-    async fn idle_timeout_applies_only_to_unauthenticated_connections() {
-        let places = places();
-        for known in [false, true] {
-            let (ours, mut theirs) = tokio::io::duplex(64);
-            let place = places.take(IpAddr::from([10, 0, 0, 1])).expect("a place");
-            let mut guarded = Guarded::new(ours, place.clone(), IDLE);
-            if known {
-                place.free();
-            }
-            let answer = tokio::spawn(async move { guarded.read_u8().await });
-            sleep(IDLE * 4).await;
-            // The write fails if the connection is closed.
-            let _ = theirs.write_u8(7).await;
-            let read = answer.await.expect("no panic");
-            assert_eq!(read.ok(), known.then_some(7));
-        }
-    }
-
-    #[tokio::test]
-    async fn a_client_that_stops_reading_loses_its_connection() {
-        let (ours, _theirs) = tokio::io::duplex(16);
-        let mut guarded = Guarded::new(ours, places().take(IpAddr::from([10, 0, 0, 1])).expect("a place"), IDLE);
-        let error = guarded.write_all(&[0; 64]).await.expect_err("nobody reads");
-        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 }

@@ -203,8 +203,11 @@ fn check_examples(path: &Path, text: &str, complaints: &mut Vec<String>) {
     }
 }
 
-/// `cargo xtask test` builds the tests of these programs only.
+/// cargo does not run the tests of a target whose manifest says `test = false`.
 fn check_programs(path: &Path, text: &str, complaints: &mut Vec<String>) {
+    if ["luci/src", "luci/views/src"].iter().any(|folder| path.starts_with(folder)) && text.contains("#[cfg(test)]") {
+        complaints.push(format!("{}: tests in this library are not run; move them to tests/it", path.display()));
+    }
     let in_bin = path.iter().skip_while(|part| *part != "bin").nth(1);
     let with_main = path.iter().next().filter(|_| path.ends_with("src/main.rs"));
     let Some(program) = in_bin.or(with_main).and_then(|name| name.to_str()) else { return };

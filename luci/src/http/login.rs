@@ -22,7 +22,7 @@ pub(super) struct Next {
 }
 
 /// Accepts only paths on this server, to prevent open redirects after login.
-fn local(next: &str) -> &str {
+pub fn local(next: &str) -> &str {
     // Browsers remove tabs and line breaks and read `\` as `/`, so that `/<tab>/host` would name another host.
     let is_plain = next.chars().all(|c| c.is_ascii_graphic() && c != '\\');
     if is_plain && next.starts_with('/') && !next.starts_with("//") { next } else { "/" }
@@ -139,31 +139,5 @@ pub(super) async fn setup(State(app): State<App>, posted: EntryPosted) -> Result
             refused(Text::clauses(errors.0.into_iter().map(|(_, text)| text)))
         }
         Err(error) => Err(error.into()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn login_redirects_only_to_local_paths() {
-        for next in ["/", "/clusters/alpha?tab=1#x", "/clusters/%E2%82%AC", "/a//b"] {
-            assert_eq!(local(next), next);
-        }
-        for next in [
-            "//host",
-            "/\t/host",
-            "/\\host",
-            "\\/host",
-            "/\n/host",
-            "/\u{b}/host",
-            "https://host",
-            "host",
-            "",
-            " //host",
-        ] {
-            assert_eq!(local(next), "/", "{next:?}");
-        }
     }
 }

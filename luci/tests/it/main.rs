@@ -71,6 +71,7 @@ mod survival;
 mod templates;
 mod timeline;
 mod tree;
+mod units;
 mod watchdog;
 mod window;
 

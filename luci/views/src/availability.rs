@@ -83,13 +83,13 @@ pub struct AvailabilityPage {
 }
 
 /// The share in thousandths of a per cent; at least 1 for a non-zero time.
-fn parts(ms: i64, of: i64) -> i64 {
+pub fn parts(ms: i64, of: i64) -> i64 {
     let parts = (i128::from(ms) * 100_000 + i128::from(of) / 2) / i128::from(of.max(1));
     i64::try_from(parts).unwrap_or(100_000).max(i64::from(ms > 0))
 }
 
 /// `99.988 %`.
-fn percent(parts: i64) -> String {
+pub fn percent(parts: i64) -> String {
     let text = format!("{}.{:03}", parts / 1000, parts % 1000);
     format!("{} %", text.trim_end_matches('0').trim_end_matches('.'))
 }
@@ -205,35 +205,4 @@ pub fn csv(cluster: &str, record: &Record, now: i64) -> String {
     lines.sort_by_key(|(from, _)| std::cmp::Reverse(*from));
     let head = "day,cluster,service,up_s,unplanned_s,planned_s,unknown_s\r\n".to_owned();
     lines.into_iter().fold(head, |text, (_, line)| text + line.as_str())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use backend::repo::availability::{Downtime, Followed, Kind};
-
-    #[test]
-    fn short_downtime_is_not_rounded_to_zero_or_full_availability() {
-        let month = 30 * DAY_MS;
-        assert_eq!(percent(parts(5_300, month)), "0.001 %");
-        assert_eq!(percent(100_000 - parts(5_300, month)), "99.999 %");
-        assert_eq!((percent(100_000), percent(parts(month / 10, month))), ("100 %".into(), "10 %".into()));
-    }
-
-    #[test]
-    fn file_has_each_day_and_no_formula() {
-        let row = |service: &str| Followed { service: service.into(), since_at: DAY_MS, until_at: None };
-        let down = Downtime {
-            service: "=web".into(),
-            kind: Kind::Unplanned,
-            from_at: DAY_MS + 1_000,
-            until_at: Some(DAY_MS + 6_300),
-        };
-        let record =
-            Record { followed: vec![row(""), row("=web")], downtimes: vec![down], known_until: 2 * DAY_MS + 10_000 };
-        let text = csv("alpha", &record, 2 * DAY_MS + 10_000);
-        let lines: Vec<&str> = text.lines().collect();
-        assert_eq!(lines[1], "1970-01-03,\"alpha\",\"\",10.000,0.000,0.000,0.000");
-        assert_eq!(lines[4], "1970-01-02,\"alpha\",\"'=web\",86394.700,5.300,0.000,0.000");
-    }
 }

@@ -9,7 +9,7 @@ use super::Shell;
 use super::form_errors::FormErrors;
 
 /// Quiet zone of a QR code in modules; scanners need it (ISO/IEC 18004).
-const QUIET: i32 = 4;
+pub const QUIET: i32 = 4;
 
 /// A QR code as the path of an SVG picture.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub struct Picture {
 
 impl Picture {
     /// `None` if the text is too long for a QR code. A secret and a name are never that long.
-    fn of(text: &str) -> Option<Self> {
+    pub fn of(text: &str) -> Option<Self> {
         let code = QrCode::encode_text(text, QrCodeEcc::Medium).ok()?;
         let mut path = String::new();
         for y in 0..code.size() {
@@ -74,20 +74,4 @@ pub struct FactorPage {
     /// The account must set up a second factor before it can do anything else.
     pub demanded: bool,
     pub errors: FormErrors,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn qr_code_has_finder_patterns_and_quiet_zone() {
-        let picture = Picture::of("otpauth://totp/luci:admin?secret=ABCDEFGHIJKLMNOPQRSTUVWXYZ234567&issuer=luci");
-        let picture = picture.expect("short enough");
-        let far = picture.side - QUIET - 1;
-        for (x, y) in [(QUIET, QUIET), (far, QUIET), (QUIET, far)] {
-            assert!(picture.path.contains(&format!("M{x} {y}h1")), "{x} {y}");
-        }
-        assert!(!picture.path.contains("M0 ") && !picture.path.contains("M3 "));
-    }
 }

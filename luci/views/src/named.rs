@@ -32,15 +32,3 @@ pub fn bare(name: &(impl AsRef<str> + ?Sized)) -> &str {
 pub fn bare_list(names: &[String]) -> String {
     names.iter().map(bare).collect::<Vec<_>>().join(", ")
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use backend::language::{Language, speak};
-
-    #[tokio::test]
-    async fn name_matching_catalogue_entry_is_not_translated() {
-        let shown = async { (Named::Name("failed".into()).to_string(), Named::Word("failed").to_string()) };
-        assert_eq!(speak(Language::Simplified, shown).await, ("failed".to_owned(), "失败".to_owned()));
-    }
-}

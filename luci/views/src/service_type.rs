@@ -33,7 +33,7 @@ pub(crate) fn flatten(tree: &[Resource]) -> Vec<&Resource> {
 }
 
 /// The database, else the last known product, else the last program. Empty for addresses and storage alone.
-pub(crate) fn service_type(service: &Service) -> String {
+pub fn service_type(service: &Service) -> String {
     if let Some(database) = &service.database {
         return database.kind.title().to_owned();
     }
@@ -66,27 +66,4 @@ fn program(resource: &Resource) -> Option<&str> {
 pub(crate) fn address(service: &Service) -> Option<&str> {
     let ip = flatten(&service.tree).into_iter().find(|resource| resource.kind == "ip")?;
     ip.attributes.get("address")?.split('/').next()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn service_is_named_after_its_program() {
-        for (resources, expected) in [
-            ("<systemd name='a' unit='postgresql@15-main.service'/>", "PostgreSQL"),
-            ("<systemd name='a' unit='smbd.service'/><systemd name='b' unit='wsdd.service'/>", "Samba"),
-            ("<script name='a' file='/etc/init.d/httpd'/>", "Apache"),
-            ("<systemd name='a' unit='gitea.service'/>", "gitea"),
-            ("<systemd name='a' unit='shop.service'/>", "Systemd unit"),
-            ("", ""),
-        ] {
-            let conf = shared::conf::load_view(&format!(
-                "<cluster name='c' config_version='1'><clusternodes><clusternode name='n' nodeid='1'/></clusternodes>\
-                 <rm><service name='shop'>{resources}<ip address='10.0.0.1'/></service></rm></cluster>"
-            ));
-            assert_eq!(service_type(&conf.unwrap().services[0]), expected);
-        }
-    }
 }

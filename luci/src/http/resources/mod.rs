@@ -4,7 +4,7 @@ pub(super) mod balancer;
 pub(super) mod form;
 mod servers;
 pub(super) mod tree;
-mod virtuals;
+pub mod virtuals;
 
 use axum::extract::{Path, Query, State};
 use backend::app::conf::{Changed, Current};

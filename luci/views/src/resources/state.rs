@@ -14,16 +14,16 @@ use crate::badge::{self, Badge, Kind};
 /// The resource exists only in a draft.
 const NOT_APPLIED: Badge = Badge { kind: Kind::Off, word: "not applied yet" };
 /// The cluster has not activated the version with this resource yet.
-const NOT_IN_FORCE: Badge = Badge { kind: Kind::Off, word: "not active yet" };
+pub const NOT_IN_FORCE: Badge = Badge { kind: Kind::Off, word: "not active yet" };
 
 /// The resources of a service as reported by its owner.
 #[derive(Debug, Clone, Default)]
 pub struct States {
-    by_name: BTreeMap<String, ResourceState>,
+    pub by_name: BTreeMap<String, ResourceState>,
     /// State of resources that the owner did not report.
-    rest: Option<Badge>,
+    pub rest: Option<Badge>,
     /// The service in the latest version; `None` if luci has no version.
-    applied: Option<BTreeSet<String>>,
+    pub applied: Option<BTreeSet<String>>,
 }
 
 impl States {
@@ -44,7 +44,7 @@ impl States {
         Self { by_name: by_name.collect(), rest: Some(rest), applied }
     }
 
-    fn of(&self, name: &str) -> Badge {
+    pub fn of(&self, name: &str) -> Badge {
         if let Some(state) = self.by_name.get(name) {
             return badge::resource(*state);
         }
@@ -81,20 +81,4 @@ pub fn state_parts(tree: &[Resource], now: &States) -> Vec<StatePart> {
         std::iter::once(StatePart::new(&resource.name.0, now)).chain(state_parts(&resource.children, now))
     };
     tree.iter().flat_map(one).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn unreported_resource_is_never_shown_as_running() {
-        assert_eq!(States::default().of("fs:data"), badge::UNKNOWN);
-        let told = [("fs:data".to_owned(), ResourceState::Failed)].into();
-        let applied = ["fs:data", "ip:10.0.0.1"].map(str::to_owned).into();
-        let now = States { by_name: told, rest: Some(NOT_IN_FORCE), applied: Some(applied) };
-        assert_eq!((now.of("fs:data").word, now.of("ip:10.0.0.1").word), ("failed", "not active yet"));
-        // Members have no state for resources that exist only in a draft.
-        assert_eq!(now.of("script:new").word, "not applied yet");
-    }
 }

@@ -1,0 +1,19 @@
+//! Tests of `views::resources::kinds`.
+
+use backend::app::agents::AgentChoice;
+use views::resources::kinds::{KindChoice, agent_matches, kind_matches};
+
+#[test]
+fn agents_are_found_by_every_word_in_name_or_description() {
+    let agent = AgentChoice {
+        name: "ocf:heartbeat:nginx".into(),
+        short: "Manages an Nginx web server".into(),
+        missing_on: Vec::new(),
+        problem: None,
+    };
+    for (query, found) in [("", true), ("NGINX", true), ("web server", true), ("web mail", false)] {
+        assert_eq!(agent_matches(&agent, query), found, "{query}");
+    }
+    let ip = KindChoice { kind: "ip", title: "IP address" };
+    assert!(kind_matches(&ip, "ipaddr2") && kind_matches(&ip, "address") && !kind_matches(&ip, "mount"));
+}
