@@ -232,7 +232,6 @@ fn head_of(status: &ClusterStatus) -> ClusterStatus {
         services: Vec::new(),
         cluster: status.cluster.clone(),
         conf: status.conf.clone(),
-        protocol: None,
         waits_for_fencing_of: status.waits_for_fencing_of.clone(),
         evidence: status.evidence.clone(),
         ..*status
@@ -272,6 +271,7 @@ mod tests {
     fn status(services: &[(&str, ServiceState)]) -> ClusterStatus {
         ClusterStatus {
             cluster: "c".into(),
+            protocol: Some(11),
             at: Time(1),
             local: NodeId(1),
             phase: Phase::Member,
