@@ -49,6 +49,7 @@ complete -c ccs -l addwatchdog -d 'make the watchdog the last fence method of ev
 complete -c ccs -l rmwatchdog -d 'remove the watchdog from the fence methods'
 complete -c ccs -l addsbd -x -d 'set up fencing through shared disks'
 complete -c ccs -l addfromtemplate -x -d 'prepare the nodes, and add a service from a template'
+complete -c ccs -l lsservers -d 'list the servers that run on the nodes and belong to no service'
 complete -c ccs -l lsservices -d 'list resources and services'
 complete -c ccs -l lsserviceopts -d 'list service types, or the options of a type'
 complete -c ccs -l lsresourceopts -d 'list resource types, or the options of a type'

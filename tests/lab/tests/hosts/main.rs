@@ -61,6 +61,7 @@ mod token;
 mod trials;
 mod unit_forms;
 mod unit_jobs;
+mod unit_speed;
 mod upkeep;
 mod watchdog;
 mod witness;
