@@ -200,6 +200,7 @@ fn full_status() -> ClusterStatus {
     let at = Time(1_793_872_800_000);
     let name = |text: &str| NodeName::from(text);
     status.coordinator = Some(NodeId(1));
+    status.protocol = Some(11);
     status.waits_for_fencing_of = vec![name("node3")];
     let node = &mut status.nodes[2];
     node.fencing = Some(FencingStatus {

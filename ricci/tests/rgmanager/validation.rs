@@ -120,7 +120,10 @@ async fn unresponsive_agent_gives_a_warning_and_does_not_delay_others() {
     agents.put("HangsAtOnce", "trap '' TERM; cat DIR/never");
     agents.judging("Hangs", "cat DIR/never");
     agents.judging("Forks", "(cat DIR/never) & echo forked; exit 0");
-    agents.judging("Floods", "head -c 104857600 /dev/zero | tr '\\0' x; echo; echo the end; exit 2");
+    // Written beforehand, because the agent has a time limit.
+    let mut flood = std::io::Read::take(std::io::repeat(b'x'), 100 << 20);
+    std::io::copy(&mut flood, &mut std::fs::File::create(agents.root().join("flood")).unwrap()).unwrap();
+    agents.judging("Floods", "cat DIR/flood; echo; echo the end; exit 2");
     agents.judging("Odd", "echo odd; exit 255");
     agents.judging("Vanishes", "rm \"$0\"; exit 0");
     agents.judging("Killed", "kill -9 $$");

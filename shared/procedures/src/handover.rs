@@ -31,7 +31,8 @@ const CALM_MS: u64 = 5_000;
 /// How long a service has for its client checks after its start, unless their `recover_after` is longer.
 const PATIENCE_MS: u64 = 30_000;
 /// Beginnings of the names of agents and units whose package updates convert no data. Compose keeps its images.
-const KEEP_FORMAT: &str = "apache compose exportfs haproxy httpd nfs nginx nmb php smb";
+const KEEP_FORMAT: [&str; 10] =
+    ["apache", "compose", "exportfs", "haproxy", "httpd", "nfs", "nginx", "nmb", "php", "smb"];
 
 /// The services that were served before a move. It is saved with the task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,7 +129,7 @@ fn may_convert_data(service: &Service) -> bool {
         };
         let name = program.rsplit('/').next().unwrap_or_default();
         things(resource).iter().all(|thing| matches!(thing, Thing::Server { .. }))
-            && !KEEP_FORMAT.split(' ').any(|known| name.starts_with(known))
+            && !KEEP_FORMAT.into_iter().any(|known| name.starts_with(known))
     };
     let resources = start_order(service);
     let mut used = resources.iter().copied().flat_map(things);

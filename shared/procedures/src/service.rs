@@ -98,7 +98,7 @@ pub(crate) async fn copy_secrets(ctx: &Context<'_>, names: &[&str]) -> Result<()
 }
 
 /// Whether the service stays in its state without a request. A new service is stopped for a moment before it starts.
-fn is_settled(own: &ServiceStatus) -> bool {
+pub(crate) fn is_settled(own: &ServiceStatus) -> bool {
     own.request.is_none()
         && match own.state {
             ServiceState::Started | ServiceState::Disabled | ServiceState::Failed => true,

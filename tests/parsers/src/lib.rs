@@ -110,7 +110,11 @@ pub const PARSERS: [Parser; 20] = [
         check: lines::check_output,
         samples: lines::outputs,
         large: lines::large_output,
-        sources: &["ricci/src/agent/log.rs", "ricci/rgmanager/src/systemd.rs", "ricci/rgmanager/src/kernel_events"],
+        sources: &[
+            "ricci/src/agent/log.rs",
+            "ricci/rgmanager/src/systemd/unit.rs",
+            "ricci/rgmanager/src/kernel_events",
+        ],
     },
     Parser {
         name: "socket-line",

@@ -223,8 +223,10 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
         return Err(Fault::usage(format!("invalid use of --{command}")));
     };
     let mut edited = edited?;
-    // A file may be meant for RHEL 6, or for an earlier release.
-    if let ("addsubservice", None, Some(service)) = (command, &options.file, options.words.first()) {
+    // A file may be meant for RHEL 6, and the deferred commands that luci shows must give exactly its result.
+    if let ("addsubservice", None, false, Some(service)) =
+        (command, &options.file, options.defer, options.words.first())
+    {
         servers::guard_first_server(service, &document, &mut edited.document)?;
     }
     if options.backup {

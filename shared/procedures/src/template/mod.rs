@@ -19,6 +19,7 @@ use shared::conf::{Document, client_check};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
+use shared::status::{ClientCheckState, ClientCheckStatus};
 
 use self::findings::Report;
 use crate::cluster::{Cluster, check_edits, model};
@@ -26,7 +27,7 @@ use crate::context::{Context, saved};
 use crate::entries::{FieldError, Sketch, nodes_of};
 use crate::failure::{Failure, Result, outdated};
 use crate::procedure::{Procedure, Stage, Terms, called};
-use crate::service::{Start, generate_secrets, is_saved};
+use crate::service::{Start, generate_secrets, is_saved, is_settled};
 use crate::{folder, guard};
 
 pub use cloud::Cloud;
@@ -35,6 +36,8 @@ pub use review::{Creation, Review, Step};
 pub use running::{RunningServers, running_servers};
 pub use wanted::{ServiceTemplate, Wanted};
 
+/// For the first answer of an application server, before the usual wait.
+const WARM_UP: std::time::Duration = std::time::Duration::from_secs(90);
 /// Further units of one service.
 const UNITS_MAX: usize = 16;
 
@@ -168,6 +171,13 @@ impl Creation {
         }
     }
 
+    /// An application server can open its port long before it answers requests.
+    fn may_answer_late(&self) -> bool {
+        let mut checks = self.service.resources.iter().filter(|spec| spec.kind == client_check::ELEMENT);
+        self.setup.server.is_none()
+            && checks.any(|check| check.attributes.get("type").is_some_and(|kind| kind != "tcp"))
+    }
+
     fn shared_device(&self) -> Option<&String> {
         self.setup.device.as_ref().filter(|_| self.folder.is_none())
     }
@@ -297,6 +307,12 @@ impl Procedure for Creation {
             Step::Save => self.save(ctx).await,
             Step::Start => {
                 let start = Start { ctx, service: &self.service.name };
+                if self.may_answer_late() {
+                    let is_silent = |it: &ClientCheckStatus| {
+                        matches!(it.state, ClientCheckState::Waiting | ClientCheckState::NoAnswer)
+                    };
+                    start.until(WARM_UP, &|own| is_settled(own) && !own.checks.iter().any(is_silent)).await?;
+                }
                 let answer = start.run().await?;
                 folder::with_protection(&start, answer).await
             }

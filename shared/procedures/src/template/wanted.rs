@@ -198,8 +198,10 @@ impl Wanted {
     }
 
     pub(super) fn further_units(&self) -> Vec<String> {
-        let words =
-            self.units.iter().flat_map(|list| list.split(|it: char| it.is_whitespace() || ",;，、".contains(it)));
+        let words = self
+            .units
+            .iter()
+            .flat_map(|list| list.split(|it: char| it.is_whitespace() || ",;\u{ff0c}\u{3001}".contains(it)));
         distinct(
             words.map(|word| word.trim_matches(['"', '\'', '“', '”', '‘', '’']).to_owned()).filter(|it| !it.is_empty()),
         )
