@@ -6,10 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use engine::{Operation, RunId};
@@ -27,19 +26,20 @@ use super::leftover;
 use super::leftover_processes::{self, Ending};
 use super::links;
 use super::masking::{mask, mask_log};
+pub use super::places::{OCF_ROOT, Places};
+pub(crate) use super::run::{
+    NOT_MOVED, OCF_DEGRADED, OCF_DEGRADED_PROMOTED, OCF_ERR_ARGS, OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_ERR_PERM,
+    OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OCF_SUCCESS, SEARCH_PATH, essentials, lock,
+};
+pub use super::run::{RunFinished, RunSpec, Runner};
 use super::withheld::withhold_quotes;
 use super::{address_probe, mounts, ports, systemd};
 use node::guests::choose_definition;
 use node::process::{self, Finished, How, Program};
-use node::secrets::{SecretError, Secrets};
-
-/// Contains `resource.d` and `lib`.
-pub const OCF_ROOT: &str = "/usr/lib/ocf";
+use node::secrets::SecretError;
 
 /// Where agents keep small state files that must not survive a boot. The packaged agents expect it to exist.
 pub(super) const AGENT_STATE: &str = "/run/resource-agents";
-
-pub(super) const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Maximum concurrent checks. More would only compete for the processors. A hanging check blocks its slot until its
 /// timeout.
@@ -55,122 +55,6 @@ const CHANGES_MAX: usize = 512;
 /// because the service is more important.
 const ENTER: &str = "{ echo $$ > \"$RGMANAGER_RUN\"; [ \"$0\" = none ] || echo 0 > \"$0/cgroup.procs\"; \
                      echo 0 > /proc/self/oom_score_adj; } 2> /dev/null; exec \"$@\"";
-
-/// OCF exit code: success, or running.
-pub(super) const OCF_SUCCESS: i32 = 0;
-/// OCF exit code: generic error.
-pub(super) const OCF_ERR_GENERIC: i32 = 1;
-/// OCF exit code: invalid parameter.
-const OCF_ERR_ARGS: i32 = 2;
-/// OCF exit code: action not implemented.
-pub(super) const OCF_ERR_UNIMPLEMENTED: i32 = 3;
-/// OCF exit code: permission denied.
-const OCF_ERR_PERM: i32 = 4;
-/// OCF exit code: not installed.
-pub(super) const OCF_ERR_INSTALLED: i32 = 5;
-/// OCF exit code: not running.
-pub(super) const OCF_NOT_RUNNING: i32 = 7;
-/// OCF exit code: running in the promoted role.
-pub(super) const OCF_RUNNING_PROMOTED: i32 = 8;
-/// OCF 1.1 exit code: running, but likely to fail soon.
-pub(super) const OCF_DEGRADED: i32 = 190;
-/// OCF 1.1 exit code: degraded in the promoted role.
-pub(super) const OCF_DEGRADED_PROMOTED: i32 = 191;
-/// The engine's code for a VM that failed to migrate and still runs on the source node.
-const NOT_MOVED: i32 = 150;
-
-/// The agent to run.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Runner {
-    /// `OCF_ROOT/resource.d/<provider>/<kind>`.
-    Ocf { provider: String, kind: String },
-    /// An init script that supports start, stop and status.
-    Script { path: PathBuf },
-    /// A systemd unit, with its suffix.
-    Systemd { unit: String },
-    /// Runs nothing. It is "started" between its start and its stop, until the node reboots.
-    Grouping,
-}
-
-/// One run.
-#[derive(Debug, Clone)]
-pub struct RunSpec {
-    pub id: RunId,
-    pub service: ServiceName,
-    /// The name of the service for the agent and its cgroup.
-    pub instance: ServiceName,
-    pub resource: ResourceName,
-    /// `__instance`. Without it, `OCF_RESOURCE_INSTANCE` is made from `instance` and `resource`.
-    pub agent_instance: Option<String>,
-    pub operation: Operation,
-    pub runner: Runner,
-    /// The parameters, under the names that the agent uses.
-    pub parameters: BTreeMap<String, String>,
-    /// The declared timeout; `None` if it is not to be enforced. A unit without one has its own.
-    pub timeout_ms: Option<u64>,
-    /// The timeout that the agent receives, even if it is not enforced.
-    pub timeout_told_ms: u64,
-    /// 0: checked only once (agents call it a probe).
-    pub interval_ms: u64,
-    /// `OCF_CHECK_LEVEL`.
-    pub depth: u32,
-    /// The other node of a migration, as agents receive it.
-    pub peer: Option<String>,
-    /// The run fails, whatever the agent reports, if the link with this address is down (`monitor_link`).
-    pub link_of: Option<IpAddr>,
-    /// The agent is not run if another machine responds at this address.
-    pub address_to_probe: Option<IpAddr>,
-    /// For a stop: the service is ready on the next node.
-    pub hands_over: bool,
-    /// For a unit or script: its processes may outlive its stop.
-    pub allows_leftovers: bool,
-    /// For a VM: the possible paths of its definition.
-    pub definitions: Vec<String>,
-    /// For `<replicated>`: the action of the agent, instead of that of `operation`. Its exit code keeps the role.
-    pub action: Option<&'static str>,
-    /// More variables for an OCF agent. They override the usual ones.
-    pub variables: Vec<(String, String)>,
-}
-
-impl RunSpec {
-    /// Whether the run only looks whether the resource runs. That it does not is no failure.
-    pub(crate) fn is_probe(&self) -> bool {
-        self.operation == Operation::Monitor && self.interval_ms == 0
-    }
-
-    fn action(&self) -> &'static str {
-        self.action.unwrap_or(self.operation.name())
-    }
-
-    /// The result of a run for which no process is started.
-    pub(crate) fn refused(&self, code: i32, output: String) -> RunFinished {
-        RunFinished {
-            id: self.id,
-            service: self.service.clone(),
-            resource: self.resource.clone(),
-            operation: self.operation,
-            code: Some(code),
-            output,
-            duration_ms: 0,
-            timed_out: false,
-        }
-    }
-}
-
-/// The result of a run.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RunFinished {
-    pub id: RunId,
-    pub service: ServiceName,
-    pub resource: ResourceName,
-    pub operation: Operation,
-    /// The OCF exit code; `None`: killed after its timeout, aborted, or could not be started.
-    pub code: Option<i32>,
-    /// The end of its output with masked secrets, and a line from rgmanager if it did not finish normally.
-    pub output: String,
-    pub duration_ms: u64,
-    pub timed_out: bool,
-}
 
 /// All runs of this daemon.
 #[derive(Debug, Clone)]
@@ -190,59 +74,10 @@ struct Inner {
     servers: systemd::Servers,
 }
 
-/// Paths. They differ from the defaults only in tests.
-#[derive(Debug, Clone)]
-pub struct Places {
-    pub ocf_root: PathBuf,
-    pub systemctl: PathBuf,
-    /// Where systemd reads temporary unit settings.
-    pub unit_drop_ins: PathBuf,
-    /// Where systemd reads lasting ones.
-    pub unit_guards: PathBuf,
-    /// The socket of systemd.
-    pub systemd: PathBuf,
-    /// Contains a file for every unit that may start here. Deleted by a reboot.
-    pub permits: PathBuf,
-    /// Contains a record of every started unit. Deleted by a reboot.
-    pub servers: PathBuf,
-    /// Contains a file for every started grouping. Deleted by a reboot.
-    pub groupings: PathBuf,
-    /// Contains a record of every run, for the next daemon after a crash. Deleted by a reboot.
-    pub records: PathBuf,
-    /// Contains the services started on this node, for the next daemon. Deleted by a reboot.
-    pub started: PathBuf,
-    /// The secrets that parameters refer to.
-    pub secrets: Secrets,
-    /// Checks whether another machine has an address; `None`: no check.
-    pub ping: Option<PathBuf>,
-    /// Whether this daemon sets and removes addresses itself (`address`); otherwise only agents do.
-    pub sets_addresses: bool,
-}
-
 impl Places {
     /// Has the last output of this action that quoted settings. Deleted by a reboot.
     pub(crate) fn output_file(&self, service: &ServiceName, resource: &ResourceName, action: &str) -> PathBuf {
         self.records.with_file_name("output").join(format!("{}.{action}", instance(service, resource)))
-    }
-}
-
-impl Default for Places {
-    fn default() -> Self {
-        Self {
-            ocf_root: OCF_ROOT.into(),
-            systemctl: "/usr/bin/systemctl".into(),
-            unit_drop_ins: "/run/systemd/system".into(),
-            unit_guards: "/etc/systemd/system".into(),
-            systemd: systemd::SOCKET.into(),
-            permits: systemd::permits::FOLDER.into(),
-            servers: "/run/cluster/servers".into(),
-            groupings: "/run/cluster/groupings".into(),
-            records: leftover::RECORDS.into(),
-            started: "/run/cluster/started".into(),
-            secrets: Secrets::default(),
-            ping: None,
-            sets_addresses: false,
-        }
     }
 }
 
@@ -325,11 +160,6 @@ impl Runs {
     pub fn running(&self) -> usize {
         lock(&self.inner.aborts).len()
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it holds one of these locks; and if it did, the data would still be consistent.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Creates the directory for agents' state files, as the agents' package does at boot, and the directory for run
@@ -626,13 +456,6 @@ fn script(spec: &RunSpec, path: &Path) -> Result<Invocation, Refused> {
         Operation::MigrateTo | Operation::MigrateFrom => return Err(Refused::NothingToRun(OCF_ERR_UNIMPLEMENTED)),
     };
     Ok(Invocation { path: path.to_owned(), arguments: vec![verb.into()], environment: essentials() })
-}
-
-/// The base environment of every program. Nothing else is inherited from the daemon.
-pub(crate) fn essentials() -> Vec<(String, String)> {
-    [("PATH", SEARCH_PATH), ("LANG", "C.UTF-8"), ("HOME", "/root"), ("SHELL", "/bin/sh")]
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .to_vec()
 }
 
 /// `OCF_RESOURCE_INSTANCE`: agents build file names from it and cut it at a colon, so it has neither slash nor colon;

@@ -8,6 +8,7 @@ use management::formats::quotes;
 
 use super::output::names_a_fault;
 use super::ports;
+use super::run::EXIT_REASON;
 use super::withheld::FULL_OUTPUT;
 
 /// Maximum length of a cause. The service's page has the longer output.
@@ -15,9 +16,6 @@ pub(super) const CAUSE_BYTES_MAX: usize = 300;
 
 /// How many of the last lines can explain a failed check. Earlier ones were logged while the resource worked.
 const RECENT_LINES: usize = 5;
-
-/// The prefix with which OCF agents state why they failed.
-pub(super) const EXIT_REASON: &str = "ocf-exit-reason:";
 
 /// Parts of the lines in which systemd reports that a unit failed, but not why.
 const OF_SYSTEMD: [&str; 9] = [

@@ -23,7 +23,7 @@ use crate::address;
 use crate::kernel_events::{self, Appeared};
 use crate::netlink::{self, OwnAddress};
 use crate::options::Options;
-use crate::systemd::{Bus, Server};
+use crate::systemd::{Bus, Server, path_of};
 
 /// How long the alarm for a removed address lasts, so that operators and monitoring see it.
 const REMOVED_SHOWN_MS: u64 = 60_000;
@@ -245,7 +245,7 @@ async fn running(
         let Ok(server) = Server::read(&mut bus, &name).await else { continue };
         let is_resource = |unit: &str| all.iter().any(|other| other.unit == unit);
         let Ok(server) = server.without(is_resource).without_shared(&mut bus, is_resource).await else { continue };
-        paths.extend(server.units().iter().map(|unit| kernel_events::path_of(&unit.id)));
+        paths.extend(server.units().iter().map(|unit| path_of(&unit.id)));
         found.extend(server.stop_command(allows_leftovers).map(|command| (name, command)));
     }
     found

@@ -28,11 +28,10 @@ use tokio::sync::{broadcast, mpsc, watch};
 use mounts::Mounts;
 use netlink::Netlink;
 use processes::Processes;
-pub(crate) use units::path_of;
 
 use super::cgroup::Cgroups;
 use super::links;
-use super::systemd::{LASTING, Record};
+use super::systemd::{LASTING, Record, path_of};
 
 /// Maximum queued notices. Excess notices are dropped, and the regular checks find the failure.
 const NOTICES_MAX: usize = 256;

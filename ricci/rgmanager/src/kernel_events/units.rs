@@ -16,12 +16,12 @@ use zbus::message::{Message, Type};
 use zbus::{Connection, MatchRule, MessageStream, Variant};
 
 use super::{Appeared, Noticed, Shared};
+use crate::systemd::{UNITS_PATH, path_of};
 
 const SYSTEMD: &str = "org.freedesktop.systemd1";
 const MANAGER: &str = "org.freedesktop.systemd1.Manager";
 const UNIT: &str = "org.freedesktop.systemd1.Unit";
 const MANAGER_PATH: &str = "/org/freedesktop/systemd1";
-const UNITS_PATH: &str = "/org/freedesktop/systemd1/unit";
 const BUS: &str = "org.freedesktop.DBus";
 
 /// A running bus responds immediately.
@@ -192,19 +192,6 @@ fn notice(shared: &Shared, notices: &mpsc::Sender<Noticed>, concerns: impl Fn(&S
         // Full: see NOTICES_MAX.
         let _ = notices.try_send((name.clone(), None));
     }
-}
-
-/// The D-Bus object path of a unit: its name with everything but letters and digits escaped.
-pub(crate) fn path_of(unit: &str) -> String {
-    let mut path = format!("{UNITS_PATH}/");
-    for (place, byte) in unit.bytes().enumerate() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' => path.push(char::from(byte)),
-            b'0'..=b'9' if place > 0 => path.push(char::from(byte)),
-            other => path.push_str(&format!("_{other:02x}")),
-        }
-    }
-    path
 }
 
 #[cfg(test)]

@@ -15,9 +15,9 @@ use zbus::wire::serialized::{Context, Data};
 use zbus::{Message, OwnedObjectPath, Variant};
 
 use super::unit::Unit;
-use crate::kernel_events::path_of;
 
 pub const SOCKET: &str = "/run/systemd/private";
+pub(crate) const UNITS_PATH: &str = "/org/freedesktop/systemd1/unit";
 const SYSTEM_BUS: &str = "/run/dbus/system_bus_socket";
 const SYSTEMD: &str = "org.freedesktop.systemd1";
 const BUS_DAEMON: &str = "org.freedesktop.DBus";
@@ -142,6 +142,19 @@ impl Bus {
         self.stream = Some(stream);
         Ok(reply)
     }
+}
+
+/// The D-Bus object path of a unit: its name with everything but letters and digits escaped.
+pub(crate) fn path_of(unit: &str) -> String {
+    let mut path = format!("{UNITS_PATH}/");
+    for (place, byte) in unit.bytes().enumerate() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' => path.push(char::from(byte)),
+            b'0'..=b'9' if place > 0 => path.push(char::from(byte)),
+            other => path.push_str(&format!("_{other:02x}")),
+        }
+    }
+    path
 }
 
 fn method<'a>(path: &'a str, interface: &'a str, name: &'a str) -> zbus::message::Builder<'a> {

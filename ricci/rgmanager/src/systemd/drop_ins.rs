@@ -18,7 +18,8 @@ use super::bus::{ANSWER_WAIT, Bus, BusError};
 use super::server::{Server, UNITS_MAX};
 use super::unit::Unit;
 use super::{OWN_UNIT, redirects, succeeds};
-use crate::agents::{Places, lock};
+use crate::places::Places;
+use crate::run::lock;
 
 /// systemd applies drop-ins in the order of their names, and `systemctl edit` writes `override.conf`.
 const FILE: &str = "zz-rgmanager.conf";

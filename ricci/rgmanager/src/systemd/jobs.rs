@@ -9,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::OWN_UNIT;
 use super::bus::{ANSWER_WAIT, Bus};
-use crate::agents::{Places, essentials};
+use crate::places::Places;
+use crate::run::essentials;
 
 /// How often a start or stop that has not finished checks whether it waits for the stop of this daemon.
 const HELD_POLL: Duration = Duration::from_secs(1);

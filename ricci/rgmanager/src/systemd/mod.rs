@@ -24,6 +24,7 @@ use std::path::Path;
 
 pub use boot::{BootStart, Unsuitable, unsuitable};
 pub use bus::{Bus, BusError, SOCKET};
+pub(crate) use bus::{UNITS_PATH, path_of};
 pub use dpkg::package_files;
 pub(crate) use jobs::{Jobs, is_shutting_down, succeeds};
 pub(crate) use liveness::LASTING;

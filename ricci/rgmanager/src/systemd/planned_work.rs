@@ -13,7 +13,7 @@ use super::liveness::{Liveness, is_on_demand, judge};
 use super::record::Record;
 use super::server::Server;
 use super::unit::Unit;
-use crate::agents::Places;
+use crate::places::Places;
 
 /// For dpkg, for client checks, and for the job of a unit without a timeout.
 pub(crate) const LIMIT: Duration = Duration::from_mins(15);

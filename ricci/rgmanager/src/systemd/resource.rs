@@ -20,11 +20,11 @@ use super::record::Record;
 use super::server::Server;
 use super::unit::Unit;
 use super::{OWN_UNIT, planned_work};
-use crate::agents::{
-    OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_SUCCESS, Places, RunSpec, Runner,
-    essentials, lock,
+use crate::places::Places;
+use crate::run::{
+    EXIT_REASON, OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_SUCCESS, RunSpec,
+    Runner, essentials, lock,
 };
-use crate::cause::EXIT_REASON;
 
 /// Timeout for the log of a unit that has failed. Its recovery waits meanwhile.
 const LOG_WAIT: Duration = Duration::from_millis(500);

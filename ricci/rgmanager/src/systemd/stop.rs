@@ -12,10 +12,9 @@ use super::resource::{Outcome, Resource, TRIES, exited};
 use super::server::{Server, UNITS_MAX};
 use super::unit::Unit;
 use super::{OWN_UNIT, planned_work};
-use crate::agents::OCF_ERR_GENERIC;
-use crate::cause::EXIT_REASON;
 use crate::cgroup;
 use crate::leftover_processes::{self, Ending};
+use crate::run::{EXIT_REASON, OCF_ERR_GENERIC};
 
 /// Triggers first; then each unit before those that it is ordered after.
 fn stop_order(units: Vec<&Unit>) -> Vec<&str> {
