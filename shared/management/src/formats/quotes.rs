@@ -60,7 +60,8 @@ impl Quotes {
             return without_arguments(line).or_else(|| without_value(line)).unwrap_or_else(|| line.to_owned());
         }
         self.is_continued = is_continued(line);
-        reduce(line)
+        // Such a line of Redis is only a quote, so even its usual words can be parts of a password.
+        if line.starts_with(">>> '") { format!(">>> {HIDDEN}") } else { reduce(line) }
     }
 }
 
@@ -211,7 +212,7 @@ mod tests {
             "[ALERT] : config : parsing [/etc/h.cfg:4]: unmatched quote at position (hidden)\n  (hidden)",
         ),
         (
-            "Reading the configuration file, at line 1\n>>> 'requirepass x SECRET'\nwrong number of arguments",
+            "Reading the configuration file, at line 1\n>>> 'requirepass two SECRET'\nwrong number of arguments",
             "Reading the configuration file, at line 1\n>>> (hidden)\nwrong number of arguments",
         ),
         ("0 [ERROR] mariadbd: unknown variable 'pasword=SECRET'", "0 [ERROR] mariadbd: unknown variable (hidden)"),
