@@ -225,7 +225,7 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
             let installed = lab.exec_within(SOON * 4, Place::Host(host), &["sh", "-c", &line])?;
             ensure!(installed.ok(), "{installed:?}");
         }
-        lab.sh_ok(Place::Host(host), &format!("systemctl enable --now {} 2>&1", server.unit))?;
+        lab.sh_ok(Place::Host(host), &format!("systemctl enable {0} 2>&1 && systemctl start {0}", server.unit))?;
     }
     lab.sh_ok(Place::Host(2), server.existing)?;
     let login = create(stage, server).await?;
@@ -269,7 +269,9 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
         ensure!(!said.ok() && said.stdout.contains(refusal), "a client without the password got {said:?}");
     }
     // `systemctl list-dependencies` would also list an instance that the cluster has started.
-    let wanted = "find /etc/systemd/system /run/systemd/generator -path '*.wants/*' -printf '%f\\n' | grep -E";
+    // Only postfix.service wants the instance of Postfix, and it must be disabled itself.
+    let wanted = "find /etc/systemd/system /run/systemd/generator -path '*.wants/*' \
+        ! -path '*/postfix.service.wants/*' -printf '%f\\n' | grep -E";
     let enabled = lab.sh(Place::Host(first), &format!("{wanted} '^{}(@.*)?.service'", server.unit))?.stdout;
     // On Debian, this unit only starts the instances.
     ensure!(enabled.replace("postgresql.service", "").trim().is_empty(), "still enabled at boot: {enabled}");
