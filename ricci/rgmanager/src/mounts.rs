@@ -1,5 +1,5 @@
 //! What the daemon does around the agent `Filesystem`: it empties the mount point of a replicated folder, mounts its
-//! parts, and ends foreign processes that keep a file system busy. Called by `agents`. It never fails a start or a stop.
+//! parts, and ends foreign processes that keep a file system busy. Called by `agents`. It never fails a stop.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use engine::Operation;
 use management::setup::storage::drbd::resource_of;
 use node::files::off_loop;
+use node::process::{Finished, How};
 use node::{folder_parts, mount_points, open_files};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::agents::{RunSpec, Runner};
+use super::agents::{OCF_ERR_GENERIC, RunSpec, Runner};
 use super::cgroup::Cgroups;
 
 /// Between SIGTERM and SIGKILL. The agent alone waits for half of its timeout, and interactive shells ignore SIGTERM.
@@ -20,7 +21,11 @@ const TERM_GRACE: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs `agent`, which may be any agent.
-pub(super) async fn around<T>(spec: &RunSpec, cgroups: Option<&Cgroups>, agent: impl Future<Output = T>) -> T {
+pub(super) async fn around(
+    spec: &RunSpec,
+    cgroups: Option<&Cgroups>,
+    agent: impl Future<Output = Finished>,
+) -> Finished {
     let is_mount = matches!(&spec.runner, Runner::Ocf { kind, .. } if kind == "Filesystem");
     let Some(directory) = spec.parameters.get("directory").filter(|_| is_mount).map(Path::new) else {
         return agent.await;
@@ -31,9 +36,14 @@ pub(super) async fn around<T>(spec: &RunSpec, cgroups: Option<&Cgroups>, agent: 
         Operation::Start if is_folder() => {
             empty(directory).await;
             let ended = agent.await;
-            // An application does not start without its store.
-            warn(Box::pin(folder_parts::mount(directory)).await);
-            return ended;
+            return match Box::pin(folder_parts::mount(directory)).await {
+                Ok(()) => ended,
+                // The service would write to the bare mount point.
+                Err(error) => {
+                    let output = format!("ocf-exit-reason:{}", shared::chain(&error));
+                    Finished { how: How::Exited(OCF_ERR_GENERIC), output, ..ended }
+                }
+            };
         }
         // From now on, the disk has the newer files.
         Operation::Start => drop(mount_points::forget(directory)),
@@ -49,8 +59,10 @@ pub(super) async fn around<T>(spec: &RunSpec, cgroups: Option<&Cgroups>, agent: 
                 never = end_holders(spec, cgroups, &store), if has_store => match never {},
                 never = end_holders(spec, cgroups, directory) => match never {},
             };
-            if let Some(device) = device {
-                warn(Box::pin(folder_parts::release(directory, device)).await);
+            if let Some(device) = device
+                && let Err(error) = Box::pin(folder_parts::release(directory, device)).await
+            {
+                tracing::warn!("{}", shared::chain(&error));
             }
             if hides_files {
                 empty(directory).await;
@@ -60,12 +72,6 @@ pub(super) async fn around<T>(spec: &RunSpec, cgroups: Option<&Cgroups>, agent: 
         Operation::Monitor | Operation::MigrateTo | Operation::MigrateFrom => {}
     }
     agent.await
-}
-
-fn warn(result: Result<(), node::files::FileError>) {
-    if let Err(error) = result {
-        tracing::warn!("{}", shared::chain(&error));
-    }
 }
 
 /// Sets the files in the mount point of a folder aside.

@@ -136,7 +136,7 @@ pub(super) fn texts(
                 path = application.without_store().data_folder()
             ),
             sentence!(
-                "Delete that folder on {node}. Backups of volumes are now restored to {path}",
+                "If you do not need their data, delete that folder on {node}. Backups of volumes are now restored to {path}",
                 node,
                 path = application.volumes_folder()
             ),

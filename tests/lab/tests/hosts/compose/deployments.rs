@@ -173,6 +173,17 @@ fn folder_keeps_the_volumes_out_of_sight_and_hands_them_back() -> Result<()> {
 }
 
 #[test]
+fn folder_whose_store_cannot_be_mounted_does_not_start() -> Result<()> {
+    tell_on_folder(None, |_, shop| {
+        shop.sh(2, &format!("ln -sT /missing/folder {DIRECTORY}.cluster"))?;
+        let said = shop.sh(1, "clusvcadm -r files -m node2 2>&1 || true")?;
+        ensure!(said.contains("fs:files") && said.contains("/srv/shop.cluster"), "{said}");
+        shop.sh(2, "! findmnt --source /dev/drbd/by-res/files/0")?;
+        expect_orders(shop, ADDRESS, "0")
+    })
+}
+
+#[test]
 fn shop_of_release_d291225a_gets_a_store_in_its_folder() -> Result<()> {
     tell_on_folder(Some("d291225a"), |folder, shop| {
         for host in [1, 2] {
