@@ -1128,6 +1128,7 @@ async fn inspect_server(State(server): State<Server>, Json(asked): Json<InspectS
         }),
         disk: asked.device.map(|_| servers::SharedDisk::default()),
         network: Some("10.0.0.0/24".into()),
+        running: asked.running.then(Vec::new),
         ..ServerFacts::default()
     };
     if let Some(change) = world.servers.get(&server.name) {

@@ -7,7 +7,7 @@ use backend::repo::access::NewApiToken;
 use backend::repo::tasks::TaskState;
 use backend::repo::users::Role;
 use backend::tokens;
-use management::wire::servers::{Listener, Login, ServerFacts, Settings, Step};
+use management::wire::servers::{Data, Listener, Login, Profile, Program, ServerFacts, Settings, Step};
 use serde_json::{Value, json};
 use shared::status::ClientCheckState;
 
@@ -90,6 +90,37 @@ async fn redis_is_corrected_after_the_review_and_ends_with_an_answer() {
     assert!(refused.contains("another resource also has unit=&quot;redis.service&quot;"), "{refused}");
     assert!(refused.contains("The services shop and cache cannot both use it"), "{refused}");
     assert!(!stage.conf("node1").contains("cache"));
+}
+
+#[tokio::test]
+async fn data_of_a_stopped_server_is_not_copied_unasked_while_another_runs() {
+    fn with_data(facts: &mut ServerFacts, is_running: bool, bytes: u64) {
+        let directory = "/var/lib/ldap".to_owned();
+        let folders = vec![Data { mountpoint: directory.clone(), directory, bytes, ..Data::default() }];
+        facts.program = Some(Program { name: "slapd.service".into(), is_running, starts_at_boot: false });
+        facts.profile = Some(Profile { folders, ..Profile::default() });
+    }
+    let mut stage = cluster().await;
+    let fields = [&[("template", "systemd"), ("a-program-unit", "slapd")], &REDIS[1..]].concat();
+    stage.change_server("node1", |facts| with_data(facts, false, 4096));
+    stage.change_server("node2", |facts| with_data(facts, true, 4096));
+    let review = stage.review(&fields).await.text();
+    assert!(review.contains("Copy /var/lib/ldap from node2"), "{review}");
+
+    stage.change_server("node1", |facts| with_data(facts, false, 8192));
+    let review = stage.review(&fields).await;
+    assert!(review.text().contains("The server runs on node2, but node1 has more data"), "{}", review.text());
+    assert!(review.hidden("accept").is_none() && review.body.contains("name=\"source\""), "{}", review.body);
+    let review = stage.review(&[&fields[..], &[("source", "node2")]].concat()).await;
+    assert!(review.hidden("accept").is_some() && review.text().contains("Copy /var/lib/ldap from node2"));
+}
+
+#[tokio::test]
+async fn list_of_servers_names_a_node_that_is_too_old_for_it() {
+    let mut stage = cluster().await;
+    stage.change_server("node2", |facts| *facts = serde_json::from_value(json!({})).unwrap());
+    let page = stage.browser.get(&format!("{PAGE}?template=systemd")).await.text();
+    assert!(page.contains("ricci on node2 is too old") && !page.contains("node1 is too old"), "{page}");
 }
 
 #[tokio::test]

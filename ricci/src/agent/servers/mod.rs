@@ -112,7 +112,7 @@ pub(super) async fn inspect(JsonBody(asked): JsonBody<InspectServer>) -> Result<
         }
     }
     if asked.running {
-        facts.running = Box::pin(profile::running(&listeners::all().await?)).await?;
+        facts.running = Some(Box::pin(profile::running(&listeners::all().await?)).await?);
     }
     if let Some(device) = &asked.device {
         facts.disk = disk::inspect(device).await?;

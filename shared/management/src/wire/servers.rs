@@ -73,7 +73,8 @@ pub struct ServerFacts {
     pub profile: Option<Profile>,
     /// Each of the further units that is installed, by the name in the request.
     pub units: BTreeMap<String, (Program, Profile)>,
-    pub running: Vec<Profile>,
+    /// `None` unless they were asked for, and from a release that cannot list them.
+    pub running: Option<Vec<Profile>>,
 }
 
 /// What a server consists of. Only a running one shows its ports, and all its folders.

@@ -3,7 +3,7 @@
 
 use management::judgement::checks::Severity;
 use management::setup::folders::{Layout, words};
-use management::setup::review::Finding;
+use management::setup::review::{Finding, error, warning};
 use management::wire::servers::{Account, Login, Profile, Program, ServerFacts, Settings, Setup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -234,6 +234,27 @@ fn stages(setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>, correct
     stages
 }
 
+/// The node with the most data. If the server runs elsewhere, that may be an old copy.
+fn proposed_source<'a>(
+    wanted: &Wanted,
+    hosts: &[Known<'_>],
+    sources: &'a [(NodeName, u64)],
+) -> (Option<&'a NodeName>, Option<Finding>) {
+    let runs = |node: &NodeName| {
+        hosts.iter().any(|(host, facts)| *host == node && facts.program.as_ref().is_some_and(|it| it.is_running))
+    };
+    let largest = sources.iter().rev().max_by_key(|(node, bytes)| (*bytes, runs(node))).map(|(node, _)| node);
+    let serving = sources.iter().rev().max_by_key(|(node, bytes)| (runs(node), *bytes)).map(|(node, _)| node);
+    let Some((node, other)) = serving.zip(largest).filter(|_| serving != largest) else { return (largest, None) };
+    let text = sentence!("The server runs on {node}, but {other} has more data", node, other);
+    let remedy = sentence!("Choose the node whose data is copied. With ccs, add source=NODE.");
+    match wanted.template.server() {
+        // Scripts rely on this choice of earlier releases.
+        Some(_) => (largest, Some(warning(text, remedy))),
+        None => (serving, Some(error(text, remedy))),
+    }
+}
+
 /// `unique` becomes a part of the name of a generated password.
 pub(super) fn review(wanted: &Wanted, reports: &[Report], unique: u32) -> Review {
     let hosts = hosts(reports);
@@ -241,15 +262,15 @@ pub(super) fn review(wanted: &Wanted, reports: &[Report], unique: u32) -> Review
     let setup = setup(wanted, &found, &hosts);
     let size = |(node, facts): &Known<'_>| Some(((*node).clone(), facts.data_at(&found.mountpoint)?.bytes));
     let sources: Vec<(NodeName, u64)> = hosts.iter().filter(|_| wanted.device.is_some()).filter_map(size).collect();
-    let largest = sources.iter().rev().max_by_key(|(_, bytes)| *bytes).map(|(node, _)| node);
-    let source = wanted.source.as_ref().or(largest).or(hosts.first().map(|(node, _)| *node));
+    let (proposed, doubt) = proposed_source(wanted, &hosts, &sources);
+    let source = wanted.source.as_ref().or(proposed).or(hosts.first().map(|(node, _)| *node));
     let source = source.filter(|_| wanted.device.is_some()).cloned();
     let corrections = corrections(wanted, &setup, &hosts, source.as_ref());
     let stages = stages(&setup, &hosts, source.as_ref(), !corrections.is_empty());
     let corrections: Vec<Text> = corrections.into_iter().map(Text::from).collect();
     let accepted = Some((wanted.clone(), corrections.clone()));
     let mut review = Review {
-        findings: Vec::new(),
+        findings: doubt.filter(|_| wanted.source.is_none()).into_iter().collect(),
         corrections,
         unit: hosts.iter().find_map(|(_, facts)| Some(facts.program.as_ref()?.name.clone())),
         settings: hosts.iter().find_map(|(_, facts)| facts.settings.clone()),

@@ -28,9 +28,14 @@ pub async fn running_servers(cluster: &dyn Cluster, text: &str) -> Result<Runnin
     let (mut found, mut gaps) = (BTreeMap::new(), Vec::new());
     let subject = InspectServer { running: true, ..InspectServer::default() };
     for Report { node, facts, .. } in inspect(cluster, &subject, &cluster.nodes().await?).await? {
-        gaps.extend(facts.as_ref().err().map(|why| Text::from(sentence!("Cannot check {node}: {why}", node, why))));
-        for profile in facts.into_iter().flat_map(|facts| facts.running).filter(|it| !is_managed(it)) {
-            found.entry(profile.unit.clone()).or_insert((profile, Vec::new())).1.push(node.clone());
+        match facts.map(|facts| facts.running) {
+            Ok(Some(running)) => {
+                for profile in running.into_iter().filter(|it| !is_managed(it)) {
+                    found.entry(profile.unit.clone()).or_insert((profile, Vec::new())).1.push(node.clone());
+                }
+            }
+            Ok(None) => gaps.push(sentence!("ricci on {node} is too old to list its servers", node).into()),
+            Err(why) => gaps.push(sentence!("Cannot check {node}: {why}", node, why).into()),
         }
     }
     let mut servers: Vec<_> = found.into_values().collect();
