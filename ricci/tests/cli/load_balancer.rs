@@ -1,15 +1,21 @@
-//! The resource agent of load balancers, run as rgmanager runs it, with stand-ins for ldirectord and ipvsadm: the
+//! The resource agent of load balancers, run as rgmanager runs it, with a stand-in for ipvsadm: the
 //! kernel of a test machine has no LVS. Needs root and the packaged resource agents.
 
 use std::path::Path;
 use std::process::Command;
 
-/// Runs in private namespaces. The fake daemon exits immediately, or never, depending on its file.
-const SCRIPT: &str = r#"
+/// Runs in private namespaces.
+const PREPARE: &str = "
 mount -t tmpfs tmpfs /mnt
 mkdir /mnt/upper /mnt/work
 mount -t overlay overlay -o lowerdir=/usr/sbin,upperdir=/mnt/upper,workdir=/mnt/work /usr/sbin
 mount -t tmpfs tmpfs /run
+ip link set lo up
+export OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=web.lvs.lvs HA_LOGFACILITY=none
+";
+
+/// The fake daemon exits immediately, or never, depending on its file.
+const SCRIPT: &str = r#"
 cat >/usr/sbin/ldirectord <<'END'
 #!/bin/sh
 pid_file=/run/ldirectord.${1##*/}.pid
@@ -30,8 +36,6 @@ cat >/usr/sbin/ipvsadm <<'END'
 END
 cp "$ricci" /usr/sbin/ricci
 chmod 755 /usr/sbin/ldirectord /usr/sbin/ipvsadm
-ip link set lo up
-export OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=web.lvs.lvs HA_LOGFACILITY=none
 run() {
     for operation; do
         code=0
@@ -111,15 +115,60 @@ monitor: 7
 ipvsadm -D -t 192.0.2.82:80
 ";
 
-#[test]
-fn the_agent_changes_a_running_load_balancer_and_stops_one_that_hangs() {
+/// The real ldirectord. A module that its first check needs for a page loads for longer than the timeout. The server
+/// is absent, then answers, then hangs.
+const SLOW_MODULE: &str = r#"
+cat >/usr/sbin/ipvsadm <<'END'
+#!/bin/sh
+line=$*
+case $line in
+*' -w '*) echo "${line##* }" >/run/weight ;;
+'-L -n') printf '.\n.\n.\nTCP 192.0.2.80:80 wrr\n  -> 127.0.0.11:80 Masq %s\n' "$(cat /run/weight)" ;;
+esac
+END
+echo 1 >/run/weight
+chmod 755 /usr/sbin/ipvsadm
+mount -t tmpfs tmpfs /var/log
+mkdir /run/HTML
+{ echo 'BEGIN { sleep 3 }'; cat /usr/lib/*/perl5/*/HTML/HeadParser.pm; } >/run/HTML/HeadParser.pm
+echo ok >/run/test.html
+export PERL5LIB=/run OCF_RESKEY_config='checktimeout=2
+checkinterval=1
+quiescent=yes
+virtual=192.0.2.80:80
+    real=127.0.0.11:80 masq
+    request="test.html"
+    receive="ok"'
+weight() {
+    timeout 120 sh -c "until grep $1 /run/weight; do sleep 0.1; done"
+}
+"$agent" start >/dev/null 2>&1
+weight 0
+/usr/bin/python3 -m http.server --directory /run --bind 127.0.0.11 80 >/dev/null 2>&1 &
+weight 1
+kill -STOP $!
+weight 0
+"#;
+
+fn expect(script: &str, expected: &str) {
     let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/agents/lvs");
     let output = Command::new("unshare")
-        .args(["--mount", "--net", "--pid", "--fork", "--kill-child=SIGKILL", "--mount-proc", "sh", "-euc", SCRIPT])
+        .args(["--mount", "--net", "--pid", "--fork", "--kill-child=SIGKILL", "--mount-proc", "sh", "-euc"])
+        .arg(format!("{PREPARE}{script}"))
         .env("agent", agent)
         .env("ricci", env!("CARGO_BIN_EXE_ricci"))
         .output()
         .unwrap();
     let told = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
-    assert_eq!(told, (EXPECTED.to_owned(), String::new()));
+    assert_eq!(told, (expected.to_owned(), String::new()));
+}
+
+#[test]
+fn the_agent_changes_a_running_load_balancer_and_stops_one_that_hangs() {
+    expect(SCRIPT, EXPECTED);
+}
+
+#[test]
+fn slow_first_check_does_not_disable_the_later_ones() {
+    expect(SLOW_MODULE, "0\n1\n0\n");
 }
