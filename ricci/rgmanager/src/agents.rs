@@ -460,7 +460,7 @@ fn script(spec: &RunSpec, path: &Path) -> Result<Invocation, Refused> {
 
 /// `OCF_RESOURCE_INSTANCE`: agents build file names from it and cut it at a colon, so it has neither slash nor colon;
 /// names that would collide as a result get a distinct number.
-fn instance(service: &ServiceName, resource: &ResourceName) -> String {
+pub(crate) fn instance(service: &ServiceName, resource: &ResourceName) -> String {
     let full = format!("{}.{}", service.bare(), resource.as_str().replacen(':', ".", 1));
     let mut number = 0xcbf2_9ce4_8422_2325_u64;
     let mut replaced = false;

@@ -3,9 +3,11 @@
 //! Background tasks send reports to the driver, which passes them to [`Alarms`] and adds the result to the status.
 //! `checks` tests corosync and looks for other cluster managers, `disks` tests the folders that the node will need,
 //! `links` finds dead cluster links, `planned_work` shows servers that a restart or an upgrade interrupts,
+//! `balancers` finds load balancers without a real server,
 //! `duplicates` finds resources of other nodes, `evacuation` moves services away from a node that is about to fail,
 //! and `exchange` carries the alarms between members. They do not pass through the engine.
 
+mod balancers;
 mod checks;
 mod disks;
 mod duplicates;
@@ -37,6 +39,7 @@ const REPORTS_MAX: usize = 16;
 /// The part of the daemon that finds a group of alarms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
+    Balancers,
     Checks,
     Containers,
     Disks,
@@ -111,6 +114,7 @@ impl Alarms {
         }
         let context = &self.context;
         self.tasks.spawn(checks::run(context.clone(), options.paths.clone(), self.conf.subscribe()));
+        self.tasks.spawn(balancers::run(context.clone(), self.conf.subscribe()));
         self.tasks.spawn(disks::run(context.clone(), options.paths.clone()));
         self.tasks.spawn(exchange::run(self.sent.subscribe(), context.reports.clone()));
         self.tasks.spawn(planned_work::run(context.clone(), down));

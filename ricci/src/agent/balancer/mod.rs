@@ -9,7 +9,7 @@ mod trial;
 
 use std::path::Path;
 
-use management::setup::balancer::{KernelTable, read_table};
+use management::setup::balancer::{KernelTable, TABLE, read_table};
 
 use super::problem::ApiError;
 use node::files::{self, off_loop};
@@ -19,9 +19,6 @@ pub(super) use network::network;
 pub use page::serve_page;
 pub use probe::serve_probe;
 pub(super) use trial::test_servers;
-
-/// Missing until the first load balancer starts.
-const TABLE: &str = "/proc/net/ip_vs";
 
 pub(super) async fn table() -> Result<KernelTable, ApiError> {
     let text = off_loop(|| files::read(Path::new(TABLE))).await?;

@@ -105,6 +105,13 @@ fn wait_owner(lab: &Lab, host: usize) {
     wait_for("the address to move", SOON, has).unwrap_or_else(|error| panic!("{error:#}\n{}", told(lab)));
 }
 
+fn wait_problem(lab: &Lab, is_wanted: bool) {
+    let text = "The load balancer on node2 has no real server for 192.168.1.200:80";
+    let agrees =
+        || (lab.sh(Place::Host(1), "clustat --problems").ok()?.stdout.contains(text) == is_wanted).then_some(());
+    wait_for("the problem to begin or end", SOON, agrees).unwrap_or_else(|error| panic!("{error:#}\n{}", told(lab)));
+}
+
 #[test]
 fn load_balancers_of_heartbeat_come_over_with_their_mistakes() {
     let options = LabOptions::hosts(3)
@@ -141,8 +148,10 @@ fn load_balancers_of_heartbeat_come_over_with_their_mistakes() {
     assert_eq!(weight, "0\n", "quiescent = yes keeps a server that does not respond");
     stop_server(&lab, ADDRESSES[1]);
     wait_pages(&lab, "the fallback page", &["Sorry"]);
+    wait_problem(&lab, true);
     ADDRESSES.iter().for_each(|address| start_server(&lab, address));
     wait_pages(&lab, "both servers again", &ADDRESSES);
+    wait_problem(&lab, false);
 
     lab.power_off(2).unwrap();
     wait_owner(&lab, 1);

@@ -87,6 +87,23 @@ pub fn live(config: &str, table: &KernelTable) -> Live {
     live
 }
 
+/// The virtual services that send new connections to no real server. Leaves out those with a name for their address or
+/// port.
+pub fn without_server(config: &str, table: &KernelTable) -> Vec<String> {
+    let is_numeric = |address: &str| address.parse::<SocketAddr>().is_ok() || address.parse::<u32>().is_ok();
+    let has_server = |service: &VirtualService| {
+        let kernel = table.services.iter().find(|one| is_same(service, one));
+        let real: Vec<_> = service.servers.iter().flat_map(|server| addresses(service, server, kernel)).collect();
+        kernel.iter().flat_map(|kernel| &kernel.servers).filter(|server| server.weight > 0).any(|server| {
+            // A name can stand for any address but that of the fallback page.
+            let is_remote = server.address.parse::<SocketAddr>().is_ok_and(|address| !address.ip().is_loopback());
+            real.iter().any(|(address, is_known)| if *is_known { *address == server.address } else { is_remote })
+        })
+    };
+    let services = parse(config).services.into_iter();
+    services.filter(|service| is_numeric(&service.address) && !has_server(service)).map(|it| it.address).collect()
+}
+
 fn in_use(server: &RealServer, kernel: Option<&KernelServer>) -> Use {
     match (server.is_out, server.weight, kernel.map(|kernel| kernel.weight)) {
         (true, _, None) => Use::OutOfUse,
@@ -177,6 +194,27 @@ mod tests {
             "192.0.2.18:80 NotResponding None 0",
         ];
         assert_eq!(told(config, table), (expected.map(str::to_owned).to_vec(), vec![]));
+    }
+
+    #[test]
+    fn only_a_real_server_with_a_weight_serves() {
+        let table = |weight| {
+            format!("TCP  C0000250:0050 wlc\n  -> C000020B:0050 Masq {weight} 0 0\n  -> 7F000001:0050 Local 1 4 0\n")
+        };
+        for (port, real, table, is_told) in [
+            ("80", "192.0.2.11", table(1), false),
+            ("80", "192.0.2.11", table(0), true),
+            ("80", "192.0.2.12", table(1), true),
+            ("80", "192.0.2.11", String::new(), true),
+            ("80", "127.0.0.1", table(0), false),
+            ("80", "web1", table(1), false),
+            ("80", "web1", table(0), true),
+            ("http", "192.0.2.11", table(1), false),
+        ] {
+            let config = format!("virtual=192.0.2.80:{port}\n    real={real}:80 masq\n");
+            let expected = Vec::from_iter(is_told.then_some("192.0.2.80:80"));
+            assert_eq!(without_server(&config, &read_table(&table)), expected, "{config}{table}");
+        }
     }
 
     #[test]

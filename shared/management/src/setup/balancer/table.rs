@@ -4,6 +4,9 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::{KernelServer, KernelService, KernelTable};
 
+/// Missing until the first load balancer starts.
+pub const TABLE: &str = "/proc/net/ip_vs";
+
 /// Parses the table, skipping malformed lines.
 pub fn read_table(text: &str) -> KernelTable {
     let mut services: Vec<KernelService> = Vec::new();
