@@ -278,6 +278,9 @@ const SERVICE: &[Attribute] = &[
         .default("0"),
 ];
 
+/// Without the last two, which concern units and scripts.
+const MACHINE: &[Attribute] = SERVICE.split_at(SERVICE.len() - 2).0;
+
 /// Attributes of `<require>` and `<prefer>`.
 const CONDITION: &[Attribute] = &[
     text("attribute", "The name of a node attribute. A node without it does not match.").required(),
@@ -803,7 +806,7 @@ pub const ELEMENTS: &[Element] = &[
     .repeats(),
     element("/cluster/rm/resources", "Resources that services use by ref.", &[]),
     element("/cluster/rm/service", "A service. It contains resources.", SERVICE).repeats(),
-    element("/cluster/rm/vm", "A virtual machine. It is a service without other resources.", SERVICE)
+    element("/cluster/rm/vm", "A virtual machine. It is a service without other resources.", MACHINE)
         .repeats()
         .others(Others::OfMachine),
     element("/cluster/rm/service/require", REQUIRE, CONDITION).repeats(),
