@@ -20,6 +20,7 @@ mod layers;
 #[path = "../../ricci/node/libraries.rs"]
 mod libraries;
 mod licences;
+mod load;
 mod long_run;
 #[path = "../../tests/lab/src/not_begun.rs"]
 mod not_begun;

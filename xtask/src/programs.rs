@@ -170,6 +170,10 @@ impl Program {
             command.arg(&self.path);
         }
         command.env("SAMPLE", if takes_sample { "1" } else { "0" });
+        if takes_sample && std::env::var_os("RUST_TEST_THREADS").is_none() {
+            // The quick tests wait for about half of their time.
+            command.env("RUST_TEST_THREADS", (2 * std::thread::available_parallelism()?.get()).to_string());
+        }
         let limit = if arguments.contains(&"--include-ignored") { LIMIT * 6 } else { LIMIT };
         let (succeeded, printed) =
             run::limited(command.args(arguments).envs(scratch.map(Scratch::environment)), limit)?;

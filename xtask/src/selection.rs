@@ -39,9 +39,9 @@ pub(crate) struct Selection {
     /// Run the tests on hosts of one row of docs/reference/tested.md.
     #[arg(long, value_name = "NAME")]
     capability: Option<String>,
-    /// Run the tests on hosts whose names contain this text.
-    #[arg(long, value_name = "TEXT")]
-    matching: Option<String>,
+    /// Run the tests on hosts whose names contain one of these texts.
+    #[arg(long, value_name = "TEXT", num_args = 1..)]
+    matching: Option<Vec<String>>,
     /// Run every test, also benchmarks and runs of more than ten minutes. This takes hours.
     #[arg(long)]
     all: bool,
@@ -58,7 +58,7 @@ pub(crate) enum Hosts {
     Budget(u64),
     /// Those that have waited longest, also ignored ones, until this time.
     Waiting(Instant),
-    Matching(String),
+    Matching(Vec<String>),
     Capability(String),
     All,
 }
@@ -116,7 +116,7 @@ impl Selection {
     }
 
     pub(crate) fn hosts(&self) -> Hosts {
-        let matching = |part: &str| Hosts::Matching(part.to_owned());
+        let matching = |part: &str| Hosts::Matching(vec![part.to_owned()]);
         match (self.slow, &self.capability, &self.matching) {
             (Some(None), ..) => Hosts::Budget(self.minutes),
             (Some(Some(Area::Simulation | Area::Console)), ..) => Hosts::None,
@@ -125,7 +125,7 @@ impl Selection {
             (Some(Some(Area::Kernel)), ..) => matching("/kernel/"),
             (Some(Some(Area::Debian13)), ..) => matching("(Debian 13)"),
             (None, Some(key), _) => Hosts::Capability(key.clone()),
-            (None, None, Some(part)) => matching(part),
+            (None, None, Some(parts)) => Hosts::Matching(parts.clone()),
             (None, None, None) if self.all => Hosts::All,
             (None, None, None) => Hosts::MainStory,
         }
@@ -183,7 +183,7 @@ mod tests {
             (quick(), false, (true, OnHosts::None)),
             (Selection { slow: Some(None), ..quick() }, true, (true, OnHosts::All)),
             (Selection { all: true, ..quick() }, true, (true, OnHosts::All)),
-            (Selection { matching: Some("split".into()), ..quick() }, true, (false, OnHosts::All)),
+            (Selection { matching: Some(vec!["split".into()]), ..quick() }, true, (false, OnHosts::All)),
             (Selection { list: true, ..quick() }, false, (false, OnHosts::All)),
         ] {
             let targets = selection.targets(has_hosts);

@@ -1,6 +1,5 @@
 //! `cargo xtask test`: builds and runs the selected tests, and prints a closing line of counts.
 
-use std::fs;
 use std::path::PathBuf;
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Instant;
@@ -14,7 +13,7 @@ use crate::programs::{self, Built, Program, SIMULATOR, Selected, Targets};
 use crate::scratch::Scratch;
 use crate::selection::{Area, Hosts, Selection};
 use crate::tally::{Counts, LEFT_OUT};
-use crate::{axe, check, deb, libraries, packages, run};
+use crate::{axe, check, deb, libraries, load, packages, run};
 
 /// Always the same seeds of the simulator, so that a merge does not depend on luck. The long run takes new ones.
 const SEEDS: &str = "5000";
@@ -161,16 +160,12 @@ fn run_checks() -> Result<Counts> {
 
 fn timed<T>(name: &str, step: impl FnOnce() -> Result<T>) -> Result<T> {
     println!("== {name}");
-    let (began, busy) = (Instant::now(), busy_s());
+    let (began, busy) = (Instant::now(), load::busy());
     let result = step();
-    println!("== {name}: {:.0} s, processors busy for {} s", began.elapsed().as_secs_f64(), busy_s() - busy);
+    println!(
+        "== {name}: {:.0} s, processors busy for {} s",
+        began.elapsed().as_secs_f64(),
+        load::busy().saturating_sub(busy).as_secs()
+    );
     result
-}
-
-/// Processor time of the whole machine since the boot: that of hosts is not accounted to this process.
-fn busy_s() -> u64 {
-    let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-    let ticks: Vec<u64> = stat.split_whitespace().skip(1).map_while(|word| word.parse().ok()).collect();
-    // user, nice, system, irq and softirq, in hundredths of a second
-    [0, 1, 2, 5, 6].iter().filter_map(|&column| ticks.get(column)).sum::<u64>() / 100
 }

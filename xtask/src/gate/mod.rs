@@ -12,6 +12,7 @@ mod passes;
 pub(crate) mod report;
 mod schedule;
 
+use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -177,13 +178,18 @@ fn choose(
     hosts: &Hosts,
     history: &History,
 ) -> Result<Vec<(HostTest, Reason)>> {
-    tests.retain(|test| !test.is_ignored || matches!(hosts, Hosts::All | Hosts::Waiting(_)));
+    let is_named = |test: &HostTest| matches!(hosts, Hosts::Matching(parts) if parts.contains(&test.name));
+    tests.retain(|test| !test.is_ignored || is_named(test) || matches!(hosts, Hosts::All | Hosts::Waiting(_)));
     let is_first = |test: &HostTest, patterns| test.is_in(patterns) && test.suite == tests[0].suite;
-    let wanted: Vec<&HostTest> = match hosts {
+    let mut wanted: Vec<&HostTest> = match hosts {
         Hosts::None => Vec::new(),
         Hosts::All => tests.iter().collect(),
         Hosts::MainStory => tests.iter().filter(|test| is_first(test, &table.quick)).collect(),
-        Hosts::Matching(part) => tests.iter().filter(|test| test.id().contains(part)).collect(),
+        Hosts::Matching(parts) => {
+            let unknown = parts.iter().find(|part| !tests.iter().any(|test| test.id().contains(*part)));
+            unknown.map_or(Ok(()), |part| Err(anyhow::anyhow!("no test on hosts matches {part}")))?;
+            tests.iter().filter(|test| parts.iter().any(|part| test.id().contains(part))).collect()
+        }
         Hosts::Capability(key) => {
             let capability = table.capability(key)?;
             tests.iter().filter(|test| test.is_in(&capability.tests)).collect()
@@ -192,5 +198,7 @@ fn choose(
         Hosts::Waiting(_) => return Ok(order::by_waiting_time(tests, history)),
     };
     anyhow::ensure!(!wanted.is_empty() || matches!(hosts, Hosts::None), "no test on hosts matches");
+    // A test that runs alone first waits for all others, so these form one block. A long test must not start last.
+    wanted.sort_by_cached_key(|test| (test.runs_alone(table), Reverse(test.expected(table, &history.record))));
     Ok(wanted.into_iter().map(|test| (test.clone(), Reason::Selected)).collect())
 }

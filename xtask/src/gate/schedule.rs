@@ -18,11 +18,15 @@ use crate::image;
 use crate::not_begun::NOT_BEGUN;
 use crate::scratch::Scratch;
 use crate::tally::Counts;
-use crate::{kernel, releases, run};
+use crate::{kernel, load, releases, run};
 
 /// The last of so many parts of the gate's time is for failed tests and the first stories of changed capabilities. It
 /// also absorbs other tests that take longer than expected.
 const PARTS: u32 = 6;
+
+/// While the processors are half idle for this long, a further test starts, up to so many for each processor.
+const IDLE_FOR: Duration = Duration::from_secs(10);
+const WAITING_MAX: usize = 3;
 
 /// When tests are expected to have ended.
 #[derive(Clone, Copy)]
@@ -38,6 +42,10 @@ impl Deadline {
 
     pub(super) fn with_reserve(began: Instant, time: Duration) -> Self {
         Self { urgent: began + time, others: began + (time - time / PARTS) }
+    }
+
+    fn has_reserve(self) -> bool {
+        self.others < self.urgent
     }
 
     fn allows(self, reason: &Reason, end: Instant) -> bool {
@@ -86,20 +94,29 @@ impl<'a> Schedule<'a> {
         mut note: impl FnMut(HostTest, Option<Duration>) -> Result<()>,
     ) -> Result<Counts> {
         // Later, each preparation would wait until no test runs.
-        for (test, _) in tests.iter().filter(|(_, reason)| *reason == Reason::Always) {
+        for (test, _) in tests.iter().filter(|(_, reason)| matches!(reason, Reason::Always | Reason::Selected)) {
             self.missing(test).into_iter().try_for_each(|need| self.prepare(need))?;
         }
-        let slots = std::thread::available_parallelism()?.get().clamp(2, 8);
+        let processors = std::thread::available_parallelism()?.get();
+        let (slots, half_idle) = (processors.clamp(2, 8), IDLE_FOR * u32::try_from(processors)? / 2);
+        let all_slots = slots * WAITING_MAX;
         let (sender, ended) = mpsc::channel();
         std::thread::scope(|scope| -> Result<()> {
             let mut used = 0;
             for (test, reason) in tests {
                 // A build or an installation would disturb running clusters.
                 let missing = self.missing(&test);
-                let weight = if test.runs_alone(self.table) { slots } else { 1 };
-                let room = if missing.is_empty() { slots - weight } else { 0 };
+                let weight = if test.runs_alone(self.table) { all_slots } else { 1 };
+                let room = if missing.is_empty() { slots.saturating_sub(weight) } else { 0 };
+                // The load of a merge gate must not depend on chance.
+                let fills_idle_time = room > 0 && !self.deadline.is_some_and(Deadline::has_reserve);
                 while used > room && self.fits(&test, &reason) {
-                    used -= self.count(ended.recv()?, &mut note)?;
+                    let busy = load::busy();
+                    if let Ok(one) = ended.recv_timeout(IDLE_FOR) {
+                        used -= self.count(one, &mut note)?;
+                    } else if fills_idle_time && used < all_slots && load::busy().saturating_sub(busy) < half_idle {
+                        break;
+                    }
                 }
                 // Each preparation can take longer than expected.
                 for need in missing {
