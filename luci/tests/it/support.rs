@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use backend::app::{App, login};
 use backend::repo::users::Role;
 use luci::{http, server};
 use tempfile::TempDir;
+use tokio::sync::OnceCell;
 use tower::ServiceExt as _;
 
 /// Timeout for any expected event.
@@ -59,9 +61,24 @@ impl Answer {
     }
 }
 
+/// The migrations are slow, so they run once.
+async fn empty_database() -> &'static [u8] {
+    static MIGRATED: OnceCell<Vec<u8>> = OnceCell::const_new();
+    let migrate = async || {
+        let dir = tempfile::tempdir().expect("folder");
+        let path = dir.path().join("luci.db");
+        backend::repo::Repo::open(&path).await.expect("migrations").close().await;
+        std::fs::read(path).expect("database")
+    };
+    MIGRATED.get_or_init(migrate).await
+}
+
 impl TestApp {
     pub(crate) async fn new() -> Self {
         let dir = tempfile::tempdir().expect("folder");
+        let path = dir.path().join("luci.db");
+        std::fs::write(&path, empty_database().await).expect("database");
+        std::fs::set_permissions(path, PermissionsExt::from_mode(0o600)).expect("database");
         Self::open(dir).await
     }
 
@@ -122,8 +139,9 @@ impl TestApp {
 
     /// Like `login`, but the global role is optional.
     pub(crate) async fn login_with(&self, name: &str, everywhere: Option<Role>) -> Browser {
-        let hash = login::hash_password("correct horse".into()).await.expect("hash");
-        self.app.repo.add_user(name, &hash, everywhere).await.expect("user");
+        static HASH: OnceCell<String> = OnceCell::const_new();
+        let hash = HASH.get_or_try_init(|| login::hash_password("correct horse".into())).await.expect("hash");
+        self.app.repo.add_user(name, hash, everywhere).await.expect("user");
         self.login_again(name).await
     }
 
