@@ -74,6 +74,8 @@ pub enum Feature {
     RunningTimes,
     /// `guard_starts`.
     StartGuards,
+    /// `files` of a service, and the comparison of files between the nodes.
+    ServiceFiles,
     /// `<probe>`, and client checks without an address.
     ProbePort,
     /// `work_interruption` of `<totem>`.
@@ -138,7 +140,7 @@ impl Feature {
             | Self::RunningTimes
             | Self::NetworkWork
             | Self::ProbePort => 10,
-            Self::LostRosters | Self::DelayedCopies | Self::StartGuards | Self::VolumeStore => 11,
+            Self::LostRosters | Self::DelayedCopies | Self::StartGuards | Self::ServiceFiles | Self::VolumeStore => 11,
         }
     }
 
@@ -206,6 +208,9 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     let mut applications = conf.services.iter().flat_map(crate::conf::compose::Application::all_of);
     if !Feature::VolumeStore.is_in(protocol) && applications.any(|it| it.store_path().is_some()) {
         return Some(Requirement { attribute: "store", feature: Feature::VolumeStore });
+    }
+    if !Feature::ServiceFiles.is_in(protocol) && conf.services.iter().any(|service| !service.files.is_empty()) {
+        return Some(Requirement { attribute: crate::conf::service_files::FILES, feature: Feature::ServiceFiles });
     }
     if !Feature::Promotion.is_in(protocol) && conf.replicas().next().is_some() {
         return Some(Requirement { attribute: crate::conf::replicated::ELEMENT, feature: Feature::Promotion });

@@ -70,6 +70,8 @@ pub enum Ask {
     VerifyOff { agent: String, arguments: Vec<(String, String)> },
     /// Repeat the trials of all running services now → `Reply::Done` when the status has their results.
     Try,
+    /// What would keep a service from starting with the files that this node has now → `Reply::Failures`.
+    TestFiles { service: ServiceName },
     /// → `Reply::Attributes`.
     Attributes,
     /// → `Reply::Done` when the change has been delivered to all members.
@@ -138,6 +140,10 @@ pub enum Reply {
     },
     Attributes {
         attributes: Box<Attributes>,
+    },
+    /// `None`: the test has no result.
+    Failures {
+        failures: Option<Vec<crate::sentence::Text>>,
     },
     Done,
     /// The request failed: cause and solution.

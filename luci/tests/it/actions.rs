@@ -1277,6 +1277,8 @@ const ELSEWHERE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/add-folder",
     "/clusters/{cluster}/services/{service}/grow-folder",
     "/clusters/{cluster}/services/{service}/remove-folder",
+    // `service_files`.
+    "/clusters/{cluster}/services/{service}/sync-files",
     // `replication`.
     "/clusters/{cluster}/add-database",
     "/clusters/{cluster}/services/{service}/database",

@@ -12,7 +12,7 @@ const SHOP: &str = "/clusters/alpha/services/service%3Ashop";
 const API: &str = "/api/v1/clusters/alpha";
 const NODES: [(&str, &str); 2] = [("node", "node1"), ("node", "node2")];
 
-async fn cluster() -> Stage {
+pub(crate) async fn cluster() -> Stage {
     let mut stage = crate::replication::cluster().await;
     stage.fake.change(|world| world.applications.is_offered = true);
     crate::scene::write_conf(&mut stage.browser).await;
@@ -29,13 +29,13 @@ impl Stage {
         self.browser.submit(page, form, &[fields, &[("accept", digest.as_str())]].concat()).await
     }
 
-    async fn carry_out(&mut self, page: &str, fields: &[(&str, &str)]) {
+    pub(crate) async fn carry_out(&mut self, page: &str, fields: &[(&str, &str)]) {
         let accepted = self.accept(page, fields).await;
         let task = accepted.location.clone().unwrap_or_else(|| panic!("{}", accepted.text()));
         self.browser.wait_for(&task, "data-test=\"task-done\"").await;
     }
 
-    async fn run(&mut self, script: &mut Script, path: &str, body: Value) {
+    pub(crate) async fn run(&mut self, script: &mut Script, path: &str, body: Value) {
         let (status, answer) = script.ask("POST", &format!("{API}{path}"), body).await;
         assert_eq!(status, 202, "{path}: {answer}");
         self.browser.wait_for(&format!("/tasks/{}", answer["task"].as_str().unwrap()), "data-test=\"task-done\"").await;

@@ -7,6 +7,8 @@
 pub mod applications;
 #[path = "fake_databases.rs"]
 pub mod databases;
+#[path = "fake_files.rs"]
+mod files;
 #[path = "fake_support.rs"]
 pub mod support;
 #[path = "fake_witness.rs"]
@@ -283,6 +285,7 @@ impl Fake {
             .route(path::HEALTH, get(health))
             .merge(support::routes())
             .merge(applications::routes())
+            .merge(files::routes())
             .merge(databases::routes())
             .merge(witness::routes())
             .route(path::DIAGNOSIS, get(diagnosis))

@@ -79,5 +79,6 @@ mod window;
 mod cli_pages;
 mod cluster_life;
 mod service_changes;
+mod service_files;
 mod tagged_operators;
 mod witness;

@@ -1,4 +1,4 @@
-//! The client with which one node calls the ricci of another: for the diagnosis, support bundles and images.
+//! The client with which one node calls the ricci of another: for the diagnosis, support bundles, images and files.
 //!
 //! Nodes are not paired with each other. Each side proves instead that it has the corosync key. A proof is derived from
 //! the key, the topic of the call and the certificate of the node that is asked, so it reveals nothing and is useless
@@ -14,6 +14,7 @@ use pinning::Trust;
 use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;
 
 const ALIVE_LIMIT: Duration = Duration::from_secs(3);
+const LOOKUP_WAIT: Duration = Duration::from_secs(10);
 const ALIVE_MAX_BYTES: usize = 64 * 1024;
 
 /// The ricci of another node, pinned to the certificate that it has shown.
@@ -50,6 +51,16 @@ impl PeerClient {
     }
 }
 
+/// Where the ricci of a node listens: at the address that corosync uses, or else at that of its name.
+pub async fn address_of(corosync_dir: &std::path::Path, node: &shared::ids::NodeName, port: u16) -> Option<SocketAddr> {
+    match node::addresses::Addresses::read(corosync_dir).of(node.as_str()) {
+        Some(address) => Some(SocketAddr::new(address, port)),
+        None => {
+            tokio::time::timeout(LOOKUP_WAIT, tokio::net::lookup_host((node.as_str(), port))).await.ok()?.ok()?.next()
+        }
+    }
+}
+
 /// The proof for the response of the ricci that has `certificate`. `None` if the proof of the request is invalid.
 pub fn admit(key: &[u8], topic: &str, certificate: &Fingerprint, given: &str) -> Option<String> {
     let is_valid = is_proof(given, key, &format!("{topic} question"), certificate);
@@ -67,10 +78,8 @@ fn is_proof(given: &str, key: &[u8], purpose: &str, certificate: &Fingerprint) -
     proof(key, purpose, certificate).is_some_and(|right| sha256_hex(right.as_bytes()) == sha256_hex(given.as_bytes()))
 }
 
-pub(crate) async fn body<T: serde::de::DeserializeOwned>(
-    mut response: reqwest::Response,
-    max_bytes: usize,
-) -> Option<T> {
+/// `None` if it is too long, or no such JSON.
+pub async fn body<T: serde::de::DeserializeOwned>(mut response: reqwest::Response, max_bytes: usize) -> Option<T> {
     let mut bytes = Vec::new();
     while let Some(chunk) = response.chunk().await.ok()?.filter(|_| bytes.len() < max_bytes) {
         bytes.extend_from_slice(&chunk);

@@ -86,6 +86,10 @@ pub enum Question {
     Try {
         reply: oneshot::Sender<bool>,
     },
+    TestFiles {
+        service: ServiceName,
+        reply: oneshot::Sender<Option<Vec<shared::sentence::Text>>>,
+    },
     Survival {
         query: SurvivalQuery,
         reply: oneshot::Sender<Survival>,
@@ -362,6 +366,10 @@ impl House {
                 }
                 ended => or_ended(ended.map(|_| Reply::Done)),
             }),
+            Ask::TestFiles { service } => {
+                let failures = self.ask(client, late, |reply| Question::TestFiles { service, reply }).await?;
+                Ok(Reply::Failures { failures: failures.flatten() })
+            }
             Ask::Attributes => {
                 let all = self.ask(client, soon, |reply| Question::Attributes { reply }).await?;
                 Ok(or_ended(all.map(|all| Reply::Attributes { attributes: Box::new(all) })))
@@ -493,6 +501,7 @@ fn needs_root(ask: &Ask) -> bool {
         | Ask::Request { .. }
         | Ask::Conf
         | Ask::Try
+        | Ask::TestFiles { .. }
         | Ask::Attributes
         | Ask::SetAttribute { .. }
         | Ask::PutConf { .. }

@@ -7,6 +7,7 @@
 //! `files` and `disk`, `kernel_events` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
 //! `client_checks`, `clock`, `watchdog`, `leaving`, `withdrawal`.
 //! `trial` tries starts without starting, and `evidence` keeps the results of all members.
+//! `service_files` has the rules and the store of the files that follow a service; ricci copies them.
 //! `by_hand` is for `rg_test` and works without the daemon.
 //! `take_over` is for ricci, when services come from Pacemaker or return to it.
 //! `databases` runs the copies of replicated databases, and `replicas` those of `<replicated>`, with `crm_tools`.
@@ -66,6 +67,7 @@ mod reboot;
 mod reload;
 mod replicas;
 mod run;
+pub mod service_files;
 pub mod start;
 pub mod started;
 pub mod systemd;
@@ -90,6 +92,7 @@ pub fn read_output(text: &str) {
     systemd::read_output(text);
     ports::read_output(text);
     trial::read_output(text);
+    service_files::read_output(text);
     own_board::read_address(text);
     databases::read_output(text);
     for operation in [engine::Operation::Start, engine::Operation::Monitor] {

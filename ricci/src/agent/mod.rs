@@ -46,6 +46,7 @@ mod routes;
 mod secrets;
 mod server;
 mod servers;
+mod service_files;
 mod socket;
 mod stall;
 mod storage;

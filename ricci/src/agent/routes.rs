@@ -26,8 +26,8 @@ use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{accept_risk, fail_service, survival};
 use super::{
-    applications, diagnosis, fence_test, folders, handlers, packages, repair, servers, support, take_over, tasks,
-    usage, witness,
+    applications, diagnosis, fence_test, folders, handlers, packages, repair, servers, service_files, support,
+    take_over, tasks, usage, witness,
 };
 use node::fingerprint::Fingerprint;
 
@@ -161,6 +161,13 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::STORAGE_STEP, "Change the storage of this node.", handlers::storage_step),
         route(calls::INSPECT_SERVER, "How a server is installed and configured.", servers::inspect),
         route(calls::SERVER_STEP, "Prepare a server for the cluster.", servers::step),
+        route(calls::PROPOSE_FILES, "The paths with the settings of some programs.", service_files::propose),
+        route(calls::COMPARE_FILES, "The names of the files that differ from another node's.", service_files::compare),
+        route(calls::FILES_STEP, "Record the files of a service, or take another node's.", service_files::step),
+        route(calls::FILE_HISTORY, "The versions of the files of a service.", service_files::history),
+        route(calls::PEER_FILES, "The files of a service, for a member with the same key.", service_files::answer_peer)
+            .open()
+            .up_to(8 * SMALL),
         route(calls::INSPECT_FOLDER, "The place and the space of a replicated folder.", folders::inspect),
         route(calls::FOLDER_DATA, "Which data a replicated folder has, and the progress of its copy.", folders::data),
         route(calls::FOLDER_STEP, "Create, fill, enlarge or remove a replicated folder.", folders::step),

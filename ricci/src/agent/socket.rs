@@ -155,6 +155,7 @@ pub(super) fn unexpected(reply: &Reply) -> SocketError {
         Reply::Fence { .. } => "fence",
         Reply::Disproved { .. } => "disproved",
         Reply::Attributes { .. } => "attributes",
+        Reply::Failures { .. } => "failures",
         Reply::Done => "done",
         Reply::Error { .. } => "error",
         Reply::PermissionDenied => "permission-denied",

@@ -22,9 +22,11 @@ use management::wire::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, Pee
 use management::wire::logs::{LogQuery, NodeLog};
 use management::wire::packages::{NodePackages, UpdatePackages};
 use management::wire::servers::{InspectServer, ServerFacts, ServerStep};
+use management::wire::service_files::{CompareFiles, FileDifferences, FileHistory, FilesStep, Programs};
 use management::wire::usage::NodeUsage;
 use shared::adoption::{Adoption, AdoptionForecast};
 use shared::agents::metadata::{AgentClass, AgentSchema};
+use shared::conf::service_files::FileSet;
 use shared::status::{self, Answer, ClusterStatus, Outcome, StreamItem};
 use shared::survival::{Survival, SurvivalQuery};
 use shared::why::{Assumption, Explanation, Prediction};
@@ -65,6 +67,16 @@ pub const INSPECT_SERVER: Call<InspectServer, ServerFacts> =
     Call::new(Post, path::SERVER_INSPECTION).server_timeout_s(40).ability("check or prepare servers");
 pub const SERVER_STEP: Call<ServerStep, StepDone> =
     Call::new(Post, path::SERVER_STEP).server_timeout_s(3600).tolerate_stalls().ability("check or prepare servers");
+pub const PROPOSE_FILES: Call<Programs, FileSet> =
+    Call::new(Post, "/v1/files/proposal").server_timeout_s(40).ability("copy the files of services");
+pub const COMPARE_FILES: Call<CompareFiles, FileDifferences> =
+    Call::new(Post, "/v1/files/comparison").server_timeout_s(120).ability("copy the files of services");
+pub const FILES_STEP: Call<FilesStep, StepDone> =
+    Call::new(Post, "/v1/files/step").server_timeout_s(600).tolerate_stalls().ability("copy the files of services");
+pub const FILE_HISTORY: Call<(), FileHistory> =
+    Call::new(Get, "/v1/services/{service}/files").ability("copy the files of services");
+/// Only nodes have the types of its bodies.
+pub const PEER_FILES: Call<(), ()> = Call::new(Post, "/v1/files/peer").server_timeout_s(120);
 pub const INSPECT_FOLDER: Call<FolderQuery, FolderFacts> =
     Call::new(Post, path::FOLDER_INSPECTION).server_timeout_s(280).tolerate_stalls().ability("replicate folders");
 pub const FOLDER_DATA: Call<FolderQuery, FolderData> =

@@ -38,6 +38,7 @@ pub mod network_work;
 pub mod rehearsal;
 pub mod restore;
 pub mod rolling_restart;
+pub mod service_files;
 pub mod storage;
 pub mod take_over;
 pub mod template;
@@ -69,6 +70,7 @@ plans! {
     AddFolder(folder::add::AddFolder) is Folder,
     GrowFolder(folder::grow::GrowFolder) is Folder,
     RemoveFolder(folder::remove::RemoveFolder) is Folder,
+    SyncFiles(service_files::SyncFiles) is SyncFiles,
     Copy(copy::AddCopy) is AddCopy,
     RollingRestart(rolling_restart::RollingRestart) is RollingRestart,
     Backup(backup::BackUp) is Backup,
@@ -99,6 +101,7 @@ named! {
         UpdateApplication = "update-application",
         RemoveApplication = "remove-application",
         Folder = "folder",
+        SyncFiles = "sync-files",
         AddCopy = "add-copy",
         RollingRestart = "rolling-restart",
         Backup = "backup",

@@ -256,6 +256,8 @@ fn service_attributes(service: &Service) -> Attributes {
         ("hardrecovery", Some(u8::from(service.hard_recovery).to_string())),
         ("guard_starts", service.guards_starts.then(|| "1".to_owned())),
         ("allow_leftovers", service.allows_leftovers.then(|| "1".to_owned())),
+        ("files", super::service_files::write_paths(&service.files.paths)),
+        ("files_except", super::service_files::write_paths(&service.files.except)),
         ("targets", service.targets.as_ref().map(|targets| targets.join(","))),
         ("copies", service.copies.then(|| "all".to_owned())),
         ("needs", service.needs.iter().map(ToString::to_string).reduce(|all, next| format!("{all},{next}"))),

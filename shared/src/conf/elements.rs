@@ -276,10 +276,12 @@ const SERVICE: &[Attribute] = &[
     .default("0"),
     attribute("allow_leftovers", Values::OnOff("1", "0"), "1: processes of its units and scripts may outlive a stop.")
         .default("0"),
+    text("files", "Changes to these files and folders on the owner are copied to the standbys. Separated by commas."),
+    text("files_except", "Paths or names in those that are not copied. An asterisk stands for any text."),
 ];
 
-/// Without the last two, which concern units and scripts.
-const MACHINE: &[Attribute] = SERVICE.split_at(SERVICE.len() - 2).0;
+/// Without the last four, which concern servers.
+const MACHINE: &[Attribute] = SERVICE.split_at(SERVICE.len() - 4).0;
 
 /// Attributes of `<require>` and `<prefer>`.
 const CONDITION: &[Attribute] = &[

@@ -41,6 +41,7 @@ pub mod renames;
 pub mod replicated;
 pub mod sealed;
 pub mod secret;
+pub mod service_files;
 mod splice;
 pub mod tags;
 mod ties;

@@ -320,6 +320,9 @@ pub struct Service {
     /// `allow_leftovers`: processes of its units and scripts may outlive a stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allows_leftovers: bool,
+    /// `files` and `files_except`.
+    #[serde(default, skip_serializing_if = "super::service_files::FileSet::is_empty")]
+    pub files: super::service_files::FileSet,
     /// `targets`: the connectivity targets that apply to the service. `None`: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub targets: Option<Vec<String>>,
@@ -455,6 +458,7 @@ impl Service {
             hard_recovery: false,
             guards_starts: false,
             allows_leftovers: false,
+            files: super::service_files::FileSet::default(),
             targets: None,
             copies: false,
             needs: Vec::new(),

@@ -21,6 +21,7 @@ use super::model::{
 use super::network_work::{self, Work};
 use super::placement::{self, APART, PREFER, REQUIRE, ServiceRules, Size, TOGETHER};
 use super::replicated;
+use super::service_files::{EXCEPT, FILES, FileSet};
 use crate::agents::fence_names::{is_same_argument, translated};
 use crate::agents::footprint;
 use crate::agents::kinds::Becomes;
@@ -433,6 +434,9 @@ impl Reader<'_> {
             hard_recovery: attribute("hardrecovery").is_some_and(is_true),
             guards_starts: attribute(GUARD_STARTS).is_some_and(is_true),
             allows_leftovers: attribute(ALLOW_LEFTOVERS).is_some_and(is_true),
+            files: attribute(FILES)
+                .map(|paths| FileSet::read(paths, attribute(EXCEPT).unwrap_or_default()))
+                .unwrap_or_default(),
             targets: attribute("targets")
                 .map(|text| words(text).filter(|name| *name != NO_TARGETS).map(str::to_owned).collect()),
             copies,

@@ -60,6 +60,12 @@ pub enum AlarmKind {
     Withdrawn,
     /// The node is leaving the cluster, and waits for a frozen service.
     LeaveWaits,
+    /// The files of a service differ between the node and another, or cannot be compared.
+    Files,
+    /// The job of a timer has failed.
+    Job,
+    /// The certificate that a service shows its clients expires soon.
+    Certificate,
     /// Any other fault, including the kinds of later releases.
     #[serde(other)]
     Other,

@@ -13,6 +13,7 @@ use procedures::application::update::UpdateApplication;
 use procedures::folder::add::AddFolder;
 use procedures::folder::grow::GrowFolder;
 use procedures::folder::remove::RemoveFolder;
+use procedures::service_files::{FileChoice, SyncFiles};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
@@ -30,6 +31,7 @@ pub enum Reviewed {
     UpdateApplication(ServiceName, String, ImageSource),
     RemoveApplication(ServiceName, String),
     AddFolder(NewFolder),
+    SyncFiles(ServiceName, FileChoice),
     GrowFolder {
         name: String,
         size: String,
@@ -48,6 +50,7 @@ impl Reviewed {
             Self::RemoveApplication(service, _) => ("remove-application", service.as_str()),
             Self::AddFolder(entries) => ("add-folder", &entries.name),
             Self::GrowFolder { name, .. } => ("grow-folder", name),
+            Self::SyncFiles(service, _) => ("sync-files", service.as_str()),
             Self::RemoveFolder { name } => ("remove-folder", name),
         }
     }
@@ -70,6 +73,7 @@ impl App {
             }
             Reviewed::AddFolder(entries) => any(Box::pin(AddFolder::plan(&nodes, entries)).await?),
             Reviewed::GrowFolder { name, size } => any(Box::pin(GrowFolder::plan(&nodes, name, size)).await?),
+            Reviewed::SyncFiles(service, choice) => any(Box::pin(SyncFiles::plan(&nodes, service, choice)).await?),
             Reviewed::RemoveFolder { name } => any(Box::pin(RemoveFolder::plan(&nodes, name)).await?),
         })
     }

@@ -45,6 +45,7 @@ mod renames;
 pub mod requests;
 pub mod resources;
 pub mod secrets;
+mod service_files;
 pub mod services;
 mod sessions;
 pub mod setup;

@@ -152,6 +152,7 @@ impl Input {
                 setup: *setup,
                 stages: Vec::new(),
                 folder: None,
+                files: None,
                 accepted: None,
             }
             .into(),

@@ -22,8 +22,8 @@ use super::databases::{accepted, refusal};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::http::auth::{Route, Rule, get, post};
 
-type Named = Path<(String, String)>;
-type Started = Answer<(StatusCode, Json<ReviewedTask>)>;
+pub(super) type Named = Path<(String, String)>;
+pub(super) type Started = Answer<(StatusCode, Json<ReviewedTask>)>;
 
 pub(super) fn routes() -> Vec<Route> {
     let starts = |summary| says(summary, 202).gives::<ReviewedTask>();
@@ -53,16 +53,16 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 #[derive(Serialize, JsonSchema)]
-struct ReviewedTask {
+pub(super) struct ReviewedTask {
     task: String,
     review: Review,
 }
 
-async fn review(app: &App, who: &Who, cluster: &Cluster, change: Reviewed) -> Answer<Json<Review>> {
+pub(super) async fn review(app: &App, who: &Who, cluster: &Cluster, change: Reviewed) -> Answer<Json<Review>> {
     Ok(Json(Box::pin(app.start_reviewed(who, cluster, &change, Accepted::Nothing)).await?.0))
 }
 
-async fn start(app: &App, who: &Who, cluster: &Cluster, change: Reviewed, accept: bool) -> Started {
+pub(super) async fn start(app: &App, who: &Who, cluster: &Cluster, change: Reviewed, accept: bool) -> Started {
     match Box::pin(app.start_reviewed(who, cluster, &change, accepted(accept))).await? {
         (review, Some(task)) => Ok((StatusCode::ACCEPTED, Json(ReviewedTask { task, review }))),
         (review, None) => Err(refusal(&review).into()),

@@ -28,6 +28,7 @@ pub(super) mod placement;
 pub(super) mod problem;
 mod resources;
 mod route;
+mod service_files;
 mod services;
 mod storage;
 mod survival;
@@ -86,6 +87,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(templates::routes());
     routes.extend(databases::routes());
     routes.extend(applications::routes());
+    routes.extend(service_files::routes());
     routes.extend(database_backups::routes());
     routes.extend(tasks::routes());
     routes.extend(notifications::routes());

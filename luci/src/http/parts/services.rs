@@ -10,6 +10,7 @@ use backend::repo::events::EventFilter;
 use backend::repo::users::Role;
 use backend::url::part;
 use backend::watcher::Snapshot;
+use management::wire::service_files::Programs;
 use serde::Deserialize;
 use shared::conf::compose::Application;
 use shared::conf::edit::ServiceSpec;
@@ -24,6 +25,7 @@ use views::resources::state::{StatePart, States, state_parts};
 use views::resources::tree::resource_nodes;
 use views::services::client_checks::CheckList;
 use views::services::containers::ContainersCard;
+use views::services::files::FilesCard;
 use views::services::form::ServiceForm;
 use views::services::uptime::UptimePanel;
 use views::services::{ServicePage, ServicePanel, ServicesPanel};
@@ -153,6 +155,14 @@ pub(in crate::http) async fn service_page(
     let containers = containers_card(app, &who, &known.cluster, &name).await?;
     let panels = if containers.is_some() { format!("containers,{panels}") } else { panels };
     let newest = known_conf(app, &known.cluster).await?;
+    let files = match newest.as_deref().and_then(|conf| conf.service(&name)) {
+        Some(service) if !service.files.is_empty() || !Programs::of(service).is_empty() => Some(FilesCard {
+            found: Box::pin(app.file_versions(&known.cluster, &name, CONTAINERS_WAIT)).await?,
+            path: service_address(&known.cluster, name.as_str()),
+            administrator: who.may(Role::Administrator),
+        }),
+        _ => None,
+    };
     let now = States::new(&snapshot, newest.as_deref(), &name);
     let (resources, _) = backend::app::client_checks::split(&known.document, &name).unwrap_or_default();
     Ok(ServicePage {
@@ -169,6 +179,7 @@ pub(in crate::http) async fn service_page(
         root: service_address(&known.cluster, name.as_str()),
         name: name.into(),
         entered: Vec::new(),
+        files,
         containers,
         balancer,
         errors,

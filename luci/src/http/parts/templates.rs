@@ -99,6 +99,8 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<Wanted, AppError
         source: fields.optional("source").map(NodeName::from),
         unit: fields.optional("a-program-unit"),
         units: fields.optional("a-program-units"),
+        files: fields.optional("a-program-files"),
+        files_from: fields.optional("a-program-files-from"),
         file: fields.optional("a-program-file"),
         port: fields.number("a-program-port", "the port")?,
         target: fields.optional("a-client-target"),

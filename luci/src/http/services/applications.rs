@@ -1,5 +1,5 @@
-//! The forms of Compose applications and replicated folders, and the log of a container. Each form shows a review, and
-//! starts its task when that review is accepted.
+//! The forms of Compose applications, replicated folders and the files of a service, and the log of a container. Each
+//! form shows a review, and starts its task when that review is accepted.
 
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
@@ -11,6 +11,7 @@ use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use management::setup::applications::{ImageSource, NewApplication};
 use management::setup::folders::NewFolder;
+use procedures::service_files::{FileChoice, NONE};
 use serde::Deserialize;
 use shared::ids::ServiceName;
 use shared::sentence;
@@ -43,6 +44,8 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         post("/clusters/{cluster}/services/{service}/grow-folder", ADMIN, submit),
         get("/clusters/{cluster}/services/{service}/remove-folder", ADMIN, show),
         post("/clusters/{cluster}/services/{service}/remove-folder", ADMIN, submit),
+        get("/clusters/{cluster}/services/{service}/sync-files", ADMIN, show),
+        post("/clusters/{cluster}/services/{service}/sync-files", ADMIN, submit),
         get("/clusters/{cluster}/services/{service}/container-log", Rule::Service(Role::Operator), log),
     ]
 }
@@ -54,6 +57,7 @@ struct Names {
     service: String,
     folder: String,
     container: String,
+    version: String,
 }
 
 fn subject(uri: &Uri, service: &str, folder: &str) -> Result<Subject, AppError> {
@@ -107,6 +111,12 @@ fn change(Subject { form, service, folder }: &Subject, fields: &Fields) -> Resul
             })
         }
         Form::GrowFolder => Reviewed::GrowFolder { name: folder.clone(), size },
+        Form::SyncFiles => {
+            let [paths, except, from, version, also] = ["paths", "except", "from", "version", "also"].map(text);
+            // The form shows the declared exceptions, so an empty field removes them.
+            let except = if except.trim().is_empty() { NONE.to_owned() } else { except };
+            Reviewed::SyncFiles(service.clone(), FileChoice { paths, except, from, version, also, accept: false })
+        }
         Form::RemoveFolder => Reviewed::RemoveFolder { name: folder.clone() },
     })
 }
@@ -170,7 +180,11 @@ async fn show(
     Path(path): Path<Names>,
     Query(query): Query<Names>,
 ) -> Page {
-    render(&page(&app, who, &cluster, subject(&uri, &path.service, &query.folder)?, None).await?)
+    let mut page = page(&app, who, &cluster, subject(&uri, &path.service, &query.folder)?, None).await?;
+    for field in page.fields.iter_mut().filter(|field| field.name == "version") {
+        field.value.clone_from(&query.version);
+    }
+    render(&page)
 }
 
 async fn submit(

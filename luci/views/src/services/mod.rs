@@ -6,6 +6,7 @@ pub mod connect;
 pub mod containers;
 pub mod databases;
 pub mod effect;
+pub mod files;
 pub mod folders;
 pub mod form;
 pub mod reviewed;
@@ -353,6 +354,7 @@ pub struct ServicePage {
     pub tree: Vec<ResourceNode>,
     pub client_checks: Option<CheckList>,
     pub containers: Option<containers::ContainersCard>,
+    pub files: Option<files::FilesCard>,
     pub balancer: Option<super::resources::balancer::BalancerCard>,
     /// Entered values that were not saved: attribute and value.
     pub entered: Vec<(&'static str, String)>,

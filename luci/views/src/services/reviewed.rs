@@ -5,6 +5,7 @@ use askama::Template;
 use backend::language::filters;
 use shared::conf::compose::Application;
 use shared::conf::model::Conf;
+use shared::conf::service_files::write_paths;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
@@ -23,6 +24,9 @@ const IMAGES: &[(&str, &str)] = &[
     ("former", "Those before the last update"),
     ("same", "The same ones, without a restart"),
 ];
+pub(super) const FILES_HELP: &str =
+    "Paths, separated by commas. Enter `proposed` for the settings of the server, or `none`.";
+pub(super) const FILES_FROM_HELP: &str = "A node. Required if the nodes have different settings.";
 pub(super) const SPACE_HELP: &str =
     "NODE/GROUP, NODE/DISK or NODE/file. Default: a volume group with room, else an empty disk, else a file.";
 
@@ -34,6 +38,7 @@ pub enum Form {
     AddFolder,
     GrowFolder,
     RemoveFolder,
+    SyncFiles,
 }
 
 impl Form {
@@ -46,6 +51,7 @@ impl Form {
             Self::AddFolder => "add-folder",
             Self::GrowFolder => "grow-folder",
             Self::RemoveFolder => "remove-folder",
+            Self::SyncFiles => "sync-files",
         }
     }
 
@@ -57,6 +63,7 @@ impl Form {
             Self::AddFolder,
             Self::GrowFolder,
             Self::RemoveFolder,
+            Self::SyncFiles,
         ];
         all.into_iter().find(|form| form.name() == name)
     }
@@ -74,6 +81,10 @@ impl Form {
             Self::AddFolder => "Two nodes get a copy of the folder. A write is complete when both have it.",
             Self::GrowFolder => "The service keeps running. A folder cannot shrink.",
             Self::RemoveFolder => "One node keeps the files in a plain folder. The service then runs only there.",
+            Self::SyncFiles => {
+                "All nodes get the files of one, and keep what is replaced. From then on, changes on the owner reach \
+                    the standbys by themselves. No server is reloaded."
+            }
         }
     }
 
@@ -89,6 +100,7 @@ impl Form {
             Self::AddFolder => [&["name", "mountpoint", "size"], &["source", "space", "erase"]],
             Self::GrowFolder => [&["size"], &[]],
             Self::RemoveFolder => [&[], &[]],
+            Self::SyncFiles => [&["paths", "from", "version"], &["except", "also"]],
         }
     }
 }
@@ -111,6 +123,7 @@ impl Subject {
             Form::AddFolder => sentence!("Add a replicated folder to {name}", name).into(),
             Form::GrowFolder => sentence!("Grow the folder {folder}", folder).into(),
             Form::RemoveFolder => sentence!("Stop replicating the folder {folder}", folder).into(),
+            Form::SyncFiles => sentence!("Synchronize the files of {name}", name).into(),
         }
     }
 
@@ -134,7 +147,13 @@ impl Subject {
 
     fn field(&self, name: &str, conf: &Conf, sent: Option<String>) -> Field {
         let is_folder = self.form == Form::AddFolder;
+        let declared = conf.service(&self.service).and_then(|service| match name {
+            "paths" => write_paths(&service.files.paths).or(Some(procedures::service_files::PROPOSED.to_owned())),
+            "except" => write_paths(&service.files.except),
+            _ => None,
+        });
         let value = sent
+            .or(declared)
             .unwrap_or_else(|| if is_folder && name == "name" { self.service.bare().into() } else { String::new() });
         let text = |label: &str, help, example| field(name, label, (help, example), value.clone());
         let needed = |label: &str, help, example| Field { required: true, ..text(label, help, example) };
@@ -168,10 +187,16 @@ impl Subject {
             "size" => {
                 Field { required: is_folder, ..text("Size of the replicated folder", "It can grow later.", "20G") }
             }
-            "source" => {
+            "paths" => needed("Files and folders", FILES_HELP, ""),
+            "version" => text("Version", "Only to bring back an earlier one.", ""),
+            "except" => text("Exceptions", "Paths or names that stay on each node.", "*.local"),
+            "also" => text("Files that name a node", "These are copied nevertheless.", ""),
+            "source" | "from" => {
+                let (label, help) =
+                    if name == "from" { ("Use the files of", FILES_FROM_HELP) } else { ("Use the data of", "") };
                 let nodes = conf.nodes.iter().map(|node| (node.name.to_string(), node.name.as_str().into()));
                 let choices = [(String::new(), "automatic".into())].into_iter().chain(nodes).collect();
-                Field { widget: Widget::Options, choices, ..text("Use the data of", "", "") }
+                Field { widget: Widget::Options, choices, ..text(label, help, "") }
             }
             "port" => text("Port", "The client check connects to it. Default: a published port.", ""),
             "local" => text("Data that stays on each node", "Paths and external volumes outside of the directory.", ""),

@@ -30,6 +30,8 @@ pub const ENTRIES: &[(&str, &str, &str)] = &[
     ("mountpoint", "fs-mountpoint", "fs"),
     ("unit", "program-unit", "systemd"),
     ("units", "program-units", ""),
+    ("files", "program-files", ""),
+    ("files_from", "program-files-from", ""),
     ("file", "program-file", "script"),
     ("port", "program-port", ""),
     ("target", "client-target", "nfsclient"),
@@ -76,6 +78,8 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
                 "size" => ("Size of the replicated folder", Widget::Text),
                 "space" => ("Space for the copies", Widget::Text),
                 "units" => ("Further units", Widget::Text),
+                "files" => ("Files that follow the service", Widget::Text),
+                "files_from" => ("Use the files of", Widget::Text),
                 "route_table" => ("Route table", Widget::Text),
                 "probe_port" => ("Probe port", Widget::Number),
                 _ => ("Port", Widget::Number),
@@ -90,6 +94,8 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         }
         "size" => ("Instead of a shared disk: two nodes get a copy of the data.", "20G"),
         "space" => (super::reviewed::SPACE_HELP, ""),
+        "files" => (super::reviewed::FILES_HELP, ""),
+        "files_from" => (super::reviewed::FILES_FROM_HELP, ""),
         "mountpoint" => ("Default: the data directory of the server, or a new directory in /srv.", ""),
         "unit" if is_server => ("Default: the unit of the distribution.", ""),
         "units" => ("They run with the server, such as PHP-FPM or a timer. Separate them with commas.", ""),
@@ -110,7 +116,9 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
 pub fn template_fields(template: ServiceTemplate, value: impl Fn(&str) -> String) -> [Vec<Field>; 2] {
     let [main, more] = entries(template);
     let cloud = if main.contains(&"address") { &CLOUD_ENTRIES[..] } else { &[] };
-    [main.to_vec(), [more, cloud].concat()].map(|keys| {
+    let has_program = !matches!(template, ServiceTemplate::Nfs | ServiceTemplate::Vm);
+    let files = if has_program { &["files", "files_from"][..] } else { &[] };
+    [[main, files].concat(), [more, cloud].concat()].map(|keys| {
         let rows = keys.iter().filter_map(|key| ENTRIES.iter().find(|(own, ..)| own == key));
         rows.map(|row| entry(template, *row, value(&format!("a-{}", row.1)))).collect()
     })

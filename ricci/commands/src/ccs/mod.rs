@@ -34,6 +34,7 @@ mod remote;
 mod run;
 mod section;
 mod servers;
+mod service_files;
 mod setup;
 mod storage;
 mod storage_plan;

@@ -41,6 +41,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("growfolder", applications::grow_folder, true),
     ("hand-back", take_over::hand_back, false),
     ("lsbackups", backups::list, false),
+    ("lsfiles", super::service_files::list, false),
     ("lsservers", super::servers::list, false),
     ("lstasks", tasks::list, false),
     ("movevolumes", applications::move_volumes, true),
@@ -57,6 +58,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("runfencetest", test_fencing, true),
     ("setbackup", backups::set, true),
     ("setwitness", witness::set, false),
+    ("syncfiles", super::service_files::sync, true),
     ("take-over", take_over::take_over, true),
     ("testrestore", backups::restore, true),
     ("updateapp", applications::update, true),
@@ -208,7 +210,15 @@ fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Resul
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let review = block_on(async { template::review(&nodes, &wanted, &nodes.conf().await?).await })?;
     review.details().iter().for_each(|(label, value)| print(&format!("{label}: {value}\n")));
-    wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
+    wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy))).map_err(|fault| {
+        match review.lacks_files_source {
+            true => Fault::new(format!("{}\nThe option is: files_from=NODE", fault.text)),
+            false => fault,
+        }
+    })?;
+    if !review.proposed_files.is_empty() {
+        print(&format!("To have those files follow the service: ccs --syncfiles {}\n", shared::text::shell_word(name)));
+    }
     print(&wording::changes(&review.corrections));
     refuse_used_addresses(options, &nodes, |text| Ok(review.creation.edits(text)))?;
     if options.dry_run {

@@ -15,6 +15,7 @@ mod evacuation;
 mod exchange;
 mod links;
 mod planned_work;
+pub(crate) mod upkeep;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,6 +51,8 @@ pub(super) enum Source {
     Links,
     PlannedWork,
     Watchdog,
+    Upkeep,
+    ServiceFiles,
 }
 
 /// From a background task.

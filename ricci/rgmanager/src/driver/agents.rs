@@ -24,7 +24,7 @@ pub(super) struct Agents {
     pub(super) runs: Runs,
     pub(super) started: Started,
     pub(super) times: Times,
-    /// Runs that wait for the timeouts of their agent, or for the stop of a drill.
+    /// Runs that wait for the timeouts of their agent, for the stop of a drill, or for the files of their service.
     pub(super) untimed: Vec<(RunId, Box<Run>)>,
     /// The engine has requested to join: agent runs are no longer first checks.
     pub(super) probed: bool,
@@ -46,7 +46,10 @@ impl Driver {
             self.evidence.give_way(&run.service);
         }
         let is_drilled = self.agents.drilled.as_ref() == Some(&run.service);
-        if is_drilled || (self.agents.probed && self.agents.times.is_pending(&run.resource)) {
+        if is_drilled
+            || (self.agents.probed && self.agents.times.is_pending(&run.resource))
+            || self.waits_for_files(id, &run)
+        {
             self.agents.untimed.push((id, run));
             return;
         }

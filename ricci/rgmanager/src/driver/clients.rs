@@ -71,6 +71,7 @@ impl Driver {
         match question {
             Question::Request { request, reply } => self.take_request(request, reply),
             Question::Try { reply } => self.try_all(reply),
+            Question::TestFiles { service, reply } => self.test_files(&service, reply),
             Question::Await { id, reply } => {
                 if let Some(outcome) = self.engine.outcome(&id) {
                     drop(reply.send(outcome.clone()));
@@ -183,6 +184,7 @@ impl Driver {
             .min(STATUS_GATHERING_MAX);
         self.stalls.complete(&mut status);
         self.add_evidence(&mut status);
+        self.files.follow_status(&status);
         self.clients.feed.publish(status);
         self.clients.gathering = (begun.elapsed() * GATHERING_PER_COST).min(limit).max(STATUS_GATHERING);
     }

@@ -55,6 +55,7 @@ impl Driver {
         let conf = Arc::new(conf);
         self.watched.watch(&conf);
         self.alarms.follow(&conf);
+        self.files.follow(&conf);
         self.evidence.follow(&conf);
         self.client_checks.follow(&conf);
         let mut connectivity = conf.connectivity.clone();

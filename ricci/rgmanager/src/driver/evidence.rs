@@ -239,7 +239,9 @@ impl Driver {
         };
         let (abort, done) = (CancellationToken::new(), self.beside.clone());
         *running = Some((name.clone(), abort.clone()));
+        let files = self.files.watch.before_trial(&name);
         self.tasks.spawn(async move {
+            files.await;
             let ended = abort.run_until_cancelled(tokio::time::timeout(trial::LIMIT, Box::pin(trial.run()))).await;
             let report = ended.and_then(Result::ok).map(|mut outcome| {
                 outcome.findings.extend(failed_start.map(|text| (trial::Weight::Difference, text)));
@@ -325,6 +327,7 @@ impl Driver {
             Message::Facts(facts) => member.facts = facts,
             Message::Unheard(nodes) => member.unheard = nodes,
             Message::Refresh => {
+                self.files.watch.refresh();
                 self.evidence.gathered = None;
                 self.gather_facts(Instant::now());
                 self.fence_checks.query_again();

@@ -16,6 +16,7 @@ mod fencing;
 mod planned_moves;
 mod replication;
 mod servers;
+mod service_files;
 mod shutdown;
 mod stalls;
 mod watchdog;
@@ -146,6 +147,8 @@ enum Beside {
     },
     Found(MethodFinding),
     Evidence(evidence::News),
+    /// The runs of a service need no longer wait for its files. With the reason if it must not start.
+    FilesReady(ServiceName, Option<shared::sentence::Sentence>),
     /// The answer of a hypervisor.
     Hypervisor(Box<Event>),
     /// corosync runs with other timeouts.
@@ -211,6 +214,7 @@ pub(super) struct Driver {
     options: Options,
     agents: Agents,
     servers: servers::ServerState,
+    files: service_files::ServiceFiles,
     connection: Connection,
     conf: ActiveConf,
     fencing: Fencing,
@@ -280,12 +284,16 @@ impl Driver {
         let ((conf, found), mut tasks) = (alarms.connect(), JoinSet::new());
         tasks.spawn(Observer { conf, feed: feed.clone(), errands: errand.clone(), alarms: found, clock }.run());
         tasks.spawn(runs.clone().keep_drop_ins());
+        tasks.spawn(alarms::upkeep::run(alarms.connect(), feed.clone()));
+        let watch = crate::service_files::watch::Watch::new(&options.socket, clock, alarms.connect().1);
+        tasks.spawn(watch.clone().run());
         let driver = Self {
             engine,
             clock,
             replication: Replication::new(Replicas::new(runs.clone(), Some(errand))),
             agents: Agents::new(runs, Started::new(options.places.started.clone())),
             servers: servers::ServerState::default(),
+            files: service_files::ServiceFiles::new(watch),
             databases: Databases::new(&options),
             options,
             connection: Connection::new(NodeId(0)),
@@ -490,6 +498,7 @@ impl Driver {
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
             Woken::Beside(Beside::Power { node, method, power, took }) => self.take_power(node, &method, power, took),
             Woken::Beside(Beside::Evidence(news)) => self.take_evidence(news),
+            Woken::Beside(Beside::FilesReady(service, fault)) => self.release_for_files(&service, fault.as_ref()),
             Woken::EvidenceDue => self.collect_evidence(),
             Woken::Beside(Beside::Found(finding)) => self.happen(Event::MethodFinding { finding }),
             Woken::Beside(Beside::Hypervisor(event)) => self.happen(*event),

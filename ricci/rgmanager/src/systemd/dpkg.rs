@@ -12,7 +12,7 @@ const DATABASE: &str = "/var/lib/dpkg";
 const UNFINISHED: [&str; 3] = ["half-installed", "unpacked", "half-configured"];
 
 /// apt holds the first lock also between its runs of dpkg.
-fn is_working() -> bool {
+pub fn is_working() -> bool {
     let mut locks = ["lock-frontend", "lock"].into_iter().flat_map(|name| File::open(Path::new(DATABASE).join(name)));
     locks.any(|file| fcntl_getlk(&file, &FlockType::WriteLock.into()).is_ok_and(|holder| holder.is_some()))
 }

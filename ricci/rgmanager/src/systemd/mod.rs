@@ -18,6 +18,7 @@ mod record;
 mod resource;
 mod server;
 mod stop;
+mod timers;
 mod unit;
 
 use std::path::Path;
@@ -25,7 +26,7 @@ use std::path::Path;
 pub use boot::{BootStart, Unsuitable, unsuitable};
 pub use bus::{Bus, BusError, SOCKET};
 pub(crate) use bus::{UNITS_PATH, path_of};
-pub use dpkg::package_files;
+pub use dpkg::{is_working as is_dpkg_working, package_files};
 pub(crate) use jobs::{Jobs, is_shutting_down, succeeds};
 pub(crate) use liveness::LASTING;
 pub(crate) use names::redirects;

@@ -268,3 +268,9 @@ impl Step<'_> {
         }
     }
 }
+
+impl Outcome {
+    pub(crate) fn failures(&self) -> Vec<Text> {
+        self.findings.iter().filter(|(weight, _)| *weight != Weight::Difference).map(|(_, text)| text.clone()).collect()
+    }
+}

@@ -368,6 +368,7 @@ fn told(ask: &Ask) -> Option<String> {
         | Ask::Survival { .. }
         | Ask::FailService { .. }
         | Ask::Try
+        | Ask::TestFiles { .. }
         | Ask::CheckConf { .. }
         | Ask::VerifyOff { .. }
         | Ask::ExplainNode { .. }
@@ -422,7 +423,7 @@ fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
             Ask::Predict { assumption } => Reply::Prediction { prediction: Box::new(prediction(&status, assumption)) },
             Ask::FenceNode { node, operation } => Reply::Fence { attempts: fenced(node, *operation) },
             Ask::CheckConf { .. } => Reply::Findings { findings: Vec::new() },
-            Ask::VerifyOff { .. } | Ask::Try => Reply::Done,
+            Ask::VerifyOff { .. } | Ask::Try | Ask::TestFiles { .. } => Reply::Done,
             Ask::Attributes => Reply::Attributes { attributes: Box::default() },
             Ask::Leave | Ask::SetAttribute { .. } => Reply::Done,
         })

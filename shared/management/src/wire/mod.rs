@@ -5,5 +5,6 @@ pub mod bundle;
 pub mod logs;
 pub mod packages;
 pub mod servers;
+pub mod service_files;
 pub mod severity;
 pub mod usage;

@@ -2,6 +2,7 @@
 //! client. A generated password is stored only on the nodes.
 
 mod cloud;
+mod files;
 pub mod findings;
 mod replicated;
 mod review;
@@ -28,7 +29,7 @@ use crate::entries::{FieldError, Sketch, nodes_of};
 use crate::failure::{Failure, Result, outdated};
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::{Start, generate_secrets, is_saved, is_settled};
-use crate::{folder, guard};
+use crate::{folder, guard, service_files};
 
 pub use cloud::Cloud;
 pub use management::setup::review::Finding;
@@ -144,6 +145,7 @@ pub async fn review(cluster: &dyn Cluster, wanted: &Wanted, text: &str) -> Resul
         check_entries(wanted, &review.creation.service)?;
         let conf = check_edits(text, &review.creation.edits(text))?;
         review.add(findings::of_services(&conf, &assumed.name));
+        files::add(cluster, wanted, (&conf, &hosts), &mut review).await?;
     }
     Ok(review)
 }
@@ -158,8 +160,8 @@ fn refuse(findings: impl IntoIterator<Item = Finding>) -> Result<()> {
 impl Creation {
     /// Whether a task that ends in this step has stopped a server without handing it to the cluster.
     pub fn has_stopped_server(&self, open: &crate::StepRecord) -> bool {
-        let mut later = self.stages.iter().map(|stage| stage.step).skip_while(|step| *step != Step::Stop).skip(1);
-        later.any(|step| step != Step::Start && step.name() == open.name)
+        let later = self.stages.iter().map(|stage| stage.step).skip_while(|step| *step != Step::Stop).skip(1);
+        later.take_while(|step| *step != Step::Start).any(|step| step.name() == open.name)
     }
 
     pub fn edits(&self, text: &str) -> Vec<Edit> {
@@ -247,6 +249,9 @@ impl Creation {
             let hosts = nodes_of(&conf, std::slice::from_ref(&service.name));
             refuse(findings::unshared_disk(device, &inspect(ctx.cluster, &self.disk(), &hosts).await?))?;
         }
+        if let Some(files) = &self.files {
+            files.keep_source(ctx).await?;
+        }
         let add = |text: &str| Ok(self.edits(text));
         ctx.change_conf(sentence!("{subject} added", subject = service.name), &add).await.map(saved)
     }
@@ -305,6 +310,13 @@ impl Procedure for Creation {
             Step::Data => self.prepare(ctx, servers::Step::Data).await,
             Step::Configure => self.prepare(ctx, servers::Step::Configure).await,
             Step::Save => self.save(ctx).await,
+            Step::ChooseFiles | Step::TakeFiles => {
+                let files = self.files.as_ref().ok_or_else(|| Failure::refused("this task has no such step"))?;
+                let step =
+                    if step == Step::TakeFiles { service_files::Step::Take } else { service_files::Step::Choose };
+                files.guard(step, ctx).await?;
+                files.perform(step, ctx).await
+            }
             Step::Start => {
                 let start = Start { ctx, service: &self.service.name };
                 if self.may_answer_late() {

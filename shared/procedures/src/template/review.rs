@@ -28,6 +28,8 @@ steps! {
     Configure = "server-configure": "Configure the server",
     Save = "service-save": "Save the service",
     Start = "service-start": "Start and test the service",
+    ChooseFiles = "files-choose": "Record the files",
+    TakeFiles = "files-take": "Copy and test the files",
 }
 
 /// The procedure that creates a service from a template.
@@ -39,6 +41,8 @@ pub struct Creation {
     /// The replicated folder that holds the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folder: Option<Layout>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<crate::service_files::SyncFiles>,
     /// The entries, and the corrections of their review. Earlier releases did not store them.
     pub accepted: Option<(Wanted, Vec<Text>)>,
 }
@@ -58,6 +62,11 @@ pub struct Review {
     pub settings: Option<Settings>,
     /// What the server consists of, on a node where it runs.
     pub profile: Option<Profile>,
+    /// The paths with the settings of the server, if none follow the service.
+    pub proposed_files: Vec<String>,
+    /// The nodes have different settings, and `files_from` is missing.
+    #[serde(skip)]
+    pub lacks_files_source: bool,
     /// The type and the port of the client check.
     #[serde(skip)]
     pub check: Option<String>,
@@ -87,6 +96,7 @@ impl Review {
             ("Ports", profile.ports_text()),
             ("Client check", self.check.clone().unwrap_or_default()),
             ("Data folders", profile.folders_text()),
+            ("Proposed files (not copied)", self.proposed_files.join(", ")),
         ];
         all.into_iter().filter(|(_, value)| !value.is_empty()).collect()
     }
@@ -271,6 +281,8 @@ pub(super) fn review(wanted: &Wanted, reports: &[Report], unique: u32) -> Review
     let accepted = Some((wanted.clone(), corrections.clone()));
     let mut review = Review {
         findings: doubt.filter(|_| wanted.source.is_none()).into_iter().collect(),
+        proposed_files: Vec::new(),
+        lacks_files_source: false,
         corrections,
         unit: hosts.iter().find_map(|(_, facts)| Some(facts.program.as_ref()?.name.clone())),
         settings: hosts.iter().find_map(|(_, facts)| facts.settings.clone()),
@@ -278,7 +290,7 @@ pub(super) fn review(wanted: &Wanted, reports: &[Report], unique: u32) -> Review
         check: wanted.listen().and(found.check).zip(found.port).map(|(kind, port)| format!("{} {port}", kind.name())),
         source,
         sources,
-        creation: Creation { service: wanted.service(&found), setup, stages, folder: None, accepted },
+        creation: Creation { service: wanted.service(&found), setup, stages, folder: None, files: None, accepted },
     };
     review.add(findings::of_nodes(wanted, &found, reports));
     review

@@ -127,6 +127,12 @@ pub struct Wanted {
     /// Further units that run with the server, separated by commas: a back end, or a timer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub units: Option<String>,
+    /// The files and folders that follow the service, separated by commas. `proposed` stands for those of the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<String>,
+    /// The node whose files count. Required if the nodes have different settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files_from: Option<String>,
     /// The path of the init script.
     pub file: Option<String>,
     /// For `systemd` and `script`: the TCP port for the client check. Default: a port of the running server.
@@ -186,7 +192,7 @@ impl Wanted {
         let data = [&mut self.device, &mut self.size, &mut self.space, &mut self.mountpoint];
         let program =
             [&mut self.unit, &mut self.units, &mut self.file, &mut self.target, &mut self.options, &mut self.xmlfile];
-        for field in network.into_iter().chain(data).chain(program) {
+        for field in network.into_iter().chain(data).chain(program).chain([&mut self.files, &mut self.files_from]) {
             *field = field.take().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         }
         self

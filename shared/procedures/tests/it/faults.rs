@@ -161,6 +161,7 @@ fn every_procedure_has_a_fault_test() {
     backups::database_is_restored_once();
     folders::folder_is_added();
     folders::folder_grows();
+    crate::service_files::files_of_the_chosen_node_reach_all();
     folders::folder_is_removed();
     applications::application_is_adopted();
     applications::application_is_updated();

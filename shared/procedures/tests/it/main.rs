@@ -12,4 +12,5 @@ mod handover;
 mod network_work;
 #[path = "../../../../tests/sample.rs"]
 mod sample;
+mod service_files;
 mod world;

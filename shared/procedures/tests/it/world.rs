@@ -62,6 +62,7 @@ pub(crate) struct Node {
     /// The manager would refuse a relocation to it.
     pub(crate) is_outdated: bool,
     pub(crate) has_conf: bool,
+    pub(crate) files: crate::service_files::Files,
     /// Its ricci knows no claims.
     pub(crate) is_old: bool,
     pub(crate) keepalived: Keepalived,
@@ -438,6 +439,9 @@ impl World {
             () if is(calls::READ_PROJECT.spec) => to_json(applications::project(name)),
             () if is(calls::INSPECT_APPLICATION.spec) => json!({ "is_attached": true, "store": {} }),
             () if is(calls::INSPECT_SERVER.spec) => to_json(server()),
+            () if is(calls::PROPOSE_FILES.spec) => json!({ "paths": ["/etc/web"], "except": [] }),
+            () if is(calls::COMPARE_FILES.spec) => crate::service_files::compare(self, name, &body(exchange)),
+            () if is(calls::FILES_STEP.spec) => crate::service_files::step(self, name, body(exchange))?,
             () if is(calls::INSPECT_COPY.spec) => {
                 to_json(copy(if name.as_str() == "n3" { Contents::Data } else { Contents::Fresh }))
             }

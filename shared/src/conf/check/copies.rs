@@ -11,7 +11,7 @@ use crate::sentence;
 pub(super) const RULES: &[Rule] = &[check_copies, check_resources, check_needs];
 
 /// The services with their elements.
-fn located<'a>(ctx: &Context<'a>) -> Vec<(ElementId, &'a Service)> {
+pub(super) fn located<'a>(ctx: &Context<'a>) -> Vec<(ElementId, &'a Service)> {
     let Some(conf) = &ctx.reading.conf else { return Vec::new() };
     let service = |element: ElementId| {
         let name = ctx.text(element, "name").or(ctx.text(element, "ref"))?;

@@ -23,6 +23,7 @@ mod quorum;
 mod replicated;
 mod resources;
 mod secrets;
+mod service_files;
 mod services;
 mod spelling;
 mod watchdog;
@@ -73,6 +74,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         agent_instances::RULES,
         overlap::RULES,
         copies::RULES,
+        service_files::RULES,
         databases::RULES,
         replicated::RULES,
         cloud_addresses::RULES,

@@ -29,6 +29,7 @@ fn is_reported(kind: Kind) -> bool {
         | Kind::ClientCheck
         | Kind::NotServed
         | Kind::Failover
+        | Kind::Upkeep
         | Kind::Task
         | Kind::Replication
         | Kind::ServiceDegraded

@@ -24,6 +24,16 @@ pub(super) const SERVICES: Topic = Topic {
             ]),
         long("lsservers", "list the servers that run on the nodes and belong to no service")
             .about("It shows their units, ports and data folders. --addfromtemplate protects one."),
+        long_value("syncfiles", "SERVICE", SERVICE, "have the settings of a service follow it to all nodes")
+            .then("[OPTIONS]")
+            .about(
+                "All nodes get the files of one, and keep what is replaced. From then on, changes on the owner reach \
+                 the standbys by themselves. No server is reloaded.",
+            )
+            .keys(Keys::Only(&[SYNCFILES]))
+            .examples(&["web", "web paths=proposed,/etc/letsencrypt from=node1", "web version=3"]),
+        long_value("lsfiles", "SERVICE", SERVICE, "list the files that follow a service, and their versions")
+            .examples(&["web"]),
         long("lsservices", "list resources and services"),
         long("lsserviceopts", "list service types, or the options of a type").then("[TYPE]").examples(&["vm"]),
         long("lsresourceopts", "list resource types, or the options of a type").then("[TYPE]").examples(&["fs"]),
@@ -170,6 +180,8 @@ const ADDFROMTEMPLATE: &[Key] = &[
     key("domain", "DOMAIN", "The failover domain.").by_default("all nodes"),
     key("unit", "UNIT", "Required for systemd. For a server, it selects one of several instances."),
     key("units", "UNIT,...", "Further units that run with the server, such as PHP-FPM or a timer."),
+    key("files", "PATH,...", "Files that follow the service; proposed stands for the server's.").by_default("none"),
+    key("files_from", "NODE", "Its files count. Required if the nodes have different settings."),
     key("file", "PATH", "Required for script: the init script."),
     key("port", "PORT", "For systemd and script: the TCP port of the client check.")
         .by_default("a port of the running server"),
@@ -179,6 +191,15 @@ const ADDFROMTEMPLATE: &[Key] = &[
     key("interface", "NAME", "The interface for the address. Required in AWS and Google Cloud."),
     key("cloud", "aws|aws-role|azure|google", "The cloud that must learn where the address is."),
     key("route_table", "ID,...", "For AWS: the route tables."),
+];
+
+const SYNCFILES: &[Key] = &[
+    key("paths", "PATH,...", "Files and folders. proposed stands for the server's; none ends the copying.")
+        .by_default("as declared, or else proposed"),
+    key("except", "PATH,...", "Paths or names that stay on each node, or none.").by_default("as declared"),
+    key("from", "NODE", "Its files count. Required if the nodes have different settings.").by_default("the owner"),
+    key("version", "ID", "Bring back this version; see --lsfiles."),
+    key("also", "PATH,...", "Copy these although they name a node."),
 ];
 
 const STORE: Key = key("store", "DIR", "With shared data: a folder for the volumes that all nodes mount.")

@@ -73,10 +73,27 @@ pub(super) async fn for_web(check: &ClientCheck, wire: Wire) -> Result<Wire, Fau
     Ok(Box::new(stream))
 }
 
-fn check_dates(certificate: &[u8]) -> Result<(), Fault> {
+/// From when and until when the certificate at the address of a check is valid. The check itself reports a failure.
+pub(crate) async fn served_certificate(
+    check: &ClientCheck,
+    owner: &shared::ids::NodeName,
+) -> Option<[time::OffsetDateTime; 2]> {
+    let read = async {
+        let host = check.address.map_or_else(|| owner.to_string(), |address| address.to_string());
+        let wire = Box::new(tokio::net::TcpStream::connect((host, check.port?)).await.ok()?);
+        let stream = handshake(Some(check), unverified().ok()?, wire).await.ok()?;
+        dates(stream.get_ref().1.peer_certificates()?.first()?).ok()
+    };
+    tokio::time::timeout(Duration::from_millis(check.timeout_ms), read).await.ok()?
+}
+
+fn dates(certificate: &[u8]) -> Result<[time::OffsetDateTime; 2], Fault> {
     let (_, certificate) = X509Certificate::from_der(certificate).map_err(failed)?;
-    let (from, until) =
-        (certificate.validity().not_before.to_datetime(), certificate.validity().not_after.to_datetime());
+    Ok([certificate.validity().not_before.to_datetime(), certificate.validity().not_after.to_datetime()])
+}
+
+fn check_dates(certificate: &[u8]) -> Result<(), Fault> {
+    let [from, until] = dates(certificate)?;
     let now = time::OffsetDateTime::now_utc();
     if until < now {
         Err(Fault::error(sentence!("the certificate expired on {date}", date = until.date().to_string())))

@@ -86,6 +86,9 @@ impl Cause {
             AlarmKind::MembershipStuck => "membership-stuck",
             AlarmKind::LeaveWaits => "leave-waits",
             AlarmKind::Withdrawn => "withdrawn",
+            AlarmKind::Files => "files-differ",
+            AlarmKind::Job => "job-failed",
+            AlarmKind::Certificate => "certificate-expires",
             _ => "alarm",
         };
         let mut cause = Self::of_node(code, node, alarm.cause.clone()).advise(alarm.remedy.clone());

@@ -207,8 +207,18 @@ fn weighted_checks(node: &NodeStatus) -> Option<Problem> {
 
 fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
     // The node itself is healthy, so a maintenance need not wait.
-    let kind = if alarm.kind == AlarmKind::Folder { Kind::Replication } else { Kind::Alarm };
-    let problem = Problem::new(kind, &format!("{node}/{}", alarm.cause), alarm.cause.clone());
+    let kind = match alarm.kind {
+        AlarmKind::Folder => Kind::Replication,
+        AlarmKind::Files => Kind::Failover,
+        AlarmKind::Job | AlarmKind::Certificate => Kind::Upkeep,
+        _ => Kind::Alarm,
+    };
+    // The key of a risk is typed, and must not cover another cause.
+    let subject = match alarm.service.as_ref().filter(|_| kind.can_be_accepted()) {
+        Some(service) => format!("{:.8}/{service}", shared::conf::digest(&alarm.cause.text()).0),
+        None => format!("{node}/{}", alarm.cause),
+    };
+    let problem = Problem::new(kind, &subject, alarm.cause.clone());
     let problem =
         problem.remedies((alarm.kind == AlarmKind::FenceMethod).then(|| Remedy::TestFencing { node: node.clone() }));
     let (nodes, services) = (vec![node.clone()], alarm.service.iter().cloned().collect());

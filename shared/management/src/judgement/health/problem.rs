@@ -75,6 +75,8 @@ pub enum Kind {
     Backup,
     /// rgmanager on a node has found something that needs repair.
     Alarm,
+    /// The job of a timer has failed, or a served certificate expires soon.
+    Upkeep,
     /// ricci on a member does not respond, or is not paired with luci.
     Ricci,
     /// A finding of the scheduled checks.
@@ -95,7 +97,7 @@ pub enum Kind {
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::Unknown,
         Self::Stopped,
         Self::NoQuorum,
@@ -112,6 +114,7 @@ impl Kind {
         Self::Task,
         Self::Backup,
         Self::Alarm,
+        Self::Upkeep,
         Self::Ricci,
         Self::Check,
         Self::NoFenceMethod,
@@ -142,6 +145,7 @@ impl Kind {
             Self::Task => "task",
             Self::Backup => "backup",
             Self::Alarm => "alarm",
+            Self::Upkeep => "upkeep",
             Self::Ricci => "ricci",
             Self::Check => "check",
             Self::NoFenceMethod => "no-fence-method",
@@ -157,7 +161,7 @@ impl Kind {
     /// A risk can be accepted; a present failure cannot.
     pub fn can_be_accepted(self) -> bool {
         matches!(self, Self::Check | Self::NoFenceMethod | Self::FenceMethodFailed | Self::FencingUntested)
-            || self == Self::Failover
+            || matches!(self, Self::Failover | Self::Upkeep)
             || self.is_forecast()
     }
 

@@ -13,6 +13,9 @@ const HAS_ADDRESS: &str = "has_address";
 const ADD_CLUSTER: &str = r#"log_in; api POST import-cluster "$(login_of node1)"
     for it in ${nodes//,/ }; do test $it = node1 || api POST clusters/lab/nodes/$it/pair "$(login_of $it)"; done"#;
 const ADD_WEB: &str = "ccs --addfromtemplate web template=nginx address=$address/24";
+/// The typo of `mistype-nginx` must stay on its node.
+const SYNC_FILES: &str = "ccs --syncfiles web paths=proposed except=new.conf from=$node";
+const EDIT_NGINX: &str = "echo \"add_header X-Edit $number;\" >/etc/nginx/conf.d/edit.conf";
 const ADD_FOLDER: &str = "ccs --addfolder files mountpoint=/srv/files size=64M nodes=$nodes";
 const ADD_SHOP: &str = "ccs --addapp shop directory=/srv/shop address=$address/24 data=shared store=/srv/shop.cluster";
 const SET_BACKUP: &str =
@@ -90,6 +93,14 @@ pub(super) const STEPS: &[Step] = &[
         .needs(Template)
         .at(Standby)
         .until(Latent, "rm -f /etc/nginx/conf.d/new.conf"),
+    command("sync-files", SYNC_FILES).needs(Template).followed_by("edit-settings").weight(2),
+    on_owner("edit-settings", EDIT_NGINX).needs(Template).until(Latent, SYNC_FILES).weight(2),
+    on_node("edit-standby", EDIT_NGINX).needs(Template).at(Standby).until(Latent, SYNC_FILES),
+    command(
+        "restore-files",
+        "ccs --syncfiles web version=$(one_of $(ccs --lsfiles web | grep -o '^[0-9]*-[0-9a-f]*') 1)",
+    )
+    .needs(Template),
     // A database
     command("set-parameter", "ccs --setparameter db work_mem=$((number + 2049))kB")
         .needs(Database)
@@ -229,6 +240,7 @@ mod tests {
         ("AddFolder", Ok("create-folder")),
         ("GrowFolder", Ok("grow-folder")),
         ("RemoveFolder", Ok("remove-folder")),
+        ("SyncFiles", Ok("sync-files")),
         ("Copy", Ok("remove-copy")),
         ("RollingRestart", Ok("restart-database")),
         ("Backup", Ok("back-up")),

@@ -1,0 +1,54 @@
+//! The files that follow a service, in the API.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use backend::app::applications::Reviewed;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use management::setup::review::Review;
+use procedures::service_files::{FileChoice, FileVersions};
+use shared::ids::ServiceName;
+
+use super::applications::{Named, ReviewedTask, Started, review, start};
+use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use crate::http::auth::{Route, get, post};
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        get("/api/v1/clusters/{cluster}/services/{service}/files", VIEWER, list)
+            .doc(says("List the files that follow a service, and their versions", 200).gives::<FileVersions>()),
+        post("/api/v1/clusters/{cluster}/services/{service}/files/review", ADMINISTRATOR, compare).doc(
+            says("Compare the files of the nodes; nothing is changed", 200).gives::<Review>().takes::<FileChoice>(),
+        ),
+        post("/api/v1/clusters/{cluster}/services/{service}/files/sync", ADMINISTRATOR, sync).doc(
+            says("Declare files, and give all nodes those of one", 202).gives::<ReviewedTask>().takes::<FileChoice>(),
+        ),
+    ]
+}
+
+async fn list(State(app): State<App>, cluster: Cluster, Path((_, service)): Named) -> Answer<Json<FileVersions>> {
+    Ok(Json(app.file_versions(&cluster, &ServiceName::parse(&service), Duration::from_secs(20)).await?))
+}
+
+async fn compare(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, service)): Named,
+    Body(choice): Body<FileChoice>,
+) -> Answer<Json<Review>> {
+    review(&app, &who, &cluster, Reviewed::SyncFiles(ServiceName::parse(&service), choice)).await
+}
+
+async fn sync(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, service)): Named,
+    Body(choice): Body<FileChoice>,
+) -> Started {
+    let accept = choice.accept;
+    start(&app, &who, &cluster, Reviewed::SyncFiles(ServiceName::parse(&service), choice), accept).await
+}

@@ -1,0 +1,21 @@
+//! The files that follow a service, with their versions, on its page.
+
+use askama::Template;
+use backend::clock;
+use backend::language::filters;
+use procedures::service_files::{FileVersions, KeptVersion};
+
+#[derive(Debug, Template)]
+#[template(path = "services/files.html")]
+pub struct FilesCard {
+    pub found: FileVersions,
+    /// Of the service.
+    pub path: String,
+    pub administrator: bool,
+}
+
+impl FilesCard {
+    pub fn time(kept: &KeptVersion) -> String {
+        clock::text(clock::ms(kept.version.at))
+    }
+}

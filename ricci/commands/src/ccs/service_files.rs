@@ -1,0 +1,57 @@
+//! `--syncfiles` and `--lsfiles`.
+
+use procedures::Cluster as _;
+use procedures::service_files::{FileChoice, SyncFiles, versions};
+use serde_json::json;
+use shared::conf::service_files::write_paths;
+use shared::ids::{NodeName, ServiceName};
+use shared::text::shell_word;
+
+use super::cluster::Nodes;
+use super::fault::Fault;
+use super::json;
+use super::options::{Options, take};
+use super::plans::announce;
+use super::remote::Remote;
+use super::run::{block_on, start};
+use crate::clock::Zone;
+use crate::console::complain;
+
+pub(super) fn sync(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let [paths, except, from, version, also] =
+        take("syncfiles", rest, ["paths", "except", "from", "version", "also"])?.map(Option::unwrap_or_default);
+    let choice = FileChoice { paths, except, from, version, also, accept: true };
+    let nodes = Nodes::of_host(options, host)?.without_draft()?;
+    let (review, plan) = block_on(SyncFiles::plan(&nodes, &ServiceName::parse(name), &choice))?;
+    announce(&review).map_err(|fault| Fault::new(format!("{}\nThe option is: from=NODE", fault.text)))?;
+    start(options, &nodes, plan.ok_or_else(|| options.misused())?, None)
+}
+
+pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name] = words else { return Err(options.misused()) };
+    let (nodes, service) = (Nodes::of_host(options, host)?, ServiceName::parse(name));
+    let conf = shared::conf::load_view(&block_on(nodes.conf())?).filter(|conf| conf.service(&service).is_some());
+    let conf = conf.ok_or_else(|| Fault::new(format!("there is no service {name}")))?;
+    let found = block_on(async { Ok(versions(&nodes, &conf, &service).await) })?;
+    found.gaps.iter().for_each(|gap| complain(&format!("ccs: {gap}")));
+    json::extend("items", found.versions.iter().map(|kept| json!(kept)));
+    let mut text = match write_paths(&found.files.paths) {
+        Some(paths) => format!("Paths: {paths}\n"),
+        None => {
+            format!("No files follow {name}. To see the proposal: ccs --syncfiles {} --dry-run\n", shell_word(name))
+        }
+    };
+    text.extend(write_paths(&found.files.except).map(|paths| format!("Except: {paths}\n")));
+    for kept in &found.versions {
+        let version = &kept.version;
+        let state = match kept.current_on.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ") {
+            _ if version.was_replaced => ", replaced there".to_owned(),
+            nodes if nodes.is_empty() => nodes,
+            nodes => format!(", current on {nodes}"),
+        };
+        let at = Zone::local().date_and_time(version.at);
+        text += &format!("{}  {at}  from {}{state}\n  {}\n", version.id, version.node, kept.changed());
+    }
+    Ok(text)
+}

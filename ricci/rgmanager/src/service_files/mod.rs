@@ -1,0 +1,60 @@
+//! The files that follow a service. ricci compares and copies them with these parts; the daemon only says when (`watch`),
+//! and undoes an unfinished `change` before a start.
+//!
+//! `version`, `meaning` and `rules` are pure. `proposal` finds the paths of a server with `packages`. `scan` reads them,
+//! `place` opens them without following a link, and `store` keeps contents and versions. `replica` joins these for one
+//! service on one node.
+
+mod accounts;
+pub mod change;
+pub mod meaning;
+pub mod packages;
+mod place;
+pub mod proposal;
+pub mod replica;
+pub mod rules;
+pub mod scan;
+pub mod store;
+#[cfg(test)]
+mod tests;
+pub mod version;
+pub mod watch;
+
+use std::collections::BTreeSet;
+
+use shared::agents::footprint::{Thing, things};
+use shared::conf::model::Conf;
+use shared::sentence;
+use shared::sentence::Sentence;
+
+/// The error is a clause for administrators. It has no contents and no hashes.
+pub type Result<T> = std::result::Result<T, Sentence>;
+
+fn cannot_read(path: &str, error: impl std::fmt::Display) -> Sentence {
+    sentence!("cannot read {path}: {error}", path = path.replace(char::is_control, "?"), error = error.to_string())
+}
+
+fn cannot_write(path: &str, error: impl std::fmt::Display) -> Sentence {
+    sentence!("cannot write {path}: {error}", path = path.replace(char::is_control, "?"), error = error.to_string())
+}
+
+fn random() -> u64 {
+    uuid::Uuid::new_v4().as_u64_pair().1
+}
+
+/// The host name of this node, and those of its addresses that belong to no service.
+pub fn own_names(conf: &Conf) -> BTreeSet<String> {
+    let used: Vec<Thing> = conf.services.iter().flat_map(shared::tree::start_order).flat_map(things).collect();
+    let addresses = crate::netlink::addresses().unwrap_or_default().into_iter().map(|own| own.address);
+    let own = addresses.filter(|address| !address.is_loopback() && !used.contains(&Thing::Address(*address)));
+    own.map(|address| address.to_string()).take(64).chain([node::corosync_conf::hostname()]).collect()
+}
+
+/// Reads a text as settings, as a unit's properties and as a declaration. Only for tests with malformed input.
+pub(crate) fn read_output(text: &str) {
+    let names = meaning::NodeNames::new(["node1.example".to_owned(), "10.0.0.1".to_owned()]);
+    drop((meaning::Meaning::of("/etc/a", text.as_bytes(), &names), proposal::named_paths(text)));
+    drop(packages::installed(text));
+    let (paths, except) = text.split_once('\n').unwrap_or_default();
+    shared::conf::service_files::FileSet::read(paths, except).covers(paths);
+}

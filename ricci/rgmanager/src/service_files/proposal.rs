@@ -1,0 +1,153 @@
+//! The paths that hold the settings of a server: what only its packages have in /etc, what has its name there, its own
+//! unit, and what the unit names. It reads no settings.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use management::wire::service_files::Programs;
+use node::files::off_loop;
+use shared::conf::service_files::{FileSet, PATHS_MAX, is_plain, is_within};
+
+use super::packages::Packages;
+use super::scan::Scanner;
+use super::version::{Content, Tree};
+use super::{Result, cannot_read};
+use crate::systemd::{self, Bus, Server, is_needed_by_node};
+
+const SHOW_WAIT: Duration = Duration::from_secs(20);
+const PROPERTIES: &str = "--property=ExecStartPre,ExecStart,Environment,EnvironmentFiles,WorkingDirectory,User";
+/// Folders of /etc in which packages have files for another program, even if that is not installed.
+const OF_OTHERS: &str = "alternatives apache2 apm apparmor apparmor.d apt avahi bash_completion.d cron.d cron.daily \
+    cron.hourly cron.monthly cron.weekly dbus-1 fail2ban firewalld init init.d insserv.conf.d ld.so.conf.d lighttpd \
+    logcheck logrotate.d modprobe.d monit munin needrestart nginx pki ppp profile.d resolvconf rsyslog.d runit ssl sv \
+    sysctl.d systemd tmpfiles.d udev ufw xinetd.d dhcp/dhclient-enter-hooks.d dhcp/dhclient-exit-hooks.d";
+/// Where administrators install files.
+const LOCAL: [&str; 3] = ["/etc/", "/opt/", "/usr/local/"];
+/// Endings of the files that a server writes.
+const OUTPUT: [&str; 9] = ["log", ".pid", ".sock", ".lock", ".out", ".db", ".sqlite", ".sqlite3", ".state"];
+
+/// What systemd knows about the programs.
+#[derive(Default)]
+struct Clues {
+    /// Of units and packages.
+    names: BTreeSet<String>,
+    /// Their packages are those of the server.
+    packaged: BTreeSet<String>,
+    named: BTreeSet<String>,
+    /// They count also before they exist.
+    drop_ins: BTreeSet<String>,
+    /// Working directories, each with the user of its unit.
+    folders: Vec<(String, String)>,
+}
+
+pub(super) fn named_paths(text: &str) -> Vec<String> {
+    let words = text.split(|letter: char| letter.is_whitespace() || "=;,:\"'".contains(letter));
+    let is_input = |path: &&str| is_plain(path) && !OUTPUT.iter().any(|ending| path.ends_with(ending));
+    words.map(|word| word.trim_end_matches('/')).filter(is_input).map(str::to_owned).collect()
+}
+
+fn is_of_others(path: &str) -> bool {
+    OF_OTHERS.split(' ').any(|folder| path.strip_prefix("/etc/").is_some_and(|rest| is_within(rest, folder)))
+}
+
+impl Clues {
+    async fn add_unit(&mut self, id: &str, file: &str) -> Result<()> {
+        let shown = node::process::capture("systemctl", &["show", PROPERTIES, "--", id], SHOW_WAIT).await;
+        let shown = shown.map_err(|error| cannot_read(id, error))?.stdout;
+        let value = |name: &str| shown.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
+        self.folders.extend(value("WorkingDirectory=").zip(value("User=")));
+        self.named.extend(named_paths(&shown).into_iter().chain([file.to_owned()]));
+        self.drop_ins.insert(format!("/etc/systemd/system/{id}.d"));
+        let stem = id.rsplit_once('.').unwrap_or_default().0;
+        // The folders of the package also have the settings of other instances.
+        if let Some((server, instance)) = stem.split_once('@') {
+            self.named.extend(named_paths(&format!("/etc/{server}/{}", instance.replace('-', "/"))));
+        } else {
+            self.names.insert(stem.to_owned());
+            self.packaged.extend([file.to_owned(), format!("/lib/systemd/system/{id}")]);
+        }
+        Ok(())
+    }
+
+    /// The largest paths in /etc that no other package shares.
+    fn of_packages(&mut self, packages: &Packages) -> BTreeSet<String> {
+        let own: BTreeSet<&String> = self.packaged.iter().flat_map(|path| packages.of(path)).collect();
+        let sources: BTreeSet<&String> = own.iter().map(|name| &packages.all[*name].source).collect();
+        self.names.extend(own.iter().chain(&sources).map(|name| (*name).clone()));
+        let is_own = |name: &String| sources.contains(&packages.all[name].source) && !name.ends_with("-client");
+        let (mut found, mut shared) = (BTreeSet::new(), BTreeSet::from(["/etc", "/etc/default", "/etc/sysconfig"]));
+        for (path, users) in
+            packages.paths.iter().filter(|(path, users)| path.starts_with("/etc/") && users.iter().any(is_own))
+        {
+            let holds_others = OF_OTHERS.split(' ').any(|folder| is_within(&format!("/etc/{folder}"), path));
+            match users.iter().all(is_own) && !holds_others && !shared.contains(path.as_str()) {
+                _ if is_of_others(path) => false,
+                true => found.insert(path.clone()),
+                false => shared.insert(path),
+            };
+        }
+        // Packages do not list the files that their scripts generate.
+        for (folder, name) in shared.iter().flat_map(|folder| self.names.iter().map(move |name| (folder, name))) {
+            found.extend(["", ".conf", ".d"].map(|ending| format!("{folder}/{name}{ending}")));
+        }
+        found
+    }
+
+    fn paths(mut self, is_allowed: impl Fn(&str) -> bool) -> BTreeSet<String> {
+        let packages = Packages::read();
+        let scan = |paths: BTreeSet<String>| Scanner::default().scan(&FileSet { paths, ..FileSet::default() });
+        let mut found = self.of_packages(&packages);
+        found.extend(self.named.into_iter().filter(|path| match Path::new(path).is_dir() {
+            true => path.starts_with("/etc/") && !is_of_others(path),
+            false if is_of_others(path) && packages.of(path).next().is_some() => false,
+            false => LOCAL.iter().any(|folder| path.starts_with(folder)) && !path.starts_with("/etc/ssl/certs/ca-"),
+        }));
+        // A working directory in which the server can write may hold its data.
+        for (folder, user) in
+            self.folders.into_iter().filter(|(folder, _)| LOCAL.iter().any(|it| folder.starts_with(it)))
+        {
+            let is_read_only = |tree: Arc<Tree>| {
+                tree.values().all(|entry| {
+                    entry.user == "root" && (entry.mode & 0o022 == 0 || matches!(entry.content, Content::Link(_)))
+                })
+            };
+            if !["", "root", "0"].contains(&user.as_str()) && scan([folder.clone()].into()).is_ok_and(is_read_only) {
+                found.insert(folder);
+            }
+        }
+        found.retain(|path| Path::new(path).symlink_metadata().is_ok());
+        found.extend(self.drop_ins);
+        // Only the link itself would be copied.
+        let targets = found.iter().filter_map(|path| Path::new(path).canonicalize().ok()?.to_str().map(str::to_owned));
+        let targets: Vec<String> = targets.filter(|path| LOCAL.iter().any(|folder| path.starts_with(folder))).collect();
+        found.extend(targets);
+        let mut paths: BTreeSet<String> = BTreeSet::new();
+        for path in found {
+            let is_new = paths.len() < PATHS_MAX && !paths.iter().any(|folder| is_within(&path, folder));
+            // Settings that exceed the limits are reported. A large program is no setting.
+            let fits = || {
+                let is_real = Path::new(&path).parent().is_some_and(|folder| node::files::resolved(folder) == folder);
+                is_real && (path.starts_with("/etc/") || scan(paths.iter().chain([&path]).cloned().collect()).is_ok())
+            };
+            if is_new && is_allowed(&path) && fits() {
+                paths.insert(path);
+            }
+        }
+        paths
+    }
+}
+
+pub async fn propose(programs: &Programs, is_allowed: impl Fn(&str) -> bool + Send + 'static) -> Result<FileSet> {
+    let (mut clues, bus) = (Clues::default(), &mut Bus::default());
+    for name in programs.units.iter().filter(|name| systemd::is_running() && !is_needed_by_node(name)) {
+        let server = Box::pin(Server::read(bus, name)).await.map_err(|error| cannot_read(name, error))?;
+        for unit in server.permanent_units().filter(|unit| !unit.is_missing()) {
+            Box::pin(clues.add_unit(&unit.id, &unit.file)).await?;
+        }
+    }
+    clues.packaged.extend(programs.files.iter().cloned());
+    clues.named.extend(programs.files.iter().cloned());
+    Ok(FileSet { paths: off_loop(move || clues.paths(is_allowed)).await, ..FileSet::default() })
+}

@@ -1,0 +1,253 @@
+//! The files of one service on this node, with their versions. Every method blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use management::wire::service_files::{FileHistory, FileVersion};
+use serde::{Deserialize, Serialize};
+use shared::conf::service_files::FileSet;
+use shared::ids::{NodeName, Time};
+use shared::sentence;
+
+use super::change::{Change, STATE};
+use super::meaning::NodeNames;
+use super::rules::{self, Likeness, Plan};
+use super::scan::{Scanner, meaning_of};
+use super::store::{CONTENTS, Store, VERSIONS};
+use super::version::{ANCESTORS_MAX, Entry, Tree, Version, changed};
+use super::{Result, random};
+
+/// So many versions are kept, and as many states that were replaced.
+const KEPT: usize = 10;
+const CHANGED_LISTED: usize = 100;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct State {
+    current: Option<Arc<Version>>,
+    /// The files of this node when it got that version. Those that name a node differ from it.
+    own: Arc<Tree>,
+    /// Newest first.
+    kept: Vec<FileVersion>,
+    /// The last completed change.
+    change: u64,
+}
+
+#[derive(Debug)]
+pub struct Replica {
+    store: Store,
+    node: NodeName,
+    scanner: Scanner,
+    state: State,
+    /// Those of the last plan, which files that name a node need again at every look.
+    likenesses: BTreeMap<String, ([Option<Entry>; 2], Likeness)>,
+    names: NodeNames,
+}
+
+/// A version that is about to be taken.
+#[derive(Debug, Clone)]
+pub struct Taking {
+    pub version: Arc<Version>,
+    pub plan: Plan,
+    files: FileSet,
+    disk: Arc<Tree>,
+}
+
+impl Replica {
+    pub fn open(store: Store, node: NodeName) -> Result<Self> {
+        let (state, scanner) = (store.load(STATE)?.unwrap_or_default(), Scanner::below(&store.root));
+        Ok(Self { store, node, scanner, state, likenesses: BTreeMap::new(), names: NodeNames::default() })
+    }
+
+    pub fn current(&self) -> Option<Arc<Version>> {
+        self.state.current.clone()
+    }
+
+    pub fn history(&self) -> FileHistory {
+        FileHistory {
+            current: self.current().map(|version| version.about.id.clone()),
+            versions: self.state.kept.clone(),
+        }
+    }
+
+    pub fn version(&self, id: &str) -> Result<Version> {
+        let kept = self.state.kept.iter().find(|kept| kept.id == id);
+        let found = kept.map(|kept| self.store.load(&format!("{VERSIONS}/{}", kept.id))).transpose()?.flatten();
+        found.ok_or_else(|| sentence!("there is no version {id} of the files", id))
+    }
+
+    pub fn scan(&mut self, files: &FileSet) -> Result<Arc<Tree>> {
+        self.scanner.scan(files)
+    }
+
+    /// The paths that were edited since the current version. `None`: no new version is due.
+    pub fn edits(&self, files: &FileSet, disk: &Arc<Tree>) -> Option<Vec<String>> {
+        let is_same = self.current().is_some_and(|current| current.files == *files) && self.state.own == *disk;
+        (!is_same).then(|| changed(&self.state.own, disk))
+    }
+
+    pub fn vanished(&self, files: &FileSet, disk: &Tree) -> Option<String> {
+        rules::vanished(files, &self.state.own, disk).cloned()
+    }
+
+    fn save_contents<'a>(&self, entries: impl Iterator<Item = (&'a String, &'a Entry)>) -> Result<()> {
+        let files = entries.filter_map(|(path, entry)| Some((path, entry.digest()?)));
+        let new = files.filter(|(_, digest)| self.store.content(digest).is_err());
+        self.store.add(&new.map(|(path, digest)| self.scanner.read(path, digest)).collect::<Result<Vec<_>>>()?)
+    }
+
+    fn about(&self, number: u32, mut changed: Vec<String>, at: Time) -> FileVersion {
+        let (id, changed_count) = (format!("{number}-{:08x}", random() & 0xffff_ffff), changed.len());
+        changed.truncate(CHANGED_LISTED);
+        FileVersion { id, node: self.node.clone(), at, changed, changed_count, was_replaced: false }
+    }
+
+    /// Saves a version, and returns a state that lists it.
+    fn with(&self, version: &Version) -> Result<State> {
+        let (mut state, mut counts) = (self.state.clone(), [0, 0]);
+        self.store.save(&format!("{VERSIONS}/{}", version.id()), version)?;
+        state.kept.retain(|kept| kept.id != version.id());
+        state.kept.insert(0, version.about.clone());
+        state.kept.retain(|kept| {
+            counts[usize::from(kept.was_replaced)] += 1;
+            counts[usize::from(kept.was_replaced)] <= KEPT
+        });
+        Ok(state)
+    }
+
+    fn save(&mut self, state: State) -> Result<()> {
+        self.store.save(STATE, &state)?;
+        self.state = state;
+        Ok(())
+    }
+
+    /// Deletes what neither a kept version nor `offered` needs. Nothing is deleted if a version cannot be read.
+    pub fn prune(&self, offered: Option<&Version>) {
+        let digests = |version: &Version| -> Vec<String> {
+            version.tree.values().filter_map(Entry::digest).map(|digest| digest.0.clone()).collect()
+        };
+        let mut needed: BTreeSet<String> = offered.into_iter().flat_map(digests).collect();
+        for kept in &self.state.kept {
+            let Ok(version) = self.version(&kept.id) else { return };
+            needed.extend(digests(&version));
+        }
+        self.store.retain(VERSIONS, &self.state.kept.iter().map(|kept| kept.id.clone()).collect());
+        self.store.retain(CONTENTS, &needed);
+    }
+
+    /// Makes a version of a scan. It also succeeds `others`, so that their nodes take it.
+    pub fn record(
+        &mut self,
+        files: &FileSet,
+        disk: Arc<Tree>,
+        others: &[Arc<Version>],
+        at: Time,
+    ) -> Result<Arc<Version>> {
+        self.save_contents(disk.iter())?;
+        let is_enough = |current: &Arc<Version>| {
+            current.files == *files && current.tree == disk && others.iter().all(|other| current.includes(other))
+        };
+        if let Some(current) = self.current().filter(is_enough) {
+            return self.save(State { own: disk, ..self.state.clone() }).map(|()| current);
+        }
+        let parents: Vec<&Arc<Version>> = self.state.current.iter().chain(others).collect();
+        let mut seen = BTreeSet::new();
+        let all =
+            parents.iter().map(|parent| &parent.about.id).chain(parents.iter().flat_map(|parent| &parent.ancestors));
+        let ancestors = all.filter(|id| seen.insert(*id)).take(ANCESTORS_MAX).cloned().collect();
+        let number = parents.iter().map(|parent| parent.number()).max().unwrap_or_default().saturating_add(1);
+        let mut edited: BTreeSet<String> = changed(&self.state.own, &disk).into_iter().collect();
+        edited.extend(others.iter().flat_map(|other| changed(&other.tree, &disk)));
+        let about = self.about(number, edited.into_iter().collect(), at);
+        let version = Arc::new(Version { about, ancestors, files: files.clone(), tree: Arc::clone(&disk) });
+        self.save(State { current: Some(Arc::clone(&version)), own: disk, ..self.with(&version)? })?;
+        self.prune(None);
+        Ok(version)
+    }
+
+    /// The places in the tree of a version whose contents must be fetched.
+    pub fn missing(&self, version: &Version) -> Vec<usize> {
+        let lacks = |entry: &Entry| entry.digest().is_some_and(|digest| self.store.content(digest).is_err());
+        version.tree.values().enumerate().filter(|(_, entry)| lacks(entry)).map(|(place, _)| place).collect()
+    }
+
+    /// The store must have the contents of the version. `forced`: an administrator has chosen it, and has these paths
+    /// copied even if they name a node.
+    pub fn plan(
+        &mut self,
+        files: &FileSet,
+        version: Arc<Version>,
+        names: &NodeNames,
+        forced: Option<&FileSet>,
+    ) -> Result<Taking> {
+        let disk = self.scan(files)?;
+        let mut known = std::mem::take(&mut self.likenesses);
+        if std::mem::replace(&mut self.names, names.clone()) != *names {
+            known.clear();
+        }
+        let likeness = |path: &str, other: Option<&Entry>| {
+            let pair = [disk.get(path).cloned(), other.cloned()];
+            let likeness = match known.remove(path).filter(|(compared, _)| *compared == pair) {
+                Some((_, likeness)) => likeness,
+                None => {
+                    let their = meaning_of(path, other, names, |digest| self.store.content(digest))?;
+                    rules::compare((disk.get(path), self.scanner.meaning(path, names)?), (other, their))
+                }
+            };
+            self.likenesses.insert(path.to_owned(), (pair, likeness));
+            let is_asked = matches!(likeness, Likeness::OfNode { .. }) && forced.is_some_and(|also| also.covers(path));
+            Result::Ok(if is_asked { Likeness::Settings } else { likeness })
+        };
+        let base = self.state.current.as_deref().filter(|_| forced.is_none());
+        let mut plan = rules::plan(&disk, base, &version, likeness)?;
+        // An earlier version can have paths that are no longer declared.
+        plan.take.retain(|path| files.covers(path));
+        Ok(Taking { version, plan, files: files.clone(), disk })
+    }
+
+    /// Keeps the node's files as they are, unless an ancestor of the new version has all that it replaces.
+    fn keep_replaced(&mut self, Taking { version, plan, files, disk }: &Taking, at: Time) -> Result<()> {
+        let has_all = |kept: &Version| plan.take.iter().all(|path| kept.tree.get(path) == disk.get(path));
+        let last = self.state.kept.iter().find(|kept| kept.was_replaced);
+        if self.current().is_some_and(|current| version.includes(&current) && has_all(&current))
+            || last.is_some_and(|last| self.version(&last.id).is_ok_and(|kept| kept.tree == *disk))
+        {
+            return self.save_contents(plan.take.iter().filter_map(|path| disk.get_key_value(path)));
+        }
+        self.save_contents(disk.iter())?;
+        let number = self.current().map_or(0, |current| current.number());
+        let about = FileVersion { was_replaced: true, ..self.about(number, plan.take.clone(), at) };
+        self.save(self.with(&Version { about, ancestors: Vec::new(), files: files.clone(), tree: Arc::clone(disk) })?)
+    }
+
+    /// Writes the files. `complete` or `Store::undo` must follow, and after an error only the latter.
+    pub fn apply(&mut self, taking: &Taking, at: Time, may_go_on: &dyn Fn() -> bool) -> Result<Change> {
+        self.keep_replaced(taking, at)?;
+        let both =
+            |path: &String| (path.clone(), [&taking.disk, &taking.version.tree].map(|tree| tree.get(path).cloned()));
+        let change = Change { id: random(), paths: taking.plan.take.iter().map(both).collect() };
+        self.store.apply(&change, may_go_on).map(|()| change)
+    }
+
+    /// Makes the written files last. With `taking`, its version becomes the current one; otherwise they count as edits.
+    pub fn complete(&mut self, taking: Option<&Taking>, change: &Change, may_go_on: &dyn Fn() -> bool) -> Result<()> {
+        let mut state = self.state.clone();
+        if let Some(Taking { version, disk, .. }) = taking {
+            let mut own = Tree::clone(disk);
+            own.retain(|path, _| !change.paths.contains_key(path));
+            own.extend(change.paths.iter().filter_map(|(path, [_, after])| Some((path.clone(), after.clone()?))));
+            state = State { current: Some(Arc::clone(version)), own: Arc::new(own), ..self.with(version)? };
+        }
+        state.change = change.id;
+        self.store.complete(change, &state, may_go_on)?;
+        self.state = state;
+        Ok(())
+    }
+
+    /// Takes a version that changes no file.
+    pub fn adopt(&mut self, Taking { version, disk, .. }: &Taking) -> Result<()> {
+        if self.current().is_some_and(|current| current.id() == version.id()) && self.state.own == *disk {
+            return Ok(());
+        }
+        self.save(State { current: Some(Arc::clone(version)), own: Arc::clone(disk), ..self.with(version)? })
+    }
+}

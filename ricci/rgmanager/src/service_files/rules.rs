@@ -1,0 +1,111 @@
+//! The one comparison of two nodes' files, and what a standby does with the version of its owner. Pure.
+
+use shared::conf::service_files::{FileSet, is_within};
+
+use super::meaning::Meaning;
+use super::version::{Content, Entry, Tree, Version, changed};
+
+/// How two unequal states of a path relate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Likeness {
+    /// Only comments and spaces differ.
+    Comments,
+    /// Rights, folders, keys, certificates or compiled data differ. Nodes that were installed alike have that.
+    Details,
+    Settings,
+    /// A copy would change a line that names a node. `differs`: other settings differ too.
+    OfNode {
+        differs: bool,
+    },
+    /// It is marked as different on purpose.
+    Marked,
+}
+
+/// A path on one node.
+pub type Side<'a> = (Option<&'a Entry>, Meaning);
+
+pub fn compare((one, own): Side<'_>, (other, their): Side<'_>) -> Likeness {
+    let rights = |entry: &Entry| (entry.digest().is_some(), entry.mode, entry.user.clone(), entry.group.clone());
+    let differs = own.settings != their.settings;
+    if own.is_marked || their.is_marked {
+        Likeness::Marked
+    } else if own.node_lines != their.node_lines {
+        Likeness::OfNode { differs }
+    } else if differs {
+        Likeness::Settings
+    } else if own.has_generated || their.has_generated || one.map(rights) != other.map(rights) {
+        Likeness::Details
+    } else {
+        Likeness::Comments
+    }
+}
+
+/// Why a standby does not take a version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Conflict {
+    /// It has edits that are in no version.
+    Edited,
+    /// The owner has missed the standby's version.
+    Newer,
+    /// Each has a version that the other has missed.
+    Forked,
+}
+
+/// What taking a version means for the files of a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// To write or delete.
+    pub take: Vec<String>,
+    /// They have other settings, but stay because they name a node.
+    pub held: Vec<String>,
+    /// With the paths that would lose an edit. Only an administrator can then have the version taken.
+    pub conflict: Option<(Conflict, Vec<String>)>,
+}
+
+/// `base`: the version that the node has. `likeness` compares a path on its disk with an entry of a version.
+pub fn plan<E>(
+    disk: &Tree,
+    base: Option<&Version>,
+    offered: &Version,
+    mut likeness: impl FnMut(&str, Option<&Entry>) -> Result<Likeness, E>,
+) -> Result<Plan, E> {
+    let (mut plan, mut edited) = (Plan::default(), Vec::new());
+    for path in changed(disk, &offered.tree).into_iter().filter(|path| offered.files.covers(path)) {
+        let (own, their) = (disk.get(&path), offered.tree.get(&path));
+        // A path that is newly declared has no earlier state from which an edit could be told.
+        let before = base.filter(|base| base.files.covers(&path)).map_or(own, |base| base.tree.get(&path));
+        // A deleted folder stays while it has files that are not copied.
+        if own.is_some_and(Entry::is_folder) && their.is_none() && before.is_none() {
+            continue;
+        }
+        match likeness(&path, their)? {
+            Likeness::OfNode { differs: true } => plan.held.push(path),
+            Likeness::OfNode { differs: false } | Likeness::Marked => {}
+            Likeness::Comments if own != before => {}
+            Likeness::Comments | Likeness::Details | Likeness::Settings => {
+                if own != before && likeness(&path, before)? != Likeness::Comments {
+                    edited.push(path.clone());
+                }
+                plan.take.push(path);
+            }
+        }
+    }
+    let conflict = match base.filter(|base| !offered.includes(base)) {
+        Some(base) if base.includes(offered) => (Conflict::Newer, plan.take.clone()),
+        Some(_) => (Conflict::Forked, plan.take.clone()),
+        None => (Conflict::Edited, edited),
+    };
+    plan.conflict = Some(conflict).filter(|(_, paths)| !paths.is_empty());
+    Ok(plan)
+}
+
+/// A declared path that has lost all its contents. That is more often an accident than an edit, except for the
+/// drop-ins of a unit.
+pub fn vanished<'a>(files: &'a FileSet, before: &Tree, now: &Tree) -> Option<&'a String> {
+    let has_contents = |tree: &Tree, root: &str| {
+        let is_filled = |entry: &Entry| !matches!(entry.content, Content::Folder | Content::File { bytes: 0, .. });
+        tree.iter().any(|(path, entry)| is_within(path, root) && is_filled(entry) && files.covers(path))
+    };
+    let mut roots = files.paths.iter().filter(|root| !(root.starts_with("/etc/systemd/") && root.ends_with(".d")));
+    roots.find(|root| has_contents(before, root) && !has_contents(now, root))
+}

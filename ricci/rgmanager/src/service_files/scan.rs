@@ -1,0 +1,168 @@
+//! Lists the files below some paths. While nothing changes, a scan costs one `lstat` for each file.
+
+use std::collections::BTreeMap;
+use std::ffi::CString;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use rustix::fs::{Dir, Stat};
+use rustix::io::Errno;
+use shared::conf::service_files::{FileSet, is_plain};
+use shared::sentence;
+use shared::sentence::Sentence;
+
+use super::accounts::Accounts;
+use super::meaning::{Meaning, NodeNames};
+use super::place::{self, Place};
+use super::version::{BYTES_MAX, Content, Digest, Entry, FILES_MAX, Tree, is_leftover, too_large};
+use super::{Result, cannot_read};
+
+/// A second write this soon after the first can leave the same time on the file.
+const RECENT_S: u64 = 2;
+/// Each level keeps two files open.
+const DEPTH_MAX: usize = 64;
+
+/// Inode, size and time of the last change; `None`: the path does not exist.
+type Stamp = Option<[i128; 4]>;
+
+fn stamp(stat: &Stat) -> Stamp {
+    Some([stat.st_ino.into(), stat.st_size.into(), stat.st_ctime.into(), stat.st_ctime_nsec.into()])
+}
+
+/// Remembers its last scan.
+#[derive(Debug)]
+pub struct Scanner {
+    root: PathBuf,
+    files: FileSet,
+    tree: Arc<Tree>,
+    stamps: BTreeMap<CString, Stamp>,
+}
+
+struct Walk<'a> {
+    last: &'a Scanner,
+    files: &'a FileSet,
+    accounts: Accounts,
+    tree: Tree,
+    stamps: BTreeMap<CString, Stamp>,
+    count: usize,
+    bytes: u64,
+}
+
+impl Default for Scanner {
+    fn default() -> Self {
+        Self::below(Path::new("/"))
+    }
+}
+
+impl Scanner {
+    pub(super) fn below(root: &Path) -> Self {
+        Self { root: root.to_owned(), files: FileSet::default(), tree: Arc::default(), stamps: BTreeMap::new() }
+    }
+
+    fn full(&self, path: &str) -> CString {
+        CString::new(format!("{}{path}", self.root.display())).unwrap_or_default()
+    }
+
+    pub fn scan(&mut self, files: &FileSet) -> Result<Arc<Tree>> {
+        let is_same =
+            |(path, known): (&CString, &Stamp)| rustix::fs::lstat(path).ok().and_then(|it| stamp(&it)) == *known;
+        if self.files == *files && self.stamps.iter().all(is_same) {
+            return Ok(Arc::clone(&self.tree));
+        }
+        let (accounts, tree, stamps) = Default::default();
+        let mut walk = Walk { last: self, files, accounts, tree, stamps, count: 0, bytes: 0 };
+        for path in &files.paths {
+            match place::parent(&self.root, path, false) {
+                Ok(folder) => walk.visit(&Place { folder: &folder, path })?,
+                Err(Errno::NOENT) => drop(walk.stamps.insert(self.full(path), None)),
+                Err(Errno::NOTDIR | Errno::LOOP) => {
+                    return Err(sentence!("{path} is behind a link; name its real path", path));
+                }
+                Err(error) => return Err(cannot_read(path, error)),
+            }
+        }
+        let Walk { tree, stamps, .. } = walk;
+        if *self.tree != tree {
+            self.tree = Arc::new(tree);
+        }
+        (self.files, self.stamps) = (files.clone(), stamps);
+        Ok(Arc::clone(&self.tree))
+    }
+
+    /// The contents of a file as the last scan found it.
+    pub(super) fn read(&self, path: &str, digest: &Digest) -> Result<Vec<u8>> {
+        let bytes = place::read(&self.root, path)?;
+        if Digest::of(&bytes) == *digest { Ok(bytes) } else { Err(is_changing(path)) }
+    }
+
+    /// Of a path of the last scan.
+    pub fn meaning(&self, path: &str, names: &NodeNames) -> Result<Meaning> {
+        meaning_of(path, self.tree.get(path), names, |digest| self.read(path, digest))
+    }
+}
+
+pub(super) fn is_changing(path: &str) -> Sentence {
+    sentence!("{path} is being changed", path = path.replace(char::is_control, "?"))
+}
+
+pub(super) fn meaning_of(
+    path: &str,
+    entry: Option<&Entry>,
+    names: &NodeNames,
+    read: impl FnOnce(&Digest) -> Result<Vec<u8>>,
+) -> Result<Meaning> {
+    Ok(match entry.map(|entry| &entry.content) {
+        None | Some(Content::Folder) => Meaning::default(),
+        Some(Content::Link(target)) => Meaning::of("", format!("link:{target}").as_bytes(), names),
+        Some(Content::File { digest, .. }) => Meaning::of(path, &read(digest)?, names),
+    })
+}
+
+impl Walk<'_> {
+    fn visit(&mut self, place: &Place<'_>) -> Result<()> {
+        let (path, full) = (place.path, self.last.full(place.path));
+        if !self.files.covers(path) || self.tree.contains_key(path) {
+            return Ok(());
+        }
+        let Some(stat) = place.stat()? else {
+            self.stamps.insert(full, None);
+            return Ok(());
+        };
+        let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let is_recent = u64::try_from(stat.st_ctime).is_ok_and(|at| at.abs_diff(now_s) <= RECENT_S);
+        let entry = match self.last.stamps.get(&full) == Some(&stamp(&stat)) {
+            true => self.last.tree.get(path).cloned(),
+            false => place.entry(&stat, &mut self.accounts)?,
+        };
+        // No file has the stamp of zeros, so the next scan reads it again.
+        self.stamps.insert(full, if is_recent { Some([0; 4]) } else { stamp(&stat) });
+        let Some(entry) = entry else { return Ok(()) };
+        let is_folder = entry.is_folder();
+        self.count += usize::from(!is_folder);
+        self.bytes += entry.bytes();
+        self.tree.insert(path.to_owned(), entry);
+        if self.count > FILES_MAX || self.tree.len() > 2 * FILES_MAX || self.bytes > BYTES_MAX {
+            return Err(too_large());
+        }
+        if is_folder { self.descend(place) } else { Ok(()) }
+    }
+
+    fn descend(&mut self, place: &Place<'_>) -> Result<()> {
+        let failed = |error| cannot_read(place.path, error);
+        let folder = &place.enter().map_err(failed)?;
+        for found in Dir::read_from(folder).map_err(failed)? {
+            let found = found.map_err(failed)?;
+            let name = found.file_name().to_string_lossy();
+            let path = &format!("{}/{name}", place.path);
+            if [".", ".."].contains(&&*name) || is_leftover(&name) || !self.files.covers(path) {
+                continue;
+            }
+            if found.file_name().to_str().is_err() || !is_plain(path) || path.matches('/').count() > DEPTH_MAX {
+                return Err(sentence!("a path in {path} is too long, or is not UTF-8", path = place.path));
+            }
+            self.visit(&Place { folder, path })?;
+        }
+        Ok(())
+    }
+}

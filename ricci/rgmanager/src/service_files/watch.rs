@@ -1,0 +1,204 @@
+//! Has ricci look at the files of each service in turn, and makes alarms of what lasts. The daemon itself reads none
+//! of these files, so neither their size nor a hanging disk can get the node fenced.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use management::wire::service_files::Programs;
+use serde::{Deserialize, Serialize};
+use shared::conf::model::Conf;
+use shared::ids::ServiceName;
+use shared::sentence;
+use shared::sentence::Sentence;
+use shared::status::{Alarm, AlarmKind};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use crate::alarms::{Report, Source};
+use crate::clock::Clock;
+use crate::run::lock;
+
+const TICK: Duration = Duration::from_secs(2);
+/// For declared files, and while something is wrong.
+const EVERY: Duration = Duration::from_secs(8);
+/// For files that are only compared. The period grows with their number, so that the cost does not.
+const COMPARE_EVERY: Duration = Duration::from_secs(60);
+const COMPARE_PER_SERVICE: Duration = Duration::from_secs(5);
+/// Ansible and apt reach one node after the other.
+const GRACE: Duration = Duration::from_secs(45);
+/// An upgrade or a restart of ricci is no news.
+const UNCHECKED_GRACE: Duration = Duration::from_secs(300);
+const LOOK_LIMIT: Duration = Duration::from_secs(300);
+/// `clustat --try` waits for the owners and the standbys in turn.
+const TRY_LIMIT: Duration = Duration::from_secs(30);
+const LOOKS_MAX: usize = 4;
+/// Other alarms of the node must find room.
+const ALARMS_MAX: usize = 30;
+pub const MESSAGE_BYTES_MAX: u64 = 64 * 1024;
+
+/// Where ricci listens, for root only.
+pub fn socket_beside(control: &Path) -> PathBuf {
+    control.with_extension("files")
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Occasion {
+    Routine,
+    /// Somebody waits for the result.
+    Asked,
+    /// The service was healthy on this node, and is about to stop as planned.
+    Move,
+}
+
+/// The request to ricci.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Look {
+    pub service: ServiceName,
+    pub occasion: Occasion,
+}
+
+/// Its answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Seen {
+    Fine,
+    /// The service or its files are changing. The last result stays.
+    Later,
+    Problem {
+        cause: Sentence,
+        remedy: Sentence,
+    },
+    /// With the reason.
+    Unchecked(Sentence),
+}
+
+struct Watched {
+    is_declared: bool,
+    /// `None` during a routine look.
+    due: Option<Instant>,
+    /// `clustat --try` waits.
+    is_asked: bool,
+    /// With the time from which it is shown.
+    alarm: Option<(Alarm, Instant)>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Watch {
+    socket: PathBuf,
+    clock: Clock,
+    alarms: mpsc::Sender<Report>,
+    services: Arc<Mutex<BTreeMap<ServiceName, Watched>>>,
+    sent: Arc<tokio::sync::Mutex<Vec<Alarm>>>,
+}
+
+impl Watch {
+    pub(crate) fn new(control: &Path, clock: Clock, alarms: mpsc::Sender<Report>) -> Self {
+        Self { socket: socket_beside(control), clock, alarms, services: Arc::default(), sent: Arc::default() }
+    }
+
+    pub(crate) fn follow(&self, conf: &Conf) {
+        let mut services = lock(&self.services);
+        let mut before = std::mem::take(&mut *services);
+        for service in conf.services.iter().filter(|it| !it.files.is_empty() || !Programs::of(it).is_empty()) {
+            let is_declared = !service.files.is_empty();
+            let due = Some(Instant::now() + if is_declared { Duration::ZERO } else { COMPARE_EVERY });
+            let known = before.remove(&service.name).filter(|known| known.is_declared == is_declared);
+            services.insert(
+                service.name.clone(),
+                known.unwrap_or(Watched { is_declared, due, is_asked: false, alarm: None }),
+            );
+        }
+    }
+
+    /// The next trial of each service begins with a look.
+    pub(crate) fn refresh(&self) {
+        lock(&self.services).values_mut().for_each(|watched| watched.is_asked = true);
+    }
+
+    pub(crate) fn before_trial(&self, service: &ServiceName) -> impl Future<Output = ()> + use<> {
+        let is_asked =
+            lock(&self.services).get_mut(service).is_some_and(|watched| std::mem::take(&mut watched.is_asked));
+        let look = is_asked.then(|| tokio::spawn(self.clone().look(service.clone(), Occasion::Asked)));
+        async move {
+            if let Some(look) = look {
+                drop(tokio::time::timeout(TRY_LIMIT, look).await);
+            }
+        }
+    }
+
+    /// Runs until the driver ends.
+    pub(crate) async fn run(self) {
+        let mut looks = JoinSet::new();
+        loop {
+            tokio::select! {
+                () = tokio::time::sleep(TICK) => self.report().await,
+                Some(_) = looks.join_next() => {}
+            }
+            let (mut services, now) = (lock(&self.services), Instant::now());
+            let mut due: Vec<_> =
+                services.iter_mut().filter(|(_, watched)| watched.due.is_some_and(|at| at <= now)).collect();
+            due.sort_by_key(|(_, watched)| watched.due);
+            for (name, watched) in due.into_iter().take(LOOKS_MAX - looks.len()) {
+                watched.due = None;
+                looks.spawn(self.clone().look(name.clone(), Occasion::Routine));
+            }
+        }
+    }
+
+    async fn ask(&self, look: &Look) -> std::io::Result<Seen> {
+        let (mut stream, mut answer) = (UnixStream::connect(&self.socket).await?, Vec::new());
+        stream.write_all(&serde_json::to_vec(look)?).await?;
+        stream.shutdown().await?;
+        stream.take(MESSAGE_BYTES_MAX).read_to_end(&mut answer).await?;
+        Ok(serde_json::from_slice(&answer)?)
+    }
+
+    pub(crate) async fn look(self, service: ServiceName, occasion: Occasion) {
+        let (look, node) = (Look { service, occasion }, node::corosync_conf::hostname());
+        let seen = tokio::time::timeout(LOOK_LIMIT, self.ask(&look)).await.ok().and_then(Result::ok);
+        self.note(&look, seen.unwrap_or_else(|| Seen::Unchecked(sentence!("ricci on {node} is not responding", node))));
+        self.report().await;
+    }
+
+    fn note(&self, Look { service, occasion }: &Look, seen: Seen) {
+        let (mut services, now) = (lock(&self.services), Instant::now());
+        let slow = COMPARE_EVERY.max(COMPARE_PER_SERVICE * u32::try_from(services.len()).unwrap_or_default());
+        let Some(watched) = services.get_mut(service) else { return };
+        watched.due = Some(
+            now + match seen {
+                _ if watched.is_declared => EVERY,
+                Seen::Problem { .. } => slow / 6,
+                _ => slow,
+            },
+        );
+        let grace = if *occasion == Occasion::Routine { GRACE } else { Duration::ZERO };
+        let (cause, remedy, grace) = match seen {
+            Seen::Later => return,
+            Seen::Fine => return watched.alarm = None,
+            Seen::Problem { cause, remedy } => (cause, remedy, grace),
+            Seen::Unchecked(why) => (
+                sentence!("The files of {name} are not compared or copied: {why}", name = service.bare(), why),
+                sentence!("Remove the cause. The nodes need ricci, and must reach each other on its port"),
+                if watched.is_declared { grace } else { UNCHECKED_GRACE },
+            ),
+        };
+        let (since, shown) =
+            watched.alarm.take().map_or((self.clock.now(), now + grace), |(alarm, shown)| (alarm.since, shown));
+        let alarm = Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Files, cause, remedy, since) };
+        watched.alarm = Some((alarm, shown.min(now + grace)));
+    }
+
+    async fn report(&self) {
+        let (mut sent, now) = (self.sent.lock().await, Instant::now());
+        let shown = |watched: &Watched| watched.alarm.clone().filter(|(_, from)| *from <= now).map(|(alarm, _)| alarm);
+        let alarms: Vec<Alarm> = lock(&self.services).values().filter_map(shown).take(ALARMS_MAX).collect();
+        if *sent != alarms && self.alarms.send(Report::Found(Source::ServiceFiles, alarms.clone())).await.is_ok() {
+            *sent = alarms;
+        }
+    }
+}

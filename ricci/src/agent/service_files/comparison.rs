@@ -1,0 +1,122 @@
+//! Compares the files of two nodes without copying any: the proposed paths of a service that declares none, and the
+//! paths of a review.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use management::wire::service_files::{Programs, file_list, sync_command};
+use rgmanager::service_files::meaning::Meaning;
+use rgmanager::service_files::rules::{Likeness, compare};
+use rgmanager::service_files::version::changed;
+use rgmanager::service_files::watch::{Occasion, Seen};
+use rgmanager::service_files::{Result, proposal};
+use shared::conf::service_files::{FileSet, objection};
+use shared::feature::Feature;
+use shared::ids::NodeName;
+use shared::sentence;
+
+use super::context::{Context, lock};
+use super::peer::{Listing, Question};
+
+const PROPOSAL_LIFE: Duration = Duration::from_secs(600);
+const REVIEW_LIFE: Duration = Duration::from_secs(300);
+/// So many paths fit into one request.
+const PATHS_PER_QUESTION: usize = 200;
+
+/// The paths that other members may compare.
+async fn open_paths(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) -> Result<FileSet> {
+    if let Some(files) = reviewed {
+        let is_open =
+            lock(&ctx.kept.reviewed).as_ref().is_some_and(|(open, at)| *open == files && at.elapsed() < REVIEW_LIFE);
+        return if is_open { Ok(files) } else { Err(sentence!("another review has begun; try again")) };
+    }
+    let is_valid = |(files, at): &(FileSet, Instant)| {
+        at.elapsed() < PROPOSAL_LIFE && files.objection(&ctx.conf, &ctx.name).is_none()
+    };
+    if let Some((files, _)) = lock(&ctx.kept.proposed).clone().filter(|kept| !is_asked && is_valid(kept)) {
+        return Ok(files);
+    }
+    let (conf, name) = (Arc::clone(&ctx.conf), ctx.name.clone());
+    let programs = conf.service(&name).map(Programs::of).unwrap_or_default();
+    let files = Box::pin(proposal::propose(&programs, move |path| objection(&conf, &name, path).is_none())).await?;
+    *lock(&ctx.kept.proposed) = Some((files.clone(), Instant::now()));
+    Ok(files)
+}
+
+pub(super) async fn listing(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) -> Result<Listing> {
+    let files = open_paths(ctx, reviewed, is_asked).await?;
+    Ok(Listing { tree: ctx.scanned(&files, |_, tree| Ok(tree)).await?, files, names: ctx.own_names() })
+}
+
+pub(super) async fn meanings(
+    ctx: &Context,
+    reviewed: Option<FileSet>,
+    paths: Vec<String>,
+    names: &BTreeSet<String>,
+) -> Result<Vec<Meaning>> {
+    meanings_in(ctx, &open_paths(ctx, reviewed, false).await?, paths, names).await
+}
+
+async fn meanings_in(
+    ctx: &Context,
+    files: &FileSet,
+    paths: Vec<String>,
+    names: &BTreeSet<String>,
+) -> Result<Vec<Meaning>> {
+    let names = ctx.node_names(names);
+    ctx.scanned(files, move |scanner, _| paths.iter().map(|path| scanner.meaning(path, &names)).collect()).await
+}
+
+/// The paths that are not equal on another node.
+pub(super) async fn with(
+    ctx: &Context,
+    node: &NodeName,
+    reviewed: Option<FileSet>,
+    is_asked: bool,
+) -> Result<Vec<(String, Likeness)>> {
+    let Listing { files, tree, names } =
+        ctx.ask(node, Question::Listing { reviewed: reviewed.clone(), is_asked }).await?;
+    let (disk, mut found) = (ctx.scanned(&files, |_, tree| Ok(tree)).await?, Vec::new());
+    for paths in changed(&disk, &tree).chunks(PATHS_PER_QUESTION) {
+        let question = Question::Meanings { reviewed: reviewed.clone(), paths: paths.to_vec(), names: ctx.own_names() };
+        let theirs: Vec<Meaning> = ctx.ask(node, question).await?;
+        for ((path, own), their) in
+            paths.iter().zip(meanings_in(ctx, &files, paths.to_vec(), &names).await?).zip(theirs)
+        {
+            found.push((path.clone(), compare((disk.get(path), own), (tree.get(path), their))));
+        }
+    }
+    Ok(found)
+}
+
+pub(super) fn those(found: &[(String, Likeness)], kinds: &[Likeness]) -> Vec<String> {
+    found.iter().filter(|(_, likeness)| kinds.contains(likeness)).map(|(path, _)| path.clone()).collect()
+}
+
+pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: Occasion) -> Result<Seen> {
+    let evidence = ctx.shown().and_then(|service| service.evidence.as_ref());
+    let is_standby = evidence.is_some_and(|evidence| evidence.standbys.iter().any(|standby| standby.node == ctx.me));
+    if !ctx.status.supports(Feature::ServiceFiles) || !is_standby {
+        return Ok(Seen::Fine);
+    }
+    let found = Box::pin(with(ctx, owner, None, occasion != Occasion::Routine)).await?;
+    let paths = those(&found, &[Likeness::Settings, Likeness::OfNode { differs: true }]);
+    if paths.is_empty() {
+        return Ok(Seen::Fine);
+    }
+    let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
+    Ok(Seen::Problem {
+        cause: sentence!(
+            "{node} has other settings for {name} than {owner}: {files}",
+            node,
+            name,
+            owner,
+            files = file_list(&paths)
+        ),
+        remedy: sentence!(
+            "If that is intended, add the comment node-specific to the file. To have the files follow the service, run: {command}",
+            command
+        ),
+    })
+}

@@ -1,0 +1,84 @@
+//! Answers the questions of other members. Contents leave this node only for the paths of its own cluster.conf.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Extension, State};
+use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use commands::peer_client::admit;
+use management::wire::api::ProblemCode;
+use rgmanager::service_files::Result;
+use rgmanager::service_files::packages::Packages;
+use rgmanager::service_files::replica::Replica;
+use rgmanager::service_files::version::Entry;
+use rgmanager::service_files::watch::{Look, Occasion};
+use serde::Serialize;
+use shared::sentence;
+
+use super::context::{Context, STATUS_LIFE};
+use super::peer::{Envelope, Offer, PROOF_HEADER, Question, TOPIC};
+use super::{comparison, looks};
+use crate::agent::app::App;
+use crate::agent::diagnosis::{own_certificate, places};
+use crate::agent::problem::ApiError;
+use crate::agent::request_body::JsonBody;
+use crate::agent::routes::Caller;
+
+pub(in crate::agent) async fn answer_peer(
+    State(app): State<Arc<App>>,
+    Extension(caller): Extension<Caller>,
+    JsonBody(envelope): JsonBody<Envelope>,
+) -> std::result::Result<Response, ApiError> {
+    let (certificate, key) = (own_certificate(&app).await?, places(&app).corosync_key().await);
+    let Some(proof) = key.and_then(|key| admit(&key, TOPIC, &certificate, &envelope.proof)) else {
+        return Err(ApiError::new(ProblemCode::PairingRefused, "the request has no proof of this node's corosync key"));
+    };
+    caller.is_peer.get_or_init(|| ());
+    let answer = Box::pin(answer(app, envelope)).await.unwrap_or_else(|why| json::<()>(Err(why)));
+    Ok(([(PROOF_HEADER, proof)], answer).into_response())
+}
+
+fn json<T: Serialize>(answer: Result<T>) -> Response {
+    Json(answer).into_response()
+}
+
+async fn answer(app: Arc<App>, Envelope { from, service, question, .. }: Envelope) -> Result<Response> {
+    let ctx = &Context::new(&app, &service, STATUS_LIFE).await?;
+    if !ctx.is_member(&from) && !ctx.renewed().await?.is_member(&from) {
+        return Err(sentence!("{node} is not a member", node = from));
+    }
+    Ok(match question {
+        Question::Offer { known } => json(ctx.replica(move |replica, ctx| Ok(offer(replica, ctx, known))).await),
+        Question::Contents { id, places } => {
+            json(ctx.replica(move |replica, ctx| contents(replica, ctx, &id, &places)).await)
+        }
+        Question::Listing { reviewed, is_asked } => json(comparison::listing(ctx, reviewed, is_asked).await),
+        Question::Meanings { reviewed, paths, names } => json(comparison::meanings(ctx, reviewed, paths, &names).await),
+        Question::Follow => json(Ok(looks::look(app, Look { service, occasion: Occasion::Asked }).await)),
+    })
+}
+
+fn offer(replica: &Replica, ctx: &Context, known: Option<String>) -> Offer {
+    let current = replica.current().filter(|current| current.files == ctx.files);
+    let id = current.as_ref().map(|current| current.id().to_owned());
+    Offer {
+        version: current.filter(|_| id != known),
+        id,
+        names: ctx.own_names(),
+        packages: Packages::read().versions(&ctx.files),
+    }
+}
+
+/// `places` is sorted.
+fn contents(replica: &Replica, ctx: &Context, id: &str, places: &[usize]) -> Result<Vec<String>> {
+    let version = replica.version(id)?;
+    let wanted = version
+        .tree
+        .iter()
+        .enumerate()
+        .filter(|(place, (path, _))| places.binary_search(place).is_ok() && ctx.files.covers(path));
+    let digests = wanted.map(|(_, (_, entry))| entry).filter_map(Entry::digest);
+    digests.map(|digest| Ok(STANDARD.encode(ctx.store.content(digest)?))).collect()
+}

@@ -1,0 +1,108 @@
+//! The owner of a service makes a version of its edits, once they have ended and the service is healthy with them.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use management::wire::service_files::{file_list, file_names, sync_command};
+use rgmanager::service_files::Result;
+use rgmanager::service_files::version::Tree;
+use rgmanager::service_files::watch::{Occasion, Seen};
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::Sentence;
+
+use super::context::{Context, Memory};
+use super::peer::Question;
+
+/// Edits that belong together, such as a certificate and its key, become one version.
+const QUIET: Duration = Duration::from_secs(15);
+/// A file that changes all the time must not hold back the others.
+const RESTLESS: Duration = Duration::from_secs(60);
+const RETEST: Duration = Duration::from_secs(30);
+/// The ricci of a node that has just joined may still be starting.
+const HAND_OVER_RETRIES: Duration = Duration::from_secs(3);
+
+pub(super) async fn look(ctx: &Context, memory: &mut Memory, occasion: Occasion) -> Result<Seen> {
+    // A new version deletes the contents that only the offered one had.
+    memory.offered = None;
+    let scan = ctx.replica(|replica, ctx| {
+        let disk = replica.scan(&ctx.files)?;
+        Ok(replica.edits(&ctx.files, &disk).map(|edits| (edits, replica.vanished(&ctx.files, &disk), disk)))
+    });
+    let (found, now) = (scan.await?, Instant::now());
+    let earlier = memory.edited.take();
+    let Some((edits, vanished, disk)) = found else { return Ok(Seen::Fine) };
+    let (last, first) =
+        earlier.map_or((now, now), |(tree, last, first)| (if tree == disk { last } else { now }, first));
+    memory.edited = Some((Arc::clone(&disk), last, first));
+    if occasion == Occasion::Routine && now < last + QUIET && now < first + RESTLESS {
+        return Ok(Seen::Later);
+    }
+    let recorded = match vanished {
+        Some(path) => Err(sentence!("{path} is missing or empty", path)),
+        None => record(ctx, memory, disk, occasion).await,
+    };
+    let Err(why) = recorded else { return Ok(Seen::Fine) };
+    let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, &ctx.me));
+    Ok(Seen::Problem {
+        cause: sentence!(
+            "The standbys of {name} do not get the changes to {files} on {node}: {why}",
+            name,
+            files = file_list(&edits),
+            node,
+            why
+        ),
+        remedy: sentence!("Remove the cause. If the files are right, run: {command}", command),
+    })
+}
+
+fn obstacle(ctx: &Context, occasion: Occasion) -> Option<Sentence> {
+    let own = ctx.shown().filter(|_| ctx.owner() == Some(&ctx.me));
+    match own.filter(|service| service.is_served() || occasion == Occasion::Move) {
+        None => Some(sentence!("the service does not serve its clients there")),
+        Some(service) if service.frozen => Some(sentence!("the service is frozen")),
+        Some(_) => rgmanager::systemd::is_dpkg_working().then(|| sentence!("packages are being installed")),
+    }
+}
+
+async fn record(ctx: &Context, memory: &mut Memory, disk: Arc<Tree>, occasion: Occasion) -> Result<()> {
+    memory.rejected.take_if(|(tree, _, at)| *tree != disk || at.elapsed() > RETEST || occasion != Occasion::Routine);
+    if let Some(why) = obstacle(ctx, occasion).or(memory.rejected.clone().map(|(_, why, _)| why)) {
+        return Err(why);
+    }
+    if let Some(failure) = ctx.test().await?.first() {
+        let why = sentence!("they fail a check: {failure}", failure);
+        memory.rejected = Some((disk, why.clone(), Instant::now()));
+        return Err(why);
+    }
+    obstacle(&ctx.renewed().await?, occasion).map_or(Ok(()), Err)?;
+    let record = ctx.replica(move |replica, ctx| match replica.scan(&ctx.files)? == disk {
+        true => replica.record(&ctx.files, disk, &[], commands::clock::now()),
+        false => Err(sentence!("they have changed during their test")),
+    });
+    let about = &record.await?.about;
+    tracing::info!(
+        "recorded version {} of the files of {}: {}",
+        about.id,
+        ctx.name,
+        file_names(&about.changed, about.changed_count)
+    );
+    memory.edited = None;
+    Ok(())
+}
+
+/// Has the standbys look now. Each reports its own problem.
+pub(super) async fn hand_over(ctx: &Context) {
+    join_all(ctx.others().into_iter().map(|node| hand_to(ctx, node))).await;
+}
+
+async fn hand_to(ctx: &Context, node: &NodeName) {
+    let begun = Instant::now();
+    while let Err(why) | Ok(Seen::Unchecked(why)) = Box::pin(ctx.ask(node, Question::Follow)).await {
+        if begun.elapsed() > HAND_OVER_RETRIES {
+            return tracing::warn!("{node} may lack the latest files of {}: {why}", ctx.name);
+        }
+        tokio::time::sleep(HAND_OVER_RETRIES / 6).await;
+    }
+}

@@ -1,0 +1,117 @@
+//! Declares the files that follow a service, and gives all nodes those of one node, or an earlier version. Each node
+//! keeps what is replaced.
+
+mod review;
+mod versions;
+
+use std::collections::BTreeSet;
+
+use calls::claims::Claim;
+use management::wire::service_files::{FilesAction, FilesStep};
+use serde::{Deserialize, Serialize};
+use shared::conf::edit::Edit;
+use shared::conf::service_files::{EXCEPT, FILES, FileSet, write_paths};
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+
+use crate::cluster::model;
+use crate::context::{Context, saved};
+use crate::failure::{Result, outdated};
+use crate::procedure::{Procedure, Stage, Terms, called};
+
+pub use review::{FileChoice, NONE, PROPOSED, proposed};
+pub use versions::{FileVersions, KeptVersion, versions};
+
+steps! {
+    Declare = "files-declare": "Save the paths",
+    Choose = "files-choose": "Record the files",
+    Take = "files-take": "Copy and test the files",
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SyncFiles {
+    pub service: ServiceName,
+    /// Empty: nothing follows the service any longer.
+    pub(crate) files: FileSet,
+    pub(crate) from: NodeName,
+    version: Option<String>,
+    also: BTreeSet<String>,
+    /// The other nodes, the owner first, each with the paths in which the review found other settings.
+    pub(crate) others: Vec<(NodeName, Vec<String>)>,
+}
+
+impl SyncFiles {
+    async fn act(&self, ctx: &Context<'_>, node: &NodeName, action: FilesAction) -> Result<Text> {
+        let step = FilesStep { service: self.service.clone(), files: self.files.clone(), action };
+        Ok(ctx.cluster.call(node, calls::FILES_STEP, &step).await?.text)
+    }
+
+    /// Must precede the declaration. A standby without a version would take the files of the owner.
+    pub(crate) async fn keep_source(&self, ctx: &Context<'_>) -> Result<Text> {
+        self.act(ctx, &self.from, FilesAction::Keep).await
+    }
+
+    async fn declare(&self, ctx: &Context<'_>) -> Result<Text> {
+        if model(&ctx.cluster.conf().await?)?.service(&self.service).is_some_and(|service| service.files == self.files)
+        {
+            return Ok(saved(None));
+        }
+        if !self.files.is_empty() {
+            self.keep_source(ctx).await?;
+        }
+        let attributes = [(FILES, &self.files.paths), (EXCEPT, &self.files.except)];
+        let attributes = attributes.into_iter().map(|(name, paths)| (name.to_owned(), write_paths(paths))).collect();
+        let edit = Edit::SetService { name: self.service.clone(), attributes, resources: None };
+        let message = sentence!("{subject} changed", subject = self.service);
+        ctx.change_conf(message, &|_| Ok(vec![edit.clone()])).await.map(saved)
+    }
+}
+
+impl Procedure for SyncFiles {
+    type Step = Step;
+
+    fn title(&self, cluster: Option<&str>) -> Sentence {
+        sentence!(
+            "Synchronizing the files of {name} in {cluster}",
+            name = self.service.bare(),
+            cluster = called(cluster)
+        )
+    }
+
+    fn stages(&self) -> Vec<Stage<Step>> {
+        let mut stages = vec![Stage::once(Step::Declare)];
+        if !self.files.is_empty() {
+            stages.push(Stage::at(Step::Choose, &self.from));
+            stages.extend(self.others.iter().map(|(node, _)| Stage::at(Step::Take, node)));
+        }
+        stages
+    }
+
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
+        Terms::of(Claim::Configuration)
+    }
+
+    /// A late retry must not replace settings that its review has not named.
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if !ctx.is_resumed || step == Step::Declare || self.version.is_some() {
+            return Ok(());
+        }
+        self.compare(ctx.cluster, &self.from).await?;
+        for (node, named) in &self.others {
+            if !self.compare(ctx.cluster, node).await?.different.iter().all(|path| named.contains(path)) {
+                return Err(outdated());
+            }
+        }
+        Ok(())
+    }
+
+    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        let action = match step {
+            Step::Declare => return self.declare(ctx).await,
+            Step::Choose => FilesAction::Choose { version: self.version.clone() },
+            Step::Take => FilesAction::Take { from: self.from.clone(), also: self.also.clone() },
+        };
+        self.act(ctx, ctx.node()?, action).await
+    }
+}

@@ -1,0 +1,240 @@
+//! Turns the entries into paths and a source, and lists what each node would lose.
+
+use std::collections::BTreeSet;
+
+use management::setup::review::{Review, error, warning};
+use management::wire::service_files::{CompareFiles, FileDifferences, Programs, file_list};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use shared::conf::model::{Conf, Service};
+use shared::conf::service_files::{FileSet, is_within, objection, read_paths};
+use shared::feature::Feature;
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+
+use super::SyncFiles;
+use super::versions::{KeptVersion, number, versions};
+use crate::cluster::{Cluster, model};
+use crate::entries::nodes_of;
+use crate::failure::{Failure, Result};
+
+/// Among the paths, it stands for those that the nodes propose.
+pub const PROPOSED: &str = "proposed";
+pub const NONE: &str = "none";
+
+/// Which files follow a service, and whose count. Lists are separated by commas.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct FileChoice {
+    /// Files and folders, `proposed`, or `none`. Default: the declared paths, or else the proposed ones.
+    pub paths: String,
+    /// Paths and names that stay on each node, or `none`. Default: as declared.
+    pub except: String,
+    /// The node whose files count. Required if the nodes have different settings.
+    pub from: String,
+    /// An earlier version to bring back.
+    pub version: String,
+    /// Files to copy although they name a node.
+    pub also: String,
+    /// Continue despite the warnings of the review.
+    pub accept: bool,
+}
+
+/// The paths that hold the settings of a service on a node.
+pub async fn proposed(
+    cluster: &dyn Cluster,
+    conf: &Conf,
+    service: &Service,
+    node: &NodeName,
+) -> Result<BTreeSet<String>> {
+    let mut paths = cluster.call(node, calls::PROPOSE_FILES, &Programs::of(service)).await?.paths;
+    paths.retain(|path| objection(conf, &service.name, path).is_none());
+    Ok(paths)
+}
+
+fn take_word(words: &mut BTreeSet<String>, wanted: &str) -> bool {
+    words.extract_if(.., |word| word.eq_ignore_ascii_case(wanted)).count() > 0
+}
+
+impl FileChoice {
+    async fn files(&self, cluster: &dyn Cluster, conf: &Conf, service: &Service, node: &NodeName) -> Result<FileSet> {
+        let FileSet { mut paths, mut except } = FileSet::read(&self.paths, &self.except);
+        if paths.len() == 1 && take_word(&mut paths, NONE) {
+            return Ok(FileSet::default());
+        }
+        if paths.is_empty() {
+            paths.clone_from(&service.files.paths);
+        }
+        if take_word(&mut paths, PROPOSED) || paths.is_empty() {
+            paths.extend(proposed(cluster, conf, service, node).await?);
+        }
+        if !take_word(&mut except, NONE) && except.is_empty() {
+            except.clone_from(&service.files.except);
+            except.retain(|path| !path.contains('/') || paths.iter().any(|root| is_within(path, root)));
+        }
+        let files = FileSet { paths, except };
+        let none = files.is_empty().then(|| sentence!("{node} proposes no paths for this service; enter them", node));
+        files.objection(conf, &service.name).or(none).map_or(Ok(files), |text| Err(Failure::field("paths", text)))
+    }
+
+    /// By its ID, or by its number if only one version has that.
+    async fn version(&self, cluster: &dyn Cluster, conf: &Conf, service: &ServiceName) -> Result<Option<KeptVersion>> {
+        let id = self.version.trim().to_lowercase();
+        if id.is_empty() {
+            return Ok(None);
+        }
+        let mut found = versions(cluster, conf, service).await.versions;
+        found.retain(|KeptVersion { version, .. }| {
+            version.id == id || (!version.was_replaced && number(version) == id.parse().ok())
+        });
+        match found.len() {
+            0 => Err(Failure::field("version", sentence!("there is no version {id} of the files", id))),
+            1 => Ok(found.pop()),
+            _ => Err(Failure::field(
+                "version",
+                sentence!("several versions have the number {id}; enter the whole ID", id),
+            )),
+        }
+    }
+}
+
+impl SyncFiles {
+    /// There are no steps if the review has errors.
+    pub async fn plan(
+        cluster: &dyn Cluster,
+        service: &ServiceName,
+        choice: &FileChoice,
+    ) -> Result<(Review, Option<Self>)> {
+        Self::plan_in(cluster, &model(&cluster.conf().await?)?, service, choice).await
+    }
+
+    /// `conf` has the service, which the cluster need not have yet.
+    pub(crate) async fn plan_in(
+        cluster: &dyn Cluster,
+        conf: &Conf,
+        service: &ServiceName,
+        choice: &FileChoice,
+    ) -> Result<(Review, Option<Self>)> {
+        let (view, name) = (cluster.view().await, service.bare());
+        let absent = || Failure::refused(sentence!("the cluster is not running, or has no service {name}", name));
+        let (own, status) = conf.service(service).zip(view.live()).ok_or_else(absent)?;
+        if !status.supports(Feature::ServiceFiles) {
+            return Err(Failure::refused(sentence!("files can follow a service only when all nodes are upgraded")));
+        }
+        let owner = status.service(service).and_then(|shown| shown.owner.as_ref().or(shown.last_owner.as_ref()));
+        let (mut nodes, off): (Vec<_>, Vec<_>) =
+            nodes_of(conf, std::slice::from_ref(service)).into_iter().partition(|node| view.is_member(node));
+        nodes.sort_by_key(|node| Some(node) != owner);
+        let (version, chosen) = (choice.version(cluster, conf, service).await?, choice.from.trim());
+        let sources: Vec<&NodeName> =
+            nodes.iter().filter(|node| version.as_ref().is_none_or(|it| it.kept_on.contains(node))).collect();
+        let Some(&from) = sources.iter().find(|node| chosen.is_empty() || node.as_str().eq_ignore_ascii_case(chosen))
+        else {
+            let nodes = sources.iter().map(|node| node.as_str()).collect::<Vec<_>>().join(", ");
+            return Err(Failure::field(
+                "from",
+                sentence!("the files can come only from these members: {nodes}", nodes),
+            ));
+        };
+        let mut plan = Self {
+            service: service.clone(),
+            files: choice.files(cluster, conf, own, from).await?,
+            from: from.clone(),
+            version: version.map(|kept| kept.version.id),
+            also: read_paths(&choice.also),
+            others: nodes.iter().filter(|node| *node != from).map(|node| (node.clone(), Vec::new())).collect(),
+        };
+        if let Some(path) = plan.also.iter().find(|path| !plan.files.covers(path)) {
+            return Err(Failure::field("also", sentence!("{path} is in none of the paths", path)));
+        }
+        let mut review = Review::default();
+        if plan.files.is_empty() {
+            review
+                .changes
+                .push(sentence!("Stop copying the files of {name}. Each node keeps what it has", name).into());
+            return Ok((review, Some(plan)));
+        }
+        let paths = plan.files.paths.iter().cloned().collect::<Vec<_>>().join(", ");
+        review
+            .changes
+            .push(sentence!("Copy every change on the owner of {name} to its standbys: {paths}", name, paths).into());
+        plan.add_differences(cluster, &mut review, !chosen.is_empty()).await?;
+        review.findings.extend(off.iter().map(|node| {
+            warning(
+                sentence!("{node} is not a member", node),
+                sentence!("It gets the files when it joins, and keeps its own as a version."),
+            )
+        }));
+        let plan = (!review.has_errors()).then_some(plan);
+        Ok((review, plan))
+    }
+
+    /// The source must be first.
+    pub(super) async fn compare(&self, cluster: &dyn Cluster, node: &NodeName) -> Result<FileDifferences> {
+        let with = Some(self.from.clone()).filter(|from| from != node);
+        let query = CompareFiles { service: self.service.clone(), files: self.files.clone(), with };
+        cluster.call(node, calls::COMPARE_FILES, &query).await
+    }
+
+    async fn add_differences(&mut self, cluster: &dyn Cluster, review: &mut Review, is_chosen: bool) -> Result<()> {
+        let from = &self.from.clone();
+        if let Some(id) = &self.version {
+            review.changes.push(
+                sentence!("Bring back version {id} on all nodes, and keep their present files as a version", id).into(),
+            );
+            return Ok(());
+        }
+        let mut missing = self.compare(cluster, from).await?.missing;
+        missing.retain(|path| !(path.starts_with("/etc/systemd/") && path.ends_with(".d")));
+        if !missing.is_empty() {
+            let text = sentence!("{node} does not have {files}", node = from, files = file_list(&missing));
+            review
+                .findings
+                .push(warning(text, sentence!("Check the spelling. The other nodes will not have it either.")));
+        }
+        for place in 0..self.others.len() {
+            let node = &self.others[place].0;
+            let FileDifferences { mut replaced, different, mut of_node, .. } = self.compare(cluster, node).await?;
+            replaced.extend(of_node.extract_if(.., |path| self.also.iter().any(|also| is_within(path, also))));
+            replaced.sort_by_key(|path| different.binary_search(path).is_err());
+            if !is_chosen && !different.is_empty() {
+                let (name, files) = (self.service.bare(), file_list(&different));
+                let text = sentence!(
+                    "{node} has other settings for {name} than {owner}: {files}",
+                    node,
+                    name,
+                    owner = from,
+                    files
+                );
+                review.findings.insert(0, error(text, sentence!("Choose the node whose files count.")));
+            }
+            if !of_node.is_empty() {
+                let text = sentence!(
+                    "These files name a node, and are not copied to {node}: {files}",
+                    node,
+                    files = file_list(&of_node)
+                );
+                review.findings.push(warning(
+                    text,
+                    sentence!(
+                        "Change them on each node, or make the lines with the names equal. A difference is reported."
+                    ),
+                ));
+            }
+            if !replaced.is_empty() {
+                let files = file_list(&replaced);
+                review.changes.push(
+                    sentence!(
+                        "Make these files on {node} as on {from}, and keep the former ones as a version: {files}",
+                        node,
+                        from,
+                        files
+                    )
+                    .into(),
+                );
+            }
+            self.others[place].1 = different;
+        }
+        Ok(())
+    }
+}

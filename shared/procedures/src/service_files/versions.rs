@@ -1,0 +1,79 @@
+//! The versions of a service's files on all its nodes.
+
+use futures_util::future::join_all;
+use management::wire::service_files::{FileHistory, FileVersion, file_names};
+use schemars::JsonSchema;
+use serde::Serialize;
+use shared::conf::model::Conf;
+use shared::conf::service_files::FileSet;
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::Text;
+
+use crate::cluster::Cluster;
+use crate::entries::nodes_of;
+use crate::failure::Failure;
+
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct KeptVersion {
+    #[serde(flatten)]
+    pub version: FileVersion,
+    pub kept_on: Vec<NodeName>,
+    /// The nodes on which it is the last one that was recorded or taken.
+    pub current_on: Vec<NodeName>,
+}
+
+impl KeptVersion {
+    pub fn changed(&self) -> Text {
+        file_names(&self.version.changed, self.version.changed_count)
+    }
+}
+
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
+pub struct FileVersions {
+    /// No paths: nothing follows the service.
+    pub files: FileSet,
+    /// Newest first.
+    pub versions: Vec<KeptVersion>,
+    /// Why nodes are missing.
+    pub gaps: Vec<Text>,
+}
+
+impl FileVersions {
+    fn add(&mut self, node: &NodeName, history: FileHistory) {
+        for version in history.versions {
+            let is_current = history.current.as_ref() == Some(&version.id);
+            let place = self.versions.iter().position(|kept| kept.version.id == version.id).unwrap_or_else(|| {
+                self.versions.push(KeptVersion { version, kept_on: Vec::new(), current_on: Vec::new() });
+                self.versions.len() - 1
+            });
+            self.versions[place].kept_on.push(node.clone());
+            self.versions[place].current_on.extend(is_current.then(|| node.clone()));
+        }
+    }
+}
+
+pub(super) fn number(version: &FileVersion) -> Option<u32> {
+    version.id.split('-').next()?.parse().ok()
+}
+
+pub async fn versions(cluster: &dyn Cluster, conf: &Conf, service: &ServiceName) -> FileVersions {
+    let (view, nodes) = (&cluster.view().await, nodes_of(conf, std::slice::from_ref(service)));
+    let asked = nodes.iter().map(|node| async move {
+        match view.is_member(node) {
+            true => cluster.call(node, calls::FILE_HISTORY.of(service.as_str()), &()).await,
+            false => Err(Failure::refused(sentence!("{node} is not a member", node))),
+        }
+    });
+    let histories = join_all(asked).await;
+    let files = conf.service(service).map(|service| service.files.clone()).unwrap_or_default();
+    let mut found = FileVersions { files, ..FileVersions::default() };
+    for (node, history) in nodes.iter().zip(histories) {
+        match history {
+            Ok(history) => found.add(node, history),
+            Err(error) => found.gaps.push(sentence!("Cannot check {node}: {why}", node, why = error.text()).into()),
+        }
+    }
+    found.versions.sort_by_key(|kept| std::cmp::Reverse((number(&kept.version), kept.version.at)));
+    found
+}
