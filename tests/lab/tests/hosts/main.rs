@@ -51,6 +51,7 @@ mod restores;
 mod script_2012;
 mod secrets;
 mod servers;
+mod service_files;
 mod services;
 mod setup;
 mod split;

@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the test prints its table")]
 
+mod settings;
 mod table;
 
 use std::net::IpAddr;

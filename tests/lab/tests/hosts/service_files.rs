@@ -1,0 +1,267 @@
+//! The files that follow a service, with Debian's nginx and certbot. A client judges which settings are served.
+
+#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the tests print figures")]
+
+use std::time::{Duration, Instant};
+
+use lab::archives::install_line;
+use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
+use lab::{LabOptions, Place, wait_for};
+
+use crate::advice::{SOON, shows};
+
+const SITE: &str = "/etc/nginx/conf.d/site.conf";
+const PROBLEMS: &str = "clustat --problems --try";
+
+fn sh(cluster: &Cluster, host: usize, line: &str) -> String {
+    let done = cluster.lab.exec_within(5 * SOON, Place::Host(host), &["env", "HOME=/root", "sh", "-ec", line]).unwrap();
+    assert!(done.ok(), "{line} on node{host}: {}{}\n{}", done.stdout, done.stderr, cluster.log(host));
+    done.stdout + &done.stderr
+}
+
+fn boot(packages: &[&str]) -> Cluster {
+    let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(2) };
+    let cluster =
+        Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).with_archives(packages).unwrap()).unwrap();
+    for host in [1, 2] {
+        sh(&cluster, host, "echo ricci:westos | chpasswd");
+        if !packages.is_empty() {
+            sh(&cluster, host, &install_line(packages));
+        }
+    }
+    cluster.wait_members(1, &[1, 2], SOON).unwrap();
+    cluster
+}
+
+fn add_web(options: &str) -> String {
+    format!("ccs -h node1 -p westos --addfromtemplate web template=nginx address={SERVICE_ADDRESS}/24 {options}")
+}
+
+fn site(word: &str) -> String {
+    format!("echo 'server {{ listen 81; return 200 {word}; }}' >{SITE}")
+}
+
+fn client_gets(cluster: &Cluster, owner: usize, line: &str, text: &str) {
+    cluster.wait_owner(owner, "web", owner, SOON).unwrap();
+    let gets = || {
+        std::thread::sleep(Duration::from_millis(300));
+        cluster.lab.sh(Place::Client, line).ok().filter(|done| done.stdout == text)
+    };
+    wait_for(text, SOON, gets).unwrap();
+}
+
+fn serves(cluster: &Cluster, owner: usize, word: &str) {
+    client_gets(cluster, owner, &format!("curl -s -m 2 --noproxy '*' {SERVICE_ADDRESS}:81"), word);
+}
+
+/// Waits, without asking the cluster, until node2 has tested files for which a line prints this text.
+fn arrives(cluster: &Cluster, line: &str, text: &str) {
+    let begun = Instant::now();
+    shows(
+        cluster,
+        2,
+        &format!("said=$({line}) && test ! -e /var/lib/cluster/files/*/change.json && echo \"$said\""),
+        text,
+    );
+    println!("arrived after {} s", begun.elapsed().as_secs());
+}
+
+/// The node is fenced, and so comes back.
+fn cut_power(cluster: &Cluster, host: usize) {
+    cluster.lab.power_off(host).unwrap();
+    cluster.wait_owner(3 - host, "web", 3 - host, SOON).unwrap();
+    cluster.wait_members(3 - host, &[1, 2], SOON).unwrap();
+}
+
+fn follow_advice(cluster: &Cluster, problem: &str) {
+    shows(cluster, 1, PROBLEMS, problem);
+    println!(
+        "{}",
+        sh(cluster, 1, "clustat --problems || :; clustat --problems | grep -o 'ccs --syncfiles.*' | head -n1 | sh -e")
+    );
+    shows(cluster, 1, PROBLEMS, "No problems.");
+}
+
+fn declaration(cluster: &Cluster) {
+    sh(cluster, 1, &format!("{}; useradd -u 2001 shop", site("first")));
+    sh(cluster, 2, &format!("{}; useradd -u 2002 shop", site("stale")));
+    let refusal = sh(cluster, 1, &format!("! {}", add_web("files=proposed")));
+    assert!(refusal.contains(SITE) && refusal.contains("files_from="), "{refusal}");
+    println!("{}", sh(cluster, 1, &add_web("files=proposed files_from=node1")));
+    serves(cluster, 1, "first");
+    sh(cluster, 2, &format!("grep first {SITE}"));
+    sh(cluster, 1, "mkdir /opt/large; truncate -s 1T /opt/large/a");
+    for (paths, words) in [("/etc", "belong to the node"), ("/opt/large", "replicated folder")] {
+        assert!(sh(cluster, 1, &format!("! ccs --syncfiles web paths={paths}")).contains(words), "{paths}");
+    }
+}
+
+fn edits_on_the_owner(cluster: &Cluster) {
+    let unit = "printf '[Service]\\nLimitNOFILE=7777\\n' >/etc/systemd/system/nginx.service.d/own.conf";
+    sh(
+        cluster,
+        1,
+        &format!("{}; {unit}; echo canary-7Hq | install -o shop -m 400 /dev/stdin /etc/nginx/key", site("second")),
+    );
+    arrives(cluster, &format!("cat {SITE}"), "second");
+    assert_eq!(sh(cluster, 2, "stat -c %U:%a /etc/nginx/key; systemctl show -P LimitNOFILE nginx"), "shop:400\n7777\n");
+
+    // Only the owner has the file that this one includes.
+    sh(
+        cluster,
+        1,
+        &format!("touch /opt/a.conf; {}; echo 'include /opt/a.conf;' >/etc/nginx/conf.d/z.conf", site("third")),
+    );
+    shows(cluster, 1, PROBLEMS, "node2 lacks the latest changes");
+    arrives(cluster, &format!("test ! -e /etc/nginx/conf.d/z.conf && cat {SITE}"), "second");
+    sh(cluster, 1, "rm /etc/nginx/conf.d/z.conf /etc/default/nginx");
+    follow_advice(cluster, "/etc/default/nginx is missing or empty");
+
+    sh(cluster, 1, &format!("{}; clusvcadm -r web -m node2", site("moved")));
+    serves(cluster, 2, "moved");
+    sh(cluster, 2, &format!("echo 'lisen 82;' >>{SITE}"));
+    shows(cluster, 1, PROBLEMS, "The standbys of web do not get the changes");
+    cut_power(cluster, 2);
+    serves(cluster, 1, "moved");
+}
+
+fn edits_elsewhere(cluster: &Cluster) {
+    shows(cluster, 1, PROBLEMS, "node2 has changes to the files of web that node1 lacks");
+    sh(cluster, 2, &format!("grep lisen {SITE}"));
+    assert!(sh(cluster, 1, "! ccs --syncfiles web").contains("from=NODE"));
+    sh(cluster, 2, &site("standby"));
+    follow_advice(cluster, "node2 has changes");
+    sh(cluster, 1, "systemctl reload nginx");
+    serves(cluster, 1, "standby");
+
+    [2, 1].into_iter().for_each(|host| drop(sh(cluster, host, &site("ansible"))));
+    shows(cluster, 1, PROBLEMS, "No problems.");
+
+    // node2 misses a version, and becomes the owner.
+    sh(cluster, 2, "systemctl stop ricci");
+    sh(cluster, 1, &site("missed"));
+    shows(cluster, 1, PROBLEMS, "ricci on node2 is not responding");
+    cut_power(cluster, 1);
+    serves(cluster, 2, "ansible");
+    sh(cluster, 2, "systemctl start ricci");
+    follow_advice(cluster, "web runs on node2 with older files than node1 has");
+    sh(cluster, 2, "systemctl reload nginx");
+    serves(cluster, 2, "missed");
+
+    println!(
+        "{}",
+        sh(cluster, 1, "ccs --lsfiles web; ccs --syncfiles web version=$(ccs --lsfiles web | grep -o '^0-[0-9a-f]*')")
+    );
+    sh(cluster, 1, "clusvcadm -r web -m node1");
+    serves(cluster, 1, "stale");
+}
+
+/// ricci hangs between its writes and the end of their test, and the owner fails.
+fn start_on_an_unfinished_copy(cluster: &Cluster) {
+    let hang = format!("until grep -q unfinished {SITE}; do sleep 0.01; done; systemctl kill -s STOP ricci");
+    sh(cluster, 1, &format!("{}; cd /etc/nginx; seq -f z%g 1000 | xargs touch", site("unfinished")));
+    sh(cluster, 2, &format!("{hang}; test -e /var/lib/cluster/files/*/change.json"));
+    cut_power(cluster, 1);
+    serves(cluster, 2, "stale");
+    sh(cluster, 2, "systemctl kill -s CONT ricci");
+    shows(cluster, 1, PROBLEMS, "web runs on node2 with older files");
+    sh(cluster, 2, &format!("grep stale {SITE}; ! ls -a /etc/nginx | grep -e ^z -e staged"));
+}
+
+#[test]
+fn edits_follow_the_service_and_none_is_lost() {
+    let cluster = &boot(&[]);
+    declaration(cluster);
+    edits_on_the_owner(cluster);
+    edits_elsewhere(cluster);
+    let secrets = "(echo canary-7Hq; ls /var/lib/cluster/files/*/contents) >/tmp/secrets";
+    for host in [1, 2] {
+        sh(
+            cluster,
+            host,
+            &format!("{secrets}; ! (journalctl; clustat -o json; cat /var/lib/ricci/tasks/*) | grep -Ff /tmp/secrets"),
+        );
+    }
+    start_on_an_unfinished_copy(cluster);
+}
+
+/// The certificate authority runs on node2, which stays up.
+const PEBBLE: &str = r#"cd /root; echo "$address www.example.org" >>/etc/hosts
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca -keyout ca.key -out ca.pem
+    echo '{"pebble": {"listenAddress": "10.77.0.12:14000", "certificate": "/root/ca.pem", "privateKey": "/root/ca.key",
+        "httpPort": 80, "tlsPort": 443}}' >pebble.json
+    systemd-run -u ca -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 -E PEBBLE_AUTHZREUSE=0 pebble -config /root/pebble.json"#;
+/// Every run of the timer's job renews the certificate.
+const FIRST_CERTIFICATE: &str = r#"printf '%s\n' '' 'server = https://10.77.0.12:14000/dir' 'no-verify-ssl = true' \
+        'force-renewal = true' >>/etc/letsencrypt/cli.ini
+    certbot certonly -n --agree-tos --register-unsafely-without-email --webroot -w /var/www/html -d www.example.org \
+        --deploy-hook 'systemctl reload nginx'
+    live=/etc/letsencrypt/live/www.example.org
+    echo "server { listen 443 ssl; ssl_certificate $live/fullchain.pem; ssl_certificate_key $live/privkey.pem;
+        return 200; }" >/etc/nginx/conf.d/tls.conf; systemctl reload nginx"#;
+/// A certificate of 90 days, of which 5 are left.
+const OLD_CERTIFICATE: &str = r#"cd /tmp; live=/etc/letsencrypt/live/www.example.org; touch index
+    printf '%s\n' '[own]' database=index serial=serial policy=any default_md=sha256 '[any]' commonName=supplied >ca.cnf
+    openssl req -new -key $live/privkey.pem -subj /CN=old -out old.csr
+    openssl ca -batch -notext -config ca.cnf -name own -selfsign -create_serial -keyfile $live/privkey.pem -outdir . -in old.csr \
+        -startdate $(date -ud -85days +%Y%m%d%H%M%SZ) -days 5 -out $live/fullchain.pem; systemctl reload nginx"#;
+
+#[test]
+fn certbot_renews_on_each_owner_and_clients_get_the_newest_certificate() {
+    let cluster = &boot(&["certbot", "pebble"]);
+    sh(cluster, 2, &format!("address={SERVICE_ADDRESS}; {PEBBLE}"));
+    println!("{}", sh(cluster, 1, &add_web("units=certbot.timer files=proposed")));
+    sh(cluster, 1, FIRST_CERTIFICATE);
+    let serial = "openssl x509 -noout -serial -in /etc/letsencrypt/live/www.example.org/cert.pem";
+    let client =
+        &format!("timeout 5 openssl s_client -connect {SERVICE_ADDRESS}:443 </dev/null | openssl x509 -noout -serial");
+    let renew = |host| {
+        let before = sh(cluster, host, serial);
+        sh(cluster, host, "systemctl is-active certbot.timer; systemctl start certbot.service");
+        let after = sh(cluster, host, serial);
+        assert_ne!(before, after);
+        client_gets(cluster, host, client, &after);
+        after
+    };
+    let second = renew(1);
+    sh(cluster, 2, "systemctl start certbot.timer; ! systemctl is-active certbot.timer");
+    arrives(cluster, serial, &second);
+    cut_power(cluster, 1);
+    client_gets(cluster, 2, client, &second);
+    shows(cluster, 1, PROBLEMS, "No problems.");
+    let third = renew(2);
+    sh(cluster, 2, "clusvcadm --standby node2");
+    client_gets(cluster, 1, client, &third);
+
+    let server = sh(cluster, 1, "cat /run/nginx.pid");
+    sh(cluster, 2, "systemctl stop ca");
+    sh(cluster, 1, "ccs --addsubservice web clientcheck type=https; ! systemctl start certbot.service");
+    sh(cluster, 1, OLD_CERTIFICATE);
+    shows(cluster, 2, "clustat --problems", "The job certbot.service of web has failed on node1");
+    shows(cluster, 2, "clustat --problems", "The certificate of web is valid only until");
+    assert_eq!(sh(cluster, 1, "cat /run/nginx.pid"), server);
+}
+
+#[test]
+#[ignore = "a benchmark; `cargo xtask test --all` runs it"]
+fn five_thousand_unchanged_files_cost_little() {
+    const PERIOD: Duration = Duration::from_secs(120);
+    let cluster = &boot(&[]);
+    sh(cluster, 1, "mkdir /opt/many; cd /opt/many; seq 2000000 | split -a 4 -l 400");
+    sh(cluster, 1, &add_web("files=/opt/many files_from=node1"));
+    assert_eq!(sh(cluster, 2, "ls /opt/many | wc -l"), "5000\n");
+    shows(cluster, 1, PROBLEMS, "No problems.");
+    std::thread::sleep(PERIOD / 4);
+    // In hundredths of a second. ricci has no other work here.
+    let ticks = |host| {
+        sh(cluster, host, "awk '{print $14 + $15 + $16 + $17}' /proc/$(pidof ricci)/stat")
+            .trim()
+            .parse::<f64>()
+            .unwrap()
+    };
+    let before = [1, 2].map(ticks);
+    std::thread::sleep(PERIOD);
+    let percent = [1, 2].map(|host| (ticks(host) - before[host - 1]) / PERIOD.as_secs_f64());
+    println!("owner and standby use {percent:.2?} % of a processor");
+    assert!(percent.iter().all(|share| *share < 0.5));
+}
