@@ -67,7 +67,7 @@ pub async fn serve(store: Store, serving: Serving) -> anyhow::Result<()> {
     }
     (app.keep_days, app.keep_audit_days, app.proxies) = (keep_days, keep_audit_days, trusted_proxies);
     let identity = tls::load_or_make(state_dir, "server", &host_name, Purpose::Server)?;
-    (app.check_hour, app.certificate_ends_at) = (check_hour, tls::ends_at(&identity.certificate));
+    (app.check_hour, app.certificate) = (check_hour, Some(Arc::clone(&identity.files)));
     let listener = TcpListener::bind(listen).with_context(|| format!("listening on {listen}"))?;
     listener.set_nonblocking(true)?;
     let port = listener.local_addr()?.port();

@@ -1,5 +1,7 @@
 //! luci's server and client certificates, generated once, and its TLS settings for browsers, nodes and other servers.
 
+mod renewal;
+
 use std::fs;
 use std::io;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
@@ -16,8 +18,8 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use rustls_platform_verifier::Verifier;
 use sha2::{Digest, Sha256};
 use time::{Duration, OffsetDateTime};
-use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+pub use self::renewal::CertificateFiles;
 use crate::machine;
 
 #[derive(Debug, thiserror::Error)]
@@ -39,11 +41,13 @@ pub enum TlsError {
 pub struct Identity {
     pub certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
+    /// What its files have now.
+    pub files: Arc<CertificateFiles>,
 }
 
 impl Clone for Identity {
     fn clone(&self) -> Self {
-        Self { certificate: self.certificate.clone(), key: self.key.clone_key() }
+        Self { certificate: self.certificate.clone(), key: self.key.clone_key(), files: Arc::clone(&self.files) }
     }
 }
 
@@ -68,12 +72,6 @@ pub fn fingerprint(certificate: &CertificateDer<'_>) -> String {
     Fingerprint::of(certificate).to_string()
 }
 
-/// When a certificate expires, in milliseconds since 1970. `None` if it is damaged.
-pub fn ends_at(certificate: &CertificateDer<'_>) -> Option<i64> {
-    let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
-    certificate.validity().not_after.timestamp().checked_mul(1000)
-}
-
 /// Formats a fingerprint for display: `AB:CD:…`.
 pub fn spoken_fingerprint(fingerprint: &str) -> String {
     Fingerprint::from_hex(fingerprint).pairs()
@@ -87,10 +85,11 @@ pub fn load_or_make(dir: &Path, stem: &str, host_name: &str, purpose: Purpose) -
     if !certificate_path.exists() {
         make(&certificate_path, &key_path, host_name, purpose)?;
     }
+    let files = Arc::new(CertificateFiles::open([certificate_path.clone(), key_path.clone()])?);
     let certificate = CertificateDer::from_pem_file(&certificate_path)
         .map_err(|source| TlsError::Pem { path: certificate_path, source })?;
     let key = PrivateKeyDer::from_pem_file(&key_path).map_err(|source| TlsError::Pem { path: key_path, source })?;
-    Ok(Identity { certificate, key })
+    Ok(Identity { certificate, key, files })
 }
 
 fn make(certificate_path: &Path, key_path: &Path, host_name: &str, purpose: Purpose) -> Result<(), TlsError> {
@@ -149,7 +148,7 @@ pub fn server_config(identity: &Identity) -> Result<ServerConfig, TlsError> {
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
-        .with_single_cert(vec![identity.certificate.clone()], identity.key.clone_key())?;
+        .with_cert_resolver(Arc::<CertificateFiles>::clone(&identity.files));
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
 }

@@ -387,7 +387,7 @@ fn check_certificates(facts: &Facts) -> Vec<Finding> {
             subject: "luci".to_owned(),
             severity: Severity::Warning,
             text: sentence!("The certificate of luci {when}: browsers will refuse it", when).into(),
-            remedy: sentence!("Replace server.crt and server.key in /var/lib/luci, then restart luci.").into(),
+            remedy: sentence!("Replace server.crt and server.key in /var/lib/luci.").into(),
         });
     }
     for NodeFacts { name: node, health, .. } in &facts.nodes {

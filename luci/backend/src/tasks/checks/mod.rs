@@ -126,12 +126,13 @@ async fn collect(app: &App, cluster: &Cluster, devices: &mut Devices) -> Result<
         Some(conf) => devices.query_now(app, cluster, conf, &testers).await?,
         None => Vec::new(),
     };
+    let now_ms = u64::try_from(clock::now_ms()).unwrap_or_default();
     Ok(Facts {
-        now_ms: u64::try_from(clock::now_ms()).unwrap_or_default(),
+        now_ms,
         nodes: nodes.into_iter().map(|(facts, _)| facts).collect(),
         devices,
         agents: agent_differences(app, cluster).await?,
-        console_certificate_ms: app.certificate_ends_at.and_then(|at| u64::try_from(at).ok()),
+        console_certificate_ms: app.certificate.as_ref().and_then(|files| files.near_end_ms(now_ms)),
     })
 }
 
