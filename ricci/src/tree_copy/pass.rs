@@ -19,6 +19,8 @@ const OPTIONS: &str = "--archive --hard-links --acls --xattrs --sparse --numeric
     --modify-window=-1 --info=progress2 --no-human-readable --outbuf=N";
 /// The exit codes of rsync for files that were truncated or deleted while it read them.
 const SOURCE_CHANGED: [i32; 2] = [23, 24];
+/// Code 23 also stands for these error numbers, which the last pass would meet again: rights, faults of a disk, and limits.
+const LASTING: [u8; 11] = [1, 5, 7, 13, 27, 28, 30, 31, 36, 95, 122];
 /// Each further round of the first pass copies what has changed during the one before.
 const ROUNDS_MAX: usize = 3;
 
@@ -97,10 +99,12 @@ impl CopyFiles {
             .stderr(writer)
             .spawn()
             .context("cannot run rsync; install its package")?;
-        let (mut errors, mut shown_mb) = (Vec::new(), None);
+        let (mut errors, mut lasting, mut shown_mb) = (Vec::new(), None, None);
         for part in BufReader::new(output).split(b'\r').map_while(Result::ok) {
             let part = String::from_utf8_lossy(&part);
             let said = part.lines().filter_map(|line| Some(line[line.find("rsync")?..].to_owned()));
+            lasting = lasting
+                .or_else(|| said.clone().find(|line| LASTING.iter().any(|it| line.ends_with(&format!(" ({it})")))));
             errors.extend(said.take(2_usize.saturating_sub(errors.len())));
             if let Some(sent) = part.split_whitespace().next().and_then(|bytes| bytes.parse::<u64>().ok())
                 && shown_mb.replace(sent >> 20) != Some(sent >> 20)
@@ -112,8 +116,14 @@ impl CopyFiles {
             }
         }
         let status = rsync.wait()?;
-        let is_expected = self.pass == Pass::First && status.code().is_some_and(|code| SOURCE_CHANGED.contains(&code));
-        ensure!(status.success() || is_expected, "rsync failed ({status}): {}", errors.join("; "));
+        let is_expected = self.pass == Pass::First
+            && lasting.is_none()
+            && status.code().is_some_and(|code| SOURCE_CHANGED.contains(&code));
+        ensure!(
+            status.success() || is_expected,
+            "rsync failed ({status}): {}",
+            lasting.unwrap_or_else(|| errors.join("; "))
+        );
         sync(&self.target).with_context(|| format!("cannot sync {}", self.target.display()))
     }
 

@@ -82,3 +82,11 @@ fn file_that_changes_after_rsync_has_read_it_arrives_or_fails_the_last_pass() {
 fn missing_source_deletes_nothing() {
     story("echo kept >a/file; pass last; rm -r a; if pass last; then exit 1; fi; grep kept b/file");
 }
+
+#[test]
+fn error_that_would_fail_the_last_pass_fails_the_first() {
+    story(
+        r#"echo kept >a/file; chmod 0 a/file; [ $UID != 0 ] || as='setpriv --bounding-set=-dac_override,-dac_read_search'
+        if $as "$0" copy-files first a b state 2>said; then exit 1; fi; grep 'rsync failed.*a/file.*Permission denied' said"#,
+    );
+}
