@@ -76,12 +76,22 @@ fn postgresql_behind_haproxy_loses_no_commit_in_five_failovers() {
     let manual = include_str!("../../../../docs/operating/probe-port.md");
     let balancer = manual.split("```").nth(1).unwrap();
     fresh.lab.put(ROUTER, "/srv/haproxy.cfg", balancer, 0o644).unwrap();
-    fresh.sh(ROUTER, "systemctl stop postgresql 'postgresql@*'; systemd-run haproxy -n 100 -f /srv/haproxy.cfg");
+    fresh.sh(
+        ROUTER,
+        "systemctl stop postgresql 'postgresql@*'; systemd-run -u balancer haproxy -n 100 -f /srv/haproxy.cfg",
+    );
     fresh.sh(ROUTER, "touch /srv/answers; systemd-run -p StandardOutput=append:/srv/answers python3 /srv/watcher.py");
     let first = healthy_primary(&fresh);
     let account = format!("-c \"create user {USER} password '{PASSWORD}'\" -c 'create database {USER} owner {USER}'");
     fresh.sh(first, &format!("runuser -u postgres -- psql {account}"));
     let writer = Writer::start(&fresh.lab, POSTGRESQL, LIMIT).unwrap();
+
+    let role =
+        format!("psql -Atc 'select pg_is_in_recovery()' '{}'", lab::database::postgresql_login(SERVICE_ADDRESS, 5432));
+    let burst = format!(
+        "systemctl restart balancer; until ss -Hltn | grep -q :5432; do :; done; for n in 1 2 3 4; do {role} & done; wait"
+    );
+    assert_eq!(fresh.sh(ROUTER, &burst), "f\n".repeat(4), "clients have reached standbys");
 
     let server = || fresh.sh(first, "ss -Hltnp sport = 8008");
     let (before, daemon) = (server(), fresh.sh(first, "pidof rgmanager"));
