@@ -99,6 +99,8 @@ pub enum Feature {
     DelayedCopies,
     /// `store` of `<compose>`.
     VolumeStore,
+    /// `images` of `<compose>` can change to those that run, without a restart.
+    Deployments,
 }
 
 impl Feature {
@@ -140,7 +142,12 @@ impl Feature {
             | Self::RunningTimes
             | Self::NetworkWork
             | Self::ProbePort => 10,
-            Self::LostRosters | Self::DelayedCopies | Self::StartGuards | Self::ServiceFiles | Self::VolumeStore => 11,
+            Self::LostRosters
+            | Self::DelayedCopies
+            | Self::StartGuards
+            | Self::ServiceFiles
+            | Self::Deployments
+            | Self::VolumeStore => 11,
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use management::setup::applications::project::{MANAGED, Project};
 use serde::{Deserialize, Serialize};
-use shared::conf::compose::{Application, write_images};
+use shared::conf::compose::{Application, Images, write_images};
 
 use crate::docker::Container;
 use crate::files::{self, FileError};
@@ -41,6 +41,10 @@ pub struct Record {
     pub pids: BTreeMap<String, u64>,
     pub files: FileCheck,
     pub notices: Vec<Notice>,
+    /// The images that run, once their containers are ready, if cluster.conf names others.
+    pub deployed: Option<Images>,
+    /// What the project uses of its node, and did not at its review. `None`: not examined since the start.
+    pub additions: Option<BTreeSet<String>>,
 }
 
 /// An action of the agent can be interrupted, and the next one continues.

@@ -14,6 +14,8 @@ use crate::files::{self, FileError, off_loop};
 use crate::process::capture;
 
 pub const RECORDS: &str = "/var/lib/cluster/mount-points";
+/// The types that all nodes can mount at once.
+pub const SHARED_FILE_SYSTEMS: [&str; 7] = ["nfs", "nfs4", "cifs", "gfs2", "ocfs2", "ceph", "fuse.glusterfs"];
 const RENAME_WAIT: Duration = Duration::from_secs(60);
 
 /// What is known about the directory.

@@ -39,6 +39,12 @@ impl Default for Claims {
 }
 
 impl Claims {
+    /// Whether no task holds a lease here. A task that was killed stops counting when it misses its renewals.
+    pub(super) fn is_free(&self) -> bool {
+        let (marked, now) = (self.marked.lock().unwrap_or_else(PoisonError::into_inner), Time(super::clock::now_ms()));
+        !marked.values().any(|(mark, at)| mark.is_running && now.since_ms(*at) < 2 * RENEW_MS)
+    }
+
     /// The changes of marks that follow from a request that no other lease is ahead of.
     pub(super) fn marks(&self, LeaseRequest { action, lease }: &LeaseRequest, now: Time) -> Vec<Change> {
         let mut marked = self.marked.lock().unwrap_or_else(PoisonError::into_inner);

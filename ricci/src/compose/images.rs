@@ -13,33 +13,108 @@ use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, Images, REPOSITORY, short_id};
 
 use super::notes;
+use super::states::Seen;
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 struct ByHand {
     /// The note ends with the next update.
     instead_of: Images,
     images: Images,
+    /// The attribute `updates` when the images were offered for cluster.conf. From then on, only its change ends the
+    /// note, because a tool that applies an earlier cluster.conf must not bring the earlier images back.
+    #[serde(default)]
+    updates: Option<String>,
+    /// The names with which the containers were created.
+    #[serde(default)]
+    names: BTreeMap<String, String>,
 }
 
 fn note(application: &Application) -> PathBuf {
     notes::path(application, notes::IMAGES)
 }
 
-fn by_hand(application: &Application) -> Result<Images> {
-    let Some(bytes) = files::read(&note(application))? else { return Ok(Images::new()) };
+fn read_note(application: &Application) -> Result<ByHand> {
+    let Some(bytes) = files::read(&note(application))? else { return Ok(ByHand::default()) };
     let found: ByHand =
         serde_json::from_slice(&bytes).with_context(|| format!("cannot read {}", note(application).display()))?;
-    if found.instead_of == application.images {
-        return Ok(found.images);
+    if found.instead_of == application.images || found.updates.is_some() {
+        return Ok(found);
     }
     files::remove(&note(application))?;
-    Ok(Images::new())
+    Ok(ByHand::default())
+}
+
+fn write_note(application: &Application, next: ByHand) -> Result<()> {
+    if next == read_note(application)? {
+        return Ok(());
+    }
+    notes::write(application, notes::IMAGES, &ByHand { instead_of: application.images.clone(), ..next })
+}
+
+/// Those that differ from cluster.conf.
+fn by_hand(application: &Application) -> Result<Images> {
+    Ok(read_note(application)?
+        .images
+        .into_iter()
+        .filter(|(part, id)| application.images.get(part) != Some(id))
+        .collect())
+}
+
+/// An adoption replaces what an earlier service has noted.
+pub(crate) fn forget(application: &Application) -> Result<()> {
+    Ok(files::remove(&note(application)).map(drop)?)
+}
+
+/// An update replaces what was deployed by hand.
+pub(super) fn follow_update(application: &Application, updates: &str) -> Result<()> {
+    if read_note(application)?.updates.is_some_and(|it| it != updates) {
+        files::remove(&note(application))?;
+    }
+    Ok(())
+}
+
+/// Gives deployed images the names that they had on the last owner. Otherwise `docker compose up` here would return to
+/// what this node last had as `latest`.
+pub(super) async fn take_names(application: &Application) -> Result<()> {
+    let ByHand { images, names, .. } = read_note(application)?;
+    for (part, id) in &images {
+        if let Some(name) = names.get(part).filter(|name| is_tag(name)) {
+            drop(docker::tag(&application.tag(part, id), name).await);
+        }
+    }
+    Ok(())
+}
+
+/// The images of a running project, for cluster.conf. Each gets its tag of the cluster.
+pub(super) async fn settle(application: &Application, project: &Project, updates: &str) -> Result<Images> {
+    let (mut noted, mut all) = (read_note(application)?, Images::new());
+    for (part, name) in project.images() {
+        if !noted.images.contains_key(&part) && !application.images.contains_key(&part) {
+            let id =
+                docker::image(&name).await?.with_context(|| format!("this node does not have the image {name}"))?.id;
+            docker::tag(&id, &application.tag(&part, &short_id(&id))).await?;
+            noted.images.insert(part.clone(), short_id(&id));
+        }
+        all.extend(noted.images.get(&part).or(application.images.get(&part)).map(|id| (part.clone(), id.clone())));
+    }
+    write_note(application, ByHand { updates: Some(updates.to_owned()), ..noted }).map(|()| all)
+}
+
+/// Whether `images` in cluster.conf was changed to another one than a container of the cluster has.
+pub(super) fn is_outdated(application: &Application, all: &[Seen]) -> bool {
+    let mut differing = all
+        .iter()
+        .filter(|it| !compose::is_by_hand(&it.container) && it.details.image.starts_with(REPOSITORY))
+        .filter_map(|it| {
+            let part = it.container.label(SERVICE);
+            (it.details.image != application.tag(part, application.images.get(part)?)).then_some(part)
+        });
+    differing.any(|part| by_hand(application).is_ok_and(|others| !others.contains_key(part)))
 }
 
 /// Keeps the images with which somebody has created these containers.
 pub(super) async fn adopt(application: &Application, containers: &[&Container]) -> Result<()> {
-    let (before, pins) = (by_hand(application)?, &application.images);
-    let mut images = before.clone();
+    let (mut noted, pins) = (read_note(application)?, &application.images);
     for container in containers.iter().filter(|it| !pins.is_empty() && it.state != "created") {
         let (part, id) = (container.label(SERVICE), short_id(&container.image_id));
         // The two image stores of Docker give one image different IDs.
@@ -48,16 +123,19 @@ pub(super) async fn adopt(application: &Application, containers: &[&Container]) 
             None => None,
         };
         if pins.get(part) == Some(&id) || local.is_some_and(|image| image.id == container.image_id) {
-            images.remove(part);
+            match pins.get(part).filter(|_| noted.updates.is_some()) {
+                Some(pin) => noted.images.insert(part.to_owned(), pin.clone()),
+                None => noted.images.remove(part),
+            };
         } else {
             docker::tag(&container.image_id, &application.tag(part, &id)).await?;
-            images.insert(part.to_owned(), id);
+            noted.images.insert(part.to_owned(), id);
+        }
+        if noted.images.contains_key(part) {
+            noted.names.extend(docker::details(&container.id).await?.map(|it| (part.to_owned(), it.image)));
         }
     }
-    if images != before {
-        notes::write(application, notes::IMAGES, &ByHand { instead_of: pins.clone(), images })?;
-    }
-    Ok(())
+    write_note(application, noted)
 }
 
 /// Fails, and removes the tag, if no container can be created from its image.
@@ -125,7 +203,11 @@ pub(super) async fn choose(application: &Application, project: &mut Project) -> 
 pub(super) fn note_others(application: &Application, project: &Project) -> Result<()> {
     let (others, pins) = (by_hand(application)?, &application.images);
     let has_others = project.parts.iter().any(|it| others.contains_key(&it.name) || !pins.contains_key(&it.name));
-    Ok(compose::note_other_images(application, !pins.is_empty() && has_others)?)
+    let has_others = !pins.is_empty() && has_others;
+    if !has_others || !compose::has_other_images(application) {
+        compose::note_other_images(application, has_others)?;
+    }
+    Ok(())
 }
 
 /// Gives each image its tag of the cluster.

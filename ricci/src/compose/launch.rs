@@ -57,6 +57,7 @@ impl Action<'_> {
         let application = self.application;
         let (last, stamp) = (Memory::read(application).config, trial::stamp(application));
         record.files = FileCheck::default();
+        images::follow_update(application, &self.updates)?;
         let (error, is_from_start) = match Prepared::of_files(application).await {
             Ok(present) => {
                 let is_same = last.as_ref() == Some(&present.config);
@@ -96,6 +97,9 @@ impl Action<'_> {
         // The newer volume may have been removed meanwhile.
         volumes::require_data(application, &kept).await?;
         let mut memory = Memory::read(application);
+        if memory.node != node::corosync_conf::hostname() {
+            images::take_names(application).await?;
+        }
         memory.provide_networks(&project.external_networks).await?;
         for volume in &mut kept {
             volume.name = volumes::provide(application, volume).await?;
@@ -113,6 +117,7 @@ impl Action<'_> {
         (record.project, record.phase) = (Some(project), Phase::Starting);
         (record.changed_at, record.changing) = (Some(uptime()), None);
         record.restarts.clear();
+        (record.deployed, record.additions) = (None, None);
         record.write(application)?;
         self.bring_up(record).await
     }

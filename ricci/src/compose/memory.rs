@@ -28,6 +28,8 @@ pub(crate) struct Memory {
     pub(super) updates: Option<String>,
     /// 0.4.0 has adopted whole profiles. These of their services may be jobs. `None`: not examined yet.
     doubtful: Option<Names>,
+    /// What the project used of its node when the cluster first ran it.
+    pub(super) reviewed: Option<BTreeSet<String>>,
     /// The definitions of the external networks.
     networks: BTreeMap<String, Value>,
 }

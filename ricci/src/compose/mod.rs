@@ -3,6 +3,7 @@
 
 mod budget;
 mod by_hand;
+mod deployment;
 pub(crate) mod images;
 mod launch;
 pub(crate) mod memory;

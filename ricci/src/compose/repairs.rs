@@ -68,7 +68,9 @@ pub(super) async fn follow_policy(application: &Application, record: &mut Record
         Restart::Always => true,
         Restart::OnFailure(most) => seen.details.exit_code != 0 && (most == 0 || count < most),
     };
-    if seen.state == State::Failed && restarts && is_due(record, name) {
+    if seen.is_between_rounds() {
+        restart(application, seen).await;
+    } else if seen.state == State::Failed && restarts && is_due(record, name) {
         record.restarts.insert(name.to_owned(), count + 1);
         note(application, record, name, &seen.describe().await).await?;
         restart(application, seen).await;

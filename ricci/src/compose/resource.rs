@@ -17,7 +17,7 @@ use super::launch::Action;
 use super::memory::Memory;
 use super::states::{Seen, State, expected, observe};
 use super::tool::{self, QUERY_WAIT};
-use super::{by_hand, images, repairs, store, trial, volumes};
+use super::{by_hand, deployment, images, repairs, store, trial, volumes};
 
 const SUCCESS: u8 = 0;
 const FAILED: u8 = 1;
@@ -144,6 +144,9 @@ async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
         action.launch(&mut record).await?;
         all = observe(application, &record).await?;
     }
+    if let Err(error) = Box::pin(deployment::examine(action, &mut record, &all)).await {
+        tool::log(application, &format!("{error:#}")).await;
+    }
     record.notices = repairs::notices(application, &mut record, &all);
     let unstarted = all.iter().filter(|it| !it.has_started() && !it.is_needed && !compose::is_by_hand(&it.container));
     record.notices.extend(unstarted.map(|it| Notice::Failing { container: it.container.name().to_owned() }));
@@ -197,6 +200,10 @@ async fn correct(action: &Action<'_>, record: &mut Record, all: &[Seen]) -> Resu
         && by_hand::remember(application, record, all).await.is_ok()
     {
         tool::log(application, "containers were created by hand; creating them again for the cluster").await;
+        return Ok(true);
+    }
+    if now.is_empty() && images::is_outdated(application, all) {
+        tool::log(application, "cluster.conf names other images; creating the containers again").await;
         return Ok(true);
     }
     missing.sort_by_key(|(_, is_needed)| !is_needed);

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use management::formats::masking::Mask;
-use management::setup::applications::project::Part;
+use management::setup::applications::project::{Part, Restart};
 use management::setup::applications::selection;
 use node::compose::{self, Expected, Record, SERVICE};
 use node::docker::{self, Container, Details};
@@ -78,7 +78,8 @@ pub(crate) async fn observe(application: &Application, record: &Record) -> Resul
         let Some(details) = docker::details(&container.id).await? else { continue };
         let (part, is_needed) = expected.iter().find(|(it, _)| it.name == container.label(SERVICE)).cloned().unzip();
         let state = State::of(&details, part.as_ref().is_none_or(|part| part.may_end));
-        all.push(Seen { container, details, state, part, is_needed: is_needed == Some(true) });
+        let seen = Seen { container, details, state, part, is_needed: is_needed == Some(true) };
+        all.push(if seen.is_between_rounds() { Seen { state: State::Finished, ..seen } } else { seen });
     }
     Ok(all)
 }
@@ -95,6 +96,12 @@ fn secret_of(variable: &str) -> Option<&str> {
 impl Seen {
     pub(super) fn has_started(&self) -> bool {
         self.details.state != "created"
+    }
+
+    /// A worker that has done a round of work, and relies on its restart policy for the next one.
+    pub(super) fn is_between_rounds(&self) -> bool {
+        let is_worker = self.part.as_ref().is_some_and(|it| it.restart == Restart::Always && it.ports.is_empty());
+        is_worker && !self.is_needed && self.details.state == "exited" && self.details.exit_code == 0
     }
 
     /// It lives, and has not been ready yet.

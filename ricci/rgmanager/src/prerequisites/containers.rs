@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
+use management::setup::applications::deployment::{Allowed, objection_texts};
 use management::setup::applications::holder_texts;
 use node::compose::{self, Record};
 use node::docker::{self, Container, DockerError};
@@ -50,6 +51,7 @@ struct Watched {
     mountpoint: Option<String>,
     /// The containers that can keep it busy.
     holders: Vec<String>,
+    allowed: Allowed,
 }
 
 impl Watched {
@@ -57,8 +59,8 @@ impl Watched {
         let file_systems = shared::tree::start_order(service).into_iter().filter(|it| it.kind == "fs");
         let mut mountpoints = file_systems.filter_map(|it| it.attributes.get("mountpoint"));
         let mountpoint = mountpoints.find(|it| Path::new(&application.directory).starts_with(it)).cloned();
-        let service = service.name.clone();
-        Self { service, application, complete_at: None, lacks_image: false, mountpoint, holders: Vec::new() }
+        let (service, allowed) = (service.name.clone(), Allowed::of(service));
+        Self { service, allowed, application, complete_at: None, lacks_image: false, mountpoint, holders: Vec::new() }
     }
 
     fn alarms(&self, status: &ClusterStatus, node: &NodeName, now: Time) -> Vec<Alarm> {
@@ -70,8 +72,10 @@ impl Watched {
             && status.supports(Feature::VolumeStore)
             && record.project.as_ref().is_some_and(|it| !it.kept().is_empty());
         let exposed = is_exposed.then(|| super::notices::exposed(&self.application, &self.service, node));
+        let added = self.allowed.objections(record.additions.as_ref()).into_iter();
         let alarms = found
             .chain(held)
+            .chain(added.map(|it| objection_texts(it, self.service.bare(), node)))
             .chain(exposed)
             .map(|(cause, remedy)| Alarm::new(AlarmKind::Application, cause, remedy, now));
         alarms.map(|alarm| Alarm { service: Some(self.service.clone()), ..alarm }).collect()

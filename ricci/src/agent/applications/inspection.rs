@@ -190,10 +190,7 @@ fn add_surroundings(found: &mut Found, own: &[Container], all: &[Container], fol
 /// `shared`: the folder that the project shares with others.
 async fn add_storage(found: &mut Found, own: &[Container], all: &[Container], shared: Option<&str>) -> Result<()> {
     let (application, project) = (&found.application, &found.project);
-    let binds = project.parts.iter().flat_map(|part| &part.mounts).filter(|it| it.kind == "bind").map(|it| &it.source);
-    let bound =
-        project.volumes.iter().filter_map(|it| if let Place::Bind(path) = &it.place { Some(path) } else { None });
-    let paths: Vec<&String> = binds.chain(bound).chain(&project.files).collect();
+    let paths = project.paths();
     let links = paths.iter().map(|path| ((*path).clone(), real(path).display().to_string()));
     found.links = links.filter(|(path, real)| path != real).collect();
     let (kept, is_part) = (project.kept(), |name: &str| project.parts.iter().any(|part| part.name == name));

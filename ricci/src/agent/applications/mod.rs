@@ -2,6 +2,7 @@
 //! one, `transfer` carries images between nodes, and `upkeep` brings pruned ones back.
 //! `procedures::application` decides which node does what.
 
+mod deployments;
 mod inspection;
 mod steps;
 mod transfer;

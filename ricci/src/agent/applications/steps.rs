@@ -263,6 +263,7 @@ async fn stop(app: &App, application: &Application) -> Result<Sentence> {
     let mut memory = Memory::reviewed();
     memory.provide_networks(&project.external_networks).await?;
     memory.write(application);
+    images::forget(application)?;
     let ids = [stopped_ids(app, application)?, Vec::from_iter(running.into_iter().map(|(it, _)| it.id))].concat();
     files::write_atomic(&stopped_note(app, application), ids.join("\n").as_bytes(), 0o600)?;
     if let Some(wait) = tool::stop_time(application).await? {

@@ -12,7 +12,7 @@ use shared::conf::compose::Application;
 use shared::socket::{Ask, Reply};
 use shared::status::ApplicationFault;
 
-use super::transfer;
+use super::{deployments, transfer};
 use crate::agent::app::App;
 use crate::compose::{images, tool};
 
@@ -24,12 +24,13 @@ const STATUS_WAIT: Duration = Duration::from_secs(10);
 /// Runs as long as ricci.
 pub(in crate::agent) async fn keep_images(app: Arc<App>) {
     let (mut pause, mut is_verified, mut noted) = (EVERY, false, BTreeSet::new());
+    let mut former = BTreeSet::new();
     loop {
         tokio::time::sleep(pause).await;
-        let result = Box::pin(round(&app, &mut is_verified, &mut noted)).await;
+        let result = Box::pin(round(&app, &mut is_verified, &mut noted, &mut former)).await;
         pause = if result.is_ok() { EVERY } else { PAUSE_MAX.min(2 * pause) };
         if let Err(error) = result {
-            tracing::warn!("cannot restore the images of an application: {error:#}");
+            tracing::warn!("cannot record or restore the images of an application: {error:#}");
         }
     }
 }
@@ -49,7 +50,12 @@ async fn note_frozen(application: &Application, noted: &mut BTreeSet<String>) ->
     Ok(())
 }
 
-async fn round(app: &App, is_verified: &mut bool, noted: &mut BTreeSet<String>) -> Result<()> {
+async fn round(
+    app: &App,
+    is_verified: &mut bool,
+    noted: &mut BTreeSet<String>,
+    former: &mut BTreeSet<String>,
+) -> Result<()> {
     if !docker::is_running() {
         return Ok(());
     }
@@ -78,7 +84,8 @@ async fn round(app: &App, is_verified: &mut bool, noted: &mut BTreeSet<String>) 
     }
     let Some(local) = status.nodes.iter().find(|it| it.local) else { return Ok(()) };
     let from = Vec::from_iter(status.nodes.iter().filter(|it| it.online && !it.local).map(|it| it.name.clone()));
-    let mut result = Ok(());
+    deployments::release_images(&conf, former).await;
+    let mut result = Box::pin(deployments::record(app, (&conf, &text), &status)).await;
     for application in &all {
         let fault = local.attributes.get(&shared::conf::prerequisite::application_attribute(&application.project));
         if fault.is_some_and(|it| ApplicationFault::read(it) == ApplicationFault::NoImage) {

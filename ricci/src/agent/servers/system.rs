@@ -16,7 +16,6 @@ const QUERY_WAIT: Duration = Duration::from_secs(10);
 const COUNT_WAIT: Duration = Duration::from_secs(100);
 const STEP_WAIT: Duration = Duration::from_secs(3000);
 const COPY_WAIT: Duration = Duration::from_secs(calls::COPY_S);
-const SHARED_FILE_SYSTEMS: [&str; 7] = ["nfs", "nfs4", "cifs", "gfs2", "ocfs2", "ceph", "fuse.glusterfs"];
 
 /// Runs a program that changes nothing, and accepts any exit code.
 pub(in crate::agent) async fn query(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
@@ -123,7 +122,7 @@ pub(super) async fn script(path: &str) -> Option<Program> {
 
 pub(in crate::agent) async fn is_on_shared_file_system(path: &str) -> bool {
     let kind = query("findmnt", &["-nfo", "FSTYPE", "--target", path]).await;
-    kind.is_ok_and(|ended| SHARED_FILE_SYSTEMS.contains(&ended.stdout.trim()))
+    kind.is_ok_and(|ended| node::mount_points::SHARED_FILE_SYSTEMS.contains(&ended.stdout.trim()))
 }
 
 /// The space that the files of a directory take. If they are too many to count in time, it is unknown: 0.

@@ -677,10 +677,14 @@ pub const KINDS: &[Kind] = &[
                 .holds(Values::Duration)
                 .reloads()
                 .effect("How long a new container may take to become healthy. Default: 1h."),
+            known("local")
+                .reloads()
+                .effect("Paths, volumes and addresses that a deployment has added, and that may stay on each node."),
             same("images")
+                .reloads()
                 .effect("The images that every node must have. An update of the application sets them.")
                 .example("web=3f2a1b9c0d1e"),
-            known("former_images").effect("The images before the last update."),
+            known("former_images").reloads().effect("The images before the last update."),
             same("updates").holds(COUNT).effect("Counts the updates. A change restarts the containers."),
             same("max_repairs").holds(COUNT).reloads().effect(
                 "How often a container is started again within ten minutes before the service fails. Default: 5.",

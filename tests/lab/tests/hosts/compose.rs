@@ -291,7 +291,8 @@ fn commands_of_the_diagnosis_and_a_restore_repair_the_application() -> Result<()
         sh(cluster, 2, missing["command"].as_str().unwrap_or("false"));
         no_problem(cluster);
         shop.build(1, "docker", "second")?;
-        repair(1, &format!("cd {DIRECTORY}; docker compose up -d"), "images-differ");
+        compose(shop, 1, "up -d")?;
+        deployments::wait_copied(shop, 1, "localhost/shop")?;
         shop.sh(1, "clusvcadm -r shop -m node2")?;
         shop.wait_page("second")?;
 

@@ -176,6 +176,19 @@ pub fn update(
     })
 }
 
+/// Records the images that run already. Nothing restarts.
+pub fn record(
+    document: &Document,
+    service: &ServiceName,
+    resource: &ResourceName,
+    images: &Images,
+) -> Result<Vec<Edit>, EditError> {
+    set_attributes(document, service, resource, |present| {
+        let former = present.get("images").map(|it| (FORMER.to_owned(), it.clone()));
+        [("images".to_owned(), write_images(images))].into_iter().chain(former).collect()
+    })
+}
+
 /// Gives projects their stores, in one version.
 pub fn set_stores(
     mut document: Document,

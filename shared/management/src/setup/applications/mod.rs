@@ -5,6 +5,7 @@
 //! `review` names what cannot follow the service, `store` places the volumes, and `edits` changes cluster.conf.
 //! ricci runs the steps of `wire`, in the order that `procedures::application` gives them.
 
+pub mod deployment;
 pub mod edits;
 pub mod project;
 mod review;
@@ -13,7 +14,7 @@ pub mod store;
 mod wanted;
 mod wire;
 
-pub use review::{Hosts, holder_texts, needs, not_ready_text, review_project, review_service};
+pub use review::{Hosts, bound_to_node, holder_texts, needs, not_ready_text, review_project, review_service};
 pub use wanted::{Data, ImageSource, NewApplication, Wanted};
 pub use wire::{
     ApplicationDone, ApplicationStep, ContainerStatus, Found, HostFacts, HostNeeds, ImagesQuestion, ProjectFacts,

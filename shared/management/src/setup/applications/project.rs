@@ -313,6 +313,14 @@ impl Project {
         all.collect()
     }
 
+    /// The paths of the node that it mounts or reads.
+    pub fn paths(&self) -> Vec<&String> {
+        let binds = self.parts.iter().flat_map(|part| &part.mounts).filter(|it| it.kind == "bind").map(|it| &it.source);
+        let bound =
+            self.volumes.iter().filter_map(|it| if let Place::Bind(path) = &it.place { Some(path) } else { None });
+        binds.chain(bound).chain(&self.files).collect()
+    }
+
     /// The folder or volume behind each `SERVICE:PATH` that a container can write to.
     fn data_sources(&self) -> BTreeMap<String, &str> {
         let mut all = BTreeMap::new();

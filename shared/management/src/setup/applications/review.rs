@@ -1,6 +1,6 @@
 //! Names everything of a project that cannot follow its service to another node. Asks no node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use shared::agents::programs::Platform;
@@ -113,8 +113,8 @@ struct Use<'a> {
 }
 
 /// Those outside of the directory, each once.
-fn outside<'a>(wanted: &Wanted, found: &'a Found) -> Vec<Use<'a>> {
-    let (project, directory) = (&found.project, wanted.folder());
+fn outside<'a>(directory: &str, found: &'a Found) -> Vec<Use<'a>> {
+    let project = &found.project;
     let mut all = Vec::new();
     for Part { name: by, mounts, devices, .. } in &project.parts {
         all.extend(devices.iter().filter(|it| it.starts_with('/')).map(|path| Use {
@@ -154,10 +154,21 @@ fn ports(found: &Found) -> impl Iterator<Item = (&Part, &Port)> {
     found.project.parts.iter().flat_map(|part| part.ports.iter().map(move |port| (part, port)))
 }
 
+/// The paths, devices, external volumes, containers and addresses of a project that may exist on its node only.
+pub fn bound_to_node(found: &Found) -> BTreeSet<String> {
+    let is_data = |it: &Use<'_>| it.is_device || !OF_THE_NODE.iter().any(|tree| Path::new(it.path).starts_with(tree));
+    let paths = outside(&found.application.directory, found).into_iter().filter(is_data).map(|it| it.path);
+    let volumes = found.project.volumes.iter().filter(|it| it.place == Place::External).map(|it| it.name.as_str());
+    let lenders =
+        found.project.parts.iter().flat_map(|it| &it.volumes_from).filter_map(|it| it.strip_prefix("container:"));
+    let addresses = ports(found).filter_map(|(_, port)| port.address).filter(|it| !it.is_loopback());
+    paths.chain(volumes).chain(lenders).map(str::to_owned).chain(addresses.map(|it| it.to_string())).collect()
+}
+
 /// What to ask every node.
 pub fn needs(wanted: &Wanted, found: &Found) -> HostNeeds {
     let published = ports(found).filter(|(_, port)| port.is_tcp).filter_map(|(_, port)| port.number);
-    let paths = outside(wanted, found).into_iter().map(|it| it.path).chain([wanted.query.directory.as_str()]);
+    let paths = outside(wanted.folder(), found).into_iter().map(|it| it.path).chain([wanted.query.directory.as_str()]);
     HostNeeds {
         application: found.application.clone(),
         address: wanted.query.address,
@@ -176,7 +187,7 @@ pub fn review_project(
     hosts: &BTreeMap<NodeName, HostFacts>,
 ) -> (Vec<Finding>, Option<u16>) {
     let mut findings = of_project(wanted, found, source);
-    findings.extend(outside(wanted, found).iter().filter_map(|one| of_path(wanted, one, hosts)));
+    findings.extend(outside(wanted.folder(), found).iter().filter_map(|one| of_path(wanted, one, hosts)));
     findings.extend(of_volumes(wanted, found));
     findings.extend(ports(found).filter_map(|(part, port)| of_port(wanted, part, port)));
     findings.extend(of_surroundings(wanted, found));

@@ -29,6 +29,62 @@ fn refused(shop: Shop<'_>, command: &str, text: &str) -> Result<()> {
     expect_texts(&shop.sh(1, &format!("! {command} 2>&1"))?, &[text])
 }
 
+/// Waits until cluster.conf has the image with this name on the owner, and the other node could start it.
+pub(super) fn wait_copied(shop: Shop<'_>, owner: usize, name: &str) -> Result<()> {
+    let id = shop.sh(owner, &format!("docker images -q {name}"))?;
+    shop.shows(3 - owner, "grep -o ' images=\"[^\"]*' /etc/cluster/cluster.conf", id.trim())?;
+    shop.shows(3 - owner, "docker images -q", id.trim())?;
+    shop.shows(3 - owner, PROBLEMS, "No problems.")
+}
+
+#[test]
+fn deployed_images_reach_the_standby_unless_the_review_objects() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        shop.sh(1, "cp /etc/cluster/cluster.conf /root/earlier")?;
+        // A new tag, and a new worker that does one round at a time.
+        shop.build(1, "docker", "second")?;
+        let round = "round: {image: localhost/shop, restart: always, volumes: ['./data:/data'], command: [sh, -c, 'echo >>/data/rounds']}";
+        let change =
+            |web: &str| extend(shop, &format!("services: {{web: {{image: 'localhost/shop:2', {web}}}, {round}}}"));
+        shop.sh(1, "docker tag localhost/shop localhost/shop:2")?;
+        change("")?;
+        compose(shop, 1, "up -d")?;
+        shop.shows(1, "docker ps -f label=cluster.managed -f ancestor=localhost/shop:2", "shop-web-1")?;
+        let web = || shop.sh(1, "docker ps -qf name=shop-web-1");
+        let container = web()?;
+        shop.sh(1, &format!(": >{DIRECTORY}/data/rounds"))?;
+        shop.shows(1, &format!("sed -n '4s/^/fourth/p' {DIRECTORY}/data/rounds"), "fourth")?;
+        wait_copied(shop, 1, "localhost/shop:2")?;
+        // As Ansible does with its own copy of cluster.conf.
+        shop.sh(1, &format!("{CCS} --apply /root/earlier"))?;
+        wait_copied(shop, 1, "localhost/shop:2")?;
+        ensure!(web()? == container, "the container has restarted");
+
+        cluster.lab.power_off(1)?;
+        shop.wait_page("second")?;
+        ensure!(
+            shop.sh(2, "docker run --rm localhost/shop busybox cat /www/index.html")? == "second\n",
+            "up would go back"
+        );
+        cluster.wait_members(2, &[1, 2], SOON)?;
+
+        shop.build(2, "docker", "third")?;
+        change("volumes: ['/var/mail:/mail']")?;
+        compose(shop, 2, "version; docker tag localhost/shop localhost/shop:2; docker compose up -d")?;
+        shop.shows(1, PROBLEMS, "shop now uses /var/mail, which stays on node2")?;
+        ensure!(relocate(shop, 1).is_err(), "the service has left its data");
+        shop.sh(1, &format!("{CCS} --expset rm:service:compose local=/var/mail/"))?;
+        wait_copied(shop, 2, "localhost/shop:2")?;
+        relocate(shop, 1)?;
+        shop.wait_page("third")?;
+        shop.sh(1, &format!("{CCS} --updateapp shop images=former"))?;
+        shop.wait_page("second")?;
+        expect_orders(shop, ADDRESS, "0")
+    })
+}
+
 /// Runs the command of the problem.
 fn follow_advice(shop: Shop<'_>) -> Result<()> {
     shop.shows(2, PROBLEMS, EXPOSED)?;

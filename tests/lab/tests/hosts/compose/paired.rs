@@ -25,6 +25,9 @@ const HABITS: [&str; 15] = [
 /// A fresh checkout in a new directory.
 const REPLACEMENT: &str =
     "d=$PWD; mkdir $d.new; mv compose.yaml .env data $d.new; rm -rf $d; mv $d.new $d; cd $d; docker compose up -d";
+/// A new image under a new tag.
+const NEW_TAG: &str = "p=$(basename $PWD); docker commit $(docker create localhost/$p sh) localhost/$p:2
+    sed -i \"s,localhost/$p,&:2,\" compose.yaml; docker compose up -d";
 const PLAIN: &str = "/root/plain";
 
 #[test]
@@ -34,7 +37,7 @@ fn shop_is_never_worse_off_than_under_plain_docker() -> Result<()> {
 
 #[test]
 fn deployments_keep_the_volumes_as_under_plain_docker() -> Result<()> {
-    compare(&[&DEPLOYMENTS[..], &[REPLACEMENT]].concat())
+    compare(&[&DEPLOYMENTS[..], &[REPLACEMENT, NEW_TAG]].concat())
 }
 
 fn compare(habits: &[&str]) -> Result<()> {
@@ -72,7 +75,7 @@ fn compare(habits: &[&str]) -> Result<()> {
                 let owner = settle()?;
                 plain(&format!("order?{number}"))?;
                 order(shop, ADDRESS, number)?;
-                if number % 4 == 0 || habit.contains("restrat") {
+                if number % 4 == 0 || habit.contains("restrat") || *habit == NEW_TAG {
                     // It is refused until pruned images are back.
                     wait_for("a relocation", shop.limit, || relocate(shop, 3 - owner).ok())?;
                 }
