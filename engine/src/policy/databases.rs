@@ -30,6 +30,14 @@ fn because(why: DatabaseReason) -> Reason {
     Reason::Database { why }
 }
 
+/// While nodes are upgraded one by one, the primary does not return to one of them just because it is preferred.
+fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, decision: &Decision, reason: &Reason) -> bool {
+    let Decision::Stop { after: AfterStop::Relocate { to: Some(to) }, .. } = decision else { return false };
+    let serves = |node| view.replication.figures_pass(node, |figures| figures.lacks.is_empty());
+    matches!(reason, Reason::HomeAgain { .. } | Reason::BetterNode { targets: None, .. })
+        && (view.strands_a_copy(*to) || (serves(owner) && !serves(*to)))
+}
+
 impl ServiceView<'_> {
     /// For a service that is starting or started. `decided`: its next step if it had no database.
     pub(super) fn decide_database(&self, load: &Load<'_>, now: Time, decided: Decided) -> Decided {
@@ -52,7 +60,9 @@ impl ServiceView<'_> {
             }
             _ => false,
         };
-        let decided = decided.filter(|(decision, reason)| !awaits_standby(reason) && !lacks_room(decision));
+        let decided = decided.filter(|(decision, reason)| {
+            !awaits_standby(reason) && !lacks_room(decision) && !awaits_upgrade(view, owner, decision, reason)
+        });
         let decided = decided.or_else(|| self.leave_unwritable(view, load));
         decided.or_else(|| self.change_roster(view, now)).or_else(|| {
             let is_calm = self.record.state == ServiceState::Started
@@ -194,6 +204,13 @@ impl ServiceView<'_> {
         if possible.iter().any(serves) {
             possible.retain(serves);
             ready.retain(serves);
+        }
+        // So is one that older copies could not follow. A failover does not wait for another one.
+        let keeps_all = |rank: &Rank| named == Some(rank.node) || !view.strands_a_copy(rank.node);
+        let choices = if vacancy.has_crashed { &ready } else { &possible };
+        if choices.iter().any(|rank| keeps_all(rank) && self.record.round.avoid != Some(rank.node)) {
+            possible.retain(keeps_all);
+            ready.retain(keeps_all);
         }
         let first = self.choose(service, &possible, now).map(|(node, _)| node);
         let is_best = first.is_none_or(|first| ready.iter().any(|rank| rank.node == first));

@@ -36,6 +36,15 @@ impl DatabaseView<'_> {
         stays && !self.state.standby.contains(&node) && self.is_copy_node(node)
     }
 
+    /// Whether a copy in service could not follow this node, because its server has an earlier major version.
+    pub(crate) fn strands_a_copy(&self, node: NodeId) -> bool {
+        let figures = |node: NodeId| self.replication.reports.get(&node).map(|report| &report.observation.figures);
+        let primary = self.replication.roster.as_ref().and_then(|roster| figures(roster.primary));
+        let staying = self.copy_nodes().into_iter().filter(|other| self.wants_copy(*other)).filter_map(figures);
+        let mut following = staying.filter(|it| primary.is_none_or(|primary| !it.is_older_than(primary)));
+        figures(node).is_some_and(|next| following.any(|it| it.is_older_than(next)))
+    }
+
     /// Whether the node has, or recently had, a copy that matters.
     pub(crate) fn involves(&self, node: NodeId) -> bool {
         self.is_copy_node(node) || self.replication.newest().is_some_and(|roster| roster.informants().contains(&node))

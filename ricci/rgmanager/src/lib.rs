@@ -83,7 +83,7 @@ mod withdrawal;
 mod withheld;
 
 pub use client_checks::passes_client_check;
-pub use databases::{BackupRequest, BackupWork};
+pub use databases::{BackupRequest, BackupWork, reindex};
 pub use watchdog::watchdog_problem;
 
 /// Reads a text as what systemctl prints and as what the kernel reports. Only for tests with damaged text.

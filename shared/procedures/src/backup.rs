@@ -239,7 +239,9 @@ fn result(backup: &BackupStatus, since: Time) -> Option<Result<Text>> {
     // pgBackRest records whole seconds.
     if let Some(last) = backup.last.as_ref().filter(|last| last.started.0 / 1000 >= since.0 / 1000) {
         let (size, periods) = (bytes_text(last.size_bytes), words::periods(&backup.periods));
-        return Some(Ok(sentence!("{size} saved; these times can be restored: {periods}", size, periods).into()));
+        let saved = sentence!("{size} saved; these times can be restored: {periods}", size, periods).into();
+        let warning = sentence!("warning: the database has damaged pages; see clustat --problems").into();
+        return Some(Ok(if last.has_page_errors { Text::clauses([saved, warning]) } else { saved }));
     }
     backup.failure.as_ref().filter(|failure| failure.at >= since).map(|failure| Err(Failure::refused(&failure.why)))
 }

@@ -60,6 +60,9 @@ pub struct StoredBackup {
     pub finished: Time,
     /// The size of the database.
     pub size_bytes: u64,
+    /// Pages of the database had invalid checksums.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_page_errors: bool,
 }
 
 /// Why a backup or the archive fails.

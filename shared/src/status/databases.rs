@@ -31,6 +31,21 @@ pub struct DatabaseStatus {
 }
 
 impl DatabaseStatus {
+    /// The copy on a node.
+    pub fn copy(&self, node: &NodeName) -> Option<&CopyStatus> {
+        self.copies.iter().find(|copy| copy.node == *node)
+    }
+
+    /// A copy in service that could no longer follow if the primary moved to this node.
+    pub fn stranded_by(&self, node: &NodeName) -> Option<&NodeName> {
+        let next = self.copy(node)?;
+        let mut serving = self
+            .copies
+            .iter()
+            .filter(|it| matches!(it.role, CopyRole::Primary | CopyRole::Streaming | CopyRole::CatchingUp));
+        serving.find(|it| it.figures.is_older_than(&next.figures)).map(|it| &it.node)
+    }
+
     /// Copies have data, but no node has a record of their roles.
     pub fn has_lost_roles(&self) -> bool {
         self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::MissingCopies { .. }))
@@ -145,6 +160,36 @@ pub struct CopyFigures {
     /// Restored data has been waiting beside the stopped copy for a while.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_unfinished_restore: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server_version: Option<ServerVersion>,
+    /// Its node sorts text by another version of a locale than the indexes were built with. `lacks` names it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_collation: bool,
+}
+
+/// The major version of a server: `[15]`, `[10, 11]`. A copy cannot follow a primary with a higher one.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct ServerVersion(pub Vec<u32>);
+
+impl ServerVersion {
+    /// The first two numbers of a release such as `10.11.6-MariaDB`.
+    pub fn of_release(text: &str) -> Option<Self> {
+        let mut numbers = text.split('.').map(|number| number.parse().ok());
+        Some(Self(vec![numbers.next()??, numbers.next()??]))
+    }
+}
+
+impl From<(u32, u32)> for ServerVersion {
+    fn from((first, second): (u32, u32)) -> Self {
+        Self(vec![first, second])
+    }
+}
+
+impl std::fmt::Display for ServerVersion {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&Vec::from_iter(self.0.iter().map(u32::to_string)).join("."))
+    }
 }
 
 /// A setting of one copy that is not in cluster.conf.
@@ -167,6 +212,11 @@ impl CopyFigures {
     pub fn has_room(&self) -> bool {
         let is_nearly_full = self.low_space_bytes.is_some_and(|free| free < Self::ROOM_BYTES);
         self.write_error.is_none() && !is_nearly_full && self.write_failures < 2
+    }
+
+    /// Whether this copy could not follow that one as its primary.
+    pub fn is_older_than(&self, other: &Self) -> bool {
+        self.server_version.is_some() && self.server_version < other.server_version
     }
 
     /// Whether clients could work with this copy as the primary.

@@ -26,7 +26,9 @@ use crate::watch::Watch;
 pub use alarms::{Alarm, AlarmKind};
 pub use backups::{BackupFailure, BackupStatus, OpenRestore, RestorablePeriod, RestoreTest, StoredBackup};
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
-pub use databases::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, LocalSetting, Protection};
+pub use databases::{
+    CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, LocalSetting, Protection, ServerVersion,
+};
 pub use evidence::{
     ClusterEvidence, FenceEvidence, FenceState, Hazard, NodeTrial, ServiceEvidence, UNSERVED_LIMIT_MS, failed_trial,
 };

@@ -329,6 +329,9 @@ impl Stage<'_> {
             ["database", "cut", "on", node, time] => {
                 sim.cut_replication(parse_node(node)?, time.parse::<u64>()? * 1000)
             }
+            ["database", word @ ("old" | "upgraded"), "on", node] => {
+                sim.set_database_version(parse_node(node)?, if word == "old" { 1 } else { 2 })
+            }
             ["database", "forgets"] => sim.databases.habits.forgets = true,
             ["rosters", "lost", "on", node] => sim.lose_rosters(parse_node(node)?),
             ["attribute", node, name, ref words @ ..] => {

@@ -166,7 +166,13 @@ fn listing(repository: &str, catalog: &backups::Catalog) -> String {
     let mut text = format!("Repository: {repository}\nCan be restored: {}\n", words::periods(&catalog.periods));
     for backup in &catalog.backups {
         let (kind, size) = (if backup.is_full { "full" } else { "differential" }, bytes_text(backup.size_bytes));
-        let damage = if catalog.damaged.contains(&backup.label) { "  damaged" } else { "" };
+        let damage = if catalog.damaged.contains(&backup.label) {
+            "  damaged"
+        } else if backup.has_page_errors {
+            "  damaged pages"
+        } else {
+            ""
+        };
         let _ = writeln!(text, "  {}  {kind:<12}  {size:>8}  {}{damage}", words::time(backup.finished), backup.label);
     }
     text

@@ -16,6 +16,7 @@ mod server;
 mod store;
 mod tablespaces;
 mod unit;
+pub(crate) mod versions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 use self::keeper::{Keeper, Order};
-pub use self::postgresql::{BackupRequest, BackupWork};
+pub use self::postgresql::{BackupRequest, BackupWork, reindex};
 use self::reporter::Reporter;
 use self::server::{Server, Surroundings};
 use self::store::{Known, Store};

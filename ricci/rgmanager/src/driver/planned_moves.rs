@@ -152,6 +152,9 @@ impl Driver {
 
     pub(super) fn refuse_move(&self, command: &Command) -> Option<Refusal> {
         let (status, now) = (self.clients.feed.status(), self.clock.now());
+        if let Some(refusal) = crate::databases::versions::refuse_move(&status, command) {
+            return Some(refusal);
+        }
         let accepted = &status.evidence.as_ref()?.accepted;
         self.moves(&status, command).into_iter().find_map(|(service, nodes)| {
             let fault = |node: &NodeName| {

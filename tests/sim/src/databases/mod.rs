@@ -295,6 +295,15 @@ impl Sim {
         }
     }
 
+    /// The server of `DATABASE` on a node reports this major version. It still follows any primary.
+    pub fn set_database_version(&mut self, id: NodeId, version: u32) {
+        self.tell(|| format!("world: the database on n{id} has version {version}"));
+        if let Some(server) = self.databases.models.get_mut(DATABASE).and_then(|model| model.servers.get_mut(&id)) {
+            server.version = Some(version);
+        }
+        self.plan_database_steps();
+    }
+
     /// The disk of `DATABASE` on a node fills up, or gets room again.
     pub fn fill_database_disk(&mut self, id: NodeId, is_full: bool) {
         self.tell(|| {

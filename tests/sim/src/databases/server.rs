@@ -92,6 +92,7 @@ pub(super) struct Server {
     is_stray: bool,
     /// Its disk is full: it keeps running, but does not write, receive or start.
     pub(super) is_full: bool,
+    pub(super) version: Option<u32>,
     settings: BTreeMap<String, String>,
 }
 
@@ -502,6 +503,7 @@ impl Model {
             stray,
             figures: Box::new(CopyFigures {
                 write_error: server.is_full.then(|| "the disk is full".to_owned()),
+                server_version: server.version.map(|it| shared::status::ServerVersion(vec![it])),
                 ..CopyFigures::default()
             }),
             ..condition.into()

@@ -81,9 +81,9 @@ impl Files {
     pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path, settings: &Settings) -> Outcome<()> {
         let (options, peer) = (self.install(into, settings).await?, Peer::of(ctx, source)?);
         let begun = Instant::now();
-        let session = loop {
+        let (session, version) = loop {
             match peer.ask(None, LOG).await {
-                Ok((session, rows)) if Log::read(&rows)?.has_term => break session,
+                Ok((session, rows)) if Log::read(&rows)?.has_term => break (session, Log::read(&rows)?.version),
                 other if begun.elapsed() > ANSWER_WAIT => {
                     return Err(other.err().unwrap_or_else(|| "it is not promoted".into()));
                 }
@@ -91,6 +91,11 @@ impl Files {
             }
             sleep((begun.elapsed() / 5).max(SLOW_POLL)).await;
         };
+        let installed = self.account.run(&[&self.server(), "--version"], "", ANSWER_WAIT).await?;
+        ctx.note_version(node::databases::mariadb::version(&installed).map(Into::into));
+        ctx.refuse_newer(source, version.clone())?;
+        // The dump replaces the system tables.
+        version.map_or(Ok(()), |version| self.set_data_version(into, &version))?;
         let tables = peer.ask(Some(session), TABLES).await?.1.into_iter().next().unwrap_or_default();
         let snapshot = match tables.text("unsafe") {
             "" => "--single-transaction",

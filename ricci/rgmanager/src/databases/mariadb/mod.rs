@@ -12,6 +12,7 @@ mod primary;
 mod session;
 mod standby;
 mod survey;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -57,6 +58,7 @@ pub(super) fn read_output(text: &str) {
     assert!(history.contains(&History::read(&history.end())), "{text:?}");
     drop((session::values(text.as_bytes()), accounts::attached_networks(text), accounts::host(text)));
     drop((files::expression(text), text.lines().filter_map(mariadb::option).max()));
+    drop(shared::status::ServerVersion::of_release(text));
     let _ = (files::complaint(text), mariadb::version(text), history.position());
 }
 
@@ -115,6 +117,8 @@ pub(super) struct Mariadb {
     placeholders: Option<Vec<String>>,
     /// A MEMORY table whose rows differ from those of the primary.
     volatile_table: Option<String>,
+    /// `None`: the system tables have not been compared with the server yet.
+    upgraded: Option<Outcome<()>>,
 }
 
 impl Mariadb {
@@ -189,6 +193,7 @@ impl Mariadb {
         faults.extend(self.volatile_table.iter().map(|table| {
             format!("the MEMORY table {table} differs between the copies after a restart; convert it to InnoDB")
         }));
+        faults.extend(self.upgraded.clone().and_then(Result::err));
         ctx.warn((!faults.is_empty()).then(|| faults.join("; ")));
         valid
     }
@@ -271,7 +276,8 @@ impl Mariadb {
     }
 
     async fn see(&mut self, ctx: &Context, files: &Files) -> Outcome<Seen> {
-        let Log { has_term, is_writable, history } = self.tidy_log(files).await?;
+        let Log { has_term, is_writable, history, version } = self.tidy_log(files).await?;
+        ctx.note_version(version);
         self.has_source = false;
         // The primary can itself replicate from a server outside of the cluster.
         let has_local_writes = !has_term && history.has_local_writes() && !self.has_vouched;
@@ -345,7 +351,8 @@ impl Server for Mariadb {
             sleep(SUCCESSOR_WAIT).await;
         }
         let Err(why) = self.launch(ctx, &[]).await else { return self.configure(ctx).await };
-        if why.contains(UNDECIDED) && matches!(job.role, Role::Standby { repair: Repair::Replace, .. }) {
+        let is_beyond_repair = why.contains(UNDECIDED) || files.has_crashed_before_upgrade().await;
+        if is_beyond_repair && matches!(job.role, Role::Standby { repair: Repair::Replace, .. }) {
             tracing::warn!("database {} needs a new copy on this node: its crash recovery fails", job.database.name);
             Folder::judge(&files.layout.data, &files.layout.contents(), job).set_unfinished(true).await?;
         }
@@ -408,6 +415,7 @@ impl Server for Mariadb {
 
     async fn configure(&mut self, ctx: &Context) -> Outcome<()> {
         let files = self.files(&ctx.job.database).await?;
+        Box::pin(self.upgrade(ctx, &files)).await?;
         self.admit(ctx, &files).await?;
         if self.configured.as_ref() == Some(&ctx.job.database) {
             return Ok(());

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use shared::ids::NodeName;
+use shared::status::ServerVersion;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 
@@ -28,7 +29,7 @@ const OWN_SETTINGS: &str =
 
 /// A new copy has only `gtid_slave_pos`, and a primary does not advance it.
 pub(super) const LOG: &str = "SELECT @@global.server_id AS id, @@global.read_only = 0 AS writable, \
-    CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) AS gtids";
+    CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) AS gtids, @@version AS version";
 
 pub(super) const STREAM: &str = "SHOW ALL SLAVES STATUS";
 
@@ -52,6 +53,7 @@ pub(super) struct Log {
     pub(super) has_term: bool,
     pub(super) is_writable: bool,
     pub(super) history: History,
+    pub(super) version: Option<ServerVersion>,
 }
 
 impl Log {
@@ -61,6 +63,7 @@ impl Log {
             has_term: row.number("id") >= Some(FIRST_TERM),
             is_writable: row.text("writable") == "1",
             history: History::read(row.text("gtids")),
+            version: ServerVersion::of_release(row.text("version")),
         })
     }
 }

@@ -123,10 +123,13 @@ impl Mariadb {
             return Ok(Fit::NeedsCopy(format!("it cannot apply a commit: {error}")));
         }
         let own = self.log(files).await?.history;
-        let Log { has_term, history, .. } = match peer.ask(None, LOG).await {
+        let Log { has_term, history, version, .. } = match peer.ask(None, LOG).await {
             Ok((_, rows)) => Log::read(&rows)?,
             Err(why) => return Ok(Fit::Later(why)),
         };
+        if let Err(why) = ctx.refuse_newer(source, version) {
+            return Ok(Fit::Later(why));
+        }
         match (history.contains(&own), has_term) {
             (false, false) => return Ok(Fit::Later("it is not promoted, and lacks commits of this copy".into())),
             (false, true) if own.has_local_writes() => return Ok(Fit::Stray),

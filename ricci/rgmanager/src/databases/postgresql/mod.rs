@@ -7,6 +7,7 @@ mod access;
 mod alter_system;
 mod backups;
 mod closed;
+mod collation;
 mod files;
 mod history;
 mod needs;
@@ -26,11 +27,13 @@ use node::files::off_loop;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 use shared::conf::database::Database;
 use shared::ids::{NodeId, NodeName, Time};
+use shared::status::ServerVersion;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use self::backups::Archivist;
 pub use self::backups::{BackupRequest, BackupWork};
+pub use self::collation::reindex;
 use self::files::{Control, Files, Postmaster, word};
 use self::history::{History, PROMOTIONS_KEPT, Source};
 use self::session::{Row, Session};
@@ -517,6 +520,7 @@ impl Server for Postgresql {
     async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
         let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
         self.keep_house(ctx, &files);
+        ctx.note_version(ServerVersion(vec![files.layout.version]));
         while !self.is_down && !self.archives {
             if files.is_starting() {
                 return self.see_starting(&files).await;
@@ -637,6 +641,7 @@ impl Server for Postgresql {
             tracing::warn!("database {}: cannot check the access rules: {why}", ctx.job.database.name);
         }
         self.tend_backups(ctx, &files);
+        self.note_password(&ctx.job.database, &files).await;
         ctx.reporter.note(|figures| figures.local_settings = files.local_settings());
         if self.survey.as_ref().is_none_or(JoinHandle::is_finished) {
             self.survey = Some(tokio::spawn(needs::survey(files.clone(), ctx.job.database.port, ctx.reporter.clone())));

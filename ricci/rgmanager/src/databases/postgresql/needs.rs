@@ -41,13 +41,13 @@ pub(super) async fn survey(files: Files, port: u16, reporter: Reporter) {
 
 /// Returns the number of databases.
 async fn compare(files: &Files, port: u16, reporter: &Reporter) -> Outcome<u32> {
-    let server = ask(files, port, "postgres", SERVER).await?;
+    let server = ask(files, port, "postgres", SERVER, COMMAND_WAIT).await?;
     let mut lines = server.lines();
     let (libraries, certificate) = (Path::new(lines.next().unwrap_or_default()), lines.next().unwrap_or_default());
     let (mut lacks, mut count) = (BTreeSet::new(), 0);
     for database in lines {
         count += 1;
-        match ask(files, port, database, DATABASE).await {
+        match ask(files, port, database, DATABASE, COMMAND_WAIT).await {
             Ok(found) => lacks.extend(found.lines().filter_map(|line| match line.strip_prefix("library ") {
                 Some(name) => (!has_library(libraries, name)).then(|| format!("the library {name}")),
                 None => Some(line.to_owned()),
@@ -64,6 +64,7 @@ async fn compare(files: &Files, port: u16, reporter: &Reporter) -> Outcome<u32> 
         files.layout.data.join("pg_wal").is_symlink().then(|| "a folder for pg_wal outside of the data".to_owned()),
     ];
     reporter.note(|figures| {
+        figures.has_other_collation = lacks.iter().any(|it| it.starts_with("version "));
         figures.lacks = lacks.into_iter().take(LACKS_MAX).collect();
         figures.uses = Some(uses.into_iter().flatten().collect());
     });
@@ -75,7 +76,7 @@ fn has_library(libraries: &Path, name: &str) -> bool {
     libraries.join(name).exists() || libraries.join(format!("{name}.so")).exists()
 }
 
-async fn ask(files: &Files, port: u16, database: &str, script: &str) -> Outcome<String> {
+pub(super) async fn ask(files: &Files, port: u16, database: &str, script: &str, wait: Duration) -> Outcome<String> {
     let socket = files.postmaster().ok_or("PostgreSQL is not running")?.socket;
     let (folder, port) = (word(socket.parent().unwrap_or(&socket)), port.to_string());
     // In an argument, the name could be a connection string.
@@ -83,5 +84,5 @@ async fn ask(files: &Files, port: u16, database: &str, script: &str) -> Outcome<
         (format!("PGDATABASE={database}"), "PGOPTIONS=-c search_path=pg_catalog -c lc_messages=C");
     let program = files.program("psql");
     let command = [&database, options, &program, "-XAtqw", "--set=ON_ERROR_STOP=1", "-h", &folder, "-p", &port];
-    files.account.run(&command, script, COMMAND_WAIT).await
+    files.account.run(&command, script, wait).await
 }

@@ -67,6 +67,7 @@ impl Postgresql {
             let commit = if ctx.job.database.backup().is_some() { "; select pg_current_xact_id()" } else { "" };
             drop(self.query_within(&files, &format!("checkpoint{commit}"), CHECKPOINT_WAIT).await);
         }
+        self.note_password(&ctx.job.database, &files).await;
         (self.frozen, self.closed, self.session) = (None, None, None);
         let archiving = async {
             end_senders(&files).await;

@@ -39,7 +39,7 @@ const POLL: Duration = Duration::from_millis(5);
 const SLOW_POLL: Duration = Duration::from_millis(200);
 
 const FREEZE: &[&str] = &["REPLICAOF", NOBODY[0], NOBODY[1]];
-const LOOK: &[&[&str]] = &[&["CONFIG", "GET", TITLE], &["INFO", "persistence", "replication"]];
+const LOOK: &[&[&str]] = &[&["CONFIG", "GET", TITLE], &["INFO", "server", "persistence", "replication"]];
 /// Also makes a primary refuse all writes.
 const STANDBYS_NEEDED: &str = "min-replicas-to-write";
 
@@ -335,6 +335,7 @@ impl Server for Redis {
         let files = self.files(&ctx.job.database).await?;
         let Some(info) = self.info(&files).await? else { return Ok(Seen::from(State::Down)) };
         let info = require_log(info)?;
+        ctx.note_version(info.version());
         self.update_record(&files, &info).await;
         let is_copy = |node: &NodeName| ctx.job.copies.values().any(|copy| copy == node);
         let state = if info.is_primary() {
@@ -411,7 +412,9 @@ impl Server for Redis {
             return Ok(Fit::Follows { behind: None });
         }
         let own = self.frozen(&files).await?;
-        let fit = files.ask_source(ctx, source).await.map_or_else(Fit::Later, |theirs| theirs.fit(own.record(), term));
+        let theirs =
+            files.ask_source(ctx, source).await.and_then(|it| ctx.refuse_newer(source, it.version()).map(|()| it));
+        let fit = theirs.map_or_else(Fit::Later, |theirs| theirs.fit(own.record(), term));
         if matches!(fit, Fit::Follows { .. }) {
             let (title, port) = (own.next_title(term).to_string(), settings::replication_port(ctx.job.database.port));
             let port = port.to_string();
@@ -435,6 +438,9 @@ impl Server for Redis {
                 _ => sleep((begun.elapsed() / 5).max(SLOW_POLL)).await,
             }
         };
+        let printed = files.account.run(&[&files.layout.program("server"), "--version"], "", ANSWER_WAIT).await?;
+        ctx.note_version(installed::version(&printed).map(Into::into));
+        ctx.refuse_newer(source, theirs.version())?;
         files.copy(ctx, source, into, theirs.number("used_memory_dataset")).await?;
         write_record(into, Record::at_least(Position { timeline: theirs.title.term, offset: 0 })).await
     }

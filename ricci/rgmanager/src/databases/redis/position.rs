@@ -95,6 +95,13 @@ impl Info {
         self.lines.iter().find(|(found, _)| found == name).map_or("", |(_, value)| value.as_str())
     }
 
+    /// Valkey also reports the release of Redis that it is compatible with.
+    pub(super) fn version(&self) -> Option<shared::status::ServerVersion> {
+        ["valkey_version", "redis_version"]
+            .into_iter()
+            .find_map(|name| shared::status::ServerVersion::of_release(self.text(name)))
+    }
+
     pub(super) fn number(&self, name: &str) -> u64 {
         self.text(name).parse().unwrap_or_default()
     }

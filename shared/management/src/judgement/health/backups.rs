@@ -20,6 +20,7 @@ pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, p
         problems.extend(archive(service, backup, node));
         problems.extend(base_backup(service, backup, node));
         problems.extend(test(service, database));
+        problems.extend(damaged_pages(service, backup, node));
         let standbys = database.copies.iter().filter(|copy| copy.node != *node && backup.archive_failure.is_none());
         problems.extend(standbys.filter_map(|copy| standby(service, copy)));
     }
@@ -90,6 +91,15 @@ fn base_backup(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) 
         node,
         name
     )))
+}
+
+fn damaged_pages(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
+    let (name, last) = (service.name.bare(), backup.last.as_ref().filter(|last| last.has_page_errors)?);
+    let problem = problem(service, "pages", sentence!("The last backup of {name} has found damaged pages", name))
+.since(last.finished)
+.next(sentence!("The last sound backup and all later ones are kept, so the repository grows."))
+.advice(sentence!("Check the disk of the primary. Switch to a standby, rebuild the former primary, then run: ccs -h {node} --runbackup {name}", node, name));
+    Some(problem)
 }
 
 fn test(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {

@@ -89,7 +89,9 @@ impl Subject<'_> {
         (!missing.is_empty()).then(|| {
             self.problem("needs", sentence!("{node} lacks what {name} needs as the primary", node, name))
                 .cause(missing.join("; "))
-                .advice(sentence!("Install and configure the server in the same way on all nodes."))
+                .advice(match figures.has_other_collation {
+true => sentence!("Give all nodes the same release of the distribution. Then rebuild the indexes on the node of the primary: ricci reindex {name}", name),
+false => sentence!("Install and configure the server in the same way on all nodes."), })
         })
     }
 

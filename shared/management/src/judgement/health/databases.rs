@@ -117,7 +117,13 @@ fn replaced_program(service: &ServiceStatus, database: &DatabaseStatus) -> Optio
 fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatus) -> Option<Problem> {
     let (name, node, full_name) = (service.name.bare(), &copy.node, service.name.clone());
     let problem = |summary| Problem::new(Kind::ServiceDegraded, &format!("{}/{node}", service.name), summary);
+    let primary = database.primary.as_ref().and_then(|primary| database.copy(primary));
+    let is_in_service = !matches!(copy.role, CopyRole::Stopped | CopyRole::Offline | CopyRole::Starting);
     let problem = match copy.role {
+        _ if is_in_service && primary.is_some_and(|it| copy.figures.is_older_than(&it.figures)) => {
+            problem(sentence!("The server of {name} on {node} is too old to follow the primary", name, node))
+                .advice(sentence!("Its data is kept. Put {node} in standby, and upgrade it.", node))
+        }
         CopyRole::Failed => problem(sentence!("The copy of {name} on {node} has failed", name, node))
             .advice(sentence!(
                 "Remove the cause; the node retries by itself. For a new copy: clusvcadm --rebuild {name} -m {node}",

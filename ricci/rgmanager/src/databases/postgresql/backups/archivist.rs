@@ -122,6 +122,13 @@ pub(super) async fn ask_archiver(session: &mut Option<Session>, files: &Files) -
 
 /// Reads the repository of a primary, and fills its holes. `archiver` is the result of `ask_archiver`.
 pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Archive> {
+    let (mut archive, unarchived) = (read_own(program, archiver).await?, program.files.unarchived());
+    program.fill(&mut archive, archiver.number(3).unwrap_or(1), |name| !unarchived.contains(name)).await?;
+    Ok(archive)
+}
+
+/// Fails unless the repository belongs to this primary.
+async fn read_own(program: &Pgbackrest, archiver: &Row) -> Outcome<Archive> {
     let (repository, timeline) = (&program.backup.repository, archiver.number(3).unwrap_or(1));
     let mut archive = program.archive().await?.ok_or_else(|| program.missing())?;
     if archiver.text(4).parse().map(|system: i64| system.cast_unsigned().to_string()).as_ref() != Ok(&archive.system) {
@@ -145,8 +152,7 @@ pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Arch
         archive.timelines.remove(&timeline);
     }
     archive.histories.insert(timeline, own);
-    let unarchived = program.files.unarchived();
-    program.fill(&mut archive, timeline, |name| !unarchived.contains(name)).await?;
+
     Ok(archive)
 }
 
@@ -302,6 +308,7 @@ impl Duty {
             has_hole,
             id: archive.id.clone(),
             tested: archive.verdict.at,
+            may_expire: archive.oldest_needed(self.program.kept_since()).is_some(),
         }
     }
 
@@ -322,6 +329,10 @@ impl Duty {
             let requested = Time(self.program.files.generated(REQUEST).parse().unwrap_or_default());
             if is_tested || surveyed.is_none_or(|at| at.elapsed() >= pause) || (due.is_none() && requested > attempted)
             {
+                // The repository may be full.
+                if archiver.is_true(1) {
+                    self.expire(&archiver).await;
+                }
                 let result = self.survey(&archiver).await;
                 (due, surveyed) = (result.clone().ok(), Some(Instant::now()));
                 faults.send_replace(result.err());
@@ -338,6 +349,9 @@ impl Duty {
                 attempted = now();
                 let full =
                     due.as_ref().and_then(|due| due.full).filter(|full| attempted.since_ms(*full) < FULL_EVERY_MS);
+                if due.as_ref().is_none_or(|due| due.may_expire) {
+                    self.expire(&archiver).await;
+                }
                 let fault = faults.borrow().clone();
                 let has_failed = tokio::select! {
                     result = self.back_up(is_requested || full.is_none(), fault) => result.is_err(),
@@ -349,6 +363,17 @@ impl Duty {
             } else {
                 sleep(LOOK_EVERY).await;
             }
+        }
+    }
+
+    /// A failure must not prevent the backup.
+    async fn expire(&self, archiver: &Row) {
+        let expired = async {
+            self.program.configure()?;
+            self.program.expire(read_own(&self.program, archiver).await?).await
+        };
+        if let Err(why) = Box::pin(expired).await {
+            tracing::warn!("database {}: cannot delete old backups: {why}", self.name);
         }
     }
 
@@ -381,4 +406,6 @@ struct Due {
     /// The start of the full backup on which the next one can build.
     full: Option<Time>,
     has_hole: bool,
+    /// A backup is older than `keep`.
+    may_expire: bool,
 }

@@ -89,7 +89,6 @@ pub(super) struct Placed {
     pub(super) timeline: u64,
     start: u64,
     pub(super) stop: u64,
-    pub(super) has_page_errors: bool,
 }
 
 /// What a repository has of one database.
@@ -169,8 +168,9 @@ impl Set {
             // The fraction of the second is unknown.
             finished: seconds(self.timestamp.stop).plus_ms(1000),
             size_bytes: self.info.size,
+            has_page_errors: self.error == Some(true),
         };
-        Some((Placed { backup, timeline, start, stop, has_page_errors: self.error == Some(true) }, bytes))
+        Some((Placed { backup, timeline, start, stop }, bytes))
     }
 }
 
@@ -317,6 +317,19 @@ impl Archive {
         self.verdict.damaged.iter().any(|label| placed.backup.label.starts_with(label))
     }
 
+    /// The oldest full backup that restores of all times from `since` on need. A sound one stays until a later sound one
+    /// can replace it. `None`: no backup is that old.
+    pub(super) fn oldest_needed(&self, since: Time) -> Option<&StoredBackup> {
+        let best = |line: Line<'_>, until: Time| {
+            let fits = |it: &&Placed| it.backup.is_full && it.backup.finished <= until && line.end_after(it) >= it.stop;
+            let found = line.backups().filter(fits).max_by_key(|it| !it.backup.has_page_errors)?;
+            self.backups.iter().position(|it| it == found)
+        };
+        // After a restore, the present history may build on an older one.
+        let (then, now) = (best(self.line_at(since), since)?, best(self.head(), Time(u64::MAX))?);
+        Some(&self.backups[then.min(now)].backup)
+    }
+
     pub(super) fn has_file(&self, name: &str) -> bool {
         history::segment(name, self.segment_bytes).is_some_and(|segment| self.segments.contains_key(&segment))
     }
@@ -419,6 +432,7 @@ impl Line<'_> {
         all.sort_by_key(|placed| self.archive.is_damaged(placed));
         let end = all.first().map(|best| self.end_after(best));
         all.retain(|placed| Some(self.end_after(placed)) >= end);
+        all.sort_by_key(|placed| (self.archive.is_damaged(placed), placed.backup.has_page_errors));
         all
     }
 
@@ -538,6 +552,24 @@ mod tests {
         assert_eq!((periods(&holed), holed.head().has_hole(&[])), (vec![(100, 500)], false));
         // The new primary has archived nothing yet.
         assert!(archive(&[(1, 2, 100)], &files[..2], &history).head().has_hole(&[]));
+    }
+
+    #[test]
+    fn sound_backup_is_preferred_and_outlasts_its_time() {
+        let all = [(1, 1, 100), (1, 2, 200), (1, 3, 300)];
+        let mut whole = archive(&all, &all, &[]);
+        let oldest = |archive: &Archive| {
+            [50, 250, 900].map(|at| archive.oldest_needed(seconds(at)).map_or(0, |it| it.finished.0 / 1000))
+        };
+        let best = |archive: &Archive| archive.head().candidates(None).remove(0).backup.label;
+        assert_eq!((oldest(&whole), best(&whole)), ([0, 200, 300], "300F".into()));
+        whole.backups[2].backup.has_page_errors = true;
+        assert_eq!((oldest(&whole), best(&whole)), ([0, 200, 200], "200F".into()));
+        whole.verdict.damaged.insert("200F".into());
+        assert_eq!((oldest(&whole), best(&whole)), ([0, 100, 100], "100F".into()));
+        // Its WAL no longer reaches the same time.
+        whole.verdict.damaged.insert(name(1, 2));
+        assert_eq!((oldest(&whole), best(&whole)), ([0, 100, 100], "300F".into()));
     }
 
     #[test]

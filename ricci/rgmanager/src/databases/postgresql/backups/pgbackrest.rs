@@ -35,12 +35,16 @@ const SEND_PASSPHRASE: &str = "sed -n 's/^repo1-cipher-pass=//p' \"$0\" | \"$@\"
 const RECEIVE_PASSPHRASE: &str =
     "export PGBACKREST_REPO1_CIPHER_TYPE=\"$0\" PGBACKREST_REPO1_CIPHER_PASS=\"$(cat)\"; exec \"$@\"";
 
+/// Runs a command on the repository host until the connection ends. Otherwise it would continue, and keep its locks.
+const WHILE_CONNECTED: &str = "\"$@\" & job=$!; (trap '' PIPE; while echo; do sleep 1 >/dev/null; done; kill $job) 2>/dev/null & \
+    wait $job; code=$?; kill $!; exit $code";
+
 #[derive(Clone)]
 pub(super) struct Pgbackrest {
     pub(super) files: Files,
     /// With the values of its secrets.
     pub(super) backup: Backup,
-    stanza: String,
+    pub(super) stanza: String,
     port: u16,
     pub(super) config: PathBuf,
     /// The number of the last restore.
@@ -108,22 +112,18 @@ impl Pgbackrest {
         })
     }
 
-    /// What a repository host needs, too.
-    fn common_options(&self) -> Vec<(&'static str, String)> {
+    /// The options of a backup, which a repository host needs, too.
+    fn backup_options() -> Vec<(&'static str, String)> {
         let fixed = [
-            ("repo1-retention-full-type", "time"),
+            ("expire-auto", "n"),
+            // Without any value, each backup warns.
+            ("repo1-retention-full", "9999999"),
             ("repo1-bundle", "y"),
             ("compress-type", "zst"),
             ("start-fast", "y"),
             ("archive-timeout", "300"),
-            ("log-level-file", "off"),
-            ("log-level-console", "off"),
-            ("log-timestamp", "n"),
         ];
-        let mut options: Vec<_> = fixed.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
-        options.push(("repo1-path", self.backup.repository.path.clone()));
-        options.push(("repo1-retention-full", self.backup.keep_days.to_string()));
-        options
+        fixed.into_iter().map(|(name, value)| (name, value.to_owned())).collect()
     }
 
     /// The socket is known only while the server runs.
@@ -134,8 +134,15 @@ impl Pgbackrest {
     }
 
     pub(super) fn configure(&self) -> Outcome<()> {
-        let mut options = self.common_options();
-        options.push(("log-level-stderr", "warn".to_owned()));
+        let mut options = Self::backup_options();
+        let logging = [
+            ("log-level-file", "off"),
+            ("log-level-console", "off"),
+            ("log-timestamp", "n"),
+            ("log-level-stderr", "warn"),
+        ];
+        options.extend(logging.map(|(name, value)| (name, value.to_owned())));
+        options.push(("repo1-path", self.backup.repository.path.clone()));
         match &self.backup.repository.storage {
             Storage::Folder => {}
             Storage::Ssh { user, host, port } => options.extend([
@@ -218,17 +225,31 @@ impl Pgbackrest {
 
     /// The server must be the primary. Can be repeated.
     pub(super) async fn create_stanza(&self) -> Outcome<()> {
-        let (command, began) = ([self.command(&["stanza-create"]), self.server_options()].concat(), Instant::now());
+        // It would need the lock of a backup that is running.
+        if self.info().await.ok().flatten().is_some_and(|archive| Some(archive.system) == self.files.system()) {
+            return Ok(());
+        }
+        let command = [self.command(&["stanza-create", &self.lock_option()]), self.server_options()].concat();
+        self.run_in_turn(&command, |_| ()).await.map(drop)
+    }
+
+    /// pgBackRest names its locks only after the stanza, so one repository would lock out another.
+    fn lock_option(&self) -> String {
+        format!("--lock-path=/tmp/pgbackrest-{}", shared::conf::digest(&self.backup.repository.identity()))
+    }
+
+    /// Like `run_long`. pgBackRest cannot wait for its lock, which may be on the repository host.
+    pub(super) async fn run_in_turn(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<Vec<String>> {
+        let began = Instant::now();
         loop {
-            match self.run(&command).await {
-                // pgBackRest cannot wait for its lock, which may be on the repository host.
+            match self.run_long(command, &progress).await {
                 Err(why) if why.contains(LOCK_IS_HELD) && began.elapsed() < LOCK_WAIT => {
                     tokio::time::sleep(Duration::from_secs(2)).await;
                 }
                 Err(why) if why.contains(LOCK_IS_HELD) => {
                     return Err(format!("a backup of this database is running; wait until it has ended ({why})"));
                 }
-                result => return result.map(drop),
+                result => return result,
             }
         }
     }
@@ -365,32 +386,47 @@ impl Pgbackrest {
         }
     }
 
-    /// It prints its log. Version 2.45 crashes if it verifies the repository of another host.
-    pub(super) fn verify_command(&self) -> Vec<String> {
+    /// pgBackRest on the repository host.
+    fn remote_program(&self) -> Vec<String> {
         let (path, stanza) =
             (format!("--repo1-path={}", self.backup.repository.path), format!("--stanza={}", self.stanza));
-        let remote = [PROGRAM, "--no-config", "--log-level-file=off", "--no-log-timestamp", &path, &stanza];
-        let own = ["verify", "--log-level-console=info", "--log-level-stderr=error"];
-        self.where_stored(remote.map(str::to_owned).to_vec(), &own.map(str::to_owned))
+        [PROGRAM, "--no-config", "--log-level-file=off", "--no-log-timestamp", &path, &stanza]
+            .map(str::to_owned)
+            .to_vec()
     }
 
-    /// Also deletes the backups that are no longer needed. pgBackRest makes a backup only where the repository is.
+    /// It prints its log. Version 2.45 crashes if it verifies the repository of another host.
+    pub(super) fn verify_command(&self) -> Vec<String> {
+        let own = ["verify", "--log-level-console=info", "--log-level-stderr=error"];
+        self.where_stored(self.remote_program(), &own.map(str::to_owned))
+    }
+
+    /// For `backup` and `expire`, which work only where the repository is. `remote`: options for a repository host.
+    pub(super) fn writing_command(&self, remote: &[String], arguments: &[String]) -> Vec<String> {
+        let guard = ["sh", "-c", WHILE_CONNECTED, "sh"].map(str::to_owned);
+        let own = ["--log-level-console=off".to_owned(), self.lock_option()];
+        self.where_stored(
+            [&guard[..], &self.remote_program(), &own, remote].concat(),
+            &[arguments, &[VERBOSE.to_owned()]].concat(),
+        )
+    }
+
     pub(super) async fn back_up(&self, is_full: bool, progress: impl Fn(u8)) -> Outcome<()> {
         // pgBackRest fails while pg_control has the former timeline, and the checkpoint of a promotion takes minutes.
         // It reports a server that does not respond itself.
         let checkpoint = async { open(&self.files, false).await?.query("checkpoint").await };
         drop(tokio::time::timeout(WRITE_WAIT, Box::pin(checkpoint)).await);
-        let own = ["backup", if is_full { "--type=full" } else { "--type=diff" }, VERBOSE];
-        let mut remote = [PROGRAM, "--no-config", "--pg1-host-config=/dev/null"].map(str::to_owned).to_vec();
-        remote.extend(self.common_options().into_iter().map(|(name, value)| match value.as_str() {
+        let own = ["backup", if is_full { "--type=full" } else { "--type=diff" }];
+        let mut remote = vec!["--pg1-host-config=/dev/null".to_owned()];
+        remote.extend(Self::backup_options().into_iter().map(|(name, value)| match value.as_str() {
             "y" => format!("--{name}"),
             "n" => format!("--no-{name}"),
             _ => format!("--{name}={value}"),
         }));
-        let places = [("stanza", self.stanza.clone()), ("pg1-host", hostname()), ("pg1-path", self.files.data())];
+        let places = [("pg1-host", hostname()), ("pg1-path", self.files.data())];
         remote.extend(places.iter().map(|(name, value)| format!("--{name}={value}")));
-        let command = self.where_stored(remote, &[own.map(str::to_owned).to_vec(), self.server_options()].concat());
-        for warning in self.run_long(&command, progress).await? {
+        let command = self.writing_command(&remote, &[own.map(str::to_owned).to_vec(), self.server_options()].concat());
+        for warning in self.run_in_turn(&command, progress).await? {
             tracing::warn!("database {}: pgBackRest: {warning}", self.stanza);
         }
         Ok(())

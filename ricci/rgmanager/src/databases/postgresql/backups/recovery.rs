@@ -46,6 +46,8 @@ pub(super) struct Recovered {
     pub(super) warnings: Vec<String>,
     /// postgresql.auto.conf, which would override the settings of the scratch server.
     altered: String,
+    /// `Files::present_password` at the end of the replay.
+    password: Option<String>,
     half_dropped: Vec<String>,
 }
 
@@ -57,7 +59,7 @@ pub(super) struct Recovery<'a> {
     pub(super) target_us: Option<u64>,
     pub(super) purpose: Purpose,
     pub(super) options: RestoreOptions,
-    /// The password that the user of the database must have afterwards.
+    /// The password of the user of the database, as cluster.conf has it.
     pub(super) password: Option<String>,
     pub(super) progress: &'a (dyn Fn(Sentence) + Sync),
 }
@@ -117,6 +119,12 @@ impl<'a> Recovery<'a> {
         }
     }
 
+    /// Only a restore sets it.
+    pub(super) async fn present_password(&self) -> Option<String> {
+        (self.purpose == Purpose::Restore).then_some(())?;
+        Box::pin(self.program.files.present_password(self.database)).await
+    }
+
     fn target(&self) -> Option<Time> {
         self.target_us.map(|at_us| Time(at_us / 1000))
     }
@@ -149,7 +157,9 @@ impl<'a> Recovery<'a> {
         let earlier = self.record().filter(|it| it.number == self.number);
         if let Some(earlier) = earlier.filter(|it| candidates.iter().any(|placed| placed.backup.label == it.label)) {
             let can_continue = earlier.paused_at == Some(line.file_at(earlier.end.saturating_sub(1)));
-            let is_complete = earlier.timeline > archive.newest() && (self.target_us.is_some() || earlier.end == end);
+            let is_complete = earlier.timeline > archive.newest()
+                && (self.target_us.is_some() || earlier.end == end)
+                && earlier.password == self.present_password().await;
             if is_complete || (can_continue && may_pause) {
                 return Ok(earlier);
             } else if can_continue {
@@ -166,7 +176,8 @@ impl<'a> Recovery<'a> {
             return Ok(Recovered { paused_at: Some(line.file_at(end - 1)), ..copied });
         }
         // The repository has whole seconds.
-        let archived = line.archived_before(end).max(Some(candidates[0].backup.finished)).map(|at| at.plus_ms(1000));
+        let newest = candidates.iter().map(|it| it.backup.finished).max();
+        let archived = line.archived_before(end).max(newest).map(|at| at.plus_ms(1000));
         let goal = self.target_us.map_or(Goal::End, Goal::Time);
         let first = match self.finish(archive, &line, copied.clone(), goal).await {
             // PostgreSQL stops only at a later commit, and there was none until the last file was archived.
@@ -246,7 +257,9 @@ impl<'a> Recovery<'a> {
             // No other backup helps without room or without the repository.
             self.program.files.check_room(self.purpose, 0)?;
             self.program.info().await?;
-            damaged.push(placed.backup.label.clone());
+            if !failures.last().is_some_and(|why| super::verification::is_read_error(why)) {
+                damaged.push(placed.backup.label.clone());
+            }
         }
         Err(failures.into_iter().next().unwrap_or_default())
     }
@@ -259,7 +272,9 @@ impl<'a> Recovery<'a> {
         files.account.create_folder(&files.run)?;
         let copied = |percent| (self.progress)(sentence!("{percent} % copied", percent));
         let mut warnings = self.program.restore(&label, &files, &self.tablespaces(), copied).await?;
-        warnings.extend(placed.has_page_errors.then(|| format!("the backup {label} has pages with invalid checksums")));
+        warnings.extend(
+            placed.backup.has_page_errors.then(|| format!("the backup {label} has pages with invalid checksums")),
+        );
         for name in [MARK, RELEASED, RECORD, "standby.signal"] {
             folder::remove(files.layout.data.join(name)).await?;
         }
@@ -296,7 +311,7 @@ impl<'a> Recovery<'a> {
         state
             .warnings
             .extend(unarchived.map(|name| format!("{name} is not archived, so the last commits are left out")));
-        Ok(Recovered { timeline, last_commit, size_bytes, half_dropped, ..state })
+        Ok(Recovered { password: replayed.password, timeline, last_commit, size_bytes, half_dropped, ..state })
     }
 
     /// Why the end of the archive cannot be reached, if that is the target.

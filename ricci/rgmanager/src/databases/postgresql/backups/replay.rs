@@ -78,6 +78,7 @@ pub(super) struct Replayed {
     /// Databases and tablespaces.
     pub(super) half_dropped: Vec<String>,
     pub(super) warnings: Vec<String>,
+    pub(super) password: Option<String>,
 }
 
 fn lsn_text(offset: u64) -> String {
@@ -252,12 +253,17 @@ impl Recovery<'_> {
                 None => tokio::time::sleep(SLOW_POLL / 10).await,
             }
         };
+        let present = self.present_password().await;
+        let password = match (present.clone(), self.password.clone()) {
+            (None, Some(recorded)) => Some(verifier(recorded).await),
+            (present, _) => present,
+        };
         let query = async {
             let mut session = Session::open(&socket, false).await?;
-            if let Some((user, password)) = self.database.attribute("user").zip(self.password.clone()) {
+            if let Some((user, password)) = self.database.attribute("user").zip(password) {
                 let exists = format!("select from pg_roles where rolname = {}", escape_literal(user));
                 if !session.query(&exists).await?.is_empty() {
-                    let (user, password) = (escape_identifier(user), verifier(password).await);
+                    let user = escape_identifier(user);
                     session.query(&format!("alter role {user} password {password}")).await?;
                 }
             }
@@ -282,6 +288,7 @@ impl Recovery<'_> {
             size_bytes: facts.number(1).unwrap_or_default(),
             half_dropped,
             warnings,
+            password: present,
         })
     }
 }

@@ -57,6 +57,14 @@ pub(super) fn read_damage(log: &str) -> BTreeSet<String> {
     damaged.map(str::to_owned).collect()
 }
 
+/// Whether pgBackRest could not reach, open or read a file, which says nothing about its contents.
+pub(super) fn is_read_error(message: &str) -> bool {
+    // Protocol, open, read, connection, write and service.
+    [39, 41, 42, 49, 64, 101]
+        .iter()
+        .any(|code| message.contains(&format!(": [{code}] ")) || message.contains(&format!("[{code:03}]: ")))
+}
+
 fn abridged(mut lines: Vec<String>) -> Vec<String> {
     let more = lines.split_off(lines.len().min(WARNINGS_MAX)).len();
     lines.extend((more > 0).then(|| format!("{more} more in the log of the node")));
@@ -134,6 +142,11 @@ impl Recovery<'_> {
         (self.progress)(sentence!("verifying the repository"));
         let verify = self.program.verify_command();
         let log = self.read_with(&verify.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        if let Some(why) =
+            log.lines().filter_map(|it| it.split_once("invalid result ")).map(|it| it.1).find(|it| is_read_error(it))
+        {
+            return Err(format!("cannot read the repository: {why}"));
+        }
         let routine = ["command begin", "command end", "in progress", "stanza: "];
         let told = log.lines().filter_map(|line| line.split_once("WARN: ").or(line.split_once("INFO: ")));
         warnings.extend(told.map(|(_, it)| it.to_owned()).filter(|it| !routine.iter().any(|word| it.contains(word))));

@@ -1,0 +1,42 @@
+//! Deletes the backups that `keep` no longer needs. pgBackRest alone would do that only after a backup has succeeded,
+//! which none does in a full repository, and it would count damaged backups.
+
+use shared::ids::Time;
+
+use super::catalog::Archive;
+use super::pgbackrest::Pgbackrest;
+use crate::databases::server::Outcome;
+
+const DAY_MS: u64 = 86_400_000;
+
+impl Pgbackrest {
+    /// The oldest time that must stay restorable.
+    pub(super) fn kept_since(&self) -> Time {
+        Time(super::now().0.saturating_sub(u64::from(self.backup.keep_days) * DAY_MS))
+    }
+
+    /// The repository must be that of this primary.
+    pub(super) async fn expire(&self, mut archive: Archive) -> Outcome<()> {
+        let deleted = self.deleted_backups(&archive).await?;
+        archive.verdict.damaged.extend(deleted.iter().cloned());
+        let Some(oldest) = archive.oldest_needed(self.kept_since()) else { return Ok(()) };
+        let all = Vec::from_iter(archive.backups.iter().map(|it| &it.backup).filter(|it| !deleted.contains(&it.label)));
+        let kept = all.iter().skip_while(|it| **it != oldest).filter(|it| it.is_full).count();
+        let expired = Vec::from_iter(all.iter().take_while(|it| **it != oldest).map(|it| it.label.as_str()));
+        let expire = self.writing_command(&[], &["expire".to_owned(), format!("--repo1-retention-full={kept}")]);
+        if let Err(why) = self.run_in_turn(&expire, |_| ()).await {
+            if !["No space left", "quota exceeded"].iter().any(|words| why.contains(words)) {
+                return Err(why);
+            }
+            // pgBackRest writes its new list before it deletes anything.
+            for label in expired.iter().rev() {
+                self.run(&self.command(&["repo-rm", "--recurse", &format!("backup/{}/{label}", self.stanza)])).await?;
+            }
+            self.run_in_turn(&expire, |_| ()).await?;
+        }
+        if !expired.is_empty() {
+            tracing::info!("database {}: deleted the expired backups {}", self.stanza, expired.join(", "));
+        }
+        Ok(())
+    }
+}

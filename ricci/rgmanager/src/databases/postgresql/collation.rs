@@ -1,0 +1,28 @@
+//! `ricci reindex`: rebuilds the indexes that depend on a locale whose version has changed, while clients work. The new
+//! version is recorded only afterwards, so an interrupted run leaves the problem visible and can be repeated.
+
+use std::time::Duration;
+
+use node::databases::postgresql::Layout;
+use shared::conf::database::Database;
+
+use super::files::Files;
+use super::needs::ask;
+use crate::databases::unit::COMMAND_WAIT;
+
+/// For all indexes of one database.
+const REINDEX_WAIT: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Templates come first, because no problem would show that they are left.
+const DATABASES: &str = "select datname from pg_database where datallowconn order by not datistemplate, 1;";
+
+/// On the node of the primary. `say` gets a line for each database.
+pub async fn reindex(database: &Database, mut say: impl FnMut(&str)) -> Result<(), String> {
+    let layout = Layout::of(database).ok_or("PostgreSQL is not installed on this node, or not in this version")?;
+    let files = Files::new(layout, database).await?;
+    for name in ask(&files, database.port, "postgres", DATABASES, COMMAND_WAIT).await?.lines() {
+        let done = ask(&files, database.port, name, include_str!("collation.sql"), REINDEX_WAIT).await;
+        let count = done.map_err(|why| format!("cannot rebuild the indexes of {name}: {why}"))?;
+        say(&format!("{name}: indexes rebuilt: {}", count.trim()));
+    }
+    Ok(())
+}
