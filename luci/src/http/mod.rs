@@ -36,6 +36,7 @@ mod live;
 pub mod login;
 mod logs;
 mod maintenance;
+mod managers;
 mod metrics;
 mod network_work;
 mod nodes;
@@ -355,6 +356,8 @@ fn configuration_pages() -> Vec<Route> {
         post("/clusters/{cluster}/fence-devices/{name}/delete", Rule::Cluster(ADMINISTRATOR), fence_devices::delete),
         get("/clusters/{cluster}/network-work", Rule::Cluster(ADMINISTRATOR), network_work::form),
         post("/clusters/{cluster}/network-work", Rule::Cluster(ADMINISTRATOR), network_work::set),
+        get("/clusters/{cluster}/managers", Rule::Cluster(ADMINISTRATOR), managers::list),
+        post("/clusters/{cluster}/managers", Rule::Cluster(ADMINISTRATOR), managers::revoke),
         get("/clusters/{cluster}/witness", Rule::Cluster(ADMINISTRATOR), witness::form),
         post("/clusters/{cluster}/witness", Rule::Cluster(ADMINISTRATOR), witness::set),
         get("/clusters/{cluster}/witness/remove", Rule::Cluster(ADMINISTRATOR), witness::remove_form),

@@ -1296,6 +1296,8 @@ const ELSEWHERE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/test-restore",
     // `network_work`.
     "/clusters/{cluster}/network-work",
+    // `keys`.
+    "/clusters/{cluster}/managers",
     // `witness` here, and `quorum_device` on hosts.
     "/clusters/{cluster}/witness",
     "/clusters/{cluster}/witness/remove",

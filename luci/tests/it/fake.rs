@@ -46,6 +46,7 @@ use management::wire::api::{
     NodeReport, PairRequest, Paired, Problem, ProblemCode, PutConf, Secret, StepDone, TestBalancer, ValidateAgent,
     Validated, path,
 };
+use management::wire::managers::{PairedManager, PairedManagers, Revocation};
 use management::wire::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
 use management::wire::servers::{self, InspectServer, ServerFacts, ServerStep};
 use rustls::DistinguishedName;
@@ -309,6 +310,8 @@ impl Fake {
             .route(path::PREDICT, post(predict))
             .route(path::SURVIVAL, post(survival))
             .route(path::RISKS, post(accept_risk))
+            .route(path::MANAGERS, get(managers))
+            .route(path::REVOCATIONS, post(revoke))
             .route(path::FAIL_SERVICE, post(fail_service))
             .route(path::CONF, get(conf).put(put_conf))
             .route(path::COROSYNC_KEY, get(key).put(put_key).post(make_key))
@@ -882,6 +885,23 @@ async fn pair(
     });
     let cluster = None;
     Json(Paired { hostname: server.name, boot_id: BootId("boot-1".into()), cluster }).into_response()
+}
+
+async fn managers(State(server): State<Server>, Extension(peer): Extension<Peer>) -> Json<PairedManagers> {
+    let mut managers = Vec::new();
+    server.fake.change(|world| {
+        managers.extend(world.nodes[&server.name].pinned.iter().map(|it| PairedManager {
+            fingerprint: it.clone(),
+            label: "luci".into(),
+            paired_at: shared::ids::Time(1_790_000_000_000),
+            is_caller: peer.0.as_ref() == Some(it),
+        }))
+    });
+    Json(PairedManagers { managers })
+}
+
+async fn revoke(server: State<Server>, Json(revocation): Json<Revocation>) -> StatusCode {
+    unpair(server, Extension(Peer(Some(revocation.fingerprint)))).await
 }
 
 async fn unpair(State(server): State<Server>, Extension(peer): Extension<Peer>) -> StatusCode {

@@ -31,6 +31,7 @@ mod health;
 mod heartbeat;
 mod incidents;
 mod kept_api;
+mod keys;
 mod killed;
 mod language;
 mod link;

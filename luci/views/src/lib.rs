@@ -36,6 +36,7 @@ pub mod incidents;
 pub mod login;
 pub mod logs;
 pub mod maintenance;
+pub mod managers;
 pub mod matrix;
 pub mod moves;
 pub mod named;

@@ -27,6 +27,11 @@ pub enum Command {
     Status,
     /// Print the SHA-256 fingerprint of this node's certificate.
     Fingerprint,
+    /// Rebuild the indexes of a replicated PostgreSQL after its locales have changed.
+    Reindex {
+        /// The service of the database. This node must have its primary.
+        service: String,
+    },
     /// Regenerate corosync.conf from cluster.conf (used before corosync starts).
     #[command(hide = true)]
     CorosyncConf,

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use shared::socket::Ask;
+use shared::conf::database::DatabaseKind;
+use shared::ids::ServiceName;
+use shared::socket::{Ask, Reply};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
@@ -41,6 +43,7 @@ pub async fn serve(options: Options, own: OwnLines) -> anyhow::Result<()> {
     tokio::spawn(balancer::synchronize(Arc::clone(&app)));
     tokio::spawn(super::applications::keep_images(Arc::clone(&app)));
     tokio::spawn(super::service_files::listen(Arc::clone(&app)));
+    tokio::spawn(super::revocations::follow(Arc::clone(&app)));
     let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
     let serving = server::serve(Arc::clone(&app), listener, tls, stopping);
@@ -117,6 +120,27 @@ pub async fn status(options: Options) -> anyhow::Result<()> {
         writeln!(out, "  {}  {}", manager.fingerprint.pairs(), manager.label)?;
     }
     Ok(())
+}
+
+/// Rebuilds indexes for the locales of this node.
+pub async fn reindex(options: Options, name: &str) -> anyhow::Result<()> {
+    let ((_stop, stopping), service) = (watch::channel(false), ServiceName::parse(name));
+    let app = App::open(options, OwnLines::default(), stopping)?;
+    let text = conf::document(&app).await.map_err(|error| anyhow::anyhow!(error.told()))?.text;
+    let database = shared::conf::load_view(&text).and_then(|conf| conf.service(&service)?.database.clone());
+    let database = database
+        .filter(|it| it.kind == DatabaseKind::Postgresql)
+        .with_context(|| format!("{name} is not a replicated PostgreSQL"))?;
+    let Reply::Status { status } = app.rgmanager.ask(&Ask::Status, Duration::from_secs(10)).await? else {
+        anyhow::bail!("rgmanager did not report its status")
+    };
+    let primary = status.service(&service).and_then(|it| it.database.as_ref()?.primary.as_ref());
+    let primary = primary.with_context(|| format!("{name} is not running; start it first"))?;
+    anyhow::ensure!(
+        status.node(primary).is_some_and(|it| it.local),
+        "the primary of {name} is on {primary}; run the command there"
+    );
+    rgmanager::reindex(&database, |line| drop(writeln!(io::stdout(), "{line}"))).await.map_err(anyhow::Error::msg)
 }
 
 /// Regenerates corosync.conf from cluster.conf, if it was generated from one. Run by systemd before it starts corosync.

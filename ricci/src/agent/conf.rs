@@ -307,6 +307,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
         of_rgmanager.join("intents.json"),
         corosync_key::path(app),
         app.options.state_dir.join("take-over"),
+        app.options.state_dir.join(super::pins::REVOKED),
         new_key,
         draft,
         app.secrets.folder().to_owned(),

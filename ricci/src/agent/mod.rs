@@ -42,6 +42,7 @@ mod problem;
 mod reboot;
 mod repair;
 mod request_body;
+mod revocations;
 mod routes;
 mod secrets;
 mod server;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, broadcast};
 
 use super::clock::now_ms;
 use node::files::{self, FileError};
@@ -15,6 +15,9 @@ use node::fingerprint::Fingerprint;
 
 /// More managers than anyone runs; keeps the file and every lookup small.
 const PINS_MAX: usize = 64;
+
+/// Beside the pins: when each manager was last revoked.
+pub(super) const REVOKED: &str = "revoked.json";
 
 /// One paired manager.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +39,7 @@ pub(super) enum PinError {
         #[source]
         source: serde_json::Error,
     },
-    #[error("{PINS_MAX} managers are already paired with this node; unpair one first")]
+    #[error("{PINS_MAX} managers are already paired with this node; revoke one with ccs --revokemanager")]
     Full,
 }
 
@@ -48,6 +51,7 @@ pub(super) struct Pins {
     known: RwLock<Arc<BTreeMap<Fingerprint, Pin>>>,
     /// Held while the file is replaced.
     changing: Mutex<()>,
+    revoked: broadcast::Sender<Fingerprint>,
 }
 
 impl Pins {
@@ -60,7 +64,12 @@ impl Pins {
             }
         };
         let known = pins.into_iter().map(|pin| (pin.fingerprint.clone(), pin)).collect();
-        Ok(Self { path, known: RwLock::new(Arc::new(known)), changing: Mutex::new(()) })
+        Ok(Self {
+            path,
+            known: RwLock::new(Arc::new(known)),
+            changing: Mutex::new(()),
+            revoked: broadcast::Sender::new(PINS_MAX),
+        })
     }
 
     /// The manager with this certificate.
@@ -90,6 +99,22 @@ impl Pins {
         let mut next = (*self.snapshot()).clone();
         next.remove(fingerprint);
         self.store(next).await
+    }
+
+    /// Unpins a certificate, and closes its connections. On a full disk, that lasts until ricci restarts.
+    pub(super) async fn revoke(&self, fingerprint: &Fingerprint) -> Result<(), PinError> {
+        let _one_at_a_time = self.changing.lock().await;
+        let mut next = (*self.snapshot()).clone();
+        next.remove(fingerprint);
+        *self.known.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next.clone());
+        drop(self.revoked.send(fingerprint.clone()));
+        self.store(next).await
+    }
+
+    /// Returns when this certificate is revoked.
+    pub(super) async fn revocation(&self, certificate: Option<&Fingerprint>) {
+        let mut revoked = self.revoked.subscribe();
+        while revoked.recv().await.is_ok_and(|it| Some(&it) != certificate) {}
     }
 
     async fn store(&self, next: BTreeMap<Fingerprint, Pin>) -> Result<(), PinError> {

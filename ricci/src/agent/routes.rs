@@ -149,6 +149,9 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::PAIR, "Pair with this node: store the client certificate of this connection.", handlers::pair)
             .open(),
         route(calls::UNPAIR, "Unpair: remove the client's certificate.", handlers::unpair).status(204),
+        route(calls::MANAGERS, "The managers that are paired with this node.", super::revocations::list),
+        route(calls::REVOKE, "End the pairings of another manager in the whole cluster.", super::revocations::revoke)
+            .status(204),
         route(calls::NODE, "Status of this node.", handlers::node),
         route(calls::HEALTH, "Disk space, clock, certificates and links of this node.", handlers::node_health),
         route(calls::DIAGNOSIS, "Why a node has not joined or `service` does not run.", diagnosis::diagnosis),

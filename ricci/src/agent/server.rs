@@ -191,9 +191,25 @@ async fn converse(
     let tls = timeout(HANDSHAKE_WAIT, doors.acceptor.accept(guarded))
         .await
         .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "TLS handshake timed out"))??;
+    let certificate =
+        tls.get_ref().1.peer_certificates().and_then(|chain| chain.first()).map(|der| Fingerprint::of(der));
+    tokio::select! {
+        biased;
+        () = doors.app.pins.revocation(certificate.as_ref()) => Ok(()),
+        ended = Box::pin(answer(doors, tls, address, certificate.clone(), (place, seat))) => ended,
+    }
+}
+
+/// `slots`: those of an unpaired connection.
+async fn answer(
+    doors: &Arc<Doors>,
+    tls: tokio_rustls::server::TlsStream<StallGuard<TcpStream>>,
+    address: SocketAddr,
+    certificate: Option<Fingerprint>,
+    slots: (OwnedSemaphorePermit, Seat),
+) -> io::Result<()> {
     let session = tls.get_ref().1;
-    let certificate = session.peer_certificates().and_then(|chain| chain.first()).map(|der| Fingerprint::of(der));
-    if speaks_legacy && session.alpn_protocol().is_none() {
+    if doors.app.options.legacy_protocol == Switch::On && session.alpn_protocol().is_none() {
         return legacy::converse(&doors.app, tls, address, certificate).await;
     }
     let http2 = session.alpn_protocol() == Some(b"h2");
@@ -214,7 +230,7 @@ async fn converse(
     let Ok(_paired_place) = Arc::clone(&doors.paired).try_acquire_owned() else {
         return Err(io::Error::other("too many connections from paired managers"));
     };
-    drop((place, seat));
+    drop(slots);
     let mut stopping = doors.app.stopping.clone();
     tokio::select! {
         outcome = connection.as_mut() => return served(outcome),

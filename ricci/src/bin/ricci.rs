@@ -48,6 +48,7 @@ fn run(Arguments { options, command }: Arguments) -> anyhow::Result<ExitCode> {
         Command::Token => agent::token(&options),
         Command::Status => runtime(1)?.block_on(agent::status(options)),
         Command::Fingerprint => agent::fingerprint(&options),
+        Command::Reindex { service } => runtime(1)?.block_on(Box::pin(agent::reindex(options, &service))),
         Command::CorosyncConf => runtime(1)?.block_on(agent::refresh_corosync_conf(options)),
         Command::FallbackPage { config, text } => {
             start_logging(OwnLines::default());

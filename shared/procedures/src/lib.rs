@@ -35,6 +35,7 @@ pub mod keepalived;
 pub mod leave;
 pub mod maintenance;
 pub mod network_work;
+pub mod pairings;
 pub mod rehearsal;
 pub mod restore;
 pub mod rolling_restart;

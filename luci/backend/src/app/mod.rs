@@ -34,6 +34,7 @@ pub mod known_storage;
 pub mod login;
 pub mod logs;
 pub mod maintenance;
+mod managers;
 pub mod memory;
 mod network_work;
 pub mod nodes;
@@ -102,8 +103,8 @@ pub struct App {
     pub(crate) check_requested: Arc<tokio::sync::Notify>,
     /// Hour of the day, in local time, at which nightly checks begin.
     pub check_hour: u8,
-    /// Expiry time of the certificate for browsers.
-    pub certificate_ends_at: Option<i64>,
+    /// The certificate for browsers.
+    pub certificate: Option<Arc<crate::tls::CertificateFiles>>,
     /// Days to keep audit entries in the database; 0 means forever.
     pub keep_audit_days: u32,
     /// Reverse proxies that are trusted to report client addresses.
@@ -149,7 +150,7 @@ impl App {
             outbox: Arc::default(),
             check_requested: Arc::default(),
             check_hour: CHECK_HOUR,
-            certificate_ends_at: None,
+            certificate: None,
             secrets: Secrets::default(),
             woken: Woken::default(),
             leases: Arc::default(),

@@ -18,6 +18,7 @@ mod heartbeat;
 mod incidents;
 mod logs;
 mod maintenance;
+mod managers;
 mod network_work;
 mod nodes;
 mod notifications;
@@ -77,6 +78,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(maintenance::routes());
     routes.extend(witness::routes());
     routes.extend(network_work::routes());
+    routes.extend(managers::routes());
     routes.extend(survival::routes());
     routes.extend(placement::routes());
     routes.extend(versions::routes());

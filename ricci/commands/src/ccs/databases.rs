@@ -3,15 +3,19 @@
 
 use management::setup::databases::edits::{self, Change};
 use management::setup::databases::{Invalid, backups};
+use management::wire::api::Secret;
+use procedures::Cluster;
 use shared::conf::edit::{Edit, apply, apply_all};
 use shared::conf::model::Conf;
-use shared::conf::{Document, load_view};
+use shared::conf::{Document, load_view, sealed};
 use shared::ids::{ConfVersion, NodeName, ServiceName};
 
+use super::cluster::Nodes;
 use super::fault::Fault;
 use super::json;
 use super::options::{Options, attributes, take};
-use super::remote::QUICK;
+use super::remote::{QUICK, Remote};
+use super::run::block_on;
 use super::target::{Source, Target, Terms};
 use crate::rgmanager_status;
 
@@ -94,6 +98,31 @@ pub(super) fn edit(command: &str, options: &Options) -> Result<String, Fault> {
     }
     target.write(&read.source, &read.edited(&changes)?, Terms::of(options))?;
     Ok(String::new())
+}
+
+/// A secret never changes, so the database and its client checks get a new one.
+pub(super) fn set_password(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name] = words else { return Err(options.misused()) };
+    let (nodes, mut target) = (Nodes::of_host(options, host.clone())?.without_draft()?, Target::Host(host));
+    let mut read = Read::of(&mut target)?;
+    let (_, database, _) = edits::find(&read.conf, &ServiceName::parse(name))?;
+    let former = database.attribute("user_password").filter(|it| sealed::referred(it).is_some());
+    let former = former
+        .ok_or_else(|| Fault::new(format!("the password of {name} is not stored as a secret; see --movesecrets")))?;
+    let value = super::remote::ask_password(&format!("new {name}"))
+        .map_err(|_| Fault::usage("the password is missing; type it, or pass it on the standard input"))?;
+    if !sealed::is_value(&value) {
+        return Err(Fault::new("the password must be one line that is not empty"));
+    }
+    let (secret, body) = (format!("{}.password.{:08x}", database.name, nodes.random() >> 96), Secret { value });
+    for node in nodes.names() {
+        block_on((&nodes as &dyn Cluster).call(&node, calls::PUT_SECRET.of(&secret), &body))?;
+    }
+    for found in sealed::references(&read.document).iter().filter(|it| it.value.trim() == former) {
+        sealed::replace(&mut read.document, found, &secret);
+    }
+    target.write(&read.source, &read.edited(&[])?, Terms::of(options))?;
+    Ok(format!("The password is in /etc/cluster/secrets/{secret} on each node.\n"))
 }
 
 /// `None` also for a file, and for a cluster that is not running.

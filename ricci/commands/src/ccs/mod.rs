@@ -23,6 +23,7 @@ mod json;
 mod keys;
 mod list;
 mod list_items;
+mod managers;
 mod network_work;
 mod options;
 mod placement;

@@ -121,6 +121,10 @@ pub mod path {
     pub const SURVIVAL: &str = "/v1/survival";
     /// POST `shared::risks::AcceptedRisk`.
     pub const RISKS: &str = "/v1/risks";
+    /// GET `managers::PairedManagers`.
+    pub const MANAGERS: &str = "/v1/managers";
+    /// POST `managers::Revocation`.
+    pub const REVOCATIONS: &str = "/v1/revocations";
     /// POST `FailService` → `shared::status::Answer`. Only the owner of the service accepts it.
     pub const FAIL_SERVICE: &str = "/v1/drills/fail-service";
     /// DELETE: remove the node from its cluster; refused while the cluster is running on it.

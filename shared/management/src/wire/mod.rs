@@ -3,6 +3,7 @@
 pub mod api;
 pub mod bundle;
 pub mod logs;
+pub mod managers;
 pub mod packages;
 pub mod servers;
 pub mod service_files;

@@ -32,6 +32,10 @@ pub(super) const CLUSTER: Topic = Topic {
         long("stopall", "stop the cluster on all nodes"),
         long("noenable", "with --start: do not enable at boot").examples(&["ccs -h node1 --start --noenable"]),
         long("nodisable", "with --stop: do not disable at boot").examples(&["ccs -h node1 --stop --nodisable"]),
+        long("lsmanagers", "list each luci and ccs that is paired with the nodes"),
+        long_value("revokemanager", "FINGERPRINT", NOTHING, "end the access of a lost luci or ccs")
+            .about("Its connections close. A node that is off follows when it joins. It names the secrets to replace.")
+            .examples(&["3f9c2a71b0de"]),
         long_value(
             "destroycluster",
             "NAME",

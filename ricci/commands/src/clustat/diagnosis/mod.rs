@@ -29,6 +29,7 @@ pub(super) const LIMIT: Duration = Duration::from_secs(3);
 
 /// Maximum number of services that rgmanager has to explain.
 const EXPLAINED_MAX: usize = 50;
+const CERTIFICATE: &str = "/var/lib/ricci/certificate.pem";
 
 /// Where this node keeps its things.
 #[derive(Debug, Clone)]
@@ -116,6 +117,8 @@ pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
     if let Some((conf, node)) =
         files.conf.as_ref().and_then(|conf| Some((conf, conf.node(&name)?))).filter(|_| places.systemd)
     {
+        facts.certificate =
+            within(|| std::fs::read_to_string(CERTIFICATE).ok()).await.flatten().map(|it| shared::conf::digest(&it).0);
         let address = facts.addresses.iter().find(|it| it.node == name).and_then(|it| it.known.clone());
         let (hazards, lacks) =
             tokio::join!(Box::pin(rgmanager::hazards::gather(conf, node, address)), Box::pin(lacks::find(conf, node)));

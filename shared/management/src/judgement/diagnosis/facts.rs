@@ -77,6 +77,8 @@ pub struct NodeFacts {
     pub conf: ConfFile,
     pub key: KeyFile,
     pub secrets_missing: Vec<String>,
+    /// A digest of the certificate of its ricci.
+    pub certificate: Option<String>,
     /// Of every node in cluster.conf, or in corosync.conf if cluster.conf is unusable.
     pub addresses: Vec<NodeAddress>,
     pub unwritable: Option<Unwritable>,

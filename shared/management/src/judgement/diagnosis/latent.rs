@@ -33,6 +33,7 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
     causes.extend(packet_sizes(&cluster.known));
     causes.extend(not_enabled(&Vec::from_iter(cluster.known.iter().filter(|it| it.1.working().is_some()).cloned())));
     causes.extend(unchecked(cluster));
+    causes.extend(clones(&cluster.known));
     // Only rgmanager can find these.
     let evidence = cluster.facts.local.working().and_then(|status| status.evidence.as_ref());
     for hazard in evidence.into_iter().flat_map(|it| &it.hazards).filter(|it| it.code == NO_HEARTBEATS) {
@@ -139,6 +140,28 @@ fn not_enabled(members: &[(NodeName, &NodeFacts)]) -> Vec<Cause> {
             .run_on(node, format!("systemctl enable corosync rgmanager{witness}"))
     };
     members.iter().filter(|(_, facts)| facts.starts_at_boot == Some(false)).map(cause).collect()
+}
+
+/// Guests from a template in which ricci has run. The first of them may keep the key.
+fn clones(known: &[(NodeName, &NodeFacts)]) -> Vec<Cause> {
+    let cause = |(node, own): &(NodeName, &NodeFacts)| {
+        let twins = known
+            .iter()
+            .filter(|(other, it)| other < node && it.certificate.is_some() && it.certificate == own.certificate);
+        let other = twins.map(|(other, _)| other).min()?;
+        let problem = sentence!(
+            "ricci on {node} has the same key as on {other}, so one can pose as the other. They may be clones.",
+            node,
+            other
+        );
+        let advice = sentence!(
+            "Create a new key on {node}. Then pair it again in luci, and remove it from ~/.ccs/known_nodes:",
+            node
+        );
+        let command = "rm /var/lib/ricci/certificate.pem /var/lib/ricci/key.pem && systemctl restart ricci";
+        Some(Cause::of_node("cloned-key", node, problem).run_on(node, command.to_owned()).advise(advice))
+    };
+    known.iter().filter_map(cause).collect()
 }
 
 /// Members whose faults the diagnosis cannot see.

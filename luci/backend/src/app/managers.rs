@@ -1,0 +1,23 @@
+//! Lists and revokes the managers that are paired with the nodes.
+
+use procedures::pairings::{self, Pairings, Revoked};
+use shared::sentence;
+
+use super::{App, AppError, Who};
+use crate::repo::clusters::Cluster;
+
+impl App {
+    pub async fn managers(&self, cluster: &Cluster) -> Result<Pairings, AppError> {
+        Ok(Pairings::read(&self.reach(cluster)).await?)
+    }
+
+    pub async fn revoke_manager(&self, who: &Who, cluster: &Cluster, fingerprint: &str) -> Result<Revoked, AppError> {
+        let revoked = pairings::revoke(&self.reach(cluster), fingerprint).await;
+        let result = match &revoked {
+            Ok(revoked) => revoked.summary.clone(),
+            Err(error) => sentence!("failed: {error}", error = error.text()).into(),
+        };
+        self.audit(who, Some(&cluster.name), "revoke-manager", fingerprint, "", result).await?;
+        Ok(revoked?)
+    }
+}

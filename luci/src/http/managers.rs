@@ -1,0 +1,37 @@
+//! The managers that are paired with the nodes, and the form that revokes one.
+
+use axum::extract::State;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use views::form_errors::FormErrors;
+use views::managers::ManagersPage;
+
+use super::conf::frame;
+use super::error::PageError;
+use super::pages::{Page, at, form_errors, render, render_refused};
+use super::session::Posted;
+
+async fn page(app: &App, who: Who, cluster: &Cluster) -> Result<ManagersPage, PageError> {
+    let ((shell, head), pairings) = (frame(app, who, cluster, "nodes").await?, app.managers(cluster).await?);
+    Ok(ManagersPage {
+        shell,
+        head,
+        action: at(cluster, "/managers"),
+        pairings,
+        revoked: None,
+        errors: FormErrors::default(),
+    })
+}
+
+pub(super) async fn list(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    render(&page(&app, who, &cluster).await?)
+}
+
+pub(super) async fn revoke(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let revoked = Box::pin(app.revoke_manager(&who, &cluster, fields.text("fingerprint"))).await;
+    let page = page(&app, who, &cluster).await?;
+    match revoked {
+        Ok(revoked) => render(&ManagersPage { revoked: Some(revoked), ..page }),
+        Err(error) => render_refused(&ManagersPage { errors: form_errors(error)?, ..page }),
+    }
+}
