@@ -43,6 +43,25 @@ impl LabOptions {
         }
         Ok(self.bind(folder, ARCHIVES))
     }
+
+    /// Gives hosts with Debian 12 the lists and archives of an upgrade to Debian 13, in `lists` and `new` of [`ARCHIVES`].
+    pub fn with_next_release(self) -> Result<Self> {
+        let debian = image::find()?.pop().context("the image has no layer")?;
+        let folder = debian.with_file_name("next-release");
+        let (sources, done) = (folder.join("sources.list"), folder.join("done"));
+        if !done.exists() {
+            ["lists/partial", "new/partial"].into_iter().try_for_each(|it| fs::create_dir_all(folder.join(it)))?;
+            fs::write(
+                &sources,
+                fs::read_to_string(debian.join("etc/apt/sources.list"))?.replace("bookworm", "trixie"),
+            )?;
+            let sources = format!("-oDir::Etc::sourcelist={}", sources.display());
+            apt_get(&debian, &folder, &[&sources, "-oAcquire::GzipIndexes=false", "update"])?;
+            apt_get(&debian, &folder, &[&sources, "dist-upgrade", "--download-only", "--no-install-recommends"])?;
+            File::create(done)?;
+        }
+        Ok(self.bind(folder, ARCHIVES))
+    }
 }
 
 fn apt_get(debian: &Path, folder: &Path, words: &[&str]) -> Result<()> {

@@ -62,6 +62,11 @@ pub struct Writer {
 impl Writer {
     /// Creates the table and returns after the first commit.
     pub fn start(lab: &Lab, dialect: Dialect, limit: Duration) -> Result<Self> {
+        Self::start_at(lab, dialect, SERVICE_ADDRESS, limit)
+    }
+
+    /// For a dialect whose client uses another address.
+    pub fn start_at(lab: &Lab, dialect: Dialect, address: &str, limit: Duration) -> Result<Self> {
         let mut last = Ok(String::new());
         let created = wait_for("the table to be created", limit, || {
             last = super::query(lab, &dialect, dialect.create);
@@ -69,7 +74,7 @@ impl Writer {
         });
         created.with_context(|| format!("{last:?}"))?;
         let namespace = lab.namespace(Place::Client)?;
-        let target = SocketAddr::new(SERVICE_ADDRESS.parse()?, dialect.port);
+        let target = SocketAddr::new(address.parse()?, dialect.port);
         let shared = Arc::new(Shared::default());
         let theirs = Arc::clone(&shared);
         let least = if lab.has_kernels { RETRY_EMULATED } else { Duration::ZERO };

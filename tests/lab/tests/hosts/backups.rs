@@ -205,7 +205,7 @@ fn dropped_table_is_restored_from_s3_after_switchovers_and_a_power_cut() -> Resu
 }
 
 /// The nodes and the console's machine log in to each other as postgres.
-fn trust_by_ssh(db: &Replicated) -> Result<()> {
+pub(crate) fn trust_by_ssh(db: &Replicated) -> Result<()> {
     let lab = &db.cluster.lab;
     let key = lab.sh_ok(Place::Luci, "ssh-keygen -q -t ed25519 -N '' -f /tmp/key && cat /tmp/key")?;
     let script = format!(

@@ -49,15 +49,12 @@ fn upgrade(db: &Replicated, program: &str) -> Result<()> {
 }
 
 /// The blocks of commands in the section "Backups" of a document, as scripts for a test host.
-fn recipes(document: &str) -> Result<Vec<String>> {
-    let text = std::fs::read_to_string(format!("{}/../../docs/operating/{document}", env!("CARGO_MANIFEST_DIR")))?;
-    let section = text.split("\n## ").find(|section| section.starts_with("Backups")).context("no such section")?;
-    let blocks = section.split("\n\n").filter(|block| block.starts_with("    "));
-    let script = |block: &str| {
+fn recipes(document: &str) -> Vec<String> {
+    let script = |block: String| {
         let block = block.replace("db_app", USER).replace("192.0.2.84", SERVICE_ADDRESS);
-        format!("set -e; mkdir -p /var/backups; cd /var/backups; export REDISCLI_AUTH={PASSWORD}\n{block}")
+        format!("mkdir -p /var/backups; cd /var/backups; export REDISCLI_AUTH={PASSWORD}\n{block}")
     };
-    Ok(blocks.map(script).collect())
+    crate::advice::commands_of(document, "Backups").into_iter().map(script).collect()
 }
 
 /// Waits until every copy has exactly these numbers.
@@ -104,7 +101,7 @@ fn postgresql_gets_access_rules_on_all_copies_and_restarts_with_a_refused_one() 
 
 #[test]
 fn mariadb_restarts_in_turn_and_is_restored_as_documented() -> Result<()> {
-    let (db, recipes) = (boot(MARIADB, 2)?, recipes("mariadb.md")?);
+    let (db, recipes) = (boot(MARIADB, 2)?, recipes("mariadb.md"));
     let [backup, restore] = &recipes[..] else { anyhow::bail!("{recipes:?}") };
     upgrade(&db, "/usr/sbin/mariadbd")?;
     let (primary, ask) = (db.healthy()?, |statements| query(&db.cluster.lab, &MARIADB, statements));
@@ -124,7 +121,7 @@ fn mariadb_restarts_in_turn_and_is_restored_as_documented() -> Result<()> {
 
 #[test]
 fn redis_restarts_in_turn_and_is_restored_as_documented() -> Result<()> {
-    let (db, recipes) = (boot(REDIS, 2)?, recipes("redis.md")?);
+    let (db, recipes) = (boot(REDIS, 2)?, recipes("redis.md"));
     let [backup, restore] = &recipes[..] else { anyhow::bail!("{recipes:?}") };
     upgrade(&db, "/usr/bin/redis-server")?;
     let primary = db.healthy()?;

@@ -1,0 +1,64 @@
+//! Keys that outlive their machines: of a lost manager, of corosync, and of a template for guests.
+
+use lab::cluster::{Cluster, ClusterOptions};
+
+use crate::advice::{SOON, commands_of, follow, no_problem, sh, shows};
+
+/// A manager that consists of curl.
+const LAPTOP: &str = "curl -sk --noproxy '*' --cert /root/laptop.pem";
+
+fn boot(hosts: usize) -> anyhow::Result<Cluster> {
+    let cluster = Cluster::boot(ClusterOptions { token_ms: 10_000, ..ClusterOptions::web(hosts) })?;
+    cluster.formed()?;
+    (1..=hosts).for_each(|host| drop(sh(&cluster, host, "echo ricci:westos | chpasswd")));
+    sh(&cluster, 1, "ccs -h node1 -p westos --checkconf");
+    Ok(cluster)
+}
+
+#[test]
+fn revoked_manager_loses_its_connections_and_a_node_that_was_off() -> anyhow::Result<()> {
+    let cluster = &boot(3)?;
+    sh(cluster, 1, "openssl req -x509 -newkey ed25519 -nodes -subj /CN=laptop -keyout - >/root/laptop.pem");
+    let body = r#"{"with": "password", "password": "westos", "label": "laptop"}"#;
+    let pair = |host: usize| sh(cluster, 1, &format!("{LAPTOP} -f --json '{body}' https://node{host}:11111/v1/pair"));
+    let codes = format!(
+        "for n in 1 2 3; do {LAPTOP} -m 5 -o /dev/null -w '%{{http_code}} ' https://node$n:11111/v1/managers; done"
+    );
+    (1..=3).for_each(|host| drop(pair(host)));
+    shows(cluster, 1, &codes, "200 200 200");
+    sh(cluster, 1, &format!("systemd-run -u stream {LAPTOP} -N https://node2:11111/v1/status/stream"));
+    shows(cluster, 1, "journalctl -u stream", "node3");
+    sh(cluster, 3, "systemctl stop rgmanager corosync");
+    cluster.lab.power_off(3)?;
+
+    let said =
+        sh(cluster, 1, "ccs -h node1 --revokemanager $(ccs -h node1 --lsmanagers | awk '/laptop/ {print $1}') 2>&1");
+    for text in ["laptop is revoked on node1, node2.", "node3 revokes it as soon as", "the key of corosync", "passw"] {
+        assert!(said.contains(text), "{said}");
+    }
+    shows(cluster, 1, "systemctl -q is-active stream || echo closed", "closed");
+    // With the password, it can return to one node.
+    pair(1);
+    cluster.lab.power_on(3)?;
+    cluster.wait_members(1, &[1, 2, 3], SOON)?;
+    shows(cluster, 1, &codes, "200 401 401");
+    Ok(())
+}
+
+#[test]
+fn key_of_corosync_is_replaced_as_documented_and_a_cloned_key_is_named() -> anyhow::Result<()> {
+    let cluster = &boot(2)?;
+    let key = |host| sh(cluster, host, "sha256sum /etc/corosync/authkey");
+    let former = key(1);
+    commands_of("maintenance.md", "A lost luci")[1].lines().for_each(|line| drop(sh(cluster, 1, line)));
+    cluster.formed()?;
+    assert!(key(1) != former && key(1) == key(2) && cluster.fencings()?.is_empty());
+
+    for file in ["/var/lib/ricci/certificate.pem", "/var/lib/ricci/key.pem"] {
+        cluster.lab.put(2, file, cluster.lab.get(1, file)?, 0o600)?;
+    }
+    sh(cluster, 2, "systemctl restart ricci");
+    follow(cluster, 1, "cloned-key");
+    no_problem(cluster);
+    Ok(())
+}
