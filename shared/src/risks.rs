@@ -1,5 +1,7 @@
 //! Risks that an administrator has accepted. They are attributes of the cluster, so that every member saves them.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +21,13 @@ pub struct AcceptedRisk {
     pub reason: String,
     /// A time in the past withdraws the acceptance.
     pub until: Time,
+}
+
+/// The keys among `known` that a user means: this key, or those of all checks of one service on one node.
+pub fn meant<'a>(key: &str, known: impl IntoIterator<Item = &'a String>) -> BTreeSet<String> {
+    let is_of_trial = key.strip_prefix("failover/").is_some_and(|rest| rest.contains(':') && rest.contains('/'));
+    let is_part = |known: &str| is_of_trial && known.rsplit_once('/').is_some_and(|(trial, _)| trial == key);
+    known.into_iter().filter(|known| *known == key || is_part(known)).cloned().collect()
 }
 
 impl AcceptedRisk {

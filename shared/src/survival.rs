@@ -9,7 +9,7 @@ use crate::ids::{NodeName, ServiceName};
 use crate::placement::prerequisites::is_lack;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
-use crate::status::{ClusterStatus, Reason, Refusal, failed_trial};
+use crate::status::{ClusterStatus, Reason, Refusal};
 pub use crate::status::{Fault, WeakPoint, Weakness};
 use crate::text::ServiceState;
 
@@ -221,8 +221,9 @@ impl WeakPoint {
     }
 }
 
+/// Of the reasons that exclude a node, only `failed_trial` has this value, in every release.
 fn is_of_trial(why: &Text) -> bool {
-    why.sentence().is_some_and(|said| said.id == failed_trial(&"".into(), why).id)
+    why.sentence().is_some_and(|said| said.args.contains_key("fault"))
 }
 
 #[cfg(test)]

@@ -12,6 +12,8 @@ use crate::text::ServiceState;
 const PREFIX: &str = "#task:";
 /// The reason why a service is disabled does not outlast a restart of the cluster, so rgmanager notes the service.
 const SERVICE_PREFIX: &str = "#task-service:";
+/// Stands between the user and the host in the origin of a task of ccs. All releases store and read this form.
+pub const OF_CCS: &str = " with ccs on ";
 /// How often ricci renews a mark. Every member saves each renewal.
 pub const RENEW_MS: u64 = 20_000;
 /// The program of a task has gone if its mark is older.
@@ -98,6 +100,6 @@ impl TaskMark {
     }
 
     pub fn is_of_ccs(&self) -> bool {
-        self.origin.contains(" with ccs on ")
+        self.origin.contains(OF_CCS)
     }
 }

@@ -56,6 +56,8 @@ pub struct Outlook {
     pub owner: Option<NodeName>,
     /// Set if the service stays down.
     pub weak_point: Option<WeakPoint>,
+    /// The other single failures of that node after which it stays down, such as a pulled plug.
+    pub exceptions: Vec<Fault>,
     /// The nodes that can take it over, best first.
     pub standbys: Vec<NodeName>,
 }
@@ -66,6 +68,9 @@ impl Engine {
         let mut all: BTreeMap<ServiceName, Outlook> = BTreeMap::new();
         let Ok(before) = self.simulation(now) else { return all };
         let (conf, armed) = (&before.conf, self.armed_watchdogs(now, &before.conf));
+        let members: Vec<&Node> = conf.nodes.iter().filter(|it| before.state.members.contains_key(&it.id)).collect();
+        let mut worse = self.single_failures(&before, &members);
+        worse.retain(|it| matches!(it.fault, Fault::PlugPulled { .. } | Fault::FenceDevice { .. }));
         for &id in before.state.members.keys() {
             let services = before.state.services.iter();
             let here = services.filter(|(_, it)| it.owner.map_or(it.copies.runs_on(id), |owner| owner == id));
@@ -76,6 +81,10 @@ impl Engine {
             let trial = Trial { fault: Fault::Node { node: node_name(conf, id) }, lost: vec![id] };
             let after = self.after_failure(&before, &trial, &armed);
             let points = weak_points(&before, after.as_ref(), &trial, &running);
+            let failing = failing_methods(conf, &trial, &armed);
+            let is_worse = |it: &&Trial| it.lost != trial.lost || failing_methods(conf, it, &armed) != failing;
+            let worse = worse.iter().filter(|it| it.lost.contains(&id)).filter(is_worse);
+            let worse: Vec<_> = worse.map(|it| (&it.fault, self.after_failure(&before, it, &armed))).collect();
             for name in running {
                 let owner_in = |it: &Simulation<'_>| Some(node_name(conf, it.state.services.get(name)?.owner?));
                 let owner = owner_in(&before);
@@ -83,7 +92,10 @@ impl Engine {
                 let nodes = owner.as_ref().and_then(|_| self.explain(now, name)).into_iter().flat_map(|it| it.nodes);
                 let others = nodes.filter(|it| matches!(it.verdict, Verdict::Candidate { .. })).map(|it| it.node);
                 let standbys = next.iter().cloned().chain(others.filter(|it| Some(it) != next.as_ref())).collect();
-                let outlook = all.entry(name.clone()).or_insert(Outlook { owner, weak_point: None, standbys });
+                let fatal = worse.iter().filter(|(_, after)| after.as_ref().is_none_or(|after| !runs(after, name)));
+                let exceptions = fatal.map(|(fault, _)| (*fault).clone()).collect();
+                let outlook =
+                    all.entry(name.clone()).or_insert(Outlook { owner, weak_point: None, exceptions, standbys });
                 if let Some(WeakPoint { failure, cause, .. }) = points.iter().find(|it| it.services.contains(name)) {
                     let services = vec![name.clone()];
                     outlook.weak_point = Some(WeakPoint { failure: failure.clone(), services, cause: cause.clone() });

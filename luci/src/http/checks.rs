@@ -13,7 +13,7 @@ use super::session::Posted;
 
 pub(super) async fn checks(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&ChecksPage {
-        verdict: VerdictPanel::new(&snapshot(&app, &cluster)),
+        verdict: VerdictPanel::new(&who, &cluster.name, &snapshot(&app, &cluster)),
         head: HeadPanel::new(&cluster.name, &snapshot(&app, &cluster), &who),
         panel: checks_panel(&app, &who, &cluster).await?,
         shell: cluster_shell(&app, who, &cluster, "checks", "head,verdict,checks").await?,

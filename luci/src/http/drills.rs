@@ -43,7 +43,7 @@ impl Chosen {
 async fn list_page(app: &App, who: Who, cluster: &Cluster, refusal: Option<Text>) -> Result<DrillsPage, PageError> {
     let obstacle = spoken(app.check_drill_allowed(cluster).await)?.err();
     let drills = app.repo.drills(cluster.id, DRILLS_MAX).await?.iter().map(DrillLine::new).collect();
-    let (mut shell, head) = frame(app, who, cluster, "drills").await?;
+    let (mut shell, head) = frame(app, who.clone(), cluster, "drills").await?;
     shell.live.iter_mut().for_each(|panels| panels.push_str(",verdict"));
     let snapshot = snapshot(app, cluster);
     let nodes = snapshot.live().into_iter().flat_map(|status| &status.nodes).map(|node| node.name.to_string());
@@ -53,7 +53,7 @@ async fn list_page(app: &App, who: Who, cluster: &Cluster, refusal: Option<Text>
     let (is_fencing_untested, is_risk) =
         (first == Some(Kind::FencingUntested), first.is_some_and(|kind| kind.can_be_accepted()));
     Ok(DrillsPage {
-        verdict: VerdictPanel::new(&snapshot),
+        verdict: VerdictPanel::new(&who, &cluster.name, &snapshot),
         shell,
         head,
         root: at(cluster, ""),

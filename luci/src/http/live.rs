@@ -215,7 +215,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             },
             "requests" => requests_panel(app, cluster).await?.render()?,
             "storage" => storage_panel(app, who, cluster).await?.render()?,
-            "verdict" => views::readiness::VerdictPanel::new(&snapshot).render()?,
+            "verdict" => views::readiness::VerdictPanel::new(who, &cluster.name, &snapshot).render()?,
             "checks" => checks_panel(app, who, cluster).await?.render()?,
             "events" => events_panel(app, cluster, &filter(wanted)).await?.with_logs(&cluster.name, who).render()?,
             "nodes" => crate::http::parts::nodes::nodes_panel(app, who, cluster, &snapshot).await?.render()?,

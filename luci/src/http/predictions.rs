@@ -69,7 +69,7 @@ pub(super) async fn what_if(State(app): State<App>, who: Who, cluster: Cluster, 
     };
     let status = snapshot.status.as_deref();
     render(&WhatIfPage {
-        verdict: VerdictPanel::new(&snapshot),
+        verdict: VerdictPanel::new(&who, &cluster.name, &snapshot),
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         nodes: status.map(|s| s.nodes.iter().map(|node| node.name.to_string()).collect()).unwrap_or_default(),
         services: status.map(|s| s.services.iter().map(|one| one.name.to_string()).collect()).unwrap_or_default(),

@@ -20,10 +20,10 @@ pub(super) struct Asked {
 pub(super) async fn survival(State(app): State<App>, who: Who, cluster: Cluster, Query(asked): Query<Asked>) -> Page {
     let query = SurvivalQuery { pairs: asked.pairs.is_some(), conf: None };
     let tried = spoken(app.survival(&cluster, &query).await)?.map(|told| Tried::new(&told.what));
-    let (mut shell, head) = frame(&app, who, &cluster, "survival").await?;
+    let (mut shell, head) = frame(&app, who.clone(), &cluster, "survival").await?;
     shell.live.iter_mut().for_each(|panels| panels.push_str(",verdict"));
     render(&SurvivalPage {
-        verdict: VerdictPanel::new(&app.watchers.snapshot_or_unknown(&cluster)),
+        verdict: VerdictPanel::new(&who, &cluster.name, &app.watchers.snapshot_or_unknown(&cluster)),
         shell,
         head,
         root: at(&cluster, ""),

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use backend::tasks::checks::devices::Devices;
 use backend::watcher::{Link, NodeSeen, Snapshot};
-use serde_json::Value;
+use serde_json::{Value, json};
 use shared::status::{ClusterStatus, FencingStatus, FencingStep};
 
 use crate::checks::{check, cluster};
@@ -203,18 +203,59 @@ async fn failed_trial_is_one_verdict_everywhere_and_the_nodes_keep_its_acceptanc
     assert_eq!(problems(&mut stage, "node2 cannot take over web").await[0]["key"], key);
     for tab in ["checks", "survival", "what-if", "drills"] {
         let page = stage.browser.get(&format!("/clusters/alpha/{tab}")).await;
-        assert!(page.text().contains("the trial on node2 failed") && !page.body.contains("<disk>"), "{}", page.text());
+        assert!(page.text().contains("a check on node2 failed") && !page.body.contains("<disk>"), "{}", page.text());
     }
     for review in ["maintenance", "nodes/node1/delete", "nodes/node1/fence-test", "services/web/rehearse"] {
         let page = stage.browser.get(&format!("/clusters/alpha/{review}")).await.text();
-        assert!(page.contains("The trial of web on node2 failed"), "{review}: {page}");
+        assert!(page.contains("node2 cannot take over web: no"), "{review}: {page}");
     }
+    let review = stage.browser.get(&format!("{API}/maintenance")).await.body;
+    assert!(review.contains(r#""warnings":["node2 cannot take over web: no <disk>"]"#), "{review}");
     let until = backend::clock::date_text(backend::clock::now_ms());
     stage.done(RISKS, RISKS, &[("key", key), ("reason", "ordered"), ("until", &until)]).await;
     problems(&mut stage, NO_PROBLEMS).await;
     assert_eq!(stage.fake.change(|world| world.evidence.clone()).expect("evidence").accepted[0].reason, "ordered");
     stage.done(RISKS, RISKS, &[("key", key), ("op", "withdraw")]).await;
     assert_eq!(problems(&mut stage, "Needs attention").await[0]["key"], key);
+}
+
+/// The standby passes, with an exception, a gap, and these differences.
+pub(crate) fn qualified_yes(fake: &Fake, differences: &[&str]) {
+    use shared::status::{CheckCode, CheckResult};
+    let node = "node2".into();
+    let why = shared::sentence!("no test of it is known");
+    let gap = shared::sentence!("the configuration of {name}, because {why}", name = "shop.service", why);
+    let checks = differences.iter().map(|text| CheckResult::new(CheckCode::Input, &node, *text));
+    let checks: Vec<_> = checks.chain([CheckResult::skipped(CheckCode::Configuration, &node, gap)]).collect();
+    let (at, plug) = (crate::fake::now(), shared::status::Fault::PlugPulled { node: "node1".into() });
+    let trial = json!({ "node": node, "at": at, "is_certain": false, "checks": checks,
+                        "served": { "at": at, "had_clients": true } });
+    let service = json!({ "is_predicted": true, "exceptions": [plug], "standbys": [trial] });
+    let fencing = json!([{ "node": "node1", "method": "m", "devices": "bmc1", "state": "answered", "by": node }]);
+    fake.change(|world| {
+        world.evidence.get_or_insert_default().fencing = serde_json::from_value(fencing).expect("evidence");
+        world.service_evidence = serde_json::from_value(service).expect("evidence");
+    });
+}
+
+#[tokio::test]
+async fn yes_says_how_much_it_is_worth_and_each_difference_is_its_own_risk() {
+    let mut stage = healthy().await;
+    stage.add_service("web").await;
+    qualified_yes(&stage.fake, &[]);
+    let page = stage.browser.wait_for("/clusters/alpha/checks", "last-run").await;
+    let text = page.text();
+    assert_eq!(text.matches("unless the plug of node1 is pulled, or the untested fencing fails").count(), 2, "{text}");
+    assert!(text.contains("no test of it is known") && page.body.contains("web/rehearse"), "{text}");
+    problems(&mut stage, NO_PROBLEMS).await;
+
+    qualified_yes(&stage.fake, &["first lack", "second lack"]);
+    problems(&mut stage, "a difference on node2 matters").await;
+    let until = backend::clock::date_text(backend::clock::now_ms());
+    stage.done(RISKS, RISKS, &[("key", "failover/service:web/node2"), ("reason", "unused"), ("until", &until)]).await;
+    problems(&mut stage, NO_PROBLEMS).await;
+    qualified_yes(&stage.fake, &["first lack", "third lack"]);
+    assert_eq!(problems(&mut stage, "third lack").await[0]["cause"]["text"], "third lack");
 }
 
 #[tokio::test]

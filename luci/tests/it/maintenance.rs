@@ -100,6 +100,7 @@ async fn stopped_maintenance_returns_its_node_and_leaves_the_others_alone() {
     hold_reboot(&fake);
     let (status, begun) = script.ask("POST", API, json!({"reboot": true})).await;
     assert_eq!(status, StatusCode::ACCEPTED, "{begun}");
+    assert_eq!(begun["warnings"], json!([]));
     let task = format!("/tasks/{}", begun["id"].as_str().expect("id"));
     until(&fake, |world| world.boots.contains_key("node1")).await;
     assert_eq!(script.get(API).await["task"], begun["id"]);

@@ -88,3 +88,13 @@ async fn pages_during_an_outage_are_complete() {
     pages.retain(|page| !page.contains('?'));
     walk(&luci, "outage", &pages).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn page_with_a_qualified_yes_is_complete() {
+    let (luci, fake) = (TestApp::new().await, Fake::new());
+    Box::pin(furnish(&luci, &fake)).await;
+    crate::health::qualified_yes(&fake, &[]);
+    let page = "/clusters/alpha/survival";
+    luci.login_again("admin").await.wait_for(page, "last-run").await;
+    walk(&luci, "qualified", &[page.to_owned(), "/clusters/alpha".to_owned()]).await;
+}

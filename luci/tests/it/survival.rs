@@ -102,7 +102,7 @@ async fn overview_does_not_wait_for_weak_points_and_queries_only_after_a_change(
         world.hold = Some(Hold { call: "POST /v1/survival", after: false, reached: false });
         world.standby.insert("node2".into());
     });
-    assert!(!browser.wait_for(OVERVIEW, "Searching for weak points").await.body.contains(FINE));
+    assert!(!browser.wait_for(OVERVIEW, "Predicting failures").await.body.contains(FINE));
     fake.change(|world| world.hold = None);
     let page = browser.wait_for(OVERVIEW, "If node1 fails, web stays down").await.text();
     assert!(page.contains("Services can stay down"), "{page}");
@@ -116,7 +116,7 @@ async fn draft_and_api_name_the_weak_point_of_a_new_configuration() {
     let fields = [("name", "east"), ("restricted", "on"), ("node", "node1"), ("save", "draft")];
     assert_eq!(browser.submit(domain, domain, &fields).await.status, StatusCode::SEE_OTHER);
     let review = browser.get("/clusters/alpha/draft").await.text();
-    assert!(review.contains("This draft creates 1 weak point"), "{review}");
+    assert!(review.contains("This draft creates 1 predicted outage"), "{review}");
     assert!(review.contains("If node1 fails, web stays down") && !review.contains("draft removes"), "{review}");
 
     let (mut script, path) = (Script::new(&luci, Role::Viewer).await, "/api/v1/clusters/alpha/survival");
@@ -130,7 +130,7 @@ async fn draft_and_api_name_the_weak_point_of_a_new_configuration() {
 
     fake.change(|world| world.nodes.values_mut().for_each(|node| node.is_old = true));
     let page = browser.get("/clusters/alpha/survival").await.text();
-    assert!(page.contains("is too old and cannot search for weak points"), "{page}");
+    assert!(page.contains("is too old and cannot predict failures"), "{page}");
     assert!(browser.get("/clusters/alpha/draft").await.body.contains("weak-points-unknown"));
 }
 

@@ -1,10 +1,13 @@
 //! The answer at the top of "Is it ready?": one verdict, and the three questions for each enabled service.
 
 use askama::Template;
+use backend::app::Who;
 use backend::clock;
 use backend::language::filters;
+use backend::repo::users::Role;
 use backend::watcher::Snapshot;
-use management::judgement::health::{Answer, Readiness, Severity, Verdict};
+use management::judgement::health::{Answer, LastRun, Readiness, Severity, Verdict};
+use shared::ids::Time;
 use shared::sentence::Text;
 
 use super::badge::{Badge, Kind};
@@ -15,7 +18,10 @@ const ROWS_MAX: usize = 10;
 #[derive(Debug, Template)]
 #[template(path = "survival/verdict.html")]
 pub struct VerdictPanel {
+    cluster: String,
+    may_rehearse: bool,
     badge: Badge,
+    exception: Option<Text>,
     sentence: Text,
     rows: Vec<Readiness>,
     left_out: usize,
@@ -31,25 +37,37 @@ fn badge(verdict: Verdict) -> Badge {
 }
 
 impl VerdictPanel {
-    pub fn new(snapshot: &Snapshot) -> Self {
+    pub fn new(who: &Who, cluster: &str, snapshot: &Snapshot) -> Self {
         let health = snapshot.health();
         let mut rows = snapshot.live().map(|status| health.readiness(status)).unwrap_or_default();
+        let overall = snapshot.live().map(|status| health.overall(status, &rows));
         rows.sort_by_key(|row| {
             [&row.served, &row.survives].into_iter().chain(&row.restorable).all(|it| it.verdict == Verdict::Yes)
         });
         let left_out = rows.len().saturating_sub(ROWS_MAX);
         rows.truncate(ROWS_MAX);
         let badge = match health.severity() {
-            None if snapshot.live().is_some_and(|status| status.evidence.is_some()) => badge(Verdict::Yes),
-            None => badge(Verdict::Unknown),
-            Some(Severity::Warning) => badge(Verdict::No),
+            None => badge(overall.as_ref().map_or(Verdict::Unknown, |answer| answer.verdict)),
+            Some(Severity::Warning) => {
+                Badge { kind: Kind::Warn, ..badge(overall.as_ref().map_or(Verdict::No, |answer| answer.verdict)) }
+            }
             Some(Severity::Error) => Badge { kind: Kind::Bad, ..badge(Verdict::No) },
         };
-        Self { badge, sentence: health.headline, rows, left_out }
+        let (exception, cluster) = (overall.and_then(|answer| answer.exception()), cluster.to_owned());
+        let may_rehearse = who.may(Role::Administrator);
+        Self { cluster, may_rehearse, badge, exception, sentence: health.headline, rows, left_out }
     }
 
     /// The badge of an answer, and the age of its evidence.
     fn shown(answer: &Answer) -> (Badge, Option<Text>) {
-        (badge(answer.verdict), answer.at.map(|at| clock::duration((clock::now_ms() - clock::ms(at)).max(0))))
+        (badge(answer.verdict), answer.at.map(age))
     }
+
+    fn age_of(run: &LastRun) -> Option<Text> {
+        run.at.map(age)
+    }
+}
+
+fn age(at: Time) -> Text {
+    clock::duration((clock::now_ms() - clock::ms(at)).max(0))
 }

@@ -79,9 +79,9 @@ impl Verdict {
     fn new(survival: &Survival) -> Self {
         let first = survival.single().next();
         let badge = match (first, survival.services) {
-            (Some(_), _) => Badge { kind: Kind::Warn, word: "weak point" },
+            (Some(_), _) => Badge { kind: Kind::Warn, word: "outage predicted" },
             (None, 0) => Badge { kind: Kind::Off, word: "nothing to try" },
-            (None, _) if survival.some_are_down => Badge { kind: Kind::Warn, word: "weak point" },
+            (None, _) if survival.some_are_down => Badge { kind: Kind::Warn, word: "outage predicted" },
             (None, _) => Badge { kind: Kind::Ok, word: "protected" },
         };
         Self { badge, headline: survival.headline().into() }

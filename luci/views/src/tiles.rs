@@ -13,6 +13,7 @@ use backend::repo::users::Role;
 use backend::url::part;
 use backend::watcher::Snapshot;
 use management::judgement::health::Severity;
+use management::judgement::health::unless;
 use shared::conf::model::Conf;
 use shared::forecast::slowest;
 use shared::sentence;
@@ -103,7 +104,7 @@ impl Tiles {
             forecast: has_forecast(snapshot).map(|status| match survival {
                 Some(Ok(survival)) => forecast(&survival, status, events),
                 Some(Err(why)) => Forecast { note: why, ..Forecast::default() },
-                None => Forecast { note: "Searching for weak points…".into(), ..Forecast::default() },
+                None => Forecast { note: "Predicting failures…".into(), ..Forecast::default() },
             }),
             last_drill: last_drill.map(|(id, _, result)| (id, result_badge(result))),
             fencing: fencing(snapshot, conf, who),
@@ -122,7 +123,15 @@ pub fn has_forecast(snapshot: &Snapshot) -> Option<&ClusterStatus> {
 fn forecast(survival: &Survival, status: &ClusterStatus, events: &[Event]) -> Forecast {
     let note =
         survival.single().next().map_or_else(|| survival.headline(), shared::survival::WeakPoint::summary).into();
-    let is_weak = survival.single().any(|point| matches!(point.failure, Fault::Node { .. } | Fault::PlugPulled { .. }));
+    let is_fatal = survival.single().any(|point| matches!(point.failure, Fault::Node { .. }));
+    let mut plugs: Vec<&Fault> = survival.single().map(|point| &point.failure).collect();
+    plugs.retain(|failure| matches!(failure, Fault::PlugPulled { .. }));
+    plugs.dedup();
+    let plug = plugs.first().map(|only| match plugs.len() {
+        1 => Text::from(only.sentence()),
+        _ => sentence!("the plug of a node is pulled").into(),
+    });
+    let is_weak = is_fatal || plug.is_some();
     let forecasts = slowest(&survival.forecasts);
     let fenced = || forecasts.iter().filter_map(|one| i64::try_from(one.recovery.as_ref()?.fenced_ms).ok());
     let running = status.services.iter().filter(|service| service.owner.is_some()).map(|service| &service.name);
@@ -131,7 +140,10 @@ fn forecast(survival: &Survival, status: &ClusterStatus, events: &[Event]) -> Fo
         (least, most) => sentence!("{least}–{most} s", least, most),
     };
     let value = match (fenced().min().zip(fenced().max()), slowest_start_ms(events, running)) {
-        _ if is_weak => sentence!("Services can stay down").into(),
+        _ if is_weak => match unless(&Vec::from_iter(plug)).filter(|_| !is_fatal) {
+            Some(exception) => sentence!("Services recover, {exception}", exception).into(),
+            None => sentence!("Services can stay down").into(),
+        },
         (Some((least, most)), Some(start)) => {
             sentence!("Back in {time}", time = range(least + start, most + start)).into()
         }

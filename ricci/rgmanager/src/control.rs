@@ -362,7 +362,7 @@ impl House {
             }
             Ask::Try => Ok(match self.ask(client, late, |reply| Question::Try { reply }).await? {
                 Some(false) => {
-                    Reply::Error { text: "some trials have not finished yet; their last results are shown".into() }
+                    Reply::Error { text: "some checks have not finished yet; their last results are shown".into() }
                 }
                 ended => or_ended(ended.map(|_| Reply::Done)),
             }),

@@ -15,19 +15,20 @@ use shared::risks::AcceptedRisk;
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{
-    ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceEvidence, FenceState, FenceVerdict, Hazard, Membership,
-    NodeStatus, NodeTrial, ServiceEvidence, ServiceStatus, UNSERVED_LIMIT_MS,
+    CheckCode, CheckState, ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceEvidence, FenceState,
+    FenceVerdict, Hazard, LastServed, Membership, NodeStatus, NodeTrial, Prober, ServiceEvidence, ServiceStatus,
+    UNSERVED_LIMIT_MS,
 };
 use shared::task_marks::TaskMark;
 use shared::text::ServiceState;
 
-use crate::trial::{Outcome, Role, Weight};
+use crate::trial::{Needs, Outcome, Role};
 
 /// Only the best standbys of a service try it unasked.
 const STANDBYS_MAX: usize = 3;
 /// The period of trials grows with the number of services, so that their cost does not.
 const PERIOD_PER_SERVICE_MS: u64 = 25_000;
-const PERIOD_MIN_MS: u64 = 60_000;
+const PERIOD_MIN_MS: u64 = Prober::Trial.period().as_secs() * 1000;
 const PERIOD_MAX_MS: u64 = 3_600_000;
 /// A failed trial is repeated this many times as often.
 const RETRIES_PER_PERIOD: u64 = 6;
@@ -45,6 +46,9 @@ pub(crate) struct Report {
     pub(crate) version: ConfVersion,
     pub(crate) is_owner: bool,
     pub(crate) outcome: Outcome,
+    /// From a standby.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) served: Option<LastServed>,
 }
 
 /// What one member has reported. It ends when its daemon does.
@@ -137,27 +141,27 @@ impl Ledger {
 
     /// The trial on a node, compared with that on the owner.
     pub(crate) fn judge(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> NodeTrial {
-        let (report, owner) = (self.report(service, node, now), self.of_owner(service, now));
-        let finding = report.into_iter().flat_map(|report| &report.outcome.findings).find(|(weight, text)| {
-            *weight != Weight::Difference || owner.is_some_and(|owner| owner.findings.iter().all(|it| it.1 != *text))
-        });
-        let filtered = || {
-            let (_, port) = owner?.filtered.iter().find(|(standby, _)| standby == node)?;
-            Some(sentence!("connections to port {port} of {node} are blocked; check its firewall", port, node).into())
-        };
+        let report = self.report(service, node, now);
+        let checks = report.map(|it| it.outcome.results(node, self.of_owner(service, now))).unwrap_or_default();
+        let failed = checks.iter().find(|check| check.state == CheckState::Failed);
         NodeTrial {
             node: node.clone(),
-            at: report.map(|report| report.at),
-            fault: finding.map(|(_, text)| text.clone()).or_else(filtered),
-            is_certain: matches!(finding, Some((Weight::Certain, _))),
+            at: report.filter(|report| report.outcome.is_complete() || failed.is_some()).map(|report| report.at),
+            fault: failed.map(|check| check.text.clone()),
+            is_certain: failed.is_some_and(|check| check.is_certain),
+            served: report.and_then(|report| report.served),
+            checks,
         }
     }
 
     pub(crate) fn role(&self, service: &ServiceStatus, me: &NodeName, now: Time) -> Role {
         if service.owner.as_ref() != Some(me) {
-            return Role::Standby(self.of_owner(service, now).map(|it| it.needs.clone()).unwrap_or_default());
+            return Role::Standby(self.of_owner(service, now).map_or_else(Needs::default, |it| it.needs_of(me)));
         }
-        let address = |node: &NodeName| Some((node.clone(), self.report(service, node, now)?.outcome.address?));
+        // The address in an outdated report is still right.
+        let address = |node: &NodeName| {
+            Some((node.clone(), self.members.get(node)?.trials.get(&service.name)?.0.outcome.address?))
+        };
         Role::Owner(self.standbys(service).filter_map(address).collect())
     }
 
@@ -172,9 +176,10 @@ impl Ledger {
             return Some(Time(0));
         };
         // A standby may lack only what has since been removed on the owner too.
-        let has_failed = self.judge(service, me, now).fault.is_some()
-            || (is_owner && self.standbys(service).any(|node| self.judge(service, node, now).fault.is_some()))
-            || self.report(service, me, now).is_none_or(|report| !report.outcome.filtered.is_empty());
+        let has_problem = |node| self.judge(service, node, now).checks.iter().any(|check| check.state.is_problem());
+        let has_failed = has_problem(me)
+            || (is_owner && self.standbys(service).any(has_problem))
+            || self.report(service, me, now).is_none();
         Some(at.plus_ms(self.period_ms() / if has_failed { RETRIES_PER_PERIOD } else { 1 }))
     }
 
@@ -196,12 +201,15 @@ impl Ledger {
     /// A real start that has failed on this standby outweighs a trial that finds nothing. Once a trial has found a cause,
     /// trials also show its repair.
     pub(crate) fn failed_start(&mut self, service: &ServiceStatus, me: &NodeName, now: Time) -> Option<Text> {
-        let found = self.judge(service, me, now).fault;
+        let is_explained = self
+            .judge(service, me, now)
+            .problems()
+            .any(|it| it.state == CheckState::Failed && it.code != CheckCode::LastStart);
         let failed = &mut self.services.get_mut(&service.name)?.failed_start;
         let resource = failed.as_ref()?;
         let text =
             Text::from(sentence!("the last start of {resource} there failed; a relocation tries it again", resource));
-        failed.take_if(|_| service.owner.as_ref() == Some(me) || found.is_some_and(|found| found != text));
+        failed.take_if(|_| service.owner.as_ref() == Some(me) || is_explained);
         failed.is_some().then_some(text)
     }
 
@@ -247,7 +255,7 @@ impl Ledger {
             node.watchdog.as_ref().map(|_| (FenceState::Armed, None, None))?
         } else if method.devices.iter().any(|device| device.agent == sbd::AGENT) {
             // The node raises an alarm unless sbd runs with a watchdog.
-            node.alarms.iter().all(|alarm| !alarm.cause.id.starts_with("sbd ")).then_some((
+            node.alarms.iter().all(|alarm| !crate::alarms::is_of_sbd(alarm)).then_some((
                 FenceState::Armed,
                 None,
                 None,
@@ -275,10 +283,18 @@ impl Ledger {
         let mut evidence = ServiceEvidence {
             is_predicted: outlook.is_some(),
             weak_point: outlook.and_then(|outlook| outlook.weak_point.clone()),
+            exceptions: outlook.map(|outlook| outlook.exceptions.clone()).unwrap_or_default(),
             standbys: self.standbys(service).map(|node| self.judge(service, node, now)).collect(),
             owner: outlook.and(service.owner.as_ref()).map(|node| self.judge(service, node, now)),
             ..ServiceEvidence::default()
         };
+        // Only the answer's standby needs more than its problems, and the status of a large cluster stays small.
+        let successor = evidence.successor().map(|trial| trial.node.clone());
+        for trial in
+            evidence.standbys.iter_mut().chain(&mut evidence.owner).filter(|it| Some(&it.node) != successor.as_ref())
+        {
+            trial.checks.retain(|check| check.state.is_problem() || check.code == CheckCode::Whole);
+        }
         let has_all = |owner| evidence.successor().is_some() && cluster.fences(owner).is_some();
         let is_answered = evidence.weak_point.is_some()
             || evidence.failed_everywhere().is_some()
@@ -290,7 +306,9 @@ impl Ledger {
         tracked.failed_start.take_if(|_| (is_down && service.request.is_none()) || service.database.is_some());
         let is_incomplete = service.state == ServiceState::Started && !is_answered;
         tracked.incomplete_since = tracked.incomplete_since.or(Some(now)).filter(|_| is_incomplete);
-        evidence.is_overdue = tracked.incomplete_since.is_some_and(|since| now.since_ms(since) > grace_ms);
+        evidence.is_overdue = tracked.incomplete_since.is_some_and(|since| {
+            now.since_ms(since) > grace_ms || (successor.is_none() && evidence.unfinished().is_some())
+        });
         // A daemon that has just joined has missed the beginning.
         let begun = service
             .last_transition

@@ -26,7 +26,7 @@ pub(crate) fn withhold_quotes(output: &str, file: &Path) -> String {
     }
 }
 
-fn save(output: &str, file: &Path) -> std::io::Result<()> {
+pub(crate) fn save(output: &str, file: &Path) -> std::io::Result<()> {
     if let Some(folder) = file.parent() {
         DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
     }

@@ -37,7 +37,7 @@ fn the_plain_call_shows_the_whole_cluster() {
 fn unfinished_trials_never_give_no_problems() {
     let unfinished = |status: ClusterStatus| {
         FakeRgmanager::start(move |ask| match ask {
-            Ask::Try => Say::Reply(Reply::Error { text: "some trials have not finished yet".into() }),
+            Ask::Try => Say::Reply(Reply::Error { text: "some checks have not finished yet".into() }),
             _ => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
         })
     };
@@ -54,7 +54,7 @@ fn unfinished_trials_never_give_no_problems() {
         assert!(ran.err.contains("the result is unknown"), "{}", ran.err);
     }
     let ran = unfinished(three_nodes()).run("clustat", &["--problems", "--try"]);
-    assert_eq!((ran.code, ran.err.as_str()), (1, "clustat: some trials have not finished yet\n"));
+    assert_eq!((ran.code, ran.err.as_str()), (1, "clustat: some checks have not finished yet\n"));
     assert!(ran.out.contains("node3 is not in the cluster"), "{}", ran.out);
 }
 

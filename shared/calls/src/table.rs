@@ -139,7 +139,7 @@ pub const WHY: Call<(), Explanation> = Call::new(Get, path::WHY);
 pub const NODE_WHY: Call<(), Vec<Explanation>> = Call::new(Get, path::NODE_WHY);
 pub const PREDICT: Call<Assumption, Prediction> = Call::new(Post, path::PREDICT);
 pub const SURVIVAL: Call<SurvivalQuery, Survival> =
-    Call::new(Post, path::SURVIVAL).server_timeout_s(20).ability("search for weak points");
+    Call::new(Post, path::SURVIVAL).server_timeout_s(20).ability("predict failures");
 pub const ACCEPT_RISK: Call<shared::risks::AcceptedRisk, ()> = Call::new(Post, path::RISKS);
 pub const FAIL_SERVICE: Call<api::FailService, Answer> = Call::new(Post, path::FAIL_SERVICE);
 /// It disables up to four units, and systemd reloads its files for each.

@@ -41,7 +41,7 @@ impl Rehearsal {
         let owner =
             own.filter(|own| own.state == ServiceState::Started && !own.frozen).and_then(|own| own.owner.clone());
         let owner = owner.ok_or_else(|| {
-            Failure::refused("only a service that runs on one node and is not frozen can be rehearsed")
+            Failure::refused("only a service that runs on one node and is not frozen can have a move drill")
         })?;
         let mut nodes: Vec<NodeName> = match service.domain.as_ref().and_then(|domain| conf.domain(domain)) {
             Some(domain) => domain.nodes.iter().map(|(node, _)| node.clone()).collect(),
@@ -61,7 +61,7 @@ impl Procedure for Rehearsal {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Rehearsing {name} in {cluster}", name = self.service.bare(), cluster = called(cluster))
+        sentence!("Move drill of {name} in {cluster}", name = self.service.bare(), cluster = called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ClientCheckState, ServiceStatus, WeakPoint};
+use super::{CheckCode, CheckResult, CheckState, ClientCheckState, Fault, ServiceStatus, WeakPoint};
 use crate::ids::{NodeName, Time};
 use crate::risks::AcceptedRisk;
 use crate::sentence;
@@ -65,7 +65,7 @@ pub enum FenceState {
     Used,
     /// Two queries in a row have failed.
     Silent,
-    /// The states of later releases.
+    /// A query is due or is being repeated. Also the states of later releases.
     #[serde(other)]
     Unknown,
 }
@@ -82,6 +82,9 @@ pub struct ServiceEvidence {
     pub is_predicted: bool,
     /// Set if it would stay down then.
     pub weak_point: Option<WeakPoint>,
+    /// The ways of losing that node after which it would stay down all the same.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exceptions: Vec<Fault>,
     /// The nodes that would take it over, best first.
     pub standbys: Vec<NodeTrial>,
     /// The trial on its owner, which includes the files on its storage.
@@ -100,9 +103,63 @@ pub struct NodeTrial {
     pub fault: Option<Text>,
     /// The real start would fail for certain.
     pub is_certain: bool,
+    /// The most serious first. `fault` and `is_certain` repeat the first one that has failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<CheckResult>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub served: Option<LastServed>,
+}
+
+/// When a node last ran a service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LastServed {
+    pub at: Time,
+    /// It had client checks, and they passed.
+    pub had_clients: bool,
+}
+
+impl NodeTrial {
+    /// Its checks. Earlier releases report only a fault.
+    pub fn results(&self) -> Vec<CheckResult> {
+        let Some(fault) = self.fault.as_ref().filter(|_| self.checks.is_empty()) else { return self.checks.clone() };
+        let only = CheckResult::new(CheckCode::Other, &self.node, fault);
+        vec![CheckResult { subject: String::new(), is_certain: self.is_certain, ..only }]
+    }
+
+    pub fn problems(&self) -> impl Iterator<Item = CheckResult> + use<> {
+        self.results().into_iter().filter(|check| check.state.is_problem())
+    }
+}
+
+impl Hazard {
+    pub fn check(&self) -> CheckResult {
+        let Self { code, node, problem, advice } = self;
+        let thing = problem.sentence().and_then(|it| it.args.get("unit").or(it.args.get("path")));
+        let subject = format!("{code}/{node}{}", thing.map(|thing| format!("/{thing}")).unwrap_or_default());
+        CheckResult { subject, advice: Some(advice.clone()), ..CheckResult::new(CheckCode::named(code), node, problem) }
+    }
 }
 
 impl FenceEvidence {
+    pub fn check(&self) -> CheckResult {
+        let Self { node, method, devices, by, .. } = self;
+        let by = by.as_ref().unwrap_or(node);
+        let (state, text) = match self.state {
+            FenceState::Answered => (CheckState::Passed, sentence!("{devices} answered {by}", devices, by)),
+            FenceState::Armed => (CheckState::Passed, sentence!("{devices} is armed on {node}", devices, node)),
+            FenceState::Used => (CheckState::Passed, sentence!("{devices} has fenced {node} before", devices, node)),
+            FenceState::Silent => {
+                (CheckState::Failed, sentence!("{devices} does not answer {by}, or rejects the login", devices, by))
+            }
+            FenceState::Unknown => (CheckState::NotChecked, sentence!("no fence device of {node} has answered", node)),
+        };
+        CheckResult {
+            subject: format!("{node}/{method}"),
+            state,
+            ..CheckResult::new(CheckCode::FenceDevice, node, text)
+        }
+    }
+
     pub fn works(&self) -> bool {
         matches!(self.state, FenceState::Answered | FenceState::Armed | FenceState::Used)
     }
@@ -127,6 +184,11 @@ impl ServiceEvidence {
         self.standbys.iter().find(|trial| trial.at.is_some() && trial.fault.is_none())
     }
 
+    /// Why a trial on a standby has ended without a result.
+    pub fn unfinished(&self) -> Option<&CheckResult> {
+        self.standbys.iter().flat_map(|trial| &trial.checks).find(|check| check.code == CheckCode::Whole)
+    }
+
     /// Why no standby can take over, if the trials have failed on all of them.
     pub fn failed_everywhere(&self) -> Option<Sentence> {
         let first = self.standbys.first().filter(|_| self.standbys.iter().all(|trial| trial.fault.is_some()))?;
@@ -135,7 +197,7 @@ impl ServiceEvidence {
 }
 
 pub fn failed_trial(node: &NodeName, fault: &Text) -> Sentence {
-    sentence!("the trial on {node} failed: {fault}", node, fault)
+    sentence!("a check on {node} failed: {fault}", node, fault)
 }
 
 impl ServiceStatus {

@@ -3,6 +3,7 @@
 
 mod alarms;
 mod backups;
+mod checks;
 mod client_checks;
 mod databases;
 mod evidence;
@@ -25,12 +26,14 @@ use crate::watch::Watch;
 
 pub use alarms::{Alarm, AlarmKind};
 pub use backups::{BackupFailure, BackupStatus, OpenRestore, RestorablePeriod, RestoreTest, StoredBackup};
+pub use checks::{CheckCode, CheckResult, CheckRow, CheckSeverity, CheckState, Prober, trial_key};
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
 pub use databases::{
     CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, LocalSetting, Protection, ServerVersion,
 };
 pub use evidence::{
-    ClusterEvidence, FenceEvidence, FenceState, Hazard, NodeTrial, ServiceEvidence, UNSERVED_LIMIT_MS, failed_trial,
+    ClusterEvidence, FenceEvidence, FenceState, Hazard, LastServed, NodeTrial, ServiceEvidence, UNSERVED_LIMIT_MS,
+    failed_trial,
 };
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{

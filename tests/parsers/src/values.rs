@@ -3,12 +3,15 @@
 use std::net::IpAddr;
 
 use imports::heartbeat::ha_cf::parse_time_ms;
+use management::formats::page::Page;
 use shared::agents::footprint::parse_address;
 use shared::conf::duration::{atoi, is_duration, parse_duration_ms, parse_duration_s};
 use shared::conf::{Document, Edit, apply, new_document, sealed};
 use shared::ids::{NodeName, ServiceName};
 
-const SAMPLES: [&str; 12] = [
+const SAMPLES: [&str; 14] = [
+    "https://www.example.com:8443/a.php?b=c#d",
+    "/health",
     "30",
     "5m",
     "1h30m",
@@ -36,6 +39,9 @@ pub(crate) fn check(text: &str) {
     assert_eq!(ServiceName::parse(service.as_str()), service, "{text:?}");
     if let Some(name) = sealed::referred(text) {
         assert_eq!(sealed::reference(name), text);
+    }
+    if let Ok(Page { path, .. }) = Page::parse(text) {
+        assert!(path.starts_with('/') && path.bytes().all(|byte| byte.is_ascii_graphic()), "{text:?}");
     }
     check_attribute(text);
 }

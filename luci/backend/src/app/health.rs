@@ -1,13 +1,15 @@
 //! Collects the stored inputs of a cluster's health for its snapshot, and accepts problems.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use management::judgement::health::{Acceptance, FailingChannel, Health, Kind, Problem, Records, UnprovenMethod};
+use management::judgement::health::{
+    Acceptance, FailingChannel, Health, Kind, Problem, Records, UnprovenMethod, risks_of_checks,
+};
 use shared::agents::fence_names::is_same_argument;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, Time};
-use shared::risks::AcceptedRisk;
+use shared::risks::{AcceptedRisk, meant};
 
 use super::fence_tests::{MethodStanding, Standing};
 use super::{App, AppError, FieldError, Who};
@@ -120,8 +122,16 @@ impl App {
     /// The problem with this key, accepted or not.
     pub async fn problem(&self, cluster: &Cluster, key: &str) -> Result<Problem, AppError> {
         let Health { problems, accepted, .. } = self.health(cluster).await?;
-        let problem = problems.into_iter().chain(accepted).find(|problem| problem.key == key);
+        let problem = problems.into_iter().chain(accepted).find(|problem| !meant(key, [&problem.key]).is_empty());
         problem.ok_or_else(|| AppError::NoSuch { what: "problem", name: key.to_owned() })
+    }
+
+    /// The risks that a key stands for.
+    async fn risks(&self, cluster: &Cluster, key: &str) -> Result<BTreeSet<String>, AppError> {
+        let of_checks = self.watchers.snapshot_or_unknown(cluster).live().map(risks_of_checks);
+        let known = of_checks.into_iter().chain(self.shared_risks(cluster)).flatten();
+        let known: Vec<String> = known.chain([self.problem(cluster, key).await?.key]).collect();
+        Ok(meant(key, &known))
     }
 
     /// Accepts a risk until a time: the problem then no longer counts.
@@ -153,10 +163,12 @@ impl App {
         let acceptance = Acceptance { by: who.name.clone(), reason: reason.to_owned(), until: clock::time(until) };
         // The nodes keep what `clustat` shows too, so that a command can withdraw it.
         let is_of_nodes = kind != Kind::Check;
-        let is_shared = is_of_nodes
-            && self.shared_risks(cluster).is_some()
-            && self.share_risk(cluster, key, acceptance.clone()).await.is_ok();
-        self.repo.set_acceptance(cluster.id, key, Some(&acceptance).filter(|_| !is_shared)).await?;
+        for key in &self.risks(cluster, key).await? {
+            let is_shared = is_of_nodes
+                && self.shared_risks(cluster).is_some()
+                && self.share_risk(cluster, key, acceptance.clone()).await.is_ok();
+            self.repo.set_acceptance(cluster.id, key, Some(&acceptance).filter(|_| !is_shared)).await?;
+        }
         self.refresh_health(cluster).await
     }
 
@@ -184,13 +196,15 @@ impl App {
 
     /// Withdraws the acceptance of a problem.
     pub async fn reopen_problem(&self, who: &Who, cluster: &Cluster, key: &str) -> Result<(), AppError> {
-        self.problem(cluster, key).await?;
+        let keys = self.risks(cluster, key).await?;
         self.audit(who, Some(&cluster.name), "reopen-problem", key, "", "done").await?;
-        if self.shared_risks(cluster).is_some_and(|keys| keys.iter().any(|known| known == key)) {
-            let ended = Acceptance { by: who.name.clone(), reason: String::new(), until: Time(0) };
-            self.share_risk(cluster, key, ended).await?;
+        for key in &keys {
+            if self.shared_risks(cluster).is_some_and(|keys| keys.iter().any(|known| known == key)) {
+                let ended = Acceptance { by: who.name.clone(), reason: String::new(), until: Time(0) };
+                self.share_risk(cluster, key, ended).await?;
+            }
+            self.repo.set_acceptance(cluster.id, key, None).await?;
         }
-        self.repo.set_acceptance(cluster.id, key, None).await?;
         self.refresh_health(cluster).await
     }
 }

@@ -2,18 +2,21 @@
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::StatusCode;
 use axum::response::Response;
 use backend::app::maintenance::{Maintenance, failure};
 use backend::app::{App, Who};
 use backend::repo::clusters::Cluster;
 use backend::repo::nodes::Node;
 use futures_util::future::join_all;
+use management::judgement::health::failed_trials;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
+use shared::status::Command;
 
-use super::bodies::clusters::{Begun, begun};
-use super::route::{ADMINISTRATOR, Answer, Body, says};
+use super::bodies::clusters::Begun;
+use super::route::{ADMINISTRATOR, Answer, Body, made, says};
 use crate::http::auth::{Route, get, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -21,7 +24,9 @@ pub(super) fn routes() -> Vec<Route> {
         get("/api/v1/clusters/{cluster}/maintenance", ADMINISTRATOR, readiness)
             .doc(says("Check whether a rolling maintenance can start", 200).gives::<MaintenanceReadiness>()),
         post("/api/v1/clusters/{cluster}/maintenance", ADMINISTRATOR, start).doc(
-            says("Update or reboot one node after the other", 202).takes::<NewMaintenance>().gives_as::<Begun>("Task"),
+            says("Update or reboot one node after the other", 202)
+                .takes::<NewMaintenance>()
+                .gives_as::<BegunMaintenance>("Task"),
         ),
     ]
 }
@@ -42,6 +47,8 @@ struct MaintenanceNode {
     obstacle: Option<String>,
     /// Why this node cannot update its packages.
     update_obstacle: Option<String>,
+    /// What the checks have found on the nodes that would get its services.
+    warnings: Vec<String>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -56,6 +63,20 @@ struct NewMaintenance {
     reboot: bool,
 }
 
+#[derive(Serialize, JsonSchema)]
+struct BegunMaintenance {
+    #[serde(flatten)]
+    task: Begun,
+    /// What the checks have found on the nodes that get services. The task takes back a move that fails.
+    warnings: Vec<String>,
+}
+
+fn warnings(app: &App, cluster: &Cluster, nodes: &[NodeName]) -> Vec<String> {
+    let moves: Vec<Command> = nodes.iter().map(|node| Command::Standby { node: node.clone() }).collect();
+    let found = app.watchers.snapshot_or_unknown(cluster).live().map(|status| failed_trials(status, &moves));
+    found.into_iter().flatten().map(String::from).collect()
+}
+
 async fn node_readiness(app: &App, cluster: &Cluster, node: &Node) -> MaintenanceNode {
     let (obstacle, update) =
         tokio::join!(app.maintenance_obstacle(cluster, &node.name), app.update_obstacle(cluster, &node.name));
@@ -63,6 +84,7 @@ async fn node_readiness(app: &App, cluster: &Cluster, node: &Node) -> Maintenanc
         name: node.name.to_string(),
         obstacle: obstacle.unwrap_or_else(|error| Some(error.text())).map(String::from),
         update_obstacle: update.map(String::from),
+        warnings: warnings(app, cluster, std::slice::from_ref(&node.name)),
     }
 }
 
@@ -85,5 +107,7 @@ async fn start(
         None => app.repo.nodes_of(cluster.id).await?.into_iter().map(|node| node.name).collect(),
     };
     let wish = Maintenance { nodes, update: new.update, reboot: new.reboot };
-    Ok(begun(app.begin_maintenance(&who, &cluster, &wish).await?))
+    let warnings = warnings(&app, &cluster, &wish.nodes);
+    let id = app.begin_maintenance(&who, &cluster, &wish).await?;
+    Ok(made(StatusCode::ACCEPTED, format!("/api/v1/tasks/{id}"), BegunMaintenance { task: Begun { id }, warnings }))
 }

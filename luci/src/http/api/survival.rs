@@ -22,7 +22,7 @@ pub(super) fn routes() -> Vec<Route> {
         get("/api/v1/clusters/{cluster}/survival", VIEWER, single)
             .doc(says("Find the single failures that stop a service", 200).gives::<WeakPoints>()),
         post("/api/v1/clusters/{cluster}/survival", VIEWER, search).doc(
-            says("Find weak points with pairs of nodes, or in a new cluster.conf", 200)
+            says("Predict outages with pairs of nodes, or in a new cluster.conf", 200)
                 .takes::<SurvivalQuery>()
                 .gives::<WeakPoints>(),
         ),

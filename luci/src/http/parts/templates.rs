@@ -103,6 +103,7 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<Wanted, AppError
         files_from: fields.optional("a-program-files-from"),
         file: fields.optional("a-program-file"),
         port: fields.number("a-program-port", "the port")?,
+        page: fields.optional("a-program-page"),
         target: fields.optional("a-client-target"),
         options: fields.optional("a-client-options"),
         xmlfile: fields.optional("a-vm-xmlfile"),

@@ -41,7 +41,7 @@ pub(crate) async fn rehearse_form(
     let name = service.bare();
     let mut paragraphs: Vec<Text> = vec![
         sentence!("{name} moves to these nodes in turn: {nodes}.", name, nodes = list(&nodes)).into(),
-        "Clients are interrupted at each move. The rehearsal stops at the first node where they get no answer.".into(),
+        "Clients are interrupted at each move. The drill stops at the first node where they get no answer.".into(),
     ];
     if !absent.is_empty() {
         paragraphs.push(sentence!("Left out, because offline or in standby: {nodes}.", nodes = list(&absent)).into());
@@ -49,7 +49,8 @@ pub(crate) async fn rehearse_form(
     let relocate = |node: &NodeName| Command::Relocate { service: service.clone(), to: Some(node.clone()) };
     let moves: Vec<Command> = nodes.iter().map(relocate).collect();
     paragraphs.extend(failed_trials(&app, &cluster, &moves));
-    let (heading, back) = (Text::from(sentence!("Rehearse {name}", name)), service_address(&cluster, service.as_str()));
+    let (heading, back) =
+        (Text::from(sentence!("Move drill of {name}", name)), service_address(&cluster, service.as_str()));
     render(&ConfirmPage {
         commands: moves.iter().map(management::formats::commands::of_request).collect(),
         shell: form_shell(&app, who, &cluster, &heading, "services").await?,

@@ -34,6 +34,7 @@ pub const ENTRIES: &[(&str, &str, &str)] = &[
     ("files_from", "program-files-from", ""),
     ("file", "program-file", "script"),
     ("port", "program-port", ""),
+    ("page", "program-page", ""),
     ("target", "client-target", "nfsclient"),
     ("options", "client-options", "nfsclient"),
     ("xmlfile", "vm-xmlfile", "vm"),
@@ -53,12 +54,12 @@ const CLOUDS: &[(&str, &str)] = &[
 fn entries(template: ServiceTemplate) -> [&'static [&'static str]; 2] {
     use ServiceTemplate::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba, Script, Systemd, Vm};
     match template {
-        Apache | Nginx => [&["address", "units", "device", "size"], &["mountpoint", "space"]],
+        Apache | Nginx => [&["address", "page", "units", "device", "size"], &["mountpoint", "space"]],
         Mariadb | Samba => [&["address", "device", "size"], &["mountpoint", "space", "units"]],
         Postgresql | Redis => [&["address", "device", "size"], &["mountpoint", "space", "unit", "units"]],
         Nfs => [&["address", "device", "size", "target"], &["mountpoint", "space", "options"]],
-        Systemd => [&["unit", "address", "port", "units", "device", "size", "mountpoint"], &["space"]],
-        Script => [&["file", "address", "port", "units", "device", "size", "mountpoint"], &["space"]],
+        Systemd => [&["unit", "address", "port", "page", "units", "device", "size", "mountpoint"], &["space"]],
+        Script => [&["file", "address", "port", "page", "units", "device", "size", "mountpoint"], &["space"]],
         Vm => [&["xmlfile"], &[]],
     }
 }
@@ -80,6 +81,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
                 "units" => ("Further units", Widget::Text),
                 "files" => ("Files that follow the service", Widget::Text),
                 "files_from" => ("Use the files of", Widget::Text),
+                "page" => ("Page to check", Widget::Text),
                 "route_table" => ("Route table", Widget::Text),
                 "probe_port" => ("Probe port", Widget::Number),
                 _ => ("Port", Widget::Number),
@@ -100,6 +102,10 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         "unit" if is_server => ("Default: the unit of the distribution.", ""),
         "units" => ("They run with the server, such as PHP-FPM or a timer. Separate them with commas.", ""),
         "port" => ("The client check connects to this port. Default: a port of the running server.", ""),
+        "page" => (
+            "A path or URL that needs the back end. It and each other port that answers get a client check that only reports.",
+            "/health",
+        ),
         "cloud" => ("Adds the agent that routes the address to the active node. Not tested in a cloud.", ""),
         "interface" => ("Required in AWS and Google Cloud.", "eth0"),
         "route_table" => {

@@ -223,6 +223,7 @@ fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Resul
         print(&format!("To have those files follow the service: ccs --syncfiles {}\n", shared::text::shell_word(name)));
     }
     print(&wording::changes(&review.corrections));
+    template::announcement(&wanted).iter().for_each(|text| print(&format!("{text}\n")));
     refuse_used_addresses(options, &nodes, |text| Ok(review.creation.edits(text)))?;
     if options.dry_run {
         return Ok(format!("The service can be created. {}", predict(&nodes, &review.creation.into())?));

@@ -57,9 +57,9 @@ usage: clustat [options]
     -o FORMAT    output format: text, xml or json
     --problems   list the problems with their causes and what to do;
                  exit code 0 if there are none, 1 for warnings, 2 for errors
-    --ready      like --problems, with the evidence for each service: is it
+    --ready      like --problems, with the answers for each service: is it
                  served, would it survive its node, can its data be restored?
-    --try        with --ready or --problems: repeat the standbys' trials first
+    --try        with --ready or --problems: repeat the checks first
     --diagnose [SERVICE]
                  find out why a node has not joined or SERVICE does not run,
                  and what to do; exit code 0 if nothing is wrong, 1 otherwise

@@ -23,7 +23,7 @@ pub const DEFINITION: Definition = Definition {
         long("pairs", "with --survival, also try pairs of nodes"),
         long("problems", "list the problems with their causes and what to do"),
         long("ready", "show for each service whether it is served, would survive, and can be restored"),
-        long("try", "with --ready or --problems: repeat the trials on the standbys first"),
+        long("try", "with --ready or --problems: repeat the checks first"),
         long("diagnose", "find out why a node has not joined or a service does not run").then("[SERVICE]"),
         long("bundle", "save configuration, status and logs of all nodes as an archive").then("[FILE]"),
         long_value("since", "TIME", Completes::Nothing, "with --bundle: start of the period"),

@@ -46,9 +46,16 @@ pub(super) fn show(ready: bool, tries: bool, json: bool) -> u8 {
 /// Fencing that no power cycle has proven. It leaves the exit code alone, because luci may have a proof that the
 /// members lack.
 fn notes(status: &ClusterStatus, zone: Zone) -> String {
-    let all = health(&Observation::Live(status), &[], &Records::of_members(status), clock::now());
+    let all = with_proofs(status);
     let is_shown = |it: &&Problem| is_note(it) && status.evidence.is_some() && !all.is_disturbed();
-    all.problems.iter().filter(is_shown).flat_map(|it| ["\n\n".to_owned(), block(it, zone)]).collect()
+    let exception = all.overall(status, &all.readiness(status)).exception();
+    let notes = all.problems.iter().filter(is_shown).map(|it| block(it, zone));
+    let notes = notes.chain(exception.map(|exception| format!("Note: Is it ready? Yes, {exception}")));
+    notes.flat_map(|note| ["\n\n".to_owned(), note]).collect()
+}
+
+fn with_proofs(status: &ClusterStatus) -> Health {
+    health(&Observation::Live(status), &[], &Records::of_members(status), clock::now())
 }
 
 fn is_note(problem: &Problem) -> bool {
@@ -63,7 +70,7 @@ fn read_after_trials() -> Result<(Health, ClusterStatus), String> {
         Reply::Error { text } if !text.starts_with("invalid request") => {
             let (health, status) = read()?;
             if health.severity().is_none() {
-                return Err("some trials have not finished, so the result is unknown; try again later".into());
+                return Err("some checks have not finished, so the result is unknown; try again later".into());
             }
             complain(&format!("clustat: {text}"));
             Ok((health, status))
@@ -73,7 +80,7 @@ fn read_after_trials() -> Result<(Health, ClusterStatus), String> {
 }
 
 fn render_ready(health: &Health, status: &ClusterStatus, zone: Zone, json: bool) -> Result<String, String> {
-    let services = health.readiness(status);
+    let services = with_proofs(status).readiness(status);
     if json {
         let all = serde_json::json!({ "problems": health.problems, "accepted": health.accepted, "services": services });
         return Ok(format!("{all:#}"));
@@ -81,11 +88,7 @@ fn render_ready(health: &Health, status: &ClusterStatus, zone: Zone, json: bool)
     let mut blocks = vec![render(health, zone, false)?];
     blocks.extend(services.iter().map(|Readiness { service, served, survives, restorable }| {
         let answers = [("Served", Some(served)), ("Survives", Some(survives)), ("Restorable", restorable.as_ref())];
-        let lines = answers.into_iter().filter_map(|(question, answer)| {
-            let Answer { verdict, evidence, at } = answer?;
-            let time = at.map(|at| format!(" ({})", zone.ctime(at))).unwrap_or_default();
-            Some(format!("\n  {question:<12} : {}: {evidence}{time}", verdict.word()))
-        });
+        let lines = answers.into_iter().filter_map(|(question, answer)| Some(answer_lines(question, answer?, zone)));
         format!("{service}{}", String::from_iter(lines))
     }));
     blocks.extend(health.accepted.iter().filter_map(|Problem { key, summary, accepted, .. }| {
@@ -95,6 +98,18 @@ fn render_ready(health: &Health, status: &ClusterStatus, zone: Zone, json: bool)
         ))
     }));
     Ok(blocks.join("\n\n"))
+}
+
+fn answer_lines(question: &str, answer: &Answer, zone: Zone) -> String {
+    let time = |at: Option<_>| at.map(|at| format!(" ({})", zone.ctime(at))).unwrap_or_default();
+    let exception = answer.exception().map(|exception| format!(", {exception}")).unwrap_or_default();
+    let first = format!("{}{exception}: {}{}", answer.verdict.word(), answer.evidence, time(answer.at));
+    let mut lines = vec![(question, first)];
+    lines.extend(answer.not_checked().into_iter().map(|text| ("Not checked", text.to_string())));
+    if let Some(run) = &answer.last_run {
+        lines.extend([("Last run", format!("{}{}", run.text, time(run.at))), ("Drill", run.command.clone())]);
+    }
+    lines.into_iter().map(|(name, value)| format!("\n  {name:<12} : {value}")).collect::<Vec<_>>().concat()
 }
 
 fn read() -> Result<(Health, ClusterStatus), String> {

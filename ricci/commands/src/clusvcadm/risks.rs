@@ -1,7 +1,7 @@
 //! `clusvcadm --accept-risk` and `--reopen-risk`.
 
-use management::judgement::health::{Observation, Records, health};
-use shared::risks::{AcceptedRisk, DAYS_MAX};
+use management::judgement::health::{Observation, Records, health, risks_of_checks};
+use shared::risks::{AcceptedRisk, DAYS_MAX, meant};
 use shared::socket::{Ask, Reply};
 
 use super::options::Output;
@@ -39,12 +39,14 @@ pub(super) fn run(Wish { risk, reason, days }: Wish, output: Output) -> Result<u
     let (status, now, key) = (ask_status(&mut client)?, clock::now(), key.trim().to_owned());
     let problems = health(&Observation::Live(&status), &[], &Records::of_members(&status), now).problems;
     let open = problems.iter().filter(|it| accepts && it.kind.can_be_accepted()).map(|it| &it.key);
-    if !status.evidence.iter().flat_map(|it| &it.accepted).map(|it| &it.key).chain(open).any(|known| *known == key) {
+    let accepted = status.evidence.iter().flat_map(|it| &it.accepted).map(|it| &it.key);
+    let keys = meant(&key, accepted.chain(open).chain(risks_of_checks(&status).iter().filter(|_| accepts)));
+    if keys.is_empty() {
         return Err(fail(&format!("unknown risk '{key}'; use the line \"Risk\" of: clustat --ready")));
     }
     let until = now.plus_ms(if accepts { days * DAY_MS } else { 0 });
     let risk = AcceptedRisk { key, by: crate::operator(), reason: reason.trim().to_owned(), until };
-    for change in risk.changes(now) {
+    for change in keys.into_iter().flat_map(|key| AcceptedRisk { key, ..risk.clone() }.changes(now)) {
         match client.ask(&Ask::SetAttribute { change }, ACCEPT_LIMIT).map_err(|error| fail(&shared::chain(&error)))? {
             Reply::Done => {}
             Reply::Error { text } => return Err(fail(&text)),

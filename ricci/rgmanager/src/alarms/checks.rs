@@ -78,13 +78,24 @@ fn overdue_work(node: &str, conf: &Conf, now: Time) -> Option<Alarm> {
 pub(crate) async fn check_sbd(node: &str, conf: Option<&Conf>, at: Time) -> Option<Alarm> {
     SbdUse::of_node(conf?.nodes.iter().find(|one| one.name.as_str() == node)?)?;
     let daemon = off_loop(node::sbd::daemon).await;
-    let cause = match (daemon.is_running, daemon.is_armed) {
-        (true, true) => return None,
-        (true, false) => sentence!("sbd on {node} has no watchdog: fencing would not reset a hung node", node),
-        (false, _) => sentence!("sbd is not running on {node}: fencing would not reset the node", node),
-    };
+    if daemon.is_running && daemon.is_armed {
+        return None;
+    }
+    let cause = unarmed_sbd(node, daemon.is_running);
     let remedy = sentence!("Check SBD on the Storage page, or run: ccs -h {node} --lsstorage", node);
     Some(Alarm::new(AlarmKind::Other, cause, remedy, at))
+}
+
+fn unarmed_sbd(node: &str, is_running: bool) -> sentence::Sentence {
+    match is_running {
+        true => sentence!("sbd on {node} has no watchdog: fencing would not reset a hung node", node),
+        false => sentence!("sbd is not running on {node}: fencing would not reset the node", node),
+    }
+}
+
+/// Whether `check_sbd` has raised it. Its released kind is `other`.
+pub(crate) fn is_of_sbd(alarm: &Alarm) -> bool {
+    [true, false].into_iter().any(|is_running| unarmed_sbd("", is_running).id == alarm.cause.id)
 }
 
 async fn read(key: &Path) -> Option<Vec<u8>> {

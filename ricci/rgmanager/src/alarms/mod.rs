@@ -26,7 +26,7 @@ use shared::status::{Alarm, AlarmKind, ClusterStatus};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinSet;
 
-pub(super) use self::checks::{check_sbd, other_manager};
+pub(super) use self::checks::{check_sbd, is_of_sbd, other_manager};
 use self::duplicates::Duplicates;
 pub(super) use self::evacuation::Evacuation;
 pub(super) use self::links::DeadLinks;

@@ -64,7 +64,7 @@ impl Driver {
         let has_work = conf.totem.work.is_some();
         if self.conf.has_network_work.swap(has_work, Ordering::Relaxed) && !has_work {
             // Queries of fence devices may have failed during an interruption.
-            self.fence_checks.query_again();
+            self.fence_checks.query_failed_again();
         }
         if let Ok(cgroups) = &self.options.cgroups {
             cgroups.tidy(conf.services.iter().map(|service| service.instance()));

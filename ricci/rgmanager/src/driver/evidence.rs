@@ -11,15 +11,17 @@ use node::corosync::{Corosync, Event, Handle};
 use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName, Time};
-use shared::status::{ClusterStatus, FenceEvidence, Hazard, Phase};
+use shared::status::{CheckCode, ClusterStatus, FenceEvidence, Hazard, Phase, Prober};
 use shared::task_marks::TaskMark;
+use shared::text::ServiceState;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::planned_moves::Held;
 use super::{Beside, Driver};
 use crate::evidence::{Ledger, Report};
-use crate::trial::{self, Trial};
+use crate::last_served::{self, Served};
+use crate::trial::{Found, Trial};
 
 const GROUP: &str = "rgmanager-evidence";
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -29,7 +31,7 @@ const REFRESH_WAITING: Duration = Duration::from_secs(5);
 /// The next prediction waits this many times as long as the last one took, up to `REFRESH`.
 const PAUSE_PER_COST: u32 = 20;
 /// How often the node looks for hazards, and how often while the cluster has one.
-const GATHER_EVERY: Duration = Duration::from_secs(120);
+const GATHER_EVERY: Duration = Prober::Hazards.period();
 const GATHER_AGAIN: Duration = Duration::from_secs(10);
 /// Starts and stops have the processors to themselves.
 const CALM: Duration = Duration::from_secs(1);
@@ -67,8 +69,9 @@ pub(super) enum News {
     Joined(Option<Handle>),
     Group(Event),
     Predicted(BTreeMap<ServiceName, Outlook>, Duration),
-    /// `None`: the trial was canceled, or took too long.
-    Tried(Option<Message>),
+    Tried(Message),
+    /// With the IDs of the `Try` that still wait for it.
+    Canceled(ServiceName, Vec<String>),
     Gathered(Box<NodeFacts>),
 }
 
@@ -79,6 +82,7 @@ pub(super) struct Evidence {
     /// The state has changed since the last prediction.
     pub(super) is_stale: bool,
     pub(super) held: Vec<Held>,
+    served: Served,
     conf: Option<Arc<Conf>>,
     group: Option<Handle>,
     /// `None` while a prediction runs.
@@ -96,6 +100,8 @@ pub(super) struct Evidence {
 impl Evidence {
     pub(super) fn follow(&mut self, conf: &Arc<Conf>) {
         self.ledger.follow(self.conf.replace(Arc::clone(conf)).as_deref(), conf);
+        self.served.follow(conf);
+        self.asked.retain(|name, _| conf.service(name).is_some());
         self.gathered = None;
     }
 
@@ -128,6 +134,7 @@ async fn listen(driver: mpsc::Sender<Beside>) -> Option<()> {
 impl Driver {
     pub(super) fn start_evidence(&mut self) {
         (self.evidence.due, self.evidence.predict_after) = (Some(Instant::now()), Some(Instant::now()));
+        self.evidence.served = Served::load(&self.options.paths.intents.with_file_name(last_served::FILE));
         let driver = self.beside.clone();
         self.tasks.spawn(async move {
             listen(driver).await;
@@ -141,6 +148,7 @@ impl Driver {
     pub(super) fn add_evidence(&mut self, status: &mut ClusterStatus) {
         if let Some((conf, state)) = self.evidence.conf.as_ref().zip(self.engine.replicated()) {
             self.evidence.ledger.complete(status, conf, &state.attributes.kept.cluster);
+            self.evidence.served.note(status, conf);
         }
     }
 
@@ -149,14 +157,11 @@ impl Driver {
         self.evidence.due = Some(now + LOOK_EVERY);
         self.release_held();
         self.update_task_marks();
-        let fencing = self.fence_evidence();
         let unheard = Vec::from_iter(self.detection.unheard.iter().map(|node| self.name_of(*node)));
-        if self.evidence.ledger.members.entry(me.clone()).or_default().unheard != unheard {
+        if self.evidence.ledger.members.entry(me).or_default().unheard != unheard {
             self.share(Message::Unheard(unheard));
         }
-        if self.evidence.ledger.members.entry(me).or_default().fencing != fencing {
-            self.share(Message::Fencing(fencing));
-        }
+        self.share_fence_answers();
         let period = if self.evidence.ledger.is_waiting() { REFRESH_WAITING } else { REFRESH };
         if std::mem::take(&mut self.evidence.has_news) || self.evidence.refreshed.is_none_or(|at| now >= at + period) {
             self.evidence.refreshed = Some(now);
@@ -175,6 +180,19 @@ impl Driver {
         }
         self.begin_trial();
         self.gather_facts(now);
+        if self.is_undisturbed() && self.evidence.calm_after <= Some(now) {
+            self.save_served();
+        }
+    }
+
+    fn save_served(&mut self) {
+        let Some(bytes) = self.evidence.served.take_unsaved(self.clock.now()) else { return };
+        let path = self.options.paths.intents.with_file_name(last_served::FILE);
+        self.tasks.spawn(async move {
+            if let Err(error) = node::files::off_loop(move || node::files::write_atomic(&path, &bytes, 0o600)).await {
+                tracing::debug!("{}", shared::chain(&error));
+            }
+        });
     }
 
     fn gather_facts(&mut self, now: Instant) -> Option<()> {
@@ -196,6 +214,13 @@ impl Driver {
         Some(())
     }
 
+    pub(super) fn share_fence_answers(&mut self) {
+        let (fencing, me) = (self.fence_evidence(), self.own_name());
+        if self.evidence.ledger.members.entry(me).or_default().fencing != fencing {
+            self.share(Message::Fencing(fencing));
+        }
+    }
+
     fn update_task_marks(&mut self) {
         let status = self.clients.feed.status();
         let decides =
@@ -215,8 +240,10 @@ impl Driver {
     fn begin_trial(&mut self) -> Option<()> {
         (self.evidence.running.is_none() && self.is_undisturbed()).then_some(())?;
         let (status, me, at) = (self.clients.feed.status(), self.own_name(), self.clock.now());
-        let Evidence { ledger, asked, calm_after, conf, running, .. } = &mut self.evidence;
-        let (name, answers) = asked.pop_first().or_else(|| {
+        let Evidence { ledger, asked, calm_after, conf, running, served, .. } = &mut self.evidence;
+        let is_started = |name: &&ServiceName| status.service(name).is_some_and(|it| it.state == ServiceState::Started);
+        let first = asked.keys().find(is_started).cloned();
+        let (name, answers) = first.and_then(|name| asked.remove_entry(&name)).or_else(|| {
             calm_after.is_none_or(|after| Instant::now() >= after).then_some(())?;
             let (due, name) =
                 status.services.iter().filter_map(|it| Some((ledger.due(it, &me, at)?, &it.name))).min()?;
@@ -232,26 +259,28 @@ impl Driver {
             service: conf.service(&name)?.clone(),
             conf,
             role,
+            started: shown.last_transition,
             runs: self.agents.runs.clone(),
             times: self.agents.times.clone(),
             places: self.options.places.clone(),
             cgroups: self.options.cgroups.clone().ok(),
         };
+        let served = served.of(&trial.service).filter(|_| !is_owner);
         let (abort, done) = (CancellationToken::new(), self.beside.clone());
         *running = Some((name.clone(), abort.clone()));
         let files = self.files.watch.before_trial(&name);
         self.tasks.spawn(async move {
             files.await;
-            let ended = abort.run_until_cancelled(tokio::time::timeout(trial::LIMIT, Box::pin(trial.run()))).await;
-            let report = ended.and_then(Result::ok).map(|mut outcome| {
-                outcome.findings.extend(failed_start.map(|text| (trial::Weight::Difference, text)));
-                Report { at, version, is_owner, outcome }
+            let report = abort.run_until_cancelled(Box::pin(trial.run())).await.map(|mut outcome| {
+                outcome.add(failed_start.map(|text| Found::new(CheckCode::LastStart, text)));
+                Report { at, version, is_owner, outcome, served }
             });
-            let message = report.map(|report| match last.as_ref() == Some(&report) {
-                true => Message::Unchanged { service: name, at, answers },
-                false => Message::Trials { reports: vec![(name, report)], answers },
-            });
-            let _ = done.send(Beside::Evidence(News::Tried(message))).await;
+            let news = match report {
+                None => News::Canceled(name, answers),
+                Some(_) if report == last => News::Tried(Message::Unchanged { service: name, at, answers }),
+                Some(report) => News::Tried(Message::Trials { reports: vec![(name, report)], answers }),
+            };
+            let _ = done.send(Beside::Evidence(news)).await;
         });
         Some(())
     }
@@ -290,9 +319,15 @@ impl Driver {
                     self.status_changes();
                 }
             }
+            News::Canceled(service, answers) => {
+                self.evidence.running = None;
+                for id in answers {
+                    self.evidence.asked.entry(service.clone()).or_default().push(id);
+                }
+            }
             News::Tried(message) => {
                 self.evidence.running = None;
-                message.into_iter().for_each(|message| self.share(message));
+                self.share(message);
                 self.begin_trial();
             }
         }
@@ -323,7 +358,10 @@ impl Driver {
         self.evidence.has_news = true;
         let member = self.evidence.ledger.members.entry(from.clone()).or_default();
         match message {
-            Message::Fencing(fencing) => member.fencing = fencing,
+            Message::Fencing(fencing) => {
+                member.fencing = fencing;
+                self.release_held();
+            }
             Message::Facts(facts) => member.facts = facts,
             Message::Unheard(nodes) => member.unheard = nodes,
             Message::Refresh => {

@@ -12,7 +12,7 @@ use shared::conf::model::{Conf, FenceInstance, FenceMethod, Node};
 use shared::ids::{NodeId, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::status::{Alarm, AlarmKind, FenceEvidence, FenceState, FenceVerdict};
+use shared::status::{Alarm, AlarmKind, FenceEvidence, FenceState, FenceVerdict, Prober};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -26,9 +26,9 @@ use crate::{own_board, warm_up};
 /// How often the driver looks for a check that is due. A new member or method waits once, so that the first query of
 /// fast failure detection serves both.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-const QUERY_EVERY: Duration = Duration::from_secs(15 * 60);
+const QUERY_EVERY: Duration = Prober::FenceQuery.period();
 /// A single failure can be a collision with another query at a device that has one session.
-pub(super) const CONFIRM_AFTER: Duration = Duration::from_secs(20);
+const CONFIRM_AFTER: Duration = Duration::from_secs(20);
 /// The pause after a failed query doubles up to this, because failed logins can lock an account.
 const PAUSE_MAX: Duration = Duration::from_secs(6 * 3600);
 /// A busy node alone does not make a query this slow.
@@ -76,9 +76,17 @@ impl FenceChecks {
         first.is_some_and(|(state, _, took)| state == FenceState::Answered && took > limit)
     }
 
-    /// An administrator asks for new evidence.
+    /// An administrator or a script asks for new answers. A device that has failed keeps its pause.
     pub(super) fn query_again(&mut self) {
-        for watched in self.watched.iter_mut().filter(|watched| watched.pause >= QUERY_EVERY) {
+        for watched in self.watched.iter_mut().filter(|watched| !watched.is_silent && watched.result.is_some()) {
+            watched.due = watched.due.min(Instant::now());
+            self.due = Some(watched.due);
+        }
+    }
+
+    /// The likely cause of their failure has ended.
+    pub(super) fn query_failed_again(&mut self) {
+        for watched in self.watched.iter_mut().filter(|watched| watched.is_silent && watched.pause >= QUERY_EVERY) {
             (watched.due, watched.pause) = (watched.due - watched.pause + CONFIRM_AFTER, CONFIRM_AFTER);
         }
     }
@@ -162,22 +170,23 @@ impl Driver {
     pub(super) fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power, took: Duration) {
         self.fence_checks.take_power(node, method, power, (self.clock.now(), took));
         self.save_silent_devices();
+        if self.is_undisturbed() {
+            self.share_fence_answers();
+        }
     }
 
-    /// The results of this node's queries.
+    /// The results of this node's queries. A failure that is not confirmed yet is unknown.
     pub(super) fn fence_evidence(&self) -> Vec<FenceEvidence> {
-        let evidence = |Watched { node, method, result, .. }: &Watched| {
-            result.map(|(state, at, took)| FenceEvidence {
-                node: self.name_of(*node),
-                method: method.name.clone(),
-                devices: method.device_list(),
-                state,
-                by: Some(self.name_of(self.replication.me)),
-                at: Some(at),
-                took_ms: Some(crate::clock::millis(took)),
-            })
+        let evidence = |Watched { node, method, result, .. }: &Watched| FenceEvidence {
+            node: self.name_of(*node),
+            method: method.name.clone(),
+            devices: method.device_list(),
+            state: result.map_or(FenceState::Unknown, |(state, ..)| state),
+            by: Some(self.name_of(self.replication.me)),
+            at: result.map(|(_, at, _)| at),
+            took_ms: result.map(|(.., took)| crate::clock::millis(took)),
         };
-        self.fence_checks.watched.iter().filter_map(evidence).collect()
+        self.fence_checks.watched.iter().map(evidence).collect()
     }
 
     fn save_silent_devices(&mut self) {
@@ -292,6 +301,24 @@ impl Driver {
         if !(is_race && was_fenced) {
             let finding = MethodFinding { node: victim, target, boot: None, cause: Some(DoubtCause::FencerWentDown) };
             self.happen(Event::MethodFinding { finding });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_for_new_answers_does_not_repeat_a_failed_login() {
+        let (mut checks, method) = (FenceChecks::default(), FenceMethod { name: "power".into(), devices: Vec::new() });
+        checks.watch(vec![(NodeId(1), &method)]);
+        for (power, is_repeated) in [(Power::On, true), (Power::Unknown, false), (Power::Unknown, false)] {
+            checks.watched[0].due = Instant::now();
+            checks.take_power(NodeId(1), &method, power, (Time(0), Duration::ZERO));
+            let planned = checks.watched[0].due;
+            checks.query_again();
+            assert_eq!(checks.watched[0].due < planned, is_repeated);
         }
     }
 }

@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use engine::Event;
-use management::judgement::health::trial_key;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
-use shared::status::{Answer, ClusterStatus, Command, FenceEvidence, Refusal, Request, ServiceStatus, failed_trial};
+use shared::status::{
+    Answer, ClusterStatus, Command, FenceEvidence, FenceState, Refusal, Request, ServiceStatus, failed_trial, trial_key,
+};
 use shared::text::{ResultCode, ServiceState, shell_word};
 use tokio::sync::oneshot;
 
 use super::Driver;
 use super::evidence::Message;
-use super::fence_checks::CONFIRM_AFTER;
 
 /// With one look of `collect_evidence`, this stays below the 4 s for which ricci waits for an answer.
 const MOVE_WAIT: Duration = Duration::from_millis(1500);
@@ -70,9 +70,7 @@ impl Driver {
     }
 
     pub(super) fn try_all(&mut self, reply: oneshot::Sender<bool>) {
-        let (now, pause_ms) = (self.clock.now(), crate::clock::millis(CONFIRM_AFTER));
-        let is_old = |answer: &&FenceEvidence| answer.at.is_some_and(|at| now.since_ms(at) > pause_ms);
-        let old = self.evidence.ledger.fence_answers().filter(is_old).cloned().collect();
+        let old = self.evidence.ledger.fence_answers().filter(|answer| answer.works()).cloned().collect();
         self.share(Message::Refresh);
         let status = self.clients.feed.status();
         let owners =
@@ -96,9 +94,15 @@ impl Driver {
             Client::TryOwners(..) => {
                 self.clients.feed.status().services.iter().filter(is_at_rest).all(|it| ledger.is_predicted(it))
             }
-            Client::TryStandbys(_, old) => ledger.fence_answers().all(|answer| !old.contains(answer)),
+            Client::TryStandbys(_, old) => {
+                ledger.fence_answers().all(|answer| answer.state != FenceState::Unknown && !old.contains(answer))
+            }
         };
-        held.wanted.is_empty() && (has_rest() || !self.is_undisturbed())
+        let status = self.clients.feed.status();
+        let is_gone = |name| {
+            status.service(name).is_none_or(|it| matches!(it.state, ServiceState::Disabled | ServiceState::Failed))
+        };
+        held.wanted.iter().all(|(_, name)| is_gone(name)) && (has_rest() || !self.is_undisturbed())
     }
 
     fn hold(&mut self, mut wanted: BTreeSet<(NodeName, ServiceName)>, wait: Duration, client: Client) {
@@ -158,9 +162,10 @@ impl Driver {
         let accepted = &status.evidence.as_ref()?.accepted;
         self.moves(&status, command).into_iter().find_map(|(service, nodes)| {
             let fault = |node: &NodeName| {
-                let (trial, key) = (self.evidence.ledger.judge(service, node, now), trial_key(&service.name, node));
-                let counts = trial.is_certain && accepted.iter().all(|risk| risk.key != key);
-                Some(failed_trial(node, &trial.fault.filter(|_| counts)?))
+                let is_open = |key: String| accepted.iter().all(|risk| risk.key != key);
+                let mut found = self.evidence.ledger.judge(service, node, now).problems();
+                let certain = found.find(|check| check.is_certain && is_open(check.key(&service.name)))?;
+                is_open(trial_key(&service.name, node)).then(|| failed_trial(node, &certain.text))
             };
             let why = nodes.iter().map(fault).collect::<Option<Vec<_>>>()?.into_iter().next()?;
             let text = sentence!(

@@ -18,7 +18,7 @@ use super::{Beside, Driver};
 use crate::agents::OCF_ERR_GENERIC;
 use crate::service_files::store::Store;
 use crate::service_files::watch::{Occasion, Watch};
-use crate::trial::{self, Needs, Role, Trial};
+use crate::trial::{Needs, Outcome, Role, Trial};
 
 /// After this time, a service stops although a standby is behind.
 const MOVE_LIMIT: Duration = Duration::from_secs(30);
@@ -151,6 +151,7 @@ impl Driver {
             service: service.clone(),
             conf: Arc::clone(conf),
             role: if is_owner { Role::Owner(Vec::new()) } else { Role::Standby(Needs::default()) },
+            started: self.clients.feed.status().service(name).and_then(|shown| shown.last_transition),
             runs: self.agents.runs.clone(),
             times: self.agents.times.clone(),
             places: self.options.places.clone(),
@@ -158,8 +159,8 @@ impl Driver {
         };
         let abort = self.files.tests.entry(name.clone()).or_default().clone();
         self.tasks.spawn(async move {
-            let ended = abort.run_until_cancelled(tokio::time::timeout(trial::LIMIT, Box::pin(trial.run()))).await;
-            drop(reply.send(ended.and_then(Result::ok).map(|outcome| outcome.failures())));
+            let ended = abort.run_until_cancelled(Box::pin(trial.run())).await;
+            drop(reply.send(ended.filter(Outcome::is_complete).map(|outcome| outcome.failures())));
         });
     }
 }

@@ -14,6 +14,7 @@ use zbus::wire::Endian;
 use zbus::wire::serialized::{Context, Data};
 use zbus::{Message, OwnedObjectPath, Variant};
 
+use super::launch::Launch;
 use super::unit::Unit;
 
 pub const SOCKET: &str = "/run/systemd/private";
@@ -86,6 +87,11 @@ impl Bus {
             }
             Err(error) => Err(error),
         }
+    }
+
+    pub(crate) async fn launch(&mut self, name: &str) -> Result<Launch, BusError> {
+        let body = self.call(method(&path_of(name), PROPERTIES, "GetAll").build(&"")?).await?;
+        Ok(Launch::from_properties(&body.deserialize()?.0))
     }
 
     /// Only `active` and `job`, which is much cheaper.
@@ -214,5 +220,6 @@ pub(super) fn read_damaged(bytes: &[u8]) {
     let body = Data::new(bytes, Context::new(endian, 0));
     if let Ok((properties, _)) = body.deserialize::<BTreeMap<&str, Variant<'_>>>() {
         Unit::from_properties("a.service", &properties);
+        Launch::from_properties(&properties);
     }
 }

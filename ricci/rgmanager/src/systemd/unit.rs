@@ -79,7 +79,7 @@ pub struct Unit {
     pub(super) after: Vec<String>,
 }
 
-fn text(value: &Variant<'_>) -> Option<String> {
+pub(super) fn text(value: &Variant<'_>) -> Option<String> {
     if let Variant::Str(text) = value { Some(text.to_string()) } else { None }
 }
 
@@ -94,7 +94,7 @@ fn number(value: &Variant<'_>) -> Option<u64> {
     }
 }
 
-fn items<'a, 'v>(value: &'a Variant<'v>) -> &'a [Variant<'v>] {
+pub(super) fn items<'a, 'v>(value: &'a Variant<'v>) -> &'a [Variant<'v>] {
     match value {
         Variant::Array(array) => array.inner(),
         Variant::Structure(structure) => structure.fields(),
@@ -179,7 +179,7 @@ impl Unit {
         matches!(self.active.as_str(), "active" | "reloading" | "refreshing")
     }
 
-    pub(super) fn is_failed(&self) -> bool {
+    pub(crate) fn is_failed(&self) -> bool {
         self.active == "failed"
     }
 
@@ -224,6 +224,10 @@ impl Unit {
     /// The init script from which systemd has generated it.
     pub(crate) fn script(&self) -> Option<&str> {
         super::unit_of_script(&self.file).map(|_| self.file.as_str())
+    }
+
+    pub(crate) fn active_since(&self) -> Option<SystemTime> {
+        self.active_since.filter(|_| self.is_active())
     }
 
     pub(super) fn age(&self) -> Duration {

@@ -3,13 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use shared::sentence;
-
+use super::Trial;
 use super::inputs::shell;
-use super::{Step, Weight};
 
 const HOSTS_MAX: usize = 8;
 const NAME_MAX: usize = 253;
+/// Arguments: patterns. Prints the settings among these files. Keys, certificates, data and programs are none.
+pub(super) const SETTINGS: &str = r#"IFS=; for path in $@; do case $path in
+    *.conf|*.cfg|*.cnf|*.env|*.ini|*.toml|*.yaml|*.yml|/etc/default/*|/etc/sysconfig/*|*/sites-enabled/*) echo "$path"
+esac; done | xargs -rd '\n' grep -IhsE -d skip -D skip -m 3000 '^\s*[^#;[:space:]]' --"#;
 /// Arguments: hosts. Prints those with an address and a route.
 const ROUTED: &str = r#"for host; do
     for address in $(timeout 8 getent ahosts "$host" | sed -n 's/ *STREAM.*//p'); do
@@ -61,21 +63,30 @@ pub(super) async fn routed(hosts: &BTreeSet<String>) -> Option<BTreeSet<String>>
     Some(shell(None, ROUTED, hosts.iter().take(HOSTS_MAX).collect()).await?.lines().map(str::to_owned).collect())
 }
 
-impl Step<'_> {
-    pub(super) async fn backends(&mut self, wanted: &BTreeSet<String>) -> Option<()> {
-        for host in wanted.difference(&routed(wanted).await?) {
-            self.find(
-                Weight::Difference,
-                sentence!("{host} does not resolve or has no route, unlike on the owner", host),
-            );
-        }
-        Some(())
+impl Trial {
+    /// Settings often name the node that they are on.
+    pub(super) fn is_node(&self, host: &str) -> bool {
+        let names = self.conf.nodes.iter().map(|node| node.name.to_string()).chain([node::corosync_conf::hostname()]);
+        let addresses = crate::netlink::addresses().unwrap_or_default().into_iter().map(|it| it.address.to_string());
+        names.chain(addresses).any(|own| is_same_host(&own, host))
     }
+}
+
+fn is_same_host(one: &str, other: &str) -> bool {
+    let is_short_for =
+        |short: &str, full: &str| full.split('.').next().is_some_and(|it| it.eq_ignore_ascii_case(short));
+    one.eq_ignore_ascii_case(other) || is_short_for(one, other) || is_short_for(other, one)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn node_hides_no_host_that_only_contains_its_name() {
+        assert!(is_same_host("db", "DB.example.com") && is_same_host("10.0.0.1", "10.0.0.1"));
+        assert!(!is_same_host("db", "db2") && !is_same_host("10.0.0.1", "10.0.0.15"));
+    }
 
     #[test]
     fn hosts_are_found_without_their_logins() {

@@ -6,22 +6,26 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use shared::sentence;
+use shared::status::CheckCode;
 
-use super::programs::{APACHE_FOLDER, is_installed};
-use super::{Role, Step, Weight, backends, drift, run};
+use super::programs::is_installed;
+use super::{Role, Step, backends, run};
 
 /// What one resource uses on its owner.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Inputs {
     /// Each path with its letters from `INSPECT`. One that ends with a slash is a folder that the server may create.
-    pub(super) files: BTreeMap<String, String>,
-    settings: drift::Settings,
+    files: BTreeMap<String, String>,
+    /// The owner could not list all of them.
+    is_partial: bool,
     /// Under the name `backends`, older members send a list that can contain parts of passwords.
     #[serde(rename = "hosts")]
     backends: BTreeSet<String>,
 }
 
+/// The variable with which an instance of Apache selects its settings on Debian.
+const APACHE_FOLDER: &str = "APACHE_CONFDIR=";
 /// Includes are followed this deep.
 const DEPTH: usize = 3;
 const PATHS_MAX: usize = 256;
@@ -52,7 +56,7 @@ const DEFAULTS: [(&[&str], &[&str]); 4] = [
 ];
 
 /// Arguments: patterns. Prints the lines of these text files, without comments.
-const READ: &str = r"IFS=; exec grep -IhsvE -d skip -D skip -m 3000 '^\s*([#;]|//|$)' -- $@";
+const READ: &str = r"IFS=; grep -IhsvE -d skip -D skip -m 3000 '^\s*([#;]|//|$)' -- $@";
 /// Arguments: patterns. Prints letters and the path of each match. `r`, `w`, `s`: as for `test`; `x`: an executable
 /// program; `f`: a folder with room; `v`: not an expired certificate; `p`: content that a web server's workers can read.
 const INSPECT: &str = r#"IFS=; for path in $@; do
@@ -111,13 +115,16 @@ pub(super) fn named(text: &str) -> (BTreeSet<String>, Vec<String>) {
 pub(super) async fn output_as(user: Option<&[String; 2]>, command: &[&str]) -> Option<String> {
     let switch = user.into_iter().flat_map(|[user, group]| ["setpriv", user, group, "--init-groups"]);
     let line = Vec::from_iter(switch.chain(command.iter().copied()));
-    run(line[0], &line[1..]).await.filter(|ended| ended.stderr.is_empty()).map(|ended| ended.stdout)
+    run(line[0], &line[1..]).await.filter(|ended| ended.code == Some(0)).map(|ended| ended.stdout)
 }
 
+/// `None`: the script has not run to its end.
 pub(super) async fn shell(user: Option<&[String; 2]>, script: &str, patterns: Vec<&String>) -> Option<String> {
-    patterns.first()?;
+    if patterns.is_empty() {
+        return Some(String::new());
+    }
     let words = Vec::from_iter(patterns.into_iter().map(String::as_str));
-    output_as(user, &[&["sh", "-c", script, "sh"][..], &words].concat()).await
+    output_as(user, &[&["sh", "-c", &format!("{script}\nexit 0"), "sh"][..], &words].concat()).await
 }
 
 fn rights(listed: &str) -> impl Iterator<Item = (&str, &str)> {
@@ -126,11 +133,22 @@ fn rights(listed: &str) -> impl Iterator<Item = (&str, &str)> {
 
 impl Step<'_> {
     /// `words`: the command line of the resource, and whatever else may name files.
-    pub(super) async fn inputs(&mut self, unit: &str, user: Option<&[String; 2]>, words: &[&str]) -> Option<()> {
+    pub(super) async fn inputs(&mut self, unit: &str, user: Option<&[String; 2]>, words: &[&str]) {
         // Its unit starts the server through a shell.
         let words = if unit == "mariadb.service" && words.first() == Some(&"/bin/sh") { &["mariadbd"] } else { words };
-        let Role::Standby(needs) = &self.trial.role else { return self.collect_inputs(user, words).await };
-        let wanted = needs.inputs.get(&self.resource)?;
+        let Role::Standby(needs) = &self.trial.role else {
+            self.inputs.is_partial |= self.collect_inputs(user, words).await.is_none();
+            return;
+        };
+        let Some(wanted) = needs.inputs.get(&self.resource) else { return };
+        if self.compare_inputs(unit, user, wanted).await.is_none() || wanted.is_partial {
+            let text = sentence!("some files that {unit} names, because they are too many or cannot be listed", unit);
+            self.skip(CheckCode::Input, text);
+        }
+    }
+
+    /// `None`: they cannot be listed.
+    async fn compare_inputs(&mut self, unit: &str, user: Option<&[String; 2]>, wanted: &Inputs) -> Option<()> {
         let listed = shell(user, INSPECT, wanted.files.keys().collect()).await?;
         let here = BTreeMap::from_iter(rights(&listed));
         for (path, rights) in &wanted.files {
@@ -147,17 +165,23 @@ impl Step<'_> {
                 Some('v') => sentence!("the certificate {path} has expired", path),
                 Some(_) => sentence!("{path} is empty, unlike on the owner", path),
             };
-            if self.file(path, Weight::Difference).await && !self.may_be_provided(path).await {
-                self.find(Weight::Difference, text);
+            if self.file(path, CheckCode::Input).await && !self.may_be_provided(path).await {
+                self.find(if lacks('v') { CheckCode::Condition } else { CheckCode::Input }, text);
             }
         }
-        // An earlier resource may add the route.
-        if !self.is_preceded {
-            self.backends(&wanted.backends).await;
+        for host in wanted.backends.difference(&backends::routed(&wanted.backends).await?) {
+            let text = sentence!("{host} does not resolve or has no route, unlike on the owner", host);
+            // An earlier resource may add the route.
+            if self.is_preceded {
+                self.skip_provided(CheckCode::Input, host)
+            } else {
+                self.find(CheckCode::Input, text)
+            }
         }
-        self.drift(user, &wanted.settings).await
+        Some(())
     }
 
+    /// `None`: they cannot be listed.
     async fn collect_inputs(&mut self, user: Option<&[String; 2]>, words: &[&str]) -> Option<()> {
         let (program, line) = (words.first()?.rsplit('/').next()?, words.join(" "));
         let has_own = words.iter().any(|word| ["-c", "-f", "-s"].contains(word) || word.starts_with("--defaults-file"));
@@ -170,7 +194,7 @@ impl Step<'_> {
         let mut unread = Vec::from_iter(all.iter().filter(|it| !is_packaged(it) && !it.ends_with("/index.*")).cloned());
         let mut read = BTreeSet::new();
         for _ in 0..DEPTH {
-            let (needed, included) = named(&shell(user, READ, unread.iter().collect()).await.unwrap_or_default());
+            let (needed, included) = named(&shell(user, READ, unread.iter().collect()).await?);
             all.extend(needed);
             read.extend(std::mem::replace(&mut unread, included));
         }
@@ -187,11 +211,9 @@ impl Step<'_> {
             }
         }
         read.retain(|path| !self.is_stored(path));
-        let listed = shell(user, drift::LIST, read.iter().collect()).await?;
-        let identities = self.trial.identities();
-        let mut hosts = backends::named(&drift::texts(&listed));
-        hosts.retain(|host| !identities.iter().any(|it| host.contains(it)));
-        self.inputs.settings = drift::Settings::new(&listed, read, identities);
+        self.inputs.is_partial |= bytes > BYTES_MAX;
+        let mut hosts = backends::named(&shell(user, backends::SETTINGS, read.iter().collect()).await?);
+        hosts.retain(|host| !self.trial.is_node(host));
         self.inputs.backends = backends::routed(&hosts).await?;
         Some(())
     }

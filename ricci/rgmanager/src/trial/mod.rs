@@ -1,63 +1,54 @@
 //! Tries the start of a service on this node as far as that is harmless. It starts and mounts nothing, and sets no address.
 //!
-//! The driver runs one trial at a time, on the owner and on the standbys. `programs` checks files and the settings of
-//! servers, `unit` what systemd needs, `inputs` the files that the owner has, `drift` their settings, `backends`
-//! the hosts in these, and `network` addresses and ports. `read_only` keeps other programs from writing. Dropping a trial
-//! kills its programs.
+//! The driver runs one trial at a time, on the owner and on the standbys. `unit` checks what systemd needs, `programs`
+//! their files, `own_test` the settings of servers, `inputs` the files that the owner has, `backends` the hosts in these,
+//! and `network` addresses and ports. `transient` and `read_only` keep other programs from writing. A check that cannot
+//! be made says so in the `outcome`. Users know all this as the checks of a service.
 
+mod agent;
 mod backends;
-mod drift;
 mod inputs;
 mod network;
+mod outcome;
+mod own_test;
 mod programs;
 mod read_only;
 mod server;
+mod transient;
 mod unit;
 
-use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use engine::{Operation, RunId};
-use node::process::{Ended, Run};
-use serde::{Deserialize, Serialize};
+use node::process::Ended;
 use shared::agents::footprint::{Thing, things};
 use shared::conf::model::{Conf, Resource, Service};
 use shared::conf::replicated;
-use shared::ids::{NodeName, ResourceName};
+use shared::ids::{NodeName, ResourceName, Time};
 use shared::sentence;
-use shared::sentence::Text;
+use shared::sentence::{Sentence, Text};
+use shared::status::CheckCode;
 use shared::tree::start_order;
 
-use crate::agents::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, Places, RunSpec, Runner, Runs};
-use crate::cause::cause;
+pub(crate) use self::outcome::{Found, Needs, Outcome};
+use self::read_only::NotRun;
+use crate::agents::{Places, RunSpec, Runner, Runs};
 use crate::cgroup::Cgroups;
-use crate::masking::{mask, mask_log};
+use crate::masking::mask_log;
 use crate::plan::plan;
-use crate::ports::Socket;
 use crate::times::Times;
-use crate::withheld::withhold_quotes;
 
 /// A trial that takes longer has no result.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
-/// Of one trial. Only the most serious one is shown.
-const FINDINGS_MAX: usize = 16;
-/// Agents whose validation needs nothing from the resources before them, and writes nothing.
-const SELF_CONTAINED: [&str; 2] = ["IPaddr2", "compose"];
 
-/// What a finding means, most serious first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Weight {
-    /// The start fails.
-    Certain,
-    Likely,
-    /// It matters only if the owner, on which the service works, does not have it too.
-    #[serde(other)]
-    Difference,
+tokio::task_local! {
+    /// The programs that the running trial could not run.
+    static UNAVAILABLE: RefCell<BTreeSet<String>>;
 }
 
 /// What a trial needs from the trials of other nodes.
@@ -68,34 +59,13 @@ pub(crate) enum Role {
     Standby(Needs),
 }
 
-/// What the service uses on its owner.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct Needs {
-    tcp: Vec<Socket>,
-    udp: Vec<Socket>,
-    inputs: BTreeMap<ResourceName, inputs::Inputs>,
-}
-
-/// The result of a trial.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct Outcome {
-    /// They do not name the node, so that those of two nodes can be compared.
-    pub(crate) findings: Vec<(Weight, Text)>,
-    /// The node's own address in the network of the service.
-    pub(crate) address: Option<IpAddr>,
-    /// From the owner.
-    pub(crate) needs: Needs,
-    /// From the owner: the standbys that block connections to a port of the service.
-    pub(crate) filtered: Vec<(NodeName, u16)>,
-}
-
 /// One trial.
 pub(crate) struct Trial {
     pub(crate) conf: Arc<Conf>,
     pub(crate) service: Service,
     pub(crate) role: Role,
+    /// When the service started on its owner.
+    pub(crate) started: Option<Time>,
     pub(crate) runs: Runs,
     pub(crate) times: Times,
     pub(crate) places: Places,
@@ -110,22 +80,25 @@ struct Step<'a> {
     inputs: inputs::Inputs,
     /// Something that has not run here starts first, and may provide files.
     is_preceded: bool,
-    findings: Vec<(Weight, Text)>,
+    /// The unit sees other files at these paths.
+    covered: Vec<String>,
+    started: Option<SystemTime>,
+    checks: Vec<Found>,
 }
 
-/// `None`: the program cannot be run, which proves nothing.
-async fn run(program: impl AsRef<Path>, arguments: &[&str]) -> Option<Ended> {
-    Run { program: program.as_ref(), arguments, environment: &[], stdin: &[], wait: LIMIT }.end().await.ok()
+/// `None`: the program cannot be run. The trial reports that.
+async fn run(program: &str, arguments: &[&str]) -> Option<Ended> {
+    let ended = node::process::capture(program, arguments, LIMIT).await;
+    ended.inspect_err(|_| _ = UNAVAILABLE.try_with(|all| all.borrow_mut().insert(program.to_owned()))).ok()
 }
 
 async fn fails(program: &str, arguments: &[&str]) -> bool {
     run(program, arguments).await.is_some_and(|ended| ended.code != Some(0))
 }
 
-/// Parses text as the output of systemctl, and as the settings of a server. Only for tests with malformed input.
+/// Parses text as a unit file, and as the settings of a server. Only for tests with malformed input.
 pub(crate) fn read_output(text: &str) {
-    drop((unit::commands(text, "ExecStart"), unit::conditions(text), unit::opened(text), inputs::named(text)));
-    drop((drift::common(text, &[]), backends::named(text)));
+    drop((unit::output_folders(text), inputs::named(text), backends::named(text)));
 }
 
 impl Trial {
@@ -133,39 +106,69 @@ impl Trial {
         matches!(self.role, Role::Owner(_))
     }
 
+    /// Ends within `LIMIT`, with what it has found until then.
     pub(crate) async fn run(self) -> Outcome {
-        let (mut outcome, resources) = (Outcome::default(), start_order(&self.service));
-        let mut is_preceded = !self.service.depend.is_empty();
+        let mut outcome = Outcome::default();
+        let checks = UNAVAILABLE.scope(RefCell::default(), Box::pin(self.check(&mut outcome)));
+        if tokio::time::timeout(LIMIT, checks).await.is_err() {
+            let text = sentence!("the start, because that took more than {seconds} s", seconds = LIMIT.as_secs());
+            outcome.add([Found::skipped(CheckCode::Whole, text)]);
+        }
+        outcome
+    }
+
+    async fn check(&self, outcome: &mut Outcome) {
+        let (resources, mut is_preceded) = (start_order(&self.service), !self.service.depend.is_empty());
         // The service starts without its non-critical resources.
         let is_optional = resources.iter().any(|resource| resource.isolation.independent_subtree == 2);
         for resource in resources {
             let mut step = Step {
-                trial: &self,
+                trial: self,
                 resource: resource.name.clone(),
                 inputs: inputs::Inputs::default(),
                 is_preceded: is_preceded && !self.is_owner(),
-                findings: Vec::new(),
+                covered: Vec::new(),
+                started: self.started.map(|at| SystemTime::UNIX_EPOCH + Duration::from_millis(at.0)),
+                checks: Vec::new(),
             };
             // Copies already run on the standbys.
             if replicated::part(resource).is_none() && !resource.isolation.always_ready {
                 Box::pin(step.resource(resource)).await;
             }
-            outcome.needs.inputs.extend((!step.inputs.files.is_empty()).then_some((step.resource, step.inputs)));
-            let most = if is_optional { Weight::Likely } else { Weight::Certain };
-            outcome.findings.extend(step.findings.into_iter().map(|(weight, text)| (weight.max(most), text)));
+            let has_inputs = step.inputs != inputs::Inputs::default();
+            outcome.needs.inputs.extend(has_inputs.then_some((step.resource, step.inputs)));
+            step.checks.iter_mut().for_each(|found| found.is_certain &= !is_optional);
+            outcome.add(step.checks);
             is_preceded |= !matches!(things(resource)[..], [Thing::Address(_)]);
         }
-        self.network(&mut outcome).await;
-        outcome.findings.extend(node::files::off_loop(programs::full_folder).await);
-        outcome.findings.sort_by_key(|(weight, _)| *weight);
-        outcome.findings.truncate(FINDINGS_MAX);
-        outcome
+        self.network(outcome).await;
+        outcome.add(node::files::off_loop(programs::full_folder).await);
+        let unavailable = |program| sentence!("what needs {program}, because it cannot be run", program);
+        outcome.add(
+            UNAVAILABLE.with(RefCell::take).into_iter().map(|it| Found::skipped(CheckCode::Other, unavailable(it))),
+        );
     }
 }
 
 impl Step<'_> {
-    fn find(&mut self, weight: Weight, text: impl Into<Text>) {
-        self.findings.push((if self.is_preceded { weight.max(Weight::Likely) } else { weight }, text.into()));
+    fn find(&mut self, code: CheckCode, text: impl Into<Text>) {
+        let mut found = Found::new(code, text);
+        found.is_certain &= !self.is_preceded;
+        self.checks.push(found);
+    }
+
+    /// No earlier resource can remove this cause.
+    fn find_regardless(&mut self, code: CheckCode, text: impl Into<Text>) {
+        self.checks.push(Found::new(code, text));
+    }
+
+    /// `text`: what was not checked, and why.
+    fn skip(&mut self, code: CheckCode, text: Sentence) {
+        self.checks.push(Found::skipped(code, text));
+    }
+
+    fn output_file(&self, action: &str) -> PathBuf {
+        self.trial.places.output_file(self.trial.service.instance(), &self.resource, action)
     }
 
     fn without_secrets(&self, output: &str) -> String {
@@ -189,88 +192,22 @@ impl Step<'_> {
         };
         let spec = match plan(RunId(0), &start, false, times) {
             Ok(spec) => RunSpec { action: Some("validate-all"), ..spec },
-            Err(refused) => return self.find(Weight::Certain, refused.output),
+            Err(refused) => return self.find(CheckCode::Installation, refused.output),
         };
         match &spec.runner {
             Runner::Systemd { unit } => self.server(unit).await,
-            Runner::Script { path } => {
-                let path = &*path.to_string_lossy();
-                self.program(path).await;
-                if !self.native_unit(path).await {
-                    self.inputs(path, None, &[path]).await;
-                }
-            }
+            Runner::Script { path } => self.script(&path.to_string_lossy()).await,
             Runner::Ocf { kind, .. } => {
                 let validates = times.schema_of(resource).is_some_and(|schema| schema.has_action("validate-all"));
-                self.agent(kind, &spec, validates && (!self.is_preceded || SELF_CONTAINED.contains(&kind.as_str())))
-                    .await;
-                self.beyond_validation(kind, &spec).await;
+                if let Err(NotRun(why)) = Box::pin(self.agent(kind, &spec, validates)).await {
+                    self.skip(
+                        CheckCode::Agent,
+                        sentence!("the parameters of {name}, because {why}", name = resource.name, why),
+                    );
+                }
+                Box::pin(self.beyond_validation(kind, &spec)).await;
             }
             Runner::Grouping => {}
         }
-    }
-
-    async fn agent(&mut self, kind: &str, spec: &RunSpec, validates: bool) {
-        let program = match self.trial.runs.dry_run(spec.clone()).await {
-            Ok(Some(program)) if validates => program,
-            Ok(_) => return,
-            Err(why) => return self.findings.push((Weight::Certain, why.into())),
-        };
-        let environment = program.environment.iter().map(|(name, value)| (name.as_str(), OsString::from(value)));
-        let environment = &Vec::from_iter(environment);
-        let command = [&*program.path.to_string_lossy(), "validate-all"];
-        let ended = if SELF_CONTAINED.contains(&kind) {
-            let run = Run { program: &program.path, arguments: &command[1..], environment, stdin: &[], wait: LIMIT };
-            run.end().await.map(Some)
-        } else {
-            // This agent runs the test of nginx, which listens on its ports.
-            let outer: &[&str] = if kind == "nginx" { &read_only::WITHOUT_NETWORK } else { &[] };
-            self.run_read_only(outer, &command, environment).await
-        };
-        let output = match ended {
-            Ok(None | Some(Ended { code: Some(OCF_SUCCESS | OCF_ERR_UNIMPLEMENTED), .. })) => return,
-            Ok(Some(ended)) => format!("{}\n{}", ended.stdout, ended.stderr),
-            Err(error) => shared::chain(&error),
-        };
-        if kind == "nginx" && programs::lacks_network(&output) {
-            return;
-        }
-        // An agent that tests its right to write finds none in a trial, on the owner too.
-        let weight = if output.to_lowercase().contains("writ") { Weight::Difference } else { Weight::Likely };
-        let parameters = spec.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let file = self.trial.places.output_file(&spec.service, &spec.resource, "validate-all");
-        let output = withhold_quotes(&self.without_secrets(&mask(&output, parameters, &[])), &file);
-        let (resource, cause) = (&spec.resource, cause(&output, Operation::Start));
-        self.find(weight, sentence!("the agent rejects {resource}: {cause}", resource, cause));
-    }
-
-    /// What common agents find out only when they start.
-    async fn beyond_validation(&mut self, agent: &str, spec: &RunSpec) {
-        let value = |name: &str| spec.parameters.get(name).map_or("", String::as_str);
-        match agent {
-            "Filesystem" if !self.is_preceded => {
-                let path = value("device");
-                let is_tag = path.starts_with("UUID=") || path.starts_with("LABEL=");
-                if (is_tag && fails("findfs", &[path]).await)
-                    || (path.starts_with("/dev/") && fails("test", &["-e", path]).await)
-                {
-                    self.find(Weight::Likely, sentence!("{path} does not exist", path));
-                }
-            }
-            "apache" if value("configfile") == "/etc/apache2/apache2.conf" => {
-                self.settings(&["/usr/sbin/apache2ctl"], Weight::Likely).await;
-                self.inputs(agent, None, &["apache2ctl"]).await;
-            }
-            _ => {
-                let files = ["configfile", "conffile", "config", "binfile"].map(value);
-                self.inputs(agent, None, &[&[agent][..], &files].concat()).await;
-            }
-        }
-    }
-}
-
-impl Outcome {
-    pub(crate) fn failures(&self) -> Vec<Text> {
-        self.findings.iter().filter(|(weight, _)| *weight != Weight::Difference).map(|(_, text)| text.clone()).collect()
     }
 }

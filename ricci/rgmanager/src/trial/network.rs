@@ -6,14 +6,17 @@ use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use rustix::net::{RecvFlags, recv};
 use shared::agents::footprint::{Thing, things};
 use shared::agents::servers::unit_of;
 use shared::sentence;
+use shared::status::CheckCode;
 use shared::tree::start_order;
 use tokio::net::TcpSocket;
 
-use super::{Outcome, Role, Trial, Weight, run};
+use super::outcome::{Found, Needs, Outcome, blocked};
+use super::{Role, Trial, run};
 use crate::systemd::Record;
 use crate::{cgroup, links, netlink, ports};
 
@@ -35,6 +38,27 @@ async fn is_filtered(address: IpAddr, port: u16) -> std::io::Result<bool> {
         matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::PermissionDenied)
             || recv(&errors, &mut [0_u8], RecvFlags::ERRQUEUE | RecvFlags::DONTWAIT).is_ok()
     }))
+}
+
+async fn filtered(address: IpAddr, ports: &[u16]) -> Vec<u16> {
+    let results = join_all(ports.iter().map(|port| is_filtered(address, *port))).await;
+    ports.iter().zip(results).filter(|(_, result)| matches!(result, Ok(true))).map(|(port, _)| *port).collect()
+}
+
+/// If the owner blocks a port at its own address too, the firewalls admit clients only at that of the service.
+async fn firewall(needs: &Needs) -> Vec<Found> {
+    let Some((me, ports, owner)) = &needs.blocked else { return Vec::new() };
+    let of_owner = match owner {
+        Some(address) => filtered(*address, ports).await,
+        None => Vec::new(),
+    };
+    let unknown =
+        |port| sentence!("the firewall for port {port}, because its rules need the address of the service", port);
+    let judge = |&port: &u16| match of_owner.contains(&port) {
+        true => Found::skipped(CheckCode::Firewall, unknown(port)),
+        false => blocked(me, port),
+    };
+    ports.iter().map(judge).collect()
 }
 
 /// The sockets of one protocol in the lines of `ss`.
@@ -60,8 +84,9 @@ impl Trial {
                     let others =
                         Vec::from_iter(others.iter().copied().filter(|it| it.starts_with(protocol))).join("\n");
                     let taken = sockets.iter().find_map(|socket| ports::holders(&others, *socket));
-                    outcome.findings.extend(taken.map(|text| (Weight::Likely, text.into())));
+                    outcome.add(taken.map(|text| Found::new(CheckCode::Port, text)));
                 }
+                outcome.add(firewall(needs).await);
             }
             Role::Owner(standbys) => {
                 (outcome.needs.tcp, outcome.needs.udp) = (sockets(&own, "tcp"), sockets(&own, "udp"));
@@ -69,26 +94,27 @@ impl Trial {
                 let shared = sockets(&others, "udp");
                 outcome.needs.udp.retain(|(_, port)| shared.iter().all(|(_, other)| other != port));
                 // Only a client check shows that a port is meant to be open for other nodes.
-                let mut checked = self.service.checks.iter().filter_map(|check| check.port);
-                let Some(port) = checked.find(|port| outcome.needs.tcp.iter().any(|it| it.1 == *port)) else { return };
+                let mut ports: BTreeSet<u16> = self.service.checks.iter().filter_map(|check| check.port).collect();
+                ports.retain(|port| outcome.needs.tcp.iter().any(|(_, own)| own == port));
+                let ports = Vec::from_iter(ports);
                 for (node, address) in standbys {
                     outcome
                         .filtered
-                        .extend(is_filtered(*address, port).await.unwrap_or_default().then(|| (node.clone(), port)));
+                        .extend(filtered(*address, &ports).await.into_iter().map(|port| (node.clone(), port)));
                 }
             }
         }
     }
 
     fn links(&self, outcome: &mut Outcome) {
-        let Ok(own) = netlink::addresses() else { return };
+        let own = netlink::addresses().unwrap_or_default();
         for thing in start_order(&self.service).into_iter().flat_map(things) {
             let Thing::Address(address) = thing else { continue };
             let near = own.iter().find(|it| it.address != address && !it.is_secondary && it.is_in_subnet(address));
             outcome.address = outcome.address.or(near.map(|it| it.address));
             if near.is_none() || !links::serve(&[address]).unwrap_or(true) {
                 let text = sentence!("no working interface is in the network of {address}", address);
-                outcome.findings.push((Weight::Difference, text.into()));
+                outcome.add([Found::new(CheckCode::Condition, text)]);
             }
         }
     }

@@ -1,44 +1,33 @@
-//! Whether a program can run: its file, its interpreter, its libraries, and the settings of common servers. Other
-//! processes read the files, so that a file system that hangs blocks no thread of the daemon.
+//! Whether a program can run: its file, its interpreter and its libraries. Other processes read the files, so that a
+//! file system that hangs blocks no thread of the daemon.
 
 use std::path::Path;
+use std::time::SystemTime;
 
-use engine::Operation;
-use management::formats::{commands, quotes};
 use node::process::Ended;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use shared::agents::footprint::{Thing, things};
 use shared::sentence;
-use shared::sentence::Text;
+use shared::sentence::Sentence;
+use shared::status::CheckCode;
 use shared::tree::start_order;
 
 use super::inputs::output_as;
-use super::read_only::WITHOUT_NETWORK;
-use super::{Step, Weight, fails, run};
-use crate::cause::cause;
+use super::outcome::Found;
+use super::read_only::NotRun;
+use super::{Step, fails, run};
+use crate::systemd::Launch;
 
 /// Where packages and administrators install files. Elsewhere, an earlier resource may provide them.
 const INSTALLED: [&str; 6] = ["/bin", "/etc", "/lib", "/opt", "/sbin", "/usr"];
 /// Where servers write when they start.
 const WRITTEN: [&str; 4] = ["/run", "/tmp", "/var/lib", "/var/log"];
-/// How servers report a missing file or folder.
-const MISSING: [&str; 4] = ["No such file", "does not exist", "Cannot access", "not a directory"];
-
-/// The variable with which an instance of Apache selects its settings on Debian.
-pub(super) const APACHE_FOLDER: &str = "APACHE_CONFDIR=";
-
-/// Servers that can test their settings: the options for that, and the options of the start that the test needs too.
-const TESTS: [(&[&str], &[&str], &[&str]); 3] = [
-    (&["nginx"], &["-t", "-q"], &["-c", "-p"]),
-    (&["apache2ctl", "apachectl", "httpd"], &["-t"], &["-f", "-d", "-D"]),
-    (&["haproxy"], &["-c"], &["-f"]),
-];
 
 pub(super) fn is_installed(path: &str) -> bool {
     INSTALLED.iter().any(|folder| Path::new(path).starts_with(folder))
 }
 
-pub(super) fn full_folder() -> Option<(Weight, Text)> {
+pub(super) fn full_folder() -> Option<Found> {
     let is_full = |path: &&str| {
         statvfs(*path).is_ok_and(|it| {
             (it.f_blocks > 0 && it.f_bavail == 0)
@@ -47,42 +36,39 @@ pub(super) fn full_folder() -> Option<(Weight, Text)> {
         })
     };
     let path = WRITTEN.into_iter().find(is_full)?;
-    Some((Weight::Difference, sentence!("{path} is full or read-only", path).into()))
+    Some(Found::new(CheckCode::Condition, sentence!("{path} is full or read-only", path)))
 }
 
-/// Whether a test of nginx has failed because it ran without a network.
-pub(super) fn lacks_network(output: &str) -> bool {
-    output.contains("host not found") || output.contains("Cannot assign requested address")
+fn missing_libraries(listed: &str) -> Vec<&str> {
+    listed.lines().filter_map(|line| line.trim().strip_suffix(" => not found")).collect()
 }
 
 impl Step<'_> {
-    /// The test of nginx listens on its ports, which would disturb clients and a real start. It ignores ports that are
-    /// in use, so systemd reports every port as such.
-    async fn run_test(&self, command: &[&str]) -> Option<Ended> {
-        if !command[0].ends_with("nginx") {
-            return self.run_read_only(&[], command, &[]).await.ok()?;
-        }
-        let limits = ["-pSystemCallFilter=~bind:EADDRINUSE", "-pLogLevelMax=crit", "-pRuntimeMaxSec=60", "--"];
-        let unit = [&["systemd-run", "--quiet", "--wait", "--pipe", "--collect"][..], &limits].concat();
-        if let Ok(ended) = self.run_read_only(&unit, command, &[]).await
-            && ended.as_ref().is_none_or(|ended| ended.code == Some(0) || ended.stderr.contains("[emerg]"))
-        {
-            return ended;
-        }
-        // systemd-run needs D-Bus.
-        let ended = self.run_read_only(&WITHOUT_NETWORK, command, &[]).await.ok()?;
-        ended.filter(|ended| ended.stderr.contains("[emerg]") && !lacks_network(&ended.stderr))
-    }
-
     /// Whether the file exists. A missing one is a finding, unless the start may provide it.
-    pub(super) async fn file(&mut self, path: &str, weight: Weight) -> bool {
-        if !fails("test", &["-e", path]).await {
+    pub(super) async fn file(&mut self, path: &str, code: CheckCode) -> bool {
+        if self.covered.iter().any(|folder| Path::new(path).starts_with(folder)) {
+            self.skip_provided(code, path);
+        } else if !fails("test", &["-e", path]).await {
             return true;
-        }
-        if !self.may_be_provided(path).await {
-            self.find(weight, sentence!("{path} does not exist", path));
+        } else if self.may_be_provided(path).await {
+            self.skip_provided(code, path);
+        } else {
+            self.find(code, sentence!("{path} does not exist", path));
         }
         false
+    }
+
+    pub(super) fn skip_provided(&mut self, code: CheckCode, what: &str) {
+        self.skip(code, sentence!("{what}, because the start may provide it", what));
+    }
+
+    /// A fault that some programs have and run with, such as a script with an archive at its end. The owner proves that
+    /// only if it has started with the present file.
+    pub(super) async fn find_in_file(&mut self, path: &str, text: Sentence) {
+        let changed = run("stat", &["-Lc%.3Z", "--", path]).await.and_then(|it| it.stdout.trim().parse::<f64>().ok());
+        let started = self.started.and_then(|at| at.duration_since(SystemTime::UNIX_EPOCH).ok());
+        let is_new = self.trial.is_owner() && changed > started.map(|since| since.as_secs_f64());
+        self.find(if is_new { CheckCode::Requirement } else { CheckCode::Condition }, text);
     }
 
     /// Whether the start on this standby may create the file, or mount something over it.
@@ -99,96 +85,88 @@ impl Step<'_> {
     }
 
     /// A program that is named without its folder.
-    pub(super) async fn command(&mut self, path: &str) {
+    pub(super) async fn command(&mut self, path: &str, code: CheckCode) {
         if fails("sh", &["-c", "PATH=$PATH:/usr/local/sbin:/usr/local/bin; command -v -- \"$0\"", path]).await {
-            self.find(Weight::Difference, sentence!("{path} does not exist", path));
+            self.find(code, sentence!("{path} does not exist", path));
         }
     }
 
-    pub(super) async fn program(&mut self, path: &str) {
-        if !self.file(path, Weight::Certain).await {
+    pub(super) async fn program(&mut self, path: &str, launch: &Launch) {
+        if !self.file(path, CheckCode::Installation).await {
             return;
         }
         if fails("test", &["-x", path]).await {
-            return self.find(Weight::Certain, sentence!("{path} is not executable", path));
+            return self.find(CheckCode::Installation, sentence!("{path} is not executable", path));
         }
         let head = run("head", &["--bytes=256", "--", path]).await;
         let Some(Ended { stdout: head, code: Some(0), .. }) = head else { return };
         if head.is_empty() {
-            return self.find(Weight::Difference, sentence!("the program {path} is an empty file", path));
+            return self.find(CheckCode::Requirement, sentence!("the program {path} is an empty file", path));
         }
         let Some(line) = head.strip_prefix("#!").and_then(|rest| rest.split('\n').next()) else {
-            return self.libraries(path).await;
+            return self.libraries(path, launch).await;
         };
         let mut words = line.split([' ', '\t']).filter(|word| !word.is_empty());
         match (words.next(), words.next()) {
-            _ if line.ends_with('\r') => self.find(Weight::Likely, sentence!("{path} has Windows line endings", path)),
-            (Some("/usr/bin/env"), Some(name)) => self.command(name).await,
+            _ if line.ends_with('\r') => {
+                self.find(CheckCode::Requirement, sentence!("{path} has Windows line endings", path))
+            }
+            (Some("/usr/bin/env"), Some(name)) => self.command(name, CheckCode::Condition).await,
             (Some(shell @ ("/bin/sh" | "/bin/bash")), _) => {
                 if fails(shell, &["-n", path]).await {
-                    self.find(Weight::Difference, sentence!("{path} has a syntax error", path));
+                    self.find_in_file(path, sentence!("{path} has a syntax error", path)).await;
                 }
             }
-            (Some(interpreter), _) => drop(self.file(interpreter, Weight::Certain).await),
+            (Some(interpreter), _) => drop(self.file(interpreter, CheckCode::Installation).await),
             (None, _) => {}
         }
     }
 
-    /// The program may belong to another user, so ldd runs without privileges.
-    async fn libraries(&mut self, path: &str) {
+    /// The program may belong to another user, so ldd gets no more privileges than the program.
+    async fn libraries(&mut self, path: &str, launch: &Launch) {
         let listed = run("setpriv", &["--reuid=65534", "--regid=65534", "--clear-groups", "ldd", path]).await;
-        let lines = listed.iter().flat_map(|ended| ended.stdout.lines());
-        for library in lines.filter_map(|line| line.trim().strip_suffix(" => not found")) {
-            self.find(Weight::Difference, sentence!("{path} needs the missing library {library}", path, library));
+        // A static program has no libraries, but ldd also fails for one that it cannot read.
+        if listed.is_none_or(|it| missing_libraries(&it.stdout).is_empty() && it.code == Some(0)) {
+            return;
+        }
+        // The environment or the mounts of the unit may supply them.
+        let command = ["sh", "-c", r#"echo "folders=$$LD_LIBRARY_PATH"; ldd "$$0""#, path];
+        match Box::pin(self.run_as_unit(launch, &command)).await {
+            Ok(tested) => {
+                let code = if tested.lacks_mounts { CheckCode::Condition } else { CheckCode::Requirement };
+                let folders = tested.output.lines().find_map(|line| line.strip_prefix("folders=")).unwrap_or_default();
+                let may_be_stored = !self.trial.is_owner() && folders.split(':').any(|folder| self.is_stored(folder));
+                for library in missing_libraries(&tested.output) {
+                    match may_be_stored {
+                        true => self.skip_provided(code, library),
+                        false => {
+                            self.find(code, sentence!("{path} needs the missing library {library}", path, library))
+                        }
+                    }
+                }
+            }
+            Err(NotRun(why)) => {
+                self.skip(CheckCode::Requirement, sentence!("the libraries of {path}, because {why}", path, why))
+            }
         }
     }
 
     /// The modules of a Python program. Those that only its own settings locate are missing on the owner too.
-    pub(super) async fn modules(&mut self, user: Option<&[String; 2]>, command: &[&str]) -> Option<()> {
-        let head = run("head", &["--bytes=256", "--", command.first()?]).await?.stdout;
+    pub(super) async fn modules(&mut self, user: Option<&[String; 2]>, command: &[&str]) {
+        let head = run("head", &["--bytes=256", "--", command[0]]).await.map(|ended| ended.stdout).unwrap_or_default();
         let line = head.strip_prefix("#!").and_then(|rest| rest.lines().next()).unwrap_or_default();
         let words = line.split_whitespace().chain(command.iter().copied());
-        let mut words = words.filter(|word| !word.starts_with('-') && !word.ends_with("/env"));
-        let (python, path) = (words.next()?, words.next()?);
-        python.rsplit('/').next()?.strip_prefix("python")?;
-        for library in output_as(user, &[python, "-Bc", include_str!("missing_modules.py"), path]).await?.lines() {
-            self.find(Weight::Difference, sentence!("{path} needs the missing library {library}", path, library));
+        let words: Vec<&str> = words.filter(|word| !word.starts_with('-') && !word.ends_with("/env")).collect();
+        let [python, path, ..] = words[..] else { return };
+        if !python.rsplit('/').next().is_some_and(|name| name.starts_with("python")) {
+            return;
         }
-        Some(())
-    }
-
-    /// Has the server of this command line test its settings.
-    pub(super) async fn settings(&mut self, command: &[&str], weight: Weight) -> Option<()> {
-        let program = command.first()?.rsplit('/').next()?;
-        let (_, test, kept) = TESTS.iter().find(|(names, ..)| names.contains(&program))?;
-        let kept = command.windows(2).filter(|pair| kept.contains(&pair[0])).flatten();
-        let arguments =
-            Some(Vec::from_iter(test.iter().chain(kept).copied())).filter(|it| !it.concat().contains('$'))?;
-        let line = match command.iter().find(|word| word.starts_with(APACHE_FOLDER)) {
-            Some(variable) => [vec!["env", *variable, command[0]], arguments].concat(),
-            None => [vec![command[0]], arguments].concat(),
+        let Some(missing) = output_as(user, &[python, "-Bc", include_str!("missing_modules.py"), path]).await else {
+            let why = sentence!("Python cannot read it");
+            return self.skip(CheckCode::Condition, sentence!("the libraries of {path}, because {why}", path, why));
         };
-        let output = self.run_test(&line).await.filter(|ended| ended.code != Some(0))?.stderr;
-        // Apache begins with a harmless notice about its ServerName.
-        let output = Vec::from_iter(output.lines().filter(|line| !line.starts_with("AH00558"))).join("\n");
-        // Only the owner has the address and the storage.
-        let lacks_address = output.contains("Cannot assign requested address");
-        let lacks_storage = self.is_preceded && MISSING.iter().any(|words| output.contains(words));
-        if lacks_storage && let Some(path) = output.split(['"', '\'']).skip(1).step_by(2).find(|it| is_installed(it)) {
-            self.file(path, Weight::Difference).await;
+        for library in missing.lines() {
+            self.find(CheckCode::Condition, sentence!("{path} needs the missing library {library}", path, library));
         }
-        if !lacks_address && !lacks_storage {
-            // Every line of a test is about settings, and nginx quotes values with their line breaks.
-            let output = self.without_secrets(&output);
-            let message = output.find("[emerg]").and_then(|at| output[at..].split("\nnginx: ").next());
-            let lines: Vec<String> = match message {
-                Some(message) => vec![quotes::reduce(message)],
-                None => output.lines().map(quotes::reduce).collect(),
-            };
-            let (cause, command) = (cause(&lines.join("\n"), Operation::Start), commands::line(line));
-            let cause = sentence!("{cause} (for the full message, run on that node: {command})", cause, command);
-            self.find(weight, sentence!("{program} rejects its configuration: {cause}", program, cause));
-        }
-        Some(())
     }
 }

@@ -1,16 +1,16 @@
 //! Runs the tests of servers and agents so that they change no file. `nginx -t` creates logs and folders and changes
 //! their owners, and several agents create folders.
 
-use std::ffi::OsString;
 use std::path::Path;
-use std::sync::Once;
 
-use node::process::{Ended, ProcessError, Run};
+use shared::sentence;
+use shared::sentence::Sentence;
 
-use super::{LIMIT, Step, fails};
+use super::{Step, fails};
 
 /// As a slave, the namespace does not keep a file system mounted that a service unmounts.
-const SHELL: [&str; 6] = ["unshare", "--mount", "--propagation=slave", "bash", "-s", "--"];
+const SHELL: [&str; 7] =
+    ["unshare", "--mount", "--propagation=slave", "bash", "-c", include_str!("read_only.sh"), "bash"];
 /// The usual tests write there. They get copies that end with them.
 const SCRATCH: [&str; 4] = ["/run", "/var/log", "/var/lib/nginx", "/var/cache/nginx"];
 /// The exit code of the script if it has not run the command.
@@ -19,35 +19,43 @@ const NOT_RUN: i32 = 125;
 /// For a test that must not listen on the ports of the node. Names do not resolve there.
 pub(super) const WITHOUT_NETWORK: [&str; 2] = ["unshare", "--net"];
 
+/// A test that has ended.
+pub(super) struct Tested {
+    pub(super) code: i32,
+    pub(super) output: String,
+    /// It ran without a mount that the real start has.
+    pub(super) lacks_mounts: bool,
+}
+
+/// Why a test has no result, as a clause that follows "because".
+pub(super) struct NotRun(pub(super) Sentence);
+
 impl Step<'_> {
-    /// `outer`: a command that runs the rest of its arguments. `Ok(None)`: the test has no result, because it cannot be
-    /// kept from writing, or has stopped at a write.
-    pub(super) async fn run_read_only(
-        &self,
-        outer: &[&str],
-        command: &[&str],
-        environment: &[(&str, OsString)],
-    ) -> Result<Option<Ended>, ProcessError> {
-        static WARNING: Once = Once::new();
-        let scratch: Vec<&str> = SCRATCH.into_iter().filter(|folder| !self.is_stored(folder)).collect();
-        let line = [outer, &SHELL, &scratch, &["--"], command].concat();
-        // In an argument, systemd would replace the variables of the script.
-        let stdin = include_bytes!("read_only.sh");
-        let run = Run { program: Path::new(line[0]), arguments: &line[1..], environment, stdin, wait: LIMIT };
-        let ended = Box::pin(run.end()).await?;
-        if ended.code == Some(NOT_RUN) || ended.stderr.starts_with("unshare: ") {
-            WARNING.call_once(|| tracing::warn!("trials skip {}: cannot create read-only mounts for it", command[0]));
-            return Ok(None);
+    /// A command that runs the rest of its arguments.
+    pub(super) fn read_only_shell(&self) -> Vec<&'static str> {
+        let scratch = SCRATCH.into_iter().filter(|folder| !self.is_stored(folder));
+        SHELL.into_iter().chain(scratch).chain(["--"]).collect()
+    }
+}
+
+/// Refuses a failure that only the read-only mounts have caused.
+pub(super) async fn judge(tested: Tested) -> Result<Tested, NotRun> {
+    match tested.code {
+        0 => Ok(tested),
+        code if code == NOT_RUN || tested.output.contains("unshare: ") => {
+            Err(NotRun(sentence!("this node cannot make mounts read-only for its test")))
         }
-        Ok((ended.code == Some(0) || !has_stopped_at_write(&ended).await).then_some(ended))
+        _ if has_stopped_at_write(&tested.output).await => {
+            Err(NotRun(sentence!("its test stopped where it would write a file")))
+        }
+        _ => Ok(tested),
     }
 }
 
 /// Whether a write has failed that the real start could make.
-async fn has_stopped_at_write(ended: &Ended) -> bool {
-    let mut lines = ended.stdout.lines().chain(ended.stderr.lines());
+async fn has_stopped_at_write(output: &str) -> bool {
     // nginx continues without its default log, after an alert.
-    let refused = lines.find(|line| line.contains("Read-only file system") && !line.contains("[alert]"));
+    let refused = output.lines().find(|line| line.contains("Read-only file system") && !line.contains("[alert]"));
     let Some(refused) = refused else { return false };
     match refused.split('"').nth(1).and_then(|path| Path::new(path).parent()?.to_str()) {
         Some(folder) => !fails("test", &["-w", folder]).await,

@@ -2,35 +2,47 @@
 
 use std::path::Path;
 
+use shared::sentence;
+use shared::status::CheckCode;
+
 use super::Step;
-use crate::systemd::{Bus, Server, redirects, unit_of_script};
+use crate::systemd::{Bus, BusError, Launch, Server, redirects, unit_of_script};
 
 impl Step<'_> {
-    async fn read_server(&self, name: &str) -> Option<Server> {
-        Box::pin(Server::read(&mut Bus::at(&self.trial.places.systemd), name)).await.ok()
-    }
-
     /// The unit under its real name, and the services for which it stands.
     pub(super) async fn server(&mut self, name: &str) {
-        let units = self.read_server(name).await.map_or_else(|| vec![name.to_owned()], |server| server.started_units());
-        let (was_preceded, mut is_preceded) = (self.is_preceded, false);
-        for unit in units {
-            // A group provides nothing for its own parts.
-            self.is_preceded = was_preceded;
-            Box::pin(self.unit(&unit)).await;
-            is_preceded |= self.is_preceded;
+        if let Err(error) = Box::pin(self.units(name)).await {
+            self.skip(CheckCode::Whole, sentence!("{name}, because {why}", name, why = error.to_string()));
         }
-        self.is_preceded = is_preceded;
     }
 
-    /// Tries the native unit to which a script passes its arguments. Returns whether there is one.
-    pub(super) async fn native_unit(&mut self, script: &str) -> bool {
-        let Some(name) = unit_of_script(script).filter(|_| redirects(Path::new(script))) else { return false };
-        let is_native =
-            self.read_server(&name).await.is_some_and(|it| !it.main().is_missing() && it.main().script().is_none());
-        if is_native {
-            self.server(&name).await;
+    async fn units(&mut self, name: &str) -> Result<(), BusError> {
+        let bus = &mut Bus::at(&self.trial.places.systemd);
+        let server = Box::pin(Server::read(bus, name)).await?;
+        let (started, was_preceded, mut is_preceded) = (server.started_units(), self.is_preceded, false);
+        for unit in server.units() {
+            if started.contains(&unit.id) {
+                // A group provides nothing for its own parts.
+                self.is_preceded = was_preceded;
+                Box::pin(self.unit(bus, unit)).await?;
+                is_preceded |= self.is_preceded;
+            }
         }
-        is_native
+        self.is_preceded = is_preceded;
+        Ok(())
+    }
+
+    /// A script, and the native unit to which it passes its arguments.
+    pub(super) async fn script(&mut self, path: &str) {
+        Box::pin(self.program(path, &Launch::default())).await;
+        if let Some(name) = unit_of_script(path).filter(|_| redirects(Path::new(path))) {
+            match Box::pin(Server::read(&mut Bus::at(&self.trial.places.systemd), &name)).await {
+                Ok(server) if server.main().is_missing() || server.main().script().is_some() => {}
+                Err(BusError::NoSystemd) => {}
+                _ => return self.server(&name).await,
+            }
+        }
+        self.skip_own_test(path);
+        Box::pin(self.inputs(path, None, &[path])).await;
     }
 }

@@ -122,6 +122,7 @@ pub(super) async fn inspect(JsonBody(asked): JsonBody<InspectServer>) -> Result<
     }
     if let Some(address) = asked.address {
         facts.network = attached_network(address).await?;
+        facts.answers = profile::answers(address, &asked.ports, asked.is_web).await;
     }
     Ok(Json(ServerFacts { program, ..facts }))
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use futures_util::future::join_all;
-use management::wire::servers::{Data, Port, Profile};
+use management::wire::servers::{Data, Port, PortAnswer, Profile};
 use rgmanager::passes_client_check;
 use rgmanager::systemd::{Bus, Server, is_needed_by_node};
 use shared::conf::client_check::CheckKind;
@@ -17,6 +17,7 @@ use crate::agent::problem::ApiError;
 const EPHEMERAL: u16 = 32768;
 const LOCAL: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const PORTS_MAX: usize = 16;
+const ANSWER_WAIT: std::time::Duration = std::time::Duration::from_secs(15);
 
 /// Without ports and folders.
 pub(super) async fn of_units(server: &Server) -> Result<Profile, ApiError> {
@@ -51,18 +52,48 @@ fn ports(server: &Server, sockets: &[Socket]) -> impl Iterator<Item = Port> + us
 }
 
 /// Only the usual protocol of a port is tried: a printer or a log server would take any request as data.
-async fn with_check(port: Port) -> Port {
+fn usual_check(port: Port) -> Option<CheckKind> {
     let usual = match port.number {
         3000 | 5000 | 8000..=8099 | 8888 => Some(CheckKind::Http),
         8443 => Some(CheckKind::Https),
         587 => Some(CheckKind::Smtp),
         number => CheckKind::ALL.into_iter().find(|kind| kind.port() == Some(number)),
     };
+    usual.filter(|kind| !port.is_udp || *kind == CheckKind::Dns)
+}
+
+pub(super) async fn answers(address: IpAddr, ports: &[Port], is_web: bool) -> Vec<PortAnswer> {
+    let lasting = ports.iter().filter(|port| port.number < EPHEMERAL).take(2 * PORTS_MAX);
+    let asked = lasting.map(|port| tokio::time::timeout(ANSWER_WAIT, Box::pin(answer(address, *port, is_web))));
+    join_all(asked.collect::<Vec<_>>()).await.into_iter().flatten().flatten().collect()
+}
+
+async fn answer(address: IpAddr, port: Port, is_web: bool) -> Option<PortAnswer> {
+    let server = SocketAddr::new(address, port.number);
+    if !port.is_udp && !passes_client_check(CheckKind::Tcp, server, None).await {
+        return None;
+    }
+    let kinds = match usual_check(port) {
+        None | Some(CheckKind::Http) if is_web && !port.is_udp => vec![CheckKind::Http, CheckKind::Https],
+        usual => Vec::from_iter(usual),
+    };
+    for status in [None, Some(401), Some(403), Some(404)] {
+        for &kind in &kinds {
+            if (status.is_none() || kind.has("status")) && passes_client_check(kind, server, status).await {
+                return Some(PortAnswer { port: port.number, kind, status });
+            }
+        }
+    }
+    // A higher port without a known protocol may be another one after the next start.
+    (!port.is_udp && port.number < 1024).then_some(PortAnswer { port: port.number, kind: CheckKind::Tcp, status: None })
+}
+
+async fn with_check(port: Port) -> Port {
     if port.number >= EPHEMERAL || port.is_bound {
         return port;
     }
-    let check = match usual.filter(|kind| !port.is_udp || *kind == CheckKind::Dns) {
-        Some(kind) if passes_client_check(kind, SocketAddr::new(LOCAL, port.number)).await => Some(kind),
+    let check = match usual_check(port) {
+        Some(kind) if passes_client_check(kind, SocketAddr::new(LOCAL, port.number), None).await => Some(kind),
         _ => (!port.is_udp).then_some(CheckKind::Tcp),
     };
     Port { check, ..port }

@@ -3,6 +3,7 @@
 pub mod commands;
 pub mod masking;
 pub mod openmetrics;
+pub mod page;
 pub mod period;
 pub mod point_in_time;
 pub mod quotes;

@@ -49,6 +49,10 @@ pub struct InspectServer {
     pub profile: bool,
     /// Also list all servers that run on the node.
     pub running: bool,
+    /// Also report what these ports of `address` answer.
+    pub ports: Vec<Port>,
+    /// They belong to a web server, so any of them may get a request of HTTP.
+    pub is_web: bool,
 }
 
 /// What a node found.
@@ -75,6 +79,17 @@ pub struct ServerFacts {
     pub units: BTreeMap<String, (Program, Profile)>,
     /// `None` unless they were asked for, and from a release that cannot list them.
     pub running: Option<Vec<Profile>>,
+    pub answers: Vec<PortAnswer>,
+}
+
+/// The best client check that a port passes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct PortAnswer {
+    pub port: u16,
+    pub kind: CheckKind,
+    /// The HTTP status of `/`, if that is no public page.
+    pub status: Option<u16>,
 }
 
 /// What a server consists of. Only a running one shows its ports, and all its folders.

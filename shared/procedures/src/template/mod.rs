@@ -1,6 +1,7 @@
 //! Creates a service from a template: checks every node, prepares their servers, saves the service and tests it with a
 //! client. A generated password is stored only on the nodes.
 
+mod checks;
 mod cloud;
 mod files;
 pub mod findings;
@@ -31,6 +32,7 @@ use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::{Start, generate_secrets, is_saved, is_settled};
 use crate::{folder, guard, service_files};
 
+pub use checks::announcement;
 pub use cloud::Cloud;
 pub use management::setup::review::Finding;
 pub use review::{Creation, Review, Step};
@@ -62,6 +64,7 @@ fn faults(resources: &[ResourceSpec]) -> Vec<FieldError> {
 fn check_entries(wanted: &Wanted, service: &ServiceSpec) -> Result<()> {
     let mut fields = faults(&service.resources);
     fields.extend(cloud::faults(wanted));
+    fields.extend(checks::fault(wanted));
     if wanted.template == ServiceTemplate::Nfs {
         // The clients default to the network of the address.
         let is_balanced = wanted.probe_port.is_some() && wanted.address.is_none();
@@ -113,7 +116,7 @@ fn subject(wanted: &Wanted) -> InspectServer {
         },
         units: wanted.further_units(),
         profile: true,
-        running: false,
+        ..InspectServer::default()
     }
 }
 
@@ -326,7 +329,11 @@ impl Procedure for Creation {
                     start.until(WARM_UP, &|own| is_settled(own) && !own.checks.iter().any(is_silent)).await?;
                 }
                 let answer = start.run().await?;
-                folder::with_protection(&start, answer).await
+                let mut said = vec![folder::with_protection(&start, answer).await?];
+                if let Some((wanted, _)) = &self.accepted {
+                    said.extend(Box::pin(checks::add_for_ports(ctx, wanted, &self.service.name)).await?);
+                }
+                Ok(Text::clauses(said))
             }
         }
     }

@@ -137,6 +137,9 @@ pub struct Wanted {
     pub file: Option<String>,
     /// For `systemd` and `script`: the TCP port for the client check. Default: a port of the running server.
     pub port: Option<u16>,
+    /// The path or URL of a page that needs the back end. It gets a client check that causes no recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
     /// The NFS clients. Default: the network of the address.
     pub target: Option<String>,
     /// NFS export options. Default: `rw,sync`.
@@ -192,7 +195,8 @@ impl Wanted {
         let data = [&mut self.device, &mut self.size, &mut self.space, &mut self.mountpoint];
         let program =
             [&mut self.unit, &mut self.units, &mut self.file, &mut self.target, &mut self.options, &mut self.xmlfile];
-        for field in network.into_iter().chain(data).chain(program).chain([&mut self.files, &mut self.files_from]) {
+        let further = [&mut self.page, &mut self.files, &mut self.files_from];
+        for field in network.into_iter().chain(data).chain(program).chain(further) {
             *field = field.take().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         }
         self
@@ -275,6 +279,8 @@ impl Wanted {
         resources.extend(with_address(self, program.into_iter().chain(further).collect()));
         own.extend(attributes(&[(GUARD_STARTS, if found.is_guarded { "1" } else { "" })]));
         resources.extend(self.client_check(found));
+        let first = found.port.map(|port| (found.check.unwrap_or(self.template.check(port)), port));
+        resources.extend(super::checks::of_page(self, first));
         ServiceSpec { name: ServiceName::from(format!("service:{name}")), attributes: own, resources }
     }
 
@@ -288,11 +294,16 @@ impl Wanted {
         vec![resource("nfsserver", &[name], vec![clients])]
     }
 
+    /// Empty if a client check finds it in the resources.
+    pub(super) fn checked_address(&self) -> String {
+        self.ip().filter(|_| self.cloud.is_some_and(Cloud::is_aws)).map(|ip| ip.to_string()).unwrap_or_default()
+    }
+
     fn client_check(&self, found: &Resolved) -> Option<ResourceSpec> {
-        let (address, port) = self.listen().zip(found.port)?;
+        let port = self.listen().and(found.port)?;
         let kind = found.check.unwrap_or(self.template.check(port));
         let port = if kind.port() == Some(port) { String::new() } else { port.to_string() };
-        let address = if self.cloud.is_some_and(Cloud::is_aws) { address.to_string() } else { String::new() };
+        let address = self.checked_address();
         let own = [("type", kind.name()), ("address", &address), ("port", &port)];
         let mut check = resource(client_check::ELEMENT, &own, Vec::new());
         if let Some(Account { user, secret }) = found.account.as_ref().filter(|_| kind.has("password")) {

@@ -8,6 +8,7 @@ use procedures::fence_test::rung_verdict;
 use shared::agents::metadata::AgentClass;
 use shared::conf::model::{Conf, FenceInstance};
 use shared::sentence;
+use shared::status::{FenceEvidence, FenceState};
 
 use crate::app::{App, AppError};
 use crate::clock;
@@ -71,7 +72,8 @@ impl Devices {
         let mut nodes = app.repo.nodes_of(cluster.id).await?;
         nodes.retain(|node| conf.node(&node.name).is_some());
         let nodes: Vec<(&Node, bool)> = nodes.iter().map(|node| (node, responds(node))).collect();
-        let queries = self.query_all(app, cluster, (&conf, &nodes), &held).await?;
+        let answers = snapshot.live().and_then(|status| status.evidence.as_ref()).map_or(&[][..], |it| &it.fencing);
+        let queries = self.query_all(app, cluster, (&conf, &nodes), (&held, answers)).await?;
         app.end_device_check(cluster, evaluate_devices(&queries)).await
     }
 
@@ -85,16 +87,16 @@ impl Devices {
         nodes: &[(&Node, bool)],
     ) -> Result<Vec<DeviceQuery>, AppError> {
         (self.due_at, self.failed) = (clock::now_ms() + EVERY_MS, Vec::new());
-        self.query_all(app, cluster, (conf, nodes), &[]).await
+        self.query_all(app, cluster, (conf, nodes), (&[], &[])).await
     }
 
-    /// The `held` devices are not queried; they keep their last answer.
+    /// The `held` devices are not queried; they keep their last answer. Nor are those that answer a member.
     async fn query_all(
         &mut self,
         app: &App,
         cluster: &Cluster,
         (conf, nodes): (&Conf, &[(&Node, bool)]),
-        held: &[Failed],
+        (held, answers): (&[Failed], &[FenceEvidence]),
     ) -> Result<Vec<DeviceQuery>, AppError> {
         let mut queries = Vec::new();
         // A single node has no peer to fence it.
@@ -104,8 +106,15 @@ impl Devices {
             let methods = conf.node(&node.name).map(|node| node.methods.as_slice()).unwrap_or_default();
             // A node raises an alarm if its watchdog is not armed.
             for method in methods.iter().filter(|method| !method.is_watchdog()) {
+                let of_member = answers.iter().find(|it| it.node == node.name && it.method == method.name);
+                let has_answered = of_member.is_some_and(|it| it.state == FenceState::Answered);
+                let answered = if has_answered { method.power_devices() } else { Vec::new() };
                 for (number, device) in method.devices.iter().enumerate() {
-                    let answer = self.answer(app, cluster, (tester, device), held).await?;
+                    let is_held = held.iter().any(|failed| failed.device == *device);
+                    let answer = match !is_held && answered.iter().any(|it| it.device == device.device) {
+                        true => DeviceAnswer::Status,
+                        false => self.answer(app, cluster, (tester, device), held).await?,
+                    };
                     let (node, place) = (node.name.clone(), format!("{} {number}", method.name));
                     queries.push(DeviceQuery { node, place, device: device.device.clone(), answer });
                 }

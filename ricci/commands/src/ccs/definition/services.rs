@@ -185,6 +185,7 @@ const ADDFROMTEMPLATE: &[Key] = &[
     key("file", "PATH", "Required for script: the init script."),
     key("port", "PORT", "For systemd and script: the TCP port of the client check.")
         .by_default("a port of the running server"),
+    key("page", "PATH|URL", "A page that needs the back end. Its client check only reports."),
     key("target", "NETWORK", "For nfs: the clients.").by_default("the network of the address"),
     key("options", "OPTION,...", "For nfs: the export options.").by_default("rw,sync"),
     key("xmlfile", "PATH", "For vm: its definition."),

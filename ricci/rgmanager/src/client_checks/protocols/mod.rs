@@ -172,8 +172,8 @@ impl Request<'_> {
     }
 }
 
-/// Whether a server passes a check of this type that has no further settings.
-pub async fn passes_client_check(kind: CheckKind, server: SocketAddr) -> bool {
+/// Whether a server passes a check of this type. `status`: the HTTP status that it expects instead of a good one.
+pub async fn passes_client_check(kind: CheckKind, server: SocketAddr, status: Option<u16>) -> bool {
     const TIMEOUT_MS: u64 = 5_000;
     let check = &ClientCheck {
         name: String::new(),
@@ -186,7 +186,7 @@ pub async fn passes_client_check(kind: CheckKind, server: SocketAddr) -> bool {
         recover_after_ms: 0,
         recovers: false,
         recovers_errors: false,
-        attributes: std::collections::BTreeMap::new(),
+        attributes: status.iter().map(|status| ("status".to_owned(), status.to_string())).collect(),
     };
     let (service, salted) = (&ServiceName::parse(""), &SaltedPassword::default());
     let connect_limit = Duration::from_millis(TIMEOUT_MS);

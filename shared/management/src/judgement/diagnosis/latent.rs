@@ -7,13 +7,13 @@ use shared::agents::servers::guard_command;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{FenceState, Hazard};
+use shared::status::{CheckCode, FenceState, Hazard};
 
 use super::facts::{Interface, Lack, LackFault, NodeFacts, Peer, SilentDevice};
 use super::{Cause, Cluster, word};
 
-const NO_HEARTBEATS: &str = "no-heartbeats";
-pub(super) const LARGE_PACKETS_LOST: &str = "large-packets-lost";
+const NO_HEARTBEATS: &str = CheckCode::NoHeartbeats.row().name;
+pub(super) const LARGE_PACKETS_LOST: &str = CheckCode::LargePacketsLost.row().name;
 
 /// Those of working members. Other nodes have a more urgent cause, unless it is their MTU.
 pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
@@ -113,7 +113,7 @@ fn enabled(node: &NodeName, unit: &str, quadlet: Option<&str>, unguarded: Option
         Some(file) => format!("sed -i '/^WantedBy/d' {} && systemctl daemon-reload", word(file)),
         None => unguarded.map_or_else(|| format!("systemctl disable {}", word(unit)), guard_command),
     };
-    Cause::of_node("unit-enabled", node, problem).run_on(node, command)
+    Cause::of_node(CheckCode::UnitEnabled.row().name, node, problem).run_on(node, command)
 }
 
 fn in_fstab(node: &NodeName, path: &str, field: &str) -> Cause {
@@ -125,7 +125,7 @@ fn in_fstab(node: &NodeName, path: &str, field: &str) -> Cause {
     let escaped = field.chars().flat_map(|it| r"\/.*+?^$|()[]{}".contains(it).then_some('\\').into_iter().chain([it]));
     let script = word(format!(r"/\s{}(\s|$)/s/^/#/", String::from_iter(escaped)));
     let command = format!("sed -i -E {script} /etc/fstab && systemctl daemon-reload");
-    Cause::of_node("mounted-at-boot", node, problem).run_on(node, command)
+    Cause::of_node(CheckCode::MountedAtBoot.row().name, node, problem).run_on(node, command)
 }
 
 /// Some administrators start all nodes by hand, so only a difference counts.
@@ -136,7 +136,7 @@ fn not_enabled(members: &[(NodeName, &NodeFacts)]) -> Vec<Cause> {
     let cause = |(node, facts): &(NodeName, &NodeFacts)| {
         let problem = sentence!("Unlike {other}, {node} does not rejoin the cluster after a reboot.", other, node);
         let witness = facts.outline().and_then(|it| it.qdevice.as_ref()).map_or("", |_| " corosync-qdevice");
-        Cause::of_node("not-enabled", node, problem)
+        Cause::of_node(CheckCode::NotEnabled.row().name, node, problem)
             .run_on(node, format!("systemctl enable corosync rgmanager{witness}"))
     };
     members.iter().filter(|(_, facts)| facts.starts_at_boot == Some(false)).map(cause).collect()
@@ -212,7 +212,7 @@ fn mtus(known: &[(NodeName, &NodeFacts)]) -> Vec<Cause> {
             other,
             expected
         );
-        let cause = Cause::of_node("mtu-differs", node, problem)
+        let cause = Cause::of_node(CheckCode::MtuDiffers.row().name, node, problem)
             .run_on(node, format!("ip link set {} mtu {expected}", word(interface)));
         (mtu != expected)
             .then(|| cause.advise(sentence!("Correct the network settings. To change it now, run on {node}:", node)))

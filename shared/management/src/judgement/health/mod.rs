@@ -14,13 +14,14 @@ mod nodes;
 mod problem;
 mod questions;
 mod services;
+mod survives;
 mod unanswered;
 mod work;
 
 use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::ClusterStatus;
+use shared::status::{ClusterStatus, trial_key};
 use shared::text::ServiceState;
 
 pub(crate) use client_checks::advice as client_check_advice;
@@ -28,9 +29,9 @@ pub use fence_failures::with_login_advice;
 pub use latent::{FailingChannel, Records, UnprovenMethod};
 pub use nodes::telling_line;
 pub use problem::{Acceptance, AgentFailure, Kind, Problem, Remedy, Severity};
-pub use questions::{Answer, Readiness, Verdict};
+pub use questions::{Answer, LastRun, Readiness, Verdict, unless};
 pub use services::{is_down, why};
-pub use unanswered::{failed_trials, trial_key};
+pub use unanswered::{failed_trials, risks_of_checks};
 pub use work::{Work, WorkKind};
 
 /// Two members record the same event within this time.
@@ -168,7 +169,11 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
 /// Whether the acceptance with this key applies. A risk of several nodes stays accepted when fewer of them have it.
 fn covers(key: &str, problem: &Problem) -> bool {
     let is_of_nodes = matches!(problem.kind, Kind::NoFenceMethod | Kind::FencingUntested);
-    key == problem.key || (is_of_nodes && problem.nodes.iter().all(|node| latent::names(key, problem.kind, node)))
+    let trial = problem.services.first().zip(problem.nodes.first()).map(|(service, node)| trial_key(service, node));
+    let is_of_trial = trial.is_some_and(|trial| trial == key) && problem.key.starts_with(key);
+    key == problem.key
+        || is_of_trial
+        || (is_of_nodes && problem.nodes.iter().all(|node| latent::names(key, problem.kind, node)))
 }
 
 fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {

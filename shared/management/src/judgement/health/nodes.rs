@@ -222,7 +222,8 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
     let problem =
         problem.remedies((alarm.kind == AlarmKind::FenceMethod).then(|| Remedy::TestFencing { node: node.clone() }));
     let (nodes, services) = (vec![node.clone()], alarm.service.iter().cloned().collect());
-    Problem { nodes, services, ..problem.since(alarm.since).advice(alarm.remedy.clone()) }
+    let is_difference = alarm.kind == AlarmKind::Files;
+    Problem { nodes, services, is_difference, ..problem.since(alarm.since).advice(alarm.remedy.clone()) }
 }
 
 /// ricci is a problem of its own only while the node is a member; otherwise the node is the cause.

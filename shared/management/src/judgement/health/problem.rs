@@ -34,6 +34,9 @@ pub struct Problem {
     /// A running maintenance, fencing test or drill has caused it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub planned: bool,
+    /// A standby only differs from the owner.
+    #[serde(skip)]
+    pub is_difference: bool,
 }
 
 /// The failure of a fence agent or a resource agent.
@@ -84,10 +87,10 @@ pub enum Kind {
     NoFenceMethod,
     /// The last use or test of a fence method failed.
     FenceMethodFailed,
-    /// The trial of a start has failed, or a fence device does not answer.
+    /// A check of a start has failed, or a fence device does not answer.
     Failover,
     FencingUntested,
-    /// The engine predicts that a service stays down if its node fails.
+    /// The engine predicts that a service stays down if its node fails, or nodes differ.
     WeakPoint,
     /// Nothing shows that a service would survive the loss of its node.
     NoEvidence,
@@ -248,6 +251,7 @@ impl Problem {
             remedies: Vec::new(),
             accepted: None,
             planned: false,
+            is_difference: false,
         }
     }
 

@@ -5,12 +5,16 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use shared::ids::{ServiceName, Time};
 use shared::sentence;
-use shared::sentence::{Sentence, Text};
-use shared::status::{ClusterStatus, FenceEvidence, FenceState, ServiceStatus};
+use shared::sentence::Text;
+use shared::status::{CheckResult, CheckState, ClusterStatus, ServiceStatus};
 use shared::text::ServiceState;
 
-use super::problem::Kind;
+use super::problem::{Kind, Problem};
+use super::survives::survives;
 use super::{Health, why};
+
+/// In the answer for the whole cluster.
+const EXCEPTIONS_MAX: usize = 3;
 
 /// The answers for one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -29,6 +33,42 @@ pub struct Answer {
     pub evidence: Text,
     /// The time of the oldest part of the evidence. Absent if it is the present state.
     pub at: Option<Time>,
+    /// The known exceptions to a "yes".
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unless: Vec<Text>,
+    /// The checks behind the answer, including those that were not made.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<CheckResult>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<LastRun>,
+}
+
+/// Whether and when the standby has really run the service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct LastRun {
+    pub text: Text,
+    pub at: Option<Time>,
+    /// Runs it there again.
+    pub command: String,
+}
+
+impl Answer {
+    /// What follows "Yes,".
+    pub fn exception(&self) -> Option<Text> {
+        unless(&self.unless)
+    }
+
+    pub fn not_checked(&self) -> Vec<&Text> {
+        let open = self.checks.iter().filter(|it| it.state == CheckState::NotChecked && self.verdict == Verdict::Yes);
+        open.map(|check| &check.text).collect()
+    }
+}
+
+/// The one wording of exceptions.
+pub fn unless(cases: &[Text]) -> Option<Text> {
+    let cases = Text::join(cases, |first, rest| sentence!("{first}, or {rest}", first, rest));
+    (!cases.is_empty()).then(|| sentence!("unless {cases}", cases).into())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
@@ -41,8 +81,8 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    fn because(self, evidence: impl Into<Text>, at: Option<Time>) -> Answer {
-        Answer { verdict: self, evidence: evidence.into(), at }
+    pub(super) fn because(self, evidence: impl Into<Text>, at: Option<Time>) -> Answer {
+        Answer { verdict: self, evidence: evidence.into(), at, unless: Vec::new(), checks: Vec::new(), last_run: None }
     }
 
     pub fn word(self) -> &'static str {
@@ -60,10 +100,41 @@ impl Health {
         let answers = |service: &ServiceStatus| Readiness {
             service: service.name.clone(),
             served: served(service),
-            survives: survives(status, service),
+            survives: self.survives(status, service),
             restorable: self.restorable(service),
         };
         status.services.iter().filter(|service| service.is_enabled()).map(answers).collect()
+    }
+
+    /// The answer to "Is it ready?", from the answers of `readiness`.
+    pub fn overall(&self, status: &ClusterStatus, services: &[Readiness]) -> Answer {
+        let mut unless: Vec<Text> = Vec::new();
+        for case in services.iter().flat_map(|service| &service.survives.unless) {
+            if !unless.contains(case) {
+                unless.push(case.clone());
+            }
+        }
+        if unless.len() > EXCEPTIONS_MAX {
+            let count = unless.split_off(EXCEPTIONS_MAX - 1).len();
+            unless.push(sentence!("one of {count} other exceptions applies", count).into());
+        }
+        let is_exception = |it: &Problem| !unless.is_empty() && (it.is_difference || it.kind == Kind::FencingUntested);
+        let is_open = status.evidence.is_none() || services.iter().any(|it| it.survives.verdict == Verdict::Unknown);
+        match self.problems.iter().all(is_exception) {
+            false => Verdict::No.because(&self.headline, None),
+            true if is_open => Verdict::Unknown.because(&self.headline, None),
+            true => Answer { unless, ..Verdict::Yes.because(&self.headline, None) },
+        }
+    }
+
+    fn survives(&self, status: &ClusterStatus, service: &ServiceStatus) -> Answer {
+        let mut answer = survives(status, service);
+        let untested = self.problems.iter().chain(&self.accepted).filter(|it| it.kind == Kind::FencingUntested);
+        let is_untested = untested.flat_map(|it| &it.nodes).any(|node| service.owner.as_ref() == Some(node));
+        if is_untested && answer.verdict == Verdict::Yes {
+            answer.unless.push(sentence!("the untested fencing fails").into());
+        }
+        answer
     }
 
     fn restorable(&self, service: &ServiceStatus) -> Option<Answer> {
@@ -93,46 +164,5 @@ pub(super) fn served(service: &ServiceStatus) -> Answer {
         }
         None => Verdict::No
             .because(sentence!("it is {state}: {why}", state = service.state.name(), why = why(service)), None),
-    }
-}
-
-pub(super) fn of_method(evidence: &FenceEvidence) -> Sentence {
-    let FenceEvidence { node, devices, by, .. } = evidence;
-    let by = by.as_ref().unwrap_or(node);
-    match evidence.state {
-        FenceState::Answered => sentence!("{devices} answered {by}", devices, by),
-        FenceState::Armed => sentence!("{devices} is armed on {node}", devices, node),
-        FenceState::Used => sentence!("{devices} has fenced {node} before", devices, node),
-        FenceState::Silent | FenceState::Unknown => {
-            sentence!("{devices} does not answer {by}, or rejects the login", devices, by)
-        }
-    }
-}
-
-pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answer {
-    let unknown = |why: Sentence| Verdict::Unknown.because(why, None);
-    let (Some(cluster), Some(evidence)) = (&status.evidence, &service.evidence) else {
-        return unknown(sentence!("the release on the reporting node collects no evidence"));
-    };
-    if !evidence.is_predicted {
-        return unknown(sentence!("there is no prediction yet"));
-    }
-    if let Some(point) = &evidence.weak_point {
-        return Verdict::No.because(point.why(), None);
-    }
-    let Some(node) = &service.owner else { return Verdict::Yes.because(sentence!("another copy keeps running"), None) };
-    if let Some(method) = cluster.fails_to_fence(node) {
-        return Verdict::No.because(of_method(method), method.at);
-    }
-    if let Some(why) = evidence.failed_everywhere() {
-        return Verdict::No.because(why, evidence.standbys.first().and_then(|trial| trial.at));
-    }
-    match (evidence.successor(), cluster.fences(node)) {
-        (None, _) => unknown(sentence!("no standby has reported a trial")),
-        (_, None) => unknown(sentence!("no fence device of {node} has answered", node)),
-        (Some(trial), Some(method)) => {
-            let both = [sentence!("the trial on {node} passed", node = trial.node), of_method(method)];
-            Verdict::Yes.because(Text::clauses(both.map(Text::from)), trial.at.into_iter().chain(method.at).min())
-        }
     }
 }

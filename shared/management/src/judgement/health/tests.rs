@@ -353,3 +353,21 @@ fn confirmed_node_keeps_the_time_of_its_failure_and_its_board_is_untested_once_i
     });
     assert_eq!(&*evaluate(&back, &[], &records).headline, "Fence method power is untested on node3");
 }
+
+#[test]
+fn accepting_one_result_accepts_no_other_but_a_key_of_an_earlier_release_covers_all() {
+    use shared::status::{CheckCode, CheckResult};
+    let (service, node) = (shared::ids::ServiceName::parse("db"), "node2".into());
+    let checks = ["a is missing", "b is missing"].map(|text| CheckResult::new(CheckCode::Input, &node, text));
+    let open = |key: String| {
+        let status = status(|all| {
+            all["evidence"] = json!({ "accepted": [{ "key": key, "by": "", "reason": "", "until": u64::MAX }] });
+            let trial = json!({ "node": node, "at": 5, "is_certain": false, "checks": checks });
+            all["services"][0]["evidence"] = json!({ "is_predicted": true, "standbys": [trial] });
+        });
+        Vec::from_iter(evaluate(&status, &[], &Records::default()).problems.into_iter().filter_map(|it| it.cause))
+    };
+    assert_eq!(open(checks[0].key(&service)), ["b is missing"]);
+    assert_eq!(open("failover/service:db/node".into()), ["a is missing"]);
+    assert!(open("failover/service:db/node2".into()).is_empty());
+}

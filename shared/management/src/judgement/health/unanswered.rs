@@ -4,16 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
-use shared::sentence::Text;
+use shared::sentence::{Sentence, Text};
 use shared::status::{
-    ClusterStatus, Command, FenceEvidence, FenceState, Hazard, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS,
+    CheckCode, CheckResult, CheckState, ClusterStatus, Command, FenceEvidence, FenceState, Hazard, NodeTrial,
+    ServiceStatus, UNSERVED_LIMIT_MS,
 };
 use shared::survival::{WeakPoint, Weakness};
 use shared::text::{ServiceState, shell_word};
 
 use super::problem::{Kind, Problem, Remedy, Severity};
-use super::questions::{Verdict, of_method, served, survives};
+use super::questions::{Verdict, served};
+use super::survives::survives;
 use super::{Records, is_down};
+use crate::formats::commands;
 use crate::judgement::checks::Check;
 
 /// `known`: all other problems.
@@ -30,7 +33,8 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     let methods = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
     found.extend(methods.filter(|it| it.state == FenceState::Silent && !is_found_by_luci(&it.node)).map(silent));
 
-    found.extend(status.evidence.iter().flat_map(|evidence| &evidence.hazards).map(hazard));
+    let hazards = status.evidence.iter().flat_map(|evidence| &evidence.hazards).map(Hazard::check);
+    found.extend(hazards.map(|check| of_check(&check, &check.text)));
     found.dedup_by(|one, other| one.key == other.key);
     let lacks_reserve = has(&[Kind::NodeAbsent, Kind::QuorumDevice, Kind::Locked, Kind::Connectivity, Kind::Task]);
     let degraded = known.iter().filter(|it| matches!(it.kind, Kind::Replication | Kind::ServiceDegraded));
@@ -39,7 +43,8 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     for service in status.services.iter().filter(|service| service.is_served()) {
         let Some(evidence) = &service.evidence else { continue };
         found.extend(untested_backups(service, known));
-        found.extend(evidence.standbys.iter().chain(&evidence.owner).filter_map(|it| failed_trial(service, it)));
+        let is_accepted = |key: &str| records.acceptances.get(key).is_some_and(|one| one.until > now);
+        found.extend(evidence.standbys.iter().chain(&evidence.owner).flat_map(|it| of_trial(service, it, is_accepted)));
         match &evidence.weak_point {
             Some(WeakPoint { cause: Weakness::NoFenceMethod { .. }, .. }) => {}
             Some(_) if lacks_reserve || degraded.contains(&service.name) => {}
@@ -90,36 +95,37 @@ fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
     })
 }
 
-/// A second owner after a boot can destroy data, so it causes a notification.
-fn hazard(Hazard { code, node, problem, advice }: &Hazard) -> Problem {
-    let kind =
-        if matches!(code.as_str(), "unit-enabled" | "mounted-at-boot") { Kind::Failover } else { Kind::WeakPoint };
-    let thing = problem.sentence().and_then(|it| it.args.get("unit").or(it.args.get("path")));
-    let subject = format!("{code}/{node}{}", thing.map(|thing| format!("/{thing}")).unwrap_or_default());
-    Problem { nodes: vec![node.clone()], ..Problem::new(kind, &subject, problem.clone()).advice(advice.clone()) }
+fn of_check(check: &CheckResult, summary: impl Into<Text>) -> Problem {
+    let kind = if check.code.row().notifies { Kind::Failover } else { Kind::WeakPoint };
+    let problem = Problem::new(kind, &check.subject, summary);
+    Problem { nodes: vec![check.node.clone()], advice: check.advice.clone(), ..problem }
 }
 
 fn silent(evidence: &FenceEvidence) -> Problem {
-    let FenceEvidence { node, method, by, .. } = evidence;
+    let (FenceEvidence { node, by, .. }, check) = (evidence, evidence.check());
     let (by, word) = (by.as_ref().unwrap_or(node), shell_word(node));
-    let summary = sentence!("{by} may be unable to fence {node}", by, node);
-    let problem = Problem::new(Kind::Failover, &format!("{node}/{method}"), summary)
-        .cause(of_method(evidence))
+    of_check(&check, sentence!("{by} may be unable to fence {node}", by, node))
+        .cause(check.text)
+        .next(sentence!("Further queries wait up to 6 hours, because failed logins can lock the account."))
         .advice(sentence!("Check its power, address and password. Then run on {by}: fence_node -S -v {word}", by, word))
-        .remedies(evidence.devices.split(", ").map(|device| Remedy::EditFenceDevice { device: device.to_owned() }));
-    Problem { nodes: vec![node.clone()], ..problem }
+        .remedies(evidence.devices.split(", ").map(|device| Remedy::EditFenceDevice { device: device.to_owned() }))
 }
 
-/// The key of the problem of a failed trial.
-pub fn trial_key(service: &ServiceName, node: &NodeName) -> String {
-    format!("{}/{service}/{node}", Kind::Failover.key())
+/// The keys of all that the trials have found, including what waits behind a more serious result.
+pub fn risks_of_checks(status: &ClusterStatus) -> Vec<String> {
+    let mut keys = Vec::new();
+    for service in &status.services {
+        let trials = service.evidence.iter().flat_map(|it| it.standbys.iter().chain(&it.owner));
+        keys.extend(trials.flat_map(NodeTrial::problems).map(|check| check.key(&service.name)));
+    }
+    keys
 }
 
 /// The failed trials on the nodes to which these requests can move services, also if their risk is accepted.
 pub fn failed_trials(status: &ClusterStatus, requests: &[Command]) -> Vec<Text> {
     let mut found = Vec::new();
     for service in status.services.iter().filter(|service| !service.frozen) {
-        for NodeTrial { node, fault, .. } in service.evidence.iter().flat_map(|evidence| &evidence.standbys) {
+        for trial @ NodeTrial { node, .. } in service.evidence.iter().flat_map(|evidence| &evidence.standbys) {
             let moves_there = |request: &Command| match request {
                 Command::Standby { node } | Command::Fence { node } => service.owner.as_ref() == Some(node),
                 _ if request.service() != Some(&service.name) => false,
@@ -127,30 +133,51 @@ pub fn failed_trials(status: &ClusterStatus, requests: &[Command]) -> Vec<Text> 
                 Command::Migrate { to, .. } => to == node,
                 _ => false,
             };
-            if let Some(fault) = fault.as_ref().filter(|_| requests.iter().any(moves_there)) {
-                let name = service.name.bare();
-                found.push(sentence!("The trial of {name} on {node} failed: {fault}", name, node, fault).into());
+            if let Some(check) = trial.problems().next().filter(|_| requests.iter().any(moves_there)) {
+                let failure = summary(service, &check);
+                found.push(sentence!("{failure}: {cause}", failure, cause = check.text).into());
             }
         }
     }
     found
 }
 
-fn failed_trial(service: &ServiceStatus, NodeTrial { node, fault, is_certain, .. }: &NodeTrial) -> Option<Problem> {
-    let (name, fault) = (service.name.bare(), fault.clone()?);
-    let summary = match is_certain {
+fn summary(service: &ServiceStatus, CheckResult { node, state, is_certain, .. }: &CheckResult) -> Sentence {
+    let name = service.name.bare();
+    match state {
+        CheckState::Differs => sentence!("{node} differs from the owner of {name}", node, name),
         _ if service.owner.as_ref() == Some(node) => {
             sentence!("{name} runs on {node}, but may not start again", name, node)
         }
-        true => sentence!("{node} cannot take over {name}", node, name),
-        false => sentence!("{node} may be unable to take over {name}", node, name),
+        _ if *is_certain => sentence!("{node} cannot take over {name}", node, name),
+        _ => sentence!("{node} may be unable to take over {name}", node, name),
+    }
+}
+
+/// The accepted results of a trial, and the most serious other one: the rest often has the same cause.
+fn of_trial(service: &ServiceStatus, trial: &NodeTrial, is_accepted: impl Fn(&str) -> bool) -> Vec<Problem> {
+    let (accepted, open): (Vec<_>, Vec<_>) = trial.problems().partition(|it| is_accepted(&it.key(&service.name)));
+    let problem = |check: CheckResult| {
+        let node = &check.node;
+        let advice = check.advice.clone().unwrap_or_else(|| {
+            Text::from(match (check.code, check.state) {
+                (CheckCode::LastStart, _) => sentence!(
+                    "Remove the cause on {node}. Then start the service there: {command}",
+                    node,
+                    command = commands::of_request(&Command::move_to(service.name.clone(), node.clone()))
+                ),
+                (_, CheckState::Differs) => sentence!("Make the nodes equal, or accept this difference."),
+                _ => sentence!("Remove the cause on {node}; the node retries by itself.", node),
+            })
+        });
+        Problem {
+            key: check.key(&service.name),
+            services: vec![service.name.clone()],
+            is_difference: check.state == CheckState::Differs,
+            ..of_check(&check, summary(service, &check)).cause(check.text).advice(advice)
+        }
     };
-    let advice = sentence!("Remove the cause on {node}; the node retries by itself.", node);
-    Some(Problem {
-        key: trial_key(&service.name, node),
-        services: vec![service.name.clone()],
-        ..Problem::of_node(Kind::Failover, node, summary).cause(fault).advice(advice)
-    })
+    accepted.into_iter().chain(open.into_iter().take(1)).map(problem).collect()
 }
 
 /// Services with the same subject share a problem, and its acceptance.
@@ -184,7 +211,10 @@ fn missing(status: &ClusterStatus, service: &ServiceStatus) -> Option<Problem> {
     let answer = Some(survives(status, service)).filter(|answer| answer.verdict == Verdict::Unknown)?;
     let node = *service.running_on().first()?;
     let summary = sentence!("It is unknown whether services would survive the loss of {node}", node);
-    let advice = sentence!("Upgrade nodes with an older release, and test fencing. Then run: clustat --ready --try");
+    let advice = match service.evidence.as_ref()?.unfinished() {
+        Some(CheckResult { node, .. }) => sentence!("Remove the cause on {node}; the node retries by itself.", node),
+        None => sentence!("Upgrade nodes with an older release, and test fencing. Then run: clustat --ready --try"),
+    };
     Some(Problem::of_node(Kind::NoEvidence, node, summary).cause(answer.evidence).advice(advice))
 }
 

@@ -1,0 +1,120 @@
+//! What a resource agent can check before its start, and what common agents find out only then.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use engine::Operation;
+use node::process::Run;
+use shared::agents::footprint::{Thing, parse_address, things};
+use shared::sentence;
+use shared::status::CheckCode;
+use shared::tree::start_order;
+
+use super::own_test::lacks_network;
+use super::read_only::{NotRun, Tested, WITHOUT_NETWORK, judge};
+use super::{LIMIT, Step, fails};
+use crate::agents::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, RunSpec};
+use crate::cause::cause;
+use crate::masking::mask;
+use crate::withheld::withhold_quotes;
+
+/// Agents whose validation needs nothing from the resources before them, and writes nothing.
+const SELF_CONTAINED: [&str; 2] = ["IPaddr2", "compose"];
+/// OCF 1.1: at this level, `validate-all` also checks the node, and not only the parameters.
+const OF_NODE: &str = "10";
+
+impl Step<'_> {
+    pub(super) async fn agent(&mut self, kind: &str, spec: &RunSpec, validates: bool) -> Result<(), NotRun> {
+        let is_self_contained = SELF_CONTAINED.contains(&kind);
+        let program = match self.trial.runs.dry_run(spec.clone()).await {
+            Ok(_) if self.is_preceded && !is_self_contained => {
+                return Err(NotRun(sentence!("it needs the resources before it")));
+            }
+            Ok(Some(program)) if validates => program,
+            Ok(_) => return Err(NotRun(sentence!("no test of it is known"))),
+            Err(why) => {
+                self.find_regardless(CheckCode::Installation, why);
+                return Ok(());
+            }
+        };
+        let mut environment: Vec<_> =
+            program.environment.iter().map(|(name, value)| (name.as_str(), OsString::from(value))).collect();
+        let (path, mut line) = (program.path.to_string_lossy(), Vec::new());
+        let lacks_address = !is_self_contained && self.needs_address(spec);
+        if !is_self_contained {
+            // This agent runs the test of nginx, which listens on its ports.
+            line.extend(WITHOUT_NETWORK.into_iter().filter(|_| kind == "nginx").chain(self.read_only_shell()));
+            environment.extend((!lacks_address).then(|| ("OCF_CHECK_LEVEL", OF_NODE.into())));
+        }
+        line.extend([&*path, "validate-all"]);
+        let run = Run {
+            program: Path::new(line[0]),
+            arguments: &line[1..],
+            environment: &environment,
+            stdin: &[],
+            wait: LIMIT,
+        };
+        let (code, output) = match Box::pin(run.end()).await {
+            Ok(ended) => (ended.code.unwrap_or(1), format!("{}\n{}", ended.stdout, ended.stderr)),
+            Err(error) => (1, shared::chain(&error)),
+        };
+        let Tested { code, output, .. } = judge(Tested { code, output, lacks_mounts: false }).await?;
+        match code {
+            OCF_SUCCESS if lacks_address => return Err(NotRun(sentence!("its test needs the address of the service"))),
+            OCF_SUCCESS => {}
+            OCF_ERR_UNIMPLEMENTED => return Err(NotRun(sentence!("no test of it is known"))),
+            _ if kind == "nginx" && lacks_network(&output) => {
+                return Err(NotRun(sentence!("its test needs the network")));
+            }
+            _ => self.rejected(spec, &output),
+        }
+        Ok(())
+    }
+
+    /// Whether a parameter is an address that only the owner has.
+    fn needs_address(&self, spec: &RunSpec) -> bool {
+        let used: Vec<Thing> = start_order(&self.trial.service).into_iter().flat_map(things).collect();
+        let mut named = spec.parameters.values().filter_map(|value| parse_address(value));
+        !self.trial.is_owner() && named.any(|address| used.contains(&Thing::Address(address)))
+    }
+
+    fn rejected(&mut self, spec: &RunSpec, output: &str) {
+        // An agent that tests its right to write finds none in a trial, on the owner too.
+        let code = if output.to_lowercase().contains("writ") { CheckCode::Condition } else { CheckCode::Agent };
+        let parameters = spec.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let output = self.without_secrets(&mask(output, parameters, &[]));
+        let cause = cause(&withhold_quotes(&output, &self.output_file("validate-all")), Operation::Start);
+        self.find(code, sentence!("the agent rejects {resource}: {cause}", resource = spec.resource, cause));
+    }
+
+    pub(super) async fn beyond_validation(&mut self, agent: &str, spec: &RunSpec) {
+        let value = |name: &str| spec.parameters.get(name).map_or("", String::as_str);
+        let files = ["configfile", "conffile", "config", "binfile"].map(value);
+        let is_packaged =
+            ["", "/usr/sbin/apache2", "/usr/sbin/httpd"].contains(&value("httpd")) && value("envfiles").is_empty();
+        match agent {
+            "Filesystem" => {
+                let path = value("device");
+                let is_tag = path.starts_with("UUID=") || path.starts_with("LABEL=");
+                if !self.is_preceded
+                    && ((is_tag && fails("findfs", &[path]).await)
+                        || (path.starts_with("/dev/") && fails("test", &["-e", path]).await))
+                {
+                    self.find(CheckCode::Requirement, sentence!("{path} does not exist", path));
+                }
+                let path = value("directory");
+                return self
+                    .skip(CheckCode::Input, sentence!("the files in {path}, because only the owner mounts it", path));
+            }
+            "apache" if is_packaged => {
+                Box::pin(self.test_of_apache(value("configfile"), value("options"))).await;
+                if ["", "/etc/apache2/apache2.conf"].contains(&value("configfile")) {
+                    return self.inputs(agent, None, &["apache2ctl"]).await;
+                }
+            }
+            "apache" => self.skip_own_test(&spec.resource.0),
+            _ => {}
+        }
+        self.inputs(agent, None, &[&[agent][..], &files].concat()).await;
+    }
+}

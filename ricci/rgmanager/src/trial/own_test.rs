@@ -1,0 +1,107 @@
+//! Has a server test its own configuration. What it quotes from there stays on this node.
+
+use engine::Operation;
+use management::formats::{commands, quotes};
+use shared::sentence;
+use shared::sentence::Sentence;
+use shared::status::{CheckCode, CheckState};
+
+use super::outcome::Found;
+use super::programs::is_installed;
+use super::read_only::{NotRun, Tested};
+use super::{Step, fails};
+use crate::cause::cause;
+use crate::systemd::{Command, Launch};
+
+/// Servers that can test their settings, with the option for that.
+const TESTS: [(&[&str], &str); 3] =
+    [(&["nginx"], "-t"), (&["apache2ctl", "apachectl", "apache2", "httpd"], "-t"), (&["haproxy"], "-c")];
+/// These arguments of a start would start the server all the same, or hide the message.
+const DROPPED: [&str; 3] = ["start", "-k", "-q"];
+/// How servers report a missing file or folder.
+const MISSING: [&str; 4] = ["No such file", "does not exist", "Cannot access", "not a directory"];
+
+/// Whether a test has failed because it ran without a network.
+pub(super) fn lacks_network(output: &str) -> bool {
+    output.contains("host not found") || lacks_address(output)
+}
+
+fn lacks_address(output: &str) -> bool {
+    output.contains("Cannot assign requested address")
+}
+
+impl Step<'_> {
+    pub(super) fn skip_own_test(&mut self, name: &str) {
+        self.skip_configuration(name, sentence!("no test of it is known"));
+    }
+
+    pub(super) fn skip_configuration(&mut self, name: &str, why: Sentence) {
+        self.skip(CheckCode::Configuration, sentence!("the configuration of {name}, because {why}", name, why));
+    }
+
+    /// The agent of Apache does not run this test in its validation.
+    pub(super) async fn test_of_apache(&mut self, file: &str, options: &str) {
+        let is_debian = !fails("test", &["-x", "/usr/sbin/apache2ctl"]).await;
+        let program = if is_debian { "/usr/sbin/apache2ctl" } else { "/usr/sbin/httpd" }.to_owned();
+        let file = ["-f", file].into_iter().filter(|_| !file.is_empty());
+        let arguments = file.chain(["-DSTATUS"]).chain(options.split_whitespace()).map(str::to_owned).collect();
+        let start = Command { program, arguments, may_fail: false };
+        Box::pin(self.own_test(&self.resource.to_string(), &Launch::default(), &start)).await;
+    }
+
+    pub(super) async fn own_test(&mut self, name: &str, launch: &Launch, start: &Command) {
+        let program = start.program.rsplit('/').next().unwrap_or_default();
+        let option = match TESTS.iter().find(|(names, _)| names.contains(&program)) {
+            Some((_, option)) => *option,
+            // The unit only groups others.
+            None if program == "true" => return,
+            None => return self.skip_own_test(name),
+        };
+        let kept = start.arguments.iter().map(String::as_str).filter(|word| !DROPPED.contains(word));
+        let line: Vec<&str> = [start.program.as_str(), option].into_iter().chain(kept).collect();
+        let Tested { code, output, lacks_mounts } = match Box::pin(self.run_as_unit(launch, &line)).await {
+            Ok(tested) => tested,
+            Err(NotRun(why)) => return self.skip_configuration(name, why),
+        };
+        let lack = output.lines().find(|line| MISSING.iter().any(|words| line.contains(words)));
+        if code == 0 {
+            let text = sentence!("{program} accepts its configuration", program);
+            self.checks.push(Found::with(CheckState::Passed, CheckCode::Configuration, text));
+        } else if lacks_address(&output) {
+            self.skip_configuration(name, sentence!("its test needs the address of the service"));
+        } else if lacks_mounts || (self.is_preceded && lack.is_some()) {
+            let mut named =
+                lack.unwrap_or_default().split(|letter: char| letter.is_whitespace() || "\"'".contains(letter));
+            if let Some(path) =
+                named.find(|word| is_installed(word) && !word.contains(':') && quotes::reduce(word) == *word)
+            {
+                self.file(path, CheckCode::Requirement).await;
+            }
+            self.skip_configuration(name, sentence!("its test needs files that only the start provides"));
+        } else {
+            let cause = self.rejection(&output);
+            self.find(
+                CheckCode::Configuration,
+                sentence!("{program} rejects its configuration: {cause}", program, cause),
+            );
+        }
+    }
+
+    /// The cause without what it quotes, and the command that shows the rest.
+    fn rejection(&self, output: &str) -> Sentence {
+        let file = self.output_file("test");
+        if let Err(error) = crate::withheld::save(output, &file) {
+            tracing::warn!("cannot save the output of a failure in {}: {error}", file.display());
+        }
+        // Every line of a test is about settings, and nginx quotes values with their line breaks.
+        let output = self.without_secrets(output);
+        let lines: Vec<String> = match output.find("[emerg]").and_then(|at| output[at..].split("\nnginx: ").next()) {
+            Some(message) => vec![quotes::reduce(message)],
+            // Apache begins with a harmless notice about its ServerName.
+            None => output.lines().filter(|line| !line.starts_with("AH00558")).map(quotes::reduce).collect(),
+        };
+        let (cause, command) =
+            (cause(&lines.join("\n"), Operation::Start), commands::line(["cat", &file.to_string_lossy()]));
+        sentence!("{cause} (for the full message, run on that node: {command})", cause, command)
+    }
+}

@@ -1,0 +1,87 @@
+//! Whether a service would survive the loss of its node, and how much a "yes" is worth: its known exceptions, what was not
+//! checked, and when the standby last ran the service.
+
+use shared::conf::client_check::CheckKind;
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+use shared::status::{AlarmKind, CheckCode, CheckResult, CheckState, ClusterStatus, Fault, NodeTrial, ServiceStatus};
+use shared::text::shell_word;
+
+use super::questions::{Answer, LastRun, Verdict};
+
+pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answer {
+    let unknown = |why: Sentence| Verdict::Unknown.because(why, None);
+    let (Some(cluster), Some(evidence)) = (&status.evidence, &service.evidence) else {
+        return unknown(sentence!("the release on the reporting node does not check standbys"));
+    };
+    if !evidence.is_predicted {
+        return unknown(sentence!("there is no prediction yet"));
+    }
+    if let Some(point) = &evidence.weak_point {
+        return Verdict::No.because(point.why(), None);
+    }
+    let mut unless: Vec<Text> = evidence.exceptions.iter().map(Fault::sentence).map(Text::from).collect();
+    let Some(node) = &service.owner else {
+        return Answer { unless, ..Verdict::Yes.because(sentence!("another copy keeps running"), None) };
+    };
+    if let Some(method) = cluster.fails_to_fence(node) {
+        let check = method.check();
+        return Answer { checks: vec![check.clone()], ..Verdict::No.because(check.text, method.at) };
+    }
+    let checks: Vec<CheckResult> = evidence.standbys.iter().flat_map(NodeTrial::results).collect();
+    if let Some(why) = evidence.failed_everywhere() {
+        return Answer { checks, ..Verdict::No.because(why, evidence.standbys.first().and_then(|trial| trial.at)) };
+    }
+    let Some(trial) = evidence.successor() else {
+        return unknown(match evidence.unfinished() {
+            Some(CheckResult { node, text, .. }) => sentence!("{node} has not checked {text}", node, text),
+            None => sentence!("no standby has reported its checks"),
+        });
+    };
+    let Some(method) = cluster.fences(node) else {
+        return unknown(sentence!("no fence device of {node} has answered", node));
+    };
+    // A failover goes to the best standby whatever its checks say, and continues only if the start fails there.
+    for NodeTrial { node, .. } in evidence.standbys.iter().take_while(|it| it.node != trial.node) {
+        unless.push(sentence!("it starts on {node}, whose checks have not passed", node).into());
+    }
+    let mut checks = trial.results();
+    // The owner reports a change that it holds back.
+    let alarms = [&trial.node, node].into_iter().filter_map(|name| status.node(name)).flat_map(|it| &it.alarms);
+    let of_files = alarms.filter(|it| it.kind == AlarmKind::Files && it.service.as_ref() == Some(&service.name));
+    checks.extend(of_files.map(|alarm| CheckResult::new(CheckCode::Files, &trial.node, &alarm.cause)));
+    if checks.iter().any(|check| check.state == CheckState::Differs) {
+        unless.push(sentence!("a difference on {node} matters", node = trial.node).into());
+    }
+    checks.extend([method.check(), clients(service, &trial.node)]);
+    let passed = checks.iter().filter(|check| check.state == CheckState::Passed).map(|check| check.text.clone());
+    let first = Text::from(sentence!("the checks on {node} passed", node = trial.node));
+    let at = trial.at.into_iter().chain(method.at).min();
+    let answer = Verdict::Yes.because(Text::clauses([first].into_iter().chain(passed)), at);
+    Answer { unless, checks, last_run: Some(last_run(service, trial)), ..answer }
+}
+
+/// No check of a standby runs the server.
+fn clients(service: &ServiceStatus, node: &NodeName) -> CheckResult {
+    let text = match service.checks.iter().any(|check| check.kind != CheckKind::Tcp.name()) {
+        true => sentence!("what clients would get from {node}, because only a drill shows that", node),
+        false if service.checks.is_empty() => sentence!("what clients get, because there is no client check"),
+        false => sentence!("what clients get, because the client check only opens a port"),
+    };
+    CheckResult::skipped(CheckCode::Clients, node, text)
+}
+
+fn last_run(service: &ServiceStatus, NodeTrial { node, served, .. }: &NodeTrial) -> LastRun {
+    let text = match served {
+        Some(served) if served.had_clients => sentence!("it has served clients on {node}", node),
+        Some(_) => sentence!("it has run on {node}, without a client check", node),
+        None => sentence!("{node} has no record of serving it", node),
+    };
+    let command = format!(
+        "ccs -h {} --rehearse {}",
+        shell_word(node),
+        shell_word(service.name.as_str().trim_start_matches("service:"))
+    );
+    LastRun { text: text.into(), at: served.map(|served| served.at), command }
+}
