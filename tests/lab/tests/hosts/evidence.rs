@@ -18,7 +18,7 @@ const INSTALL: &str = r#"mkdir /opt/$n /srv/$n; echo A=1 >/etc/default/$n; echo 
         EnvironmentFile=/etc/default/$n WorkingDirectory=/srv/$n "ExecStart=/opt/$n/run /etc/$n.conf" >$u"#;
 
 /// A service, what happens to its standby, and words of the finding. Without words, the change is harmless.
-const CHANGES: [(&str, &str, &str); 41] = [
+const CHANGES: [(&str, &str, &str); 39] = [
     ("masked", "ln -s /dev/null /etc/systemd/system/$n.service", "(masked)"),
     ("nounit", "rm $u", "(not-found)"),
     ("badunit", "sed -i s/Type=oneshot/ExecStart=true/ $u", "(bad-setting)"),
@@ -51,8 +51,6 @@ const CHANGES: [(&str, &str, &str); 41] = [
     ("emptykey", ": >/etc/$n.key", "/etc/emptykey.key is empty"),
     ("rootlog", "chown root /var/log/$n", "cannot write to /var/log/rootlog"),
     ("module", "printf '#!/usr/bin/env python3\\nimport os, gone.part' >/opt/$n/run", "missing library gone"),
-    ("outdated", "sed -i s/key=/old=/ /etc/$n.conf", "lacks the setting in line 1"),
-    ("extra", "echo false >>/etc/$n.conf", "line 3 of /etc/extra.conf is not on the owner"),
     ("backend", r#"echo "$(grep -v db-$n /etc/hosts)" >/etc/hosts"#, "db-backend does not resolve"),
     ("full", "mount -t tmpfs -o size=4k x /var/log/$n; echo >/var/log/$n/old", "/var/log/full is full"),
     ("own", "sed -i 's/a.log$/b.log # node-specific/' /etc/$n.conf", ""),
@@ -88,7 +86,9 @@ fn troubles_of_web(cluster: &Cluster) {
     ] {
         sh(cluster, 2, damage);
         shows(cluster, 1, "clustat --problems --try", words);
-        sh(cluster, 1, "! clustat --diagnose && clustat --survival | grep 'If node1 fails, web stays down'");
+        let told =
+            "(clustat --survival; clustat --ready) | grep -e 'If node1 fails, web' -e 'difference on node2 matters'";
+        sh(cluster, 1, &format!("! clustat --diagnose && {told}"));
         sh(cluster, 2, repair);
         shows(cluster, 1, "clustat --problems --try", "No problems.");
     }
@@ -98,7 +98,8 @@ fn troubles_of_web(cluster: &Cluster) {
     sh(cluster, 2, &format!("mkdir -p {folder}; printf '[Service]\\nExecStartPre=/bin/false' >{folder}/new.conf"));
     sh(cluster, 2, "systemctl daemon-reload; clusvcadm -r web -m node2 || true");
     shows(cluster, 1, "clustat --problems", "the last start of systemd:nginx there failed");
-    sh(cluster, 2, &format!("rm {folder}/new.conf; systemctl daemon-reload; clusvcadm -r web && clusvcadm -r web"));
+    sh(cluster, 2, &format!("rm {folder}/new.conf; systemctl daemon-reload"));
+    sh(cluster, 1, "clustat --problems | grep -o 'clusvcadm -r .*' | sh -e && clusvcadm -r web -m node1");
     no_problem(cluster);
 
     sh(cluster, 2, "systemctl enable nginx");
@@ -113,7 +114,7 @@ fn troubles_of_web(cluster: &Cluster) {
     shows(cluster, 1, "clustat --problems --try", "No problems.");
     assert_eq!(sh(cluster, 2, "stat -c %Y /srv/bound").trim(), "1");
     let server = sh(cluster, 1, "cat /run/nginx.pid");
-    sh(cluster, 2, "echo 'lisen 80;' >/etc/nginx/conf.d/typo.conf");
+    sh(cluster, 2, "echo 'lisen 80; # node-specific' >/etc/nginx/conf.d/typo.conf");
     shows(cluster, 1, "clustat --problems", "node2 cannot take over web");
     for request in ["-r web", "-r web -m node2", "--standby node1"] {
         let said = sh(cluster, 1, &format!("! clusvcadm {request} 2>&1"));
@@ -145,7 +146,12 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
     if cluster.formed().unwrap() == 2 {
         sh(&cluster, 1, "clusvcadm -r web");
     }
-    shows(&cluster, 1, "clustat --ready", "Yes: the trial on node2 passed; bmc-node1 answered node2");
+    shows(
+        &cluster,
+        1,
+        "clustat --ready",
+        ": the checks on node2 passed; nginx accepts its configuration; bmc-node1 answered node2",
+    );
     troubles_of_web(&cluster);
 
     (1..=2).for_each(|host| for_each_unit(&cluster, host, |_| INSTALL));
@@ -154,7 +160,7 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
     cluster.options.rm.extend(CHANGES.map(|(name, ..)| service(name)));
     cluster.put_conf(1, 2).unwrap();
     for count in (10..CHANGES.len()).step_by(10).chain([CHANGES.len() + 1]) {
-        shows(&cluster, 1, "clustat --ready | grep 'Yes: the trial on node2' | nl", &format!(" {count}\t"));
+        shows(&cluster, 1, "clustat --ready | grep ': the checks on node2' | nl", &format!(" {count}\t"));
     }
     no_problem(&cluster);
     for_each_unit(&cluster, 2, |change| change);
@@ -174,8 +180,9 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
         let runs = cluster.lab.sh(Place::Host(2), &format!("systemctl is-active {name}")).unwrap().ok();
         let row = told["services"].as_array().unwrap().iter().find(|it| it["service"] == format!("service:{name}"));
         let answer = &row.unwrap()["survives"];
-        assert_eq!((answer["verdict"] == "yes", words.is_empty()), (runs, runs), "{name}: {answer}");
-        assert!(answer["evidence"]["text"].as_str().unwrap().contains(words), "{name}: {answer}");
+        let is_plain_yes = answer["verdict"] == "yes" && !answer["unless"].to_string().contains("difference");
+        assert_eq!((is_plain_yes, words.is_empty()), (runs, runs), "{name}: {answer}");
+        assert!(answer["checks"].to_string().contains(words), "{name}: {answer}");
     }
 }
 
@@ -189,7 +196,7 @@ fn tasks_of_ccs_are_known_to_the_cluster_and_a_drill_returns_the_primary() {
     let (cluster, other) = (&db.cluster, 3 - primary);
     (1..=2).for_each(|host| drop(sh(cluster, host, "echo ricci:westos | chpasswd; sync")));
     let ccs = format!("HOME=/root ccs -h node{other} -p westos");
-    shows(cluster, other, "clustat --ready | grep -c 'Yes: the trial on'", "2");
+    shows(cluster, other, "clustat --ready | grep -c ': the checks on'", "2");
     no_problem(cluster);
     let refusal = sh(cluster, other, &format!("! {ccs} --runfencetest node1,node2 powercycle 2>&1"));
     assert!(refusal.contains(&format!("this command runs on node{other}")), "{refusal}");

@@ -12,10 +12,14 @@ const NGINX: &str = "<systemd name='server' unit='nginx.service'/>";
 
 /// Two nodes. The services have these names and resources, and start on node1.
 fn cluster(services: &[(&str, &str)]) -> Cluster {
-    let mut cluster =
-        Cluster::boot(ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(2) }).unwrap();
+    cluster_with(ClusterOptions::web(2), "", services)
+}
+
+/// `setup` runs on both nodes first.
+pub(crate) fn cluster_with(options: ClusterOptions, setup: &str, services: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::boot(ClusterOptions { rm: String::new(), token_ms: 10_000, ..options }).unwrap();
     (1..=2).for_each(|host| cluster.wait_members(host, &[1, 2], 2 * SOON).unwrap());
-    (1..=2).for_each(|host| drop(sh(&cluster, host, "echo Listen 81 >/etc/apache2/ports.conf")));
+    (1..=2).for_each(|host| drop(sh(&cluster, host, &format!("echo Listen 81 >/etc/apache2/ports.conf\n{setup}"))));
     let service = |(name, tree): &(&str, &str)| format!("<service name='{name}' autostart='0'>{tree}</service>");
     cluster.options.rm.extend(services.iter().map(service));
     cluster.put_conf(1, 2).unwrap();
@@ -95,7 +99,7 @@ fn maintenance_that_fails_on_the_standby_brings_the_service_back() {
         &cluster(&[("web", &format!("<ip address='{SERVICE_ADDRESS}/24'/>{NGINX}<clientcheck type='http'/>"))]);
     (1..=2).for_each(|host| drop(sh(cluster, host, "echo ricci:westos | chpasswd; touch /run/not-rebooted")));
     let maintain = "HOME=/root ccs -h node2 -p westos --rollingmaintenance reboot nodes=node1 2>&1";
-    let warning = "Warning: The trial of web on node2 failed";
+    let warning = "Warning: node2 ";
     for (damage, found, cause) in [
         ("echo Listen 80 >/etc/apache2/ports.conf; systemctl start apache2", "port 80 is in use", "web did not start"),
         ("systemctl stop apache2; chmod 700 /var/www/html", "cannot read", "web fails a client check on node2"),

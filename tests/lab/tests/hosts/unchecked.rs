@@ -1,0 +1,169 @@
+//! Nothing passes unchecked: each fault is in the first answer of `clustat --ready --try`, or "Yes" names the gap.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+
+use lab::Place;
+use lab::cluster::{Cluster, ClusterOptions};
+
+use crate::advice::{SOON, sh, shows};
+use crate::trials::cluster_with;
+
+/// `own` is an nginx with a user, variables, a mount, a managed directory and a dependency. `app` needs a library that
+/// only its environment locates.
+const SETUP: &str = r#"set -e; umask 022; cd /etc/systemd/system; mkdir -p /opt/own /srv/own /opt/lib
+    printf 'frontend f\n bind :82\n' >>/etc/haproxy/haproxy.cfg
+    echo 'OPTIONS=-e stderr -c /opt/own/nginx.conf' >/etc/default/own
+    echo 'daemon off; pid /run/own/pid; error_log stderr; events {}' >/srv/own/nginx.conf
+    printf '%s\n' [Service] 'ExecStart=/bin/touch /run/helped' >helper.service
+    printf '%s\n' [Unit] Wants=helper.service [Service] User=www-data EnvironmentFile=/etc/default/own \
+        BindReadOnlyPaths=/srv/own:/opt/own RuntimeDirectory=own 'ExecStart=/usr/sbin/nginx $OPTIONS' >own.service
+    sed s/libc.so.6/libq.so.6/ /bin/sleep >/opt/app; ln -s /lib/*/libc.so.6 /opt/lib/libq.so.6
+    printf '#!/bin/sh\n' >/opt/prepare; chmod 755 /opt/app /opt/prepare
+    printf '%s\n' [Service] Environment=LD_LIBRARY_PATH=/opt/lib ExecStartPre=/opt/prepare 'ExecStart=/opt/app 1d' >app.service
+    systemctl daemon-reload"#;
+
+/// As pgsql, it checks its node only at level 10.
+const AGENT: &str = r#"#!/bin/sh
+case $1 in
+meta-data) echo '<resource-agent name="deep"><version>1.1</version><parameters/><actions>'
+    printf '<action name="%s" timeout="20"/>' start stop monitor validate-all; echo '</actions></resource-agent>';;
+start) touch /run/deep;;
+stop) rm -f /run/deep /opt/hang;;
+monitor) [ -e /run/deep ] || exit 7;;
+validate-all) [ ! -e /opt/hang ] || exec sleep 777
+    [ "$OCF_CHECK_LEVEL" != 10 ] || [ ! -e /opt/lacks ] || { echo ocf-exit-reason:no server; exit 5; };;
+esac"#;
+
+/// `says SERVICE PATTERN` reads the answer of the last `try`.
+const TOOLS: &str = r#"try() { clustat --ready --try >/run/said 2>&1; code=$?; cat /run/said; return $code; }
+    says() { sed -n "/^service:$1\$/,/^\$/p" /run/said | grep -qE "$2"; }"#;
+
+/// Its name, the damaged hosts, the damage, what must succeed on node1, and the repair.
+type Case = (&'static str, &'static [usize], &'static str, &'static str, &'static str);
+
+const TYPO: &str = "echo Lisen 81 >/etc/apache2/conf-enabled/a.conf";
+const NO_TYPO: &str = "rm /etc/apache2/conf-enabled/a.conf";
+
+const OF_SERVERS: [Case; 11] = [
+    (
+        "gaps",
+        &[],
+        "",
+        "try && says app 'Not checked .* configuration of app.service' && says proxy 'haproxy accepts' && says proxy 'Yes, unless the plug of node1 is pulled' && says proxy 'node2 has no record'",
+        "",
+    ),
+    (
+        "haproxy",
+        &[2],
+        "echo ' bnid Zq7planted' >>/etc/haproxy/haproxy.cfg",
+        "! try && says proxy 'No: .*haproxy.cfg:[0-9]' && ! grep Zq7 /run/said",
+        "sed -i /bnid/d /etc/haproxy/haproxy.cfg",
+    ),
+    ("script", &[2], TYPO, "! try && says site 'No: .*conf-enabled/a.conf'", NO_TYPO),
+    ("typo everywhere", &[1, 2], TYPO, "! try && says site 'No: .*conf-enabled/a.conf'", NO_TYPO),
+    (
+        "user, variables and mounts",
+        &[2],
+        "chmod 600 /srv/own/nginx.conf",
+        "! try && says own 'No: .*/opt/own/nginx.conf.*denied'",
+        "chmod 644 /srv/own/nginx.conf",
+    ),
+    (
+        "library everywhere",
+        &[1, 2],
+        "mv /opt/lib /opt/old",
+        "! try && says app 'No: .*missing library libq'",
+        "mv /opt/old /opt/lib",
+    ),
+    (
+        "syntax everywhere",
+        &[1, 2],
+        "echo fi >>/opt/prepare",
+        "! try && says app 'No: .*syntax error'",
+        "sed -i /fi/d /opt/prepare",
+    ),
+    (
+        "difference",
+        &[2],
+        "rm /etc/apache2/conf-enabled/charset.conf",
+        "! try && says site 'Survives *: Yes' && grep -q charset.conf /run/said",
+        "",
+    ),
+    ("acceptance", &[], "", "clusvcadm --accept-risk failover/service:site/node2 --reason unused", ""),
+    (
+        "second risk",
+        &[2],
+        "systemctl mask apache2",
+        "! try && grep -q 'Warning: node2 cannot take over site' /run/said && clusvcadm -r site 2>&1 | grep 'was not stopped'",
+        "systemctl unmask apache2",
+    ),
+    (
+        "last run",
+        &[],
+        "",
+        "clusvcadm -r proxy -m node2 && clusvcadm -r proxy -m node1 && { try; says proxy 'has run on node2'; }",
+        "",
+    ),
+];
+
+const OF_AGENTS: [Case; 5] = [
+    ("apache", &[2], TYPO, "! try && says site 'No: .*conf-enabled/a.conf'", NO_TYPO),
+    ("level 10", &[2], "touch /opt/lacks", "! try && says deep 'No: .*no server'", "rm /opt/lacks"),
+    (
+        "canceled",
+        &[1],
+        "touch /opt/hang",
+        "(until pgrep -fx 'sleep 777'; do sleep 0.2; done; clusvcadm -R deep) & try; wait; ! grep 'not finished' /run/said",
+        "",
+    ),
+    (
+        "fence password",
+        &[2],
+        "cd /etc/cluster/secrets; cp -p bmc /root; printf old >bmc",
+        "! try && says site 'No: bmc-node1 does not answer'",
+        "cp -p /root/bmc /etc/cluster/secrets; fence_node -S node1",
+    ),
+    ("slow owner", &[1], "touch /opt/hang", "try; says deep 'Not checked .* that the owner uses'", ""),
+];
+
+fn judge(cluster: &Cluster, cases: &[Case]) {
+    shows(cluster, 1, "clustat --problems --try", "No problems.");
+    let mut wrong = Vec::new();
+    for (name, hosts, damage, expected, repair) in cases {
+        hosts.iter().for_each(|host| drop(sh(cluster, *host, damage)));
+        let line = format!("{TOOLS}\n{expected}");
+        let done = cluster.lab.exec_within(2 * SOON, Place::Host(1), &["sh", "-c", &line]).unwrap();
+        wrong.extend((!done.ok()).then(|| format!("WRONG {name}\n{}{}", done.stdout, done.stderr)));
+        hosts.iter().for_each(|host| drop(sh(cluster, *host, repair)));
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn servers_are_tested_as_their_units_run_them() {
+    let services = [
+        ("proxy", "<systemd name='proxy' unit='haproxy.service'/>"),
+        ("site", "<script name='site' file='/etc/init.d/apache2'/>"),
+        ("own", "<systemd name='own' unit='own.service'/>"),
+        ("app", "<systemd name='app' unit='app.service'/>"),
+    ];
+    let cluster = &cluster_with(ClusterOptions::web(2), SETUP, &services);
+    // The checks do not need the bus daemon.
+    sh(cluster, 2, "systemctl mask --runtime --now dbus.socket dbus.service");
+    judge(cluster, &OF_SERVERS);
+    sh(cluster, 1, "test -s /run/own/pid");
+    sh(cluster, 2, "test ! -e /run/helped && test ! -e /run/own");
+    shows(cluster, 2, "cat /var/lib/cluster/served.json", "proxy");
+    sh(cluster, 2, "systemctl restart rgmanager");
+    shows(cluster, 2, "clustat --ready", "it has run on node2");
+}
+
+#[test]
+fn agents_and_fence_devices_are_checked_to_the_end() {
+    let mut options = ClusterOptions::web(2);
+    let password = std::mem::replace(&mut options.fence_password, "secret:bmc".to_owned());
+    options.files.push(("/etc/cluster/secrets/bmc".into(), password, 0o600));
+    options.files.push(("/usr/lib/ocf/resource.d/heartbeat/deep".into(), AGENT.into(), 0o755));
+    let services = [("site", "<apache name='site'/>"), ("deep", "<ocf name='deep' provider='heartbeat' type='deep'/>")];
+    judge(&cluster_with(options, "echo Listen 80 >/etc/apache2/ports.conf", &services), &OF_AGENTS);
+}
