@@ -220,7 +220,11 @@ fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Resul
         }
     })?;
     if !review.proposed_files.is_empty() {
-        print(&format!("To have those files follow the service: ccs --syncfiles {}\n", shared::text::shell_word(name)));
+        print(&format!(
+            "To have those files follow the service: ccs -h {} --syncfiles {}\n",
+            nodes.host.host,
+            shared::text::shell_word(name)
+        ));
     }
     print(&wording::changes(&review.corrections));
     template::announcement(&wanted).iter().for_each(|text| print(&format!("{text}\n")));

@@ -39,7 +39,11 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
     let mut text = match write_paths(&found.files.paths) {
         Some(paths) => format!("Paths: {paths}\n"),
         None => {
-            format!("No files follow {name}. To see the proposal: ccs --syncfiles {} --dry-run\n", shell_word(name))
+            format!(
+                "No files follow {name}. To see the proposal: ccs -h {} --syncfiles {} --dry-run\n",
+                nodes.host.host,
+                shell_word(name)
+            )
         }
     };
     text.extend(write_paths(&found.files.except).map(|paths| format!("Except: {paths}\n")));

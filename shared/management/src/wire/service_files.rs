@@ -129,5 +129,5 @@ pub fn file_list(paths: &[String]) -> Text {
 /// The command that gives all nodes the files of one.
 pub fn sync_command(service: &ServiceName, from: &NodeName) -> String {
     let name = service.as_str().strip_prefix("service:").unwrap_or(service.as_str());
-    format!("ccs --syncfiles {} from={}", shell_word(name), shell_word(from))
+    format!("ccs -h {from} --syncfiles {} from={from}", shell_word(name), from = shell_word(from))
 }

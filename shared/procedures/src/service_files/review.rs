@@ -105,15 +105,16 @@ impl SyncFiles {
         service: &ServiceName,
         choice: &FileChoice,
     ) -> Result<(Review, Option<Self>)> {
-        Self::plan_in(cluster, &model(&cluster.conf().await?)?, service, choice).await
+        Self::plan_in(cluster, &model(&cluster.conf().await?)?, service, choice, None).await
     }
 
-    /// `conf` has the service, which the cluster need not have yet.
+    /// `conf` has the service, which the cluster need not have yet. `running`: the node that stands for its owner.
     pub(crate) async fn plan_in(
         cluster: &dyn Cluster,
         conf: &Conf,
         service: &ServiceName,
         choice: &FileChoice,
+        running: Option<&NodeName>,
     ) -> Result<(Review, Option<Self>)> {
         let (view, name) = (cluster.view().await, service.bare());
         let absent = || Failure::refused(sentence!("the cluster is not running, or has no service {name}", name));
@@ -124,7 +125,7 @@ impl SyncFiles {
         let owner = status.service(service).and_then(|shown| shown.owner.as_ref().or(shown.last_owner.as_ref()));
         let (mut nodes, off): (Vec<_>, Vec<_>) =
             nodes_of(conf, std::slice::from_ref(service)).into_iter().partition(|node| view.is_member(node));
-        nodes.sort_by_key(|node| Some(node) != owner);
+        nodes.sort_by_key(|node| Some(node) != owner.or(running));
         let (version, chosen) = (choice.version(cluster, conf, service).await?, choice.from.trim());
         let sources: Vec<&NodeName> =
             nodes.iter().filter(|node| version.as_ref().is_none_or(|it| it.kept_on.contains(node))).collect();

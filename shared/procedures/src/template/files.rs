@@ -27,7 +27,10 @@ pub(super) async fn add(
         return Ok(());
     };
     let choice = FileChoice { paths, from: wanted.files_from.clone().unwrap_or_default(), ..FileChoice::default() };
-    let (found, plan) = Box::pin(SyncFiles::plan_in(cluster, conf, name, &choice)).await.map_err(at_own_fields)?;
+    let start = review.creation.stages.iter().find(|stage| stage.step == Step::Start);
+    let running = start.and_then(|stage| stage.nodes.as_ref()?.first()).or(review.source.as_ref());
+    let (found, plan) =
+        Box::pin(SyncFiles::plan_in(cluster, conf, name, &choice, running)).await.map_err(at_own_fields)?;
     review.add(found.findings);
     review.lacks_files_source = plan.is_none();
     let (Some(plan), creation) = (plan, &mut review.creation) else { return Ok(()) };

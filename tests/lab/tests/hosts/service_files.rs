@@ -77,7 +77,7 @@ fn follow_advice(cluster: &Cluster, problem: &str) {
     shows(cluster, 1, PROBLEMS, problem);
     println!(
         "{}",
-        sh(cluster, 1, "clustat --problems || :; clustat --problems | grep -o 'ccs --syncfiles.*' | head -n1 | sh -e")
+        sh(cluster, 1, "clustat --problems || :; clustat --problems | grep -o 'ccs -h .*' | head -n1 | sh -e")
     );
     shows(cluster, 1, PROBLEMS, "No problems.");
 }
@@ -92,7 +92,7 @@ fn declaration(cluster: &Cluster) {
     sh(cluster, 2, &format!("grep first {SITE}"));
     sh(cluster, 1, "mkdir /opt/large; truncate -s 1T /opt/large/a");
     for (paths, words) in [("/etc", "belong to the node"), ("/opt/large", "replicated folder")] {
-        assert!(sh(cluster, 1, &format!("! ccs --syncfiles web paths={paths}")).contains(words), "{paths}");
+        assert!(sh(cluster, 1, &format!("! ccs -h node1 --syncfiles web paths={paths}")).contains(words), "{paths}");
     }
 }
 
@@ -128,7 +128,7 @@ fn edits_on_the_owner(cluster: &Cluster) {
 fn edits_elsewhere(cluster: &Cluster) {
     shows(cluster, 1, PROBLEMS, "node2 has changes to the files of web that node1 lacks");
     sh(cluster, 2, &format!("grep lisen {SITE}"));
-    assert!(sh(cluster, 1, "! ccs --syncfiles web").contains("from=NODE"));
+    assert!(sh(cluster, 1, "! ccs -h node1 --syncfiles web").contains("from=NODE"));
     sh(cluster, 2, &site("standby"));
     follow_advice(cluster, "node2 has changes");
     sh(cluster, 1, "systemctl reload nginx");
@@ -150,7 +150,11 @@ fn edits_elsewhere(cluster: &Cluster) {
 
     println!(
         "{}",
-        sh(cluster, 1, "ccs --lsfiles web; ccs --syncfiles web version=$(ccs --lsfiles web | grep -o '^0-[0-9a-f]*')")
+        sh(
+            cluster,
+            1,
+            "ccs -h node1 --lsfiles web; ccs -h node1 --syncfiles web version=$(ccs -h node1 --lsfiles web | grep -o '^0-[0-9a-f]*')"
+        )
     );
     sh(cluster, 1, "clusvcadm -r web -m node1");
     serves(cluster, 1, "stale");
