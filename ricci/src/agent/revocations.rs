@@ -86,7 +86,10 @@ async fn reconcile(app: &App, new: Option<Fingerprint>) -> Result<(), ApiError> 
         all.entry(fingerprint).and_modify(|known| *known = at_ms.max(*known)).or_insert(at_ms);
     }
     for pin in app.pins.all() {
-        if all.get(&pin.fingerprint) >= Some(&pin.paired_at_ms) {
+        let at_ms = all.get(&pin.fingerprint);
+        // The clock was ahead at the pairing.
+        let is_undated = at_ms != own.get(&pin.fingerprint) && pin.paired_at_ms > now_ms();
+        if is_undated || at_ms >= Some(&pin.paired_at_ms) {
             tracing::warn!(label = pin.label, certificate = pin.fingerprint.short(), "manager revoked");
             result = app.pins.revoke(&pin.fingerprint).await.and(result);
         }

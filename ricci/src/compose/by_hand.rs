@@ -33,6 +33,7 @@ pub(super) async fn remember(application: &Application, record: &Record, all: &[
     if own.iter().any(|it| it.part.is_some() || is_replacement(it, record)) {
         let (present, mut memory) = (Prepared::of_files(application).await.ok(), Memory::read(application));
         memory.config = present.as_ref().map(|it| it.config.clone());
+        memory.names.extend(own.iter().map(|it| (it.container.label(SERVICE).to_owned(), it.details.image.clone())));
         memory.write(application);
         project = present.map_or(project, |it| it.project);
         images::note_others(application, &project)?;

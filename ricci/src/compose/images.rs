@@ -12,6 +12,7 @@ use node::files;
 use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, Images, REPOSITORY, short_id};
 
+use super::memory::Memory;
 use super::notes;
 use super::states::Seen;
 
@@ -20,7 +21,7 @@ struct ByHand {
     /// The note ends with the next update.
     instead_of: Images,
     images: Images,
-    /// The attribute `updates` when the images were offered for cluster.conf. From then on, only its change ends the
+    /// The attribute `updates` when the images were offered for cluster.conf. From then on, only its rise ends the
     /// note, because a tool that applies an earlier cluster.conf must not bring the earlier images back.
     #[serde(default)]
     updates: Option<String>,
@@ -67,10 +68,12 @@ pub(crate) fn forget(application: &Application) -> Result<()> {
 
 /// An update replaces what was deployed by hand.
 pub(super) fn follow_update(application: &Application, updates: &str) -> Result<()> {
-    if read_note(application)?.updates.is_some_and(|it| it != updates) {
-        files::remove(&note(application))?;
+    let (noted, count) = (read_note(application)?, |text: &str| text.trim().parse::<u32>().unwrap_or_default());
+    match noted.updates.as_deref().map(count) {
+        Some(before) if before < count(updates) => forget(application),
+        Some(_) => write_note(application, ByHand { updates: Some(updates.to_owned()), ..noted }),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 /// Gives deployed images the names that they had on the last owner. Otherwise `docker compose up` here would return to
@@ -168,9 +171,12 @@ pub(crate) fn is_tag(name: &str) -> bool {
 }
 
 /// Gives the images the names in the files where those were pruned, so that `docker compose run` finds them.
-pub(super) async fn restore_names(project: &Project, chosen: &BTreeMap<String, String>) {
+/// A new name in the files is that of an image that Compose has yet to pull.
+pub(super) async fn restore_names(application: &Application, project: &Project, chosen: &BTreeMap<String, String>) {
     for (part, name) in project.images().into_iter().filter(|(_, name)| is_tag(name)) {
-        if let (Ok(None), Some(tag)) = (docker::image(&name).await, chosen.get(&part)) {
+        if let (Ok(None), Some(tag)) = (docker::image(&name).await, chosen.get(&part))
+            && Memory::read(application).names.get(&part).is_none_or(|known| *known == name)
+        {
             drop(docker::tag(tag, &name).await);
         }
     }

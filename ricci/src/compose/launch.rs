@@ -109,6 +109,9 @@ impl Action<'_> {
         let started = project.parts.iter().filter(|part| is_update || usual.contains(&part.name));
         record.parts =
             started.map(|it| (it.name.clone(), Expected { replicas: it.replicas, may_end: it.may_end })).collect();
+        if is_update || memory.names.is_empty() {
+            memory.names = project.images();
+        }
         (memory.config, memory.updates) = (Some(config.clone()), Some(self.updates.clone()));
         (memory.node, memory.bound) =
             (node::corosync_conf::hostname(), kept.iter().map(|it| it.name.clone()).collect());

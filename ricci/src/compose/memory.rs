@@ -30,6 +30,8 @@ pub(crate) struct Memory {
     doubtful: Option<Names>,
     /// What the project used of its node when the cluster first ran it.
     pub(super) reviewed: Option<BTreeSet<String>>,
+    /// The names of the images in the files, at the last update or deployment.
+    pub(super) names: BTreeMap<String, String>,
     /// The definitions of the external networks.
     networks: BTreeMap<String, Value>,
 }

@@ -152,7 +152,7 @@ async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
     record.notices.extend(unstarted.map(|it| Notice::Failing { container: it.container.name().to_owned() }));
     if let Some(project) = &record.project {
         let used = all.iter().map(|it| (it.container.label(SERVICE).to_owned(), it.container.image_id.clone()));
-        images::restore_names(project, &used.collect()).await;
+        images::restore_names(application, project, &used.collect()).await;
     }
     let kept = record.project.as_ref().map(|project| project.kept()).unwrap_or_default();
     record.notices.extend(volumes::notices(application, &kept, &all).await.unwrap_or_default());

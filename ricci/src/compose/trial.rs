@@ -90,8 +90,7 @@ async fn try_files(application: &Application, record: &mut Record) -> Result<()>
         try_generated(application, &config).await?;
     }
     memory.provide_networks(&project.external_networks).await?;
-    // A new name in the files is that of an image that Compose has yet to pull.
-    images::restore_names(record.project.as_ref().unwrap_or(&project), &images).await;
+    images::restore_names(application, record.project.as_ref().unwrap_or(&project), &images).await;
     record.files.services = selection::started(&project, application);
     record.files.changed_mounts = record.project.as_ref().map(|it| it.changed_mounts(&project)).unwrap_or_default();
     if !application.skip.is_empty() {

@@ -83,10 +83,10 @@ fn backup_with_a_damaged_page_is_reported_and_the_sound_one_is_kept_and_restored
     ccs(&db, 1, &format!("{SET_UP} repository={FOLDER}"))?;
     let (sound, primary) = (labels(&db, Place::Host(1))?.remove(0), db.healthy()?);
 
-    let bundle = format!("{FOLDER}/backup/db/{sound}/bundle/1");
-    db.sh(1, &format!("chmod 0 {bundle}"))?;
+    let wal = format!("$(ls {FOLDER}/archive/db/*/*/*.zst | head -n 1)");
+    db.sh(1, &format!("chmod 0 {wal}"))?;
     refused(&db, 1, "--testrestore db", "Permission denied")?;
-    db.sh(1, &format!("chmod 640 {bundle}"))?;
+    db.sh(1, &format!("chmod 640 {wal}"))?;
     ensure!(!ccs(&db, 1, "--lsbackups db")?.contains("damaged"), "a read error counts as damage");
 
     let file = db.local(primary, "select pg_relation_filepath('rows');")?;

@@ -32,7 +32,7 @@ const DATABASES: [(&str, &str, Dialect); 3] = [
 /// It takes the default answers, and finds the archives in its cache.
 const APT: &str = "APT::Get::Assume-Yes true; APT::Get::Download false; APT::Install-Recommends false;\n\
     Dpkg::Options { --force-confold; --force-unsafe-io; };\n";
-/// Unicode 15 has added letters to this range, so the two releases sort it differently.
+/// Unicode 15 has added letters to this range.
 const WORDS: &str = "create table words (word text primary key, name text collate \"en-x-icu\" unique); \
     insert into words select chr(n), chr(n) from generate_series(x'1df00'::int, x'1e100'::int) n; \
     create index on words (lower(word));";
@@ -122,10 +122,14 @@ fn upgrade_debian(db: &Replicated) -> Result<()> {
     upgrade_node(db, 1, &commands)?;
     wait_problem(db, 1, "ricci reindex db", true)?;
     let primary = db.healthy()?;
-    run(db, primary, &format!("{AMCHECK} | grep 'invariant violated'"))?;
+    let indexes = || {
+        client(db, "select pg_relation_filenode(indexrelid) from pg_index where indexrelid::regclass::text in ('words_pkey', 'words_lower_idx');").map(|it| numbers(&it))
+    };
+    let before = indexes()?;
     run(db, 3 - primary, "ricci reindex db 2>&1 | grep 'run the command there'")?;
     run(db, primary, &format!("{}\n{AMCHECK}; runuser -u postgres createdb later", commands[2]))?;
     wait_problem(db, 1, "No problems", true)?;
+    ensure!(before.len() == 2 && indexes()?.is_disjoint(&before), "an index was not rebuilt");
     println!("web: longest pause {:.1?}", lab::longest_gap(&browser.finish()));
     for (writer, (name, _, dialect)) in writers.into_iter().zip(DATABASES) {
         let (pause, commits) = (writer.gap(begun, db.limit)?, writer.finish()?);
@@ -160,6 +164,7 @@ fn upgrade_postgresql(db: &Replicated) -> Result<()> {
     client(db, "drop table numbers;")?;
     ccs(db, 1, &format!("--restoredatabase db {before} node=node1"))?;
     is_whole("17")?;
+    run(db, db.healthy()?, &AMCHECK.replace("15", "17"))?;
     wait_problem(db, 1, "No problems", true)?;
 
     run(db, db.healthy()?, &commands[4])?;

@@ -156,7 +156,7 @@ fn change_of_the_repository_waits_for_the_lock_of_a_backup() -> Result<()> {
     back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
     let primary = db.healthy()?;
     // Only the first attempt meets the lock.
-    let rule = "stanza-create*) mkdir /tmp/met 2>&- && cd /tmp/pgbackrest && \
+    let rule = "stanza-create*) mkdir /tmp/met 2>&- && mkdir -p ${4#*=} && cd ${4#*=} && \
                 exec flock db-backup.lock flock db-backup-1.lock /usr/bin/pgbackrest \"$@\"";
     let script = COUNTER.replace("' restore '*) echo >> /tmp/restores", rule);
     db.cluster.lab.put(primary, "/usr/local/bin/pgbackrest", script, 0o755)?;

@@ -393,10 +393,13 @@ impl Postgresql {
         Ok(())
     }
 
-    /// Data that an earlier database of the cluster has left has the password of that database.
+    /// Data that an earlier database of the cluster has left has the password of that database. If that was
+    /// this one, as after a major upgrade, the password may be newer than that of cluster.conf.
     async fn renew_password(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
         let Some(user) = ctx.job.database.attribute("user") else { return Ok(()) };
-        if self.ask(files, &format!("select {PROMOTIONS} <> ''")).await?.is_true(0) {
+        if !backups::password::was_released(&ctx.job.database)
+            && self.ask(files, &format!("select {PROMOTIONS} <> ''")).await?.is_true(0)
+        {
             let password = verifier(ctx.password("user_password")?).await;
             self.ask(files, &format!("alter role {} password {password}", escape_identifier(user))).await?;
         }
@@ -772,6 +775,7 @@ impl Server for Postgresql {
         let data = &files.layout.data;
         self.housekeeping = None;
         files.end_tests().await?;
+        backups::password::note_release(database);
         folder::remove(data.join("standby.signal")).await?;
         files.restore_auto_conf().await?;
         // The distribution's configuration has no limit for slots.

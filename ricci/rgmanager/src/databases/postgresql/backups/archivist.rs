@@ -308,7 +308,9 @@ impl Duty {
             has_hole,
             id: archive.id.clone(),
             tested: archive.verdict.at,
-            may_expire: archive.oldest_needed(self.program.kept_since()).is_some(),
+            may_expire: archive
+                .oldest_needed(self.program.kept_since())
+                .is_some_and(|it| *it != archive.backups[0].backup),
         }
     }
 
@@ -406,6 +408,6 @@ struct Due {
     /// The start of the full backup on which the next one can build.
     full: Option<Time>,
     has_hole: bool,
-    /// A backup is older than `keep`.
+    /// `keep` no longer needs the oldest backup.
     may_expire: bool,
 }

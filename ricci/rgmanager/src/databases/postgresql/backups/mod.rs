@@ -8,7 +8,7 @@ mod deputy;
 mod expiry;
 mod holes;
 mod housekeeping;
-mod password;
+pub(super) mod password;
 mod pgbackrest;
 mod records;
 mod recovery;

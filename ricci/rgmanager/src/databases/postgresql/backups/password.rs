@@ -25,6 +25,23 @@ fn heading(database: &Database) -> String {
     format!("{}\n", shared::conf::digest(database.attribute("user_password").unwrap_or_default()))
 }
 
+/// Not beside the data, because an upgrade moves that.
+fn release_note(database: &Database) -> PathBuf {
+    format!("/var/lib/cluster/released-{}", database.name).into()
+}
+
+/// The data leaves the cluster, and may return.
+pub(in crate::databases::postgresql) fn note_release(database: &Database) {
+    if let Err(why) = node::files::write_atomic(&release_note(database), heading(database).as_bytes(), 0o600) {
+        tracing::warn!("database {}: {why}", database.name);
+    }
+}
+
+/// Whether this node has released a database with the same name and secret.
+pub(in crate::databases::postgresql) fn was_released(database: &Database) -> bool {
+    std::fs::read_to_string(release_note(database)).is_ok_and(|it| it == heading(database))
+}
+
 impl Files {
     fn password_note(&self) -> PathBuf {
         beside(&self.layout.data, "password")

@@ -239,7 +239,7 @@ impl Pgbackrest {
     }
 
     /// Like `run_long`. pgBackRest cannot wait for its lock, which may be on the repository host.
-    pub(super) async fn run_in_turn(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<Vec<String>> {
+    async fn run_in_turn(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<Vec<String>> {
         let began = Instant::now();
         loop {
             match self.run_long(command, &progress).await {

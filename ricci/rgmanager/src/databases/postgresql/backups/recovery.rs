@@ -303,6 +303,14 @@ impl<'a> Recovery<'a> {
         let (last_commit, size_bytes, half_dropped) =
             (replayed.last_commit, replayed.size_bytes, replayed.half_dropped);
         state.warnings.extend(replayed.warnings);
+        let present = &self.program.files;
+        if replayed.password.is_some()
+            && present.postmaster().is_none()
+            && !self.options.catches_up
+            && !folder::was_primary(&present.layout.data)
+        {
+            state.warnings.push("the user of the database has the password that this node saw last; set it again if it has changed since".into());
+        }
         state
             .warnings
             .extend(half_dropped.iter().map(|name| format!("{name} was being dropped at that time, and is unusable")));
