@@ -246,11 +246,12 @@ impl Procedure for UpdateApplication {
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
-        if Self::plan_project(cluster, &self.service, &self.application.project, self.source).await?.1 == *self {
-            Ok(())
-        } else {
-            Err(outdated())
+        let mut now = Self::plan_project(cluster, &self.service, &self.application.project, self.source).await?.1;
+        if self.source == ImageSource::Local {
+            // The owner may have recorded the same images meanwhile. `guard` refuses others.
+            now.application.images.clone_from(&self.application.images);
         }
+        if now == *self { Ok(()) } else { Err(outdated()) }
     }
 
     /// The images of a later update may have migrated the data.

@@ -35,7 +35,7 @@ pub fn objection_texts(thing: &str, name: &str, node: &NodeName) -> (Sentence, S
     (
         sentence!("{name} now uses {thing}, which stays on {node} at a failover", name, thing, node),
         sentence!(
-            "New images are not copied until you undo that. If each node has its own, set local={thing} in the Compose resource",
+            "With new images, the service cannot fail over until you undo that. If each node has its own, add {thing} to local in the Compose resource",
             thing
         ),
     )
