@@ -127,7 +127,7 @@ impl Ledger {
         self.candidates(service).iter().take(STANDBYS_MAX)
     }
 
-    fn report(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Option<&Report> {
+    pub(crate) fn report(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Option<&Report> {
         let (report, arrived) = self.members.get(node)?.trials.get(&service.name)?;
         let is_valid = report.version >= self.services.get(&service.name)?.changed_in
             && report.is_owner == (service.owner.as_ref() == Some(node))

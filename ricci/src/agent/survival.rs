@@ -1,4 +1,4 @@
-//! The routes that forward the predict failures, accepted risks, and the failure of a drill to rgmanager.
+//! The routes that forward the search for weak points, accepted risks, and the failure of a drill to rgmanager.
 
 use std::sync::Arc;
 use std::time::Duration;

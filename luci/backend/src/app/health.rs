@@ -163,7 +163,12 @@ impl App {
         let acceptance = Acceptance { by: who.name.clone(), reason: reason.to_owned(), until: clock::time(until) };
         // The nodes keep what `clustat` shows too, so that a command can withdraw it.
         let is_of_nodes = kind != Kind::Check;
-        for key in &self.risks(cluster, key).await? {
+        let mut keys = self.risks(cluster, key).await?;
+        // What an earlier release has accepted is not renewed with its wider scope.
+        if keys.len() > 1 {
+            keys.remove(key);
+        }
+        for key in &keys {
             let is_shared = is_of_nodes
                 && self.shared_risks(cluster).is_some()
                 && self.share_risk(cluster, key, acceptance.clone()).await.is_ok();

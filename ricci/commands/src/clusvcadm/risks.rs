@@ -40,9 +40,13 @@ pub(super) fn run(Wish { risk, reason, days }: Wish, output: Output) -> Result<u
     let problems = health(&Observation::Live(&status), &[], &Records::of_members(&status), now).problems;
     let open = problems.iter().filter(|it| accepts && it.kind.can_be_accepted()).map(|it| &it.key);
     let accepted = status.evidence.iter().flat_map(|it| &it.accepted).map(|it| &it.key);
-    let keys = meant(&key, accepted.chain(open).chain(risks_of_checks(&status).iter().filter(|_| accepts)));
+    let mut keys = meant(&key, accepted.chain(open).chain(risks_of_checks(&status).iter().filter(|_| accepts)));
     if keys.is_empty() {
         return Err(fail(&format!("unknown risk '{key}'; use the line \"Risk\" of: clustat --ready")));
+    }
+    // What an earlier release has accepted is not renewed with its wider scope.
+    if accepts && keys.len() > 1 {
+        keys.remove(&key);
     }
     let until = now.plus_ms(if accepts { days * DAY_MS } else { 0 });
     let risk = AcceptedRisk { key, by: crate::operator(), reason: reason.trim().to_owned(), until };

@@ -45,7 +45,7 @@ pub(super) struct Clients {
     gathering: Duration,
     pub(super) stop: CancellationToken,
     pub(super) server: Option<JoinHandle<()>>,
-    /// Allows one predict failures at a time.
+    /// Allows one search for weak points at a time.
     searches: Arc<Semaphore>,
 }
 

@@ -253,12 +253,15 @@ impl Driver {
         let failed_start = ledger.failed_start(shown, &me, at);
         let last =
             ledger.members.get(&me).and_then(|own| own.trials.get(&name)).map(|(it, _)| Report { at, ..it.clone() });
+        let earlier = ledger.report(shown, &me, at).filter(|report| report.is_owner && report.outcome.is_complete());
+        let earlier = earlier.map(|report| (report.at, report.outcome.clone()));
         let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner == Some(me));
         ledger.note_attempt(&name, role.clone(), at);
         let trial = Trial {
             service: conf.service(&name)?.clone(),
             conf,
             role,
+            earlier,
             started: shown.last_transition,
             runs: self.agents.runs.clone(),
             times: self.agents.times.clone(),

@@ -152,6 +152,7 @@ impl Driver {
             conf: Arc::clone(conf),
             role: if is_owner { Role::Owner(Vec::new()) } else { Role::Standby(Needs::default()) },
             started: self.clients.feed.status().service(name).and_then(|shown| shown.last_transition),
+            earlier: None,
             runs: self.agents.runs.clone(),
             times: self.agents.times.clone(),
             places: self.options.places.clone(),

@@ -7,6 +7,9 @@ use zbus::Variant;
 
 use super::unit::{items, text};
 
+/// `CAP_DAC_OVERRIDE` and `CAP_DAC_READ_SEARCH`.
+const FILE_CAPABILITIES: u64 = 0b110;
+
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Launch {
     /// The unit file and its drop-ins, in the order in which they apply.
@@ -25,6 +28,8 @@ pub(crate) struct Launch {
     pub(crate) group: Option<String>,
     pub(crate) further_groups: Vec<String>,
     pub(crate) has_dynamic_user: bool,
+    /// It gets credentials, sockets, or rights to files beyond those of its user.
+    pub(crate) has_privileges: bool,
     /// `NAME=value`.
     pub(crate) environment: Vec<String>,
     /// Each with whether it may be missing.
@@ -102,7 +107,20 @@ impl Launch {
         let credentials = column(&["LoadCredential", "LoadCredentialEncrypted"], 1);
         let mut outputs = ["StandardOutput", "StandardError"].into_iter().filter_map(word);
         let directory = word("WorkingDirectory").map(|it| (it.trim_start_matches('!').to_owned(), it.starts_with('!')));
+        let mut given = list(&[
+            "LoadCredential",
+            "LoadCredentialEncrypted",
+            "SetCredential",
+            "SetCredentialEncrypted",
+            "ImportCredential",
+            "TriggeredBy",
+        ]);
+        let mut prefixes = list(&["ExecStartEx"]).filter_map(|row| items(row).get(2)).flat_map(items).filter_map(text);
+        let has_privileges = given.next().is_some()
+            || prefixes.any(|prefix| prefix == "privileged" || prefix == "no-setuid")
+            || matches!(all.get("AmbientCapabilities"), Some(Variant::U64(bits)) if bits & FILE_CAPABILITIES != 0);
         Self {
+            has_privileges,
             files: word("FragmentPath").into_iter().chain(words(&["DropInPaths"])).collect(),
             requires: words(&["Requires", "Requisite", "BindsTo"]),
             requisites: words(&["Requisite"]),

@@ -80,11 +80,12 @@ impl Step<'_> {
 
     fn rejected(&mut self, spec: &RunSpec, output: &str) {
         // An agent that tests its right to write finds none in a trial, on the owner too.
-        let code = if output.to_lowercase().contains("writ") { CheckCode::Condition } else { CheckCode::Agent };
+        let writes = output.to_lowercase().split(' ').any(|word| word.starts_with("writ"));
+        let code = if writes { CheckCode::Condition } else { CheckCode::Agent };
         let parameters = spec.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let output = self.without_secrets(&mask(output, parameters, &[]));
         let cause = cause(&withhold_quotes(&output, &self.output_file("validate-all")), Operation::Start);
-        self.find(code, sentence!("the agent rejects {resource}: {cause}", resource = spec.resource, cause));
+        self.find_regardless(code, sentence!("the agent rejects {resource}: {cause}", resource = spec.resource, cause));
     }
 
     pub(super) async fn beyond_validation(&mut self, agent: &str, spec: &RunSpec) {

@@ -66,6 +66,8 @@ pub(crate) struct Trial {
     pub(crate) role: Role,
     /// When the service started on its owner.
     pub(crate) started: Option<Time>,
+    /// The last complete trial on the owner, if this is the owner.
+    pub(crate) earlier: Option<(Time, Outcome)>,
     pub(crate) runs: Runs,
     pub(crate) times: Times,
     pub(crate) places: Places,
@@ -90,6 +92,10 @@ struct Step<'a> {
 async fn run(program: &str, arguments: &[&str]) -> Option<Ended> {
     let ended = node::process::capture(program, arguments, LIMIT).await;
     ended.inspect_err(|_| _ = UNAVAILABLE.try_with(|all| all.borrow_mut().insert(program.to_owned()))).ok()
+}
+
+fn system_time(at: Time) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_millis(at.0)
 }
 
 async fn fails(program: &str, arguments: &[&str]) -> bool {
@@ -128,7 +134,7 @@ impl Trial {
                 inputs: inputs::Inputs::default(),
                 is_preceded: is_preceded && !self.is_owner(),
                 covered: Vec::new(),
-                started: self.started.map(|at| SystemTime::UNIX_EPOCH + Duration::from_millis(at.0)),
+                started: self.started.map(system_time),
                 checks: Vec::new(),
             };
             // Copies already run on the standbys.
@@ -152,12 +158,16 @@ impl Trial {
 
 impl Step<'_> {
     fn find(&mut self, code: CheckCode, text: impl Into<Text>) {
-        let mut found = Found::new(code, text);
+        let text = text.into();
+        // The running server proves only that it can start with what was wrong from its start on.
+        let earlier = self.trial.earlier.as_ref().filter(|(at, _)| Some(system_time(*at)) > self.started);
+        let is_new = code == CheckCode::Condition && earlier.is_some_and(|(_, outcome)| !outcome.excuses(&text));
+        let mut found = Found::new(if is_new { CheckCode::Requirement } else { code }, text);
         found.is_certain &= !self.is_preceded;
         self.checks.push(found);
     }
 
-    /// No earlier resource can remove this cause.
+    /// Neither an earlier resource nor an earlier trial changes what this means.
     fn find_regardless(&mut self, code: CheckCode, text: impl Into<Text>) {
         self.checks.push(Found::new(code, text));
     }

@@ -83,10 +83,11 @@ impl Trial {
                 for (protocol, sockets) in [("tcp", &needs.tcp), ("udp", &needs.udp)] {
                     let others =
                         Vec::from_iter(others.iter().copied().filter(|it| it.starts_with(protocol))).join("\n");
-                    let taken = sockets.iter().find_map(|socket| ports::holders(&others, *socket));
+                    let taken = sockets.iter().filter_map(|socket| ports::holders(&others, *socket));
                     outcome.add(taken.map(|text| Found::new(CheckCode::Port, text)));
                 }
                 outcome.add(firewall(needs).await);
+                outcome.add(self.foreign_listener(needs));
             }
             Role::Owner(standbys) => {
                 (outcome.needs.tcp, outcome.needs.udp) = (sockets(&own, "tcp"), sockets(&own, "udp"));
@@ -104,6 +105,18 @@ impl Trial {
                 }
             }
         }
+    }
+
+    /// The tests of servers bind no address, so they accept one that only the owner has.
+    fn foreign_listener(&self, needs: &Needs) -> Option<Found> {
+        let own = netlink::addresses().unwrap_or_default();
+        let moving = || self.conf.services.iter().flat_map(start_order).flat_map(things);
+        let address = needs.tcp.iter().filter_map(|(address, _)| *address).find(|address| {
+            let is_here = address.is_loopback() || own.iter().any(|it| it.address == *address);
+            !is_here && !moving().any(|thing| thing == Thing::Address(*address))
+        })?;
+        let text = sentence!("where it would listen, because it now uses {address}, which only the owner has", address);
+        Some(Found::skipped(CheckCode::Port, text))
     }
 
     fn links(&self, outcome: &mut Outcome) {

@@ -127,6 +127,10 @@ impl Outcome {
             .collect()
     }
 
+    pub(super) fn excuses(&self, text: &Text) -> bool {
+        self.checks.iter().flatten().any(|found| found.is_compared() && found.text == *text)
+    }
+
     pub(crate) fn is_complete(&self) -> bool {
         self.checks.iter().flatten().all(|found| found.code != CheckCode::Whole)
     }

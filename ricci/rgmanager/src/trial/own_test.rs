@@ -69,7 +69,7 @@ impl Step<'_> {
             self.checks.push(Found::with(CheckState::Passed, CheckCode::Configuration, text));
         } else if lacks_address(&output) {
             self.skip_configuration(name, sentence!("its test needs the address of the service"));
-        } else if lacks_mounts || (self.is_preceded && lack.is_some()) {
+        } else if lacks_mounts || launch.has_privileges || (self.is_preceded && lack.is_some()) {
             let mut named =
                 lack.unwrap_or_default().split(|letter: char| letter.is_whitespace() || "\"'".contains(letter));
             if let Some(path) =

@@ -2,7 +2,7 @@
 //! which its server answers. They report, and judge planned work. They cause no recovery.
 
 use management::formats::page::Page;
-use management::wire::servers::{InspectServer, PortAnswer, Profile};
+use management::wire::servers::{InspectServer, Port, PortAnswer, Profile};
 use shared::agents::servers::unit_of;
 use shared::conf::Document;
 use shared::conf::client_check::{CHECKS_MAX, CheckKind, ClientCheck, ELEMENT};
@@ -61,18 +61,24 @@ pub(super) fn of_page(wanted: &Wanted, first: Option<(CheckKind, u16)>) -> Optio
 }
 
 /// Another node sends the requests, so that a port behind a firewall gets no check.
-async fn answers(ctx: &Context<'_>, wanted: &Wanted, units: &[String], owner: &NodeName) -> Result<Vec<PortAnswer>> {
+async fn answers(
+    ctx: &Context<'_>,
+    wanted: &Wanted,
+    units: &[String],
+    owner: &NodeName,
+) -> Result<(Vec<Port>, Vec<PortAnswer>)> {
     let listing = InspectServer { running: true, ..InspectServer::default() };
     let running = ctx.cluster.call(owner, calls::INSPECT_SERVER, &listing).await?.running.unwrap_or_default();
     let is_own = |server: &Profile| units.iter().any(|unit| *unit == server.unit || server.parts.contains(unit));
     let ports: Vec<_> = running.into_iter().filter(is_own).flat_map(|server| server.ports).collect();
     if ports.is_empty() {
-        return Ok(Vec::new());
+        return Ok((ports, Vec::new()));
     }
     let (view, nodes) = (ctx.cluster.view().await, ctx.cluster.nodes().await?);
     let client = nodes.iter().find(|node| *node != owner && view.is_member(node)).unwrap_or(owner);
     let requests = InspectServer { address: wanted.ip(), ports, is_web: is_web(wanted), ..InspectServer::default() };
-    Ok(ctx.cluster.call(client, calls::INSPECT_SERVER, &requests).await?.answers)
+    let answers = ctx.cluster.call(client, calls::INSPECT_SERVER, &requests).await?.answers;
+    Ok((requests.ports, answers))
 }
 
 fn name_of(answer: &PortAnswer) -> String {
@@ -99,14 +105,17 @@ pub(super) async fn add_for_ports(ctx: &Context<'_>, wanted: &Wanted, name: &Ser
     let owner = view.live().and_then(|status| status.service(name)?.owner.as_ref());
     let Some((service, owner)) = conf.service(name).zip(owner) else { return Ok(Vec::new()) };
     let units: Vec<String> = shared::tree::start_order(service).into_iter().filter_map(unit_of).collect();
-    let answers = match answers(ctx, wanted, &units, owner).await {
+    let (ports, answers) = match answers(ctx, wanted, &units, owner).await {
         Err(error @ Failure::Ricci(_)) => {
             return Ok(vec![sentence!("its other ports were not tested: {why}", why = error.text()).into()]);
         }
         other => other?,
     };
     let new = beyond(&answers, &service.checks);
-    let (added, left) = new.split_at(new.len().min(CHECKS_MAX.saturating_sub(service.checks.len())));
+    let added = &new[..new.len().min(CHECKS_MAX.saturating_sub(service.checks.len()))];
+    let checked: Vec<u16> =
+        service.checks.iter().filter_map(|it| it.port).chain(added.iter().map(|it| it.port)).collect();
+    let left: Vec<Port> = ports.into_iter().filter(|port| !checked.contains(&port.number)).collect();
     let list = |answers: &[&PortAnswer]| answers.iter().map(|it| name_of(it)).collect::<Vec<_>>().join(", ");
     let mut said = Vec::new();
     if !added.is_empty() {
@@ -115,7 +124,8 @@ pub(super) async fn add_for_ports(ctx: &Context<'_>, wanted: &Wanted, name: &Ser
         said.push(message);
     }
     if !left.is_empty() {
-        said.push(sentence!("no room for these client checks: {names}", names = list(left)));
+        let ports = Profile { ports: left, ..Profile::default() }.ports_text();
+        said.push(sentence!("these ports have no client check: {ports}", ports));
     }
     if let Some(web) = answers.iter().find(|answer| answer.kind.has("path") && wanted.page.is_none()) {
         let (host, service, kind, port) = (shell_word(owner), shell_word(name.bare()), web.kind.name(), web.port);

@@ -44,7 +44,7 @@ type Case = (&'static str, &'static [usize], &'static str, &'static str, &'stati
 const TYPO: &str = "echo Lisen 81 >/etc/apache2/conf-enabled/a.conf";
 const NO_TYPO: &str = "rm /etc/apache2/conf-enabled/a.conf";
 
-const OF_SERVERS: [Case; 11] = [
+const OF_SERVERS: [Case; 13] = [
     (
         "gaps",
         &[],
@@ -81,6 +81,20 @@ const OF_SERVERS: [Case; 11] = [
         "echo fi >>/opt/prepare",
         "! try && says app 'No: .*syntax error'",
         "sed -i /fi/d /opt/prepare",
+    ),
+    (
+        "interpreter everywhere",
+        &[1, 2],
+        "echo '#!/usr/bin/env gone' >/opt/prepare",
+        "! try && says app 'No: .*gone does not exist'",
+        "echo '#!/bin/sh' >/opt/prepare",
+    ),
+    (
+        "only the owner can test",
+        &[1],
+        "echo 'lisen;' >>/srv/own/nginx.conf",
+        "! try && says own 'No: a check on node1'",
+        "sed -i /lisen/d /srv/own/nginx.conf",
     ),
     (
         "difference",

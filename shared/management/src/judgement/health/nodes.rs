@@ -4,8 +4,8 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{
-    Alarm, AlarmKind, ClusterStatus, FenceVerdict, FencedHow, FencingStatus, FencingStep, Membership, NodeStatus,
-    Reason, ServiceStatus, fencing_advice,
+    Alarm, AlarmKind, CheckCode, CheckResult, ClusterStatus, FenceVerdict, FencedHow, FencingStatus, FencingStep,
+    Membership, NodeStatus, Reason, ServiceStatus, fencing_advice,
 };
 
 use super::problem::{Kind, Problem, Remedy, list};
@@ -205,6 +205,12 @@ fn weighted_checks(node: &NodeStatus) -> Option<Problem> {
     Some(problem.since(since).advice(sentence!("Run its command on {node}, and repair what it checks.", node)))
 }
 
+/// Other settings are one of the results of a service on a node, whose released key covers them.
+pub(super) fn difference_key(node: &NodeName, alarm: &Alarm) -> Option<String> {
+    let service = alarm.service.as_ref().filter(|_| alarm.kind == AlarmKind::Files)?;
+    Some(CheckResult::new(CheckCode::Files, node, &alarm.cause).key(service))
+}
+
 fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
     // The node itself is healthy, so a maintenance need not wait.
     let kind = match alarm.kind {
@@ -223,7 +229,8 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
         problem.remedies((alarm.kind == AlarmKind::FenceMethod).then(|| Remedy::TestFencing { node: node.clone() }));
     let (nodes, services) = (vec![node.clone()], alarm.service.iter().cloned().collect());
     let is_difference = alarm.kind == AlarmKind::Files;
-    Problem { nodes, services, is_difference, ..problem.since(alarm.since).advice(alarm.remedy.clone()) }
+    let key = difference_key(node, alarm).unwrap_or_else(|| problem.key.clone());
+    Problem { key, nodes, services, is_difference, ..problem.since(alarm.since).advice(alarm.remedy.clone()) }
 }
 
 /// ricci is a problem of its own only while the node is a member; otherwise the node is the cause.

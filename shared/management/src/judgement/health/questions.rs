@@ -108,7 +108,8 @@ impl Health {
 
     /// The answer to "Is it ready?", from the answers of `readiness`.
     pub fn overall(&self, status: &ClusterStatus, services: &[Readiness]) -> Answer {
-        let mut unless: Vec<Text> = Vec::new();
+        let has_no = !self.accepted.is_empty() && services.iter().any(|it| it.survives.verdict == Verdict::No);
+        let mut unless: Vec<Text> = has_no.then(|| sentence!("an accepted risk occurs").into()).into_iter().collect();
         for case in services.iter().flat_map(|service| &service.survives.unless) {
             if !unless.contains(case) {
                 unless.push(case.clone());

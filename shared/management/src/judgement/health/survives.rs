@@ -5,7 +5,9 @@ use shared::conf::client_check::CheckKind;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{AlarmKind, CheckCode, CheckResult, CheckState, ClusterStatus, Fault, NodeTrial, ServiceStatus};
+use shared::status::{
+    AlarmKind, CheckCode, CheckResult, CheckState, ClusterStatus, Fault, NodeTrial, ServiceStatus, failed_trial,
+};
 use shared::text::shell_word;
 
 use super::questions::{Answer, LastRun, Verdict};
@@ -47,6 +49,18 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answe
         unless.push(sentence!("it starts on {node}, whose checks have not passed", node).into());
     }
     let mut checks = trial.results();
+    // Settings and programs on the storage of the service move with it.
+    for fault in evidence.owner.iter().flat_map(NodeTrial::problems).take(1) {
+        let is_tested = checks.iter().any(|check| check.code == fault.code && check.state == CheckState::Passed);
+        if fault.code == CheckCode::Configuration && !is_tested {
+            return Answer {
+                checks: vec![fault.clone()],
+                ..Verdict::No.because(failed_trial(node, &fault.text), None)
+            };
+        }
+        unless.push(sentence!("the fault on {node} moves with it", node).into());
+        checks.push(fault);
+    }
     // The owner reports a change that it holds back.
     let alarms = [&trial.node, node].into_iter().filter_map(|name| status.node(name)).flat_map(|it| &it.alarms);
     let of_files = alarms.filter(|it| it.kind == AlarmKind::Files && it.service.as_ref() == Some(&service.name));

@@ -40,11 +40,16 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     let degraded = known.iter().filter(|it| matches!(it.kind, Kind::Replication | Kind::ServiceDegraded));
     let degraded: BTreeSet<&ServiceName> = degraded.flat_map(|problem| &problem.services).collect();
     let (mut weak, mut unknown) = (BTreeMap::<String, WeakPoint>::new(), BTreeMap::<String, Problem>::new());
-    for service in status.services.iter().filter(|service| service.is_served()) {
+    for service in
+        status.services.iter().filter(|service| service.is_served() || service.state == ServiceState::Started)
+    {
         let Some(evidence) = &service.evidence else { continue };
-        found.extend(untested_backups(service, known));
         let is_accepted = |key: &str| records.acceptances.get(key).is_some_and(|one| one.until > now);
         found.extend(evidence.standbys.iter().chain(&evidence.owner).flat_map(|it| of_trial(service, it, is_accepted)));
+        if !service.is_served() {
+            continue;
+        }
+        found.extend(untested_backups(service, known));
         match &evidence.weak_point {
             Some(WeakPoint { cause: Weakness::NoFenceMethod { .. }, .. }) => {}
             Some(_) if lacks_reserve || degraded.contains(&service.name) => {}
@@ -114,6 +119,9 @@ fn silent(evidence: &FenceEvidence) -> Problem {
 /// The keys of all that the trials have found, including what waits behind a more serious result.
 pub fn risks_of_checks(status: &ClusterStatus) -> Vec<String> {
     let mut keys = Vec::new();
+    for node in &status.nodes {
+        keys.extend(node.alarms.iter().filter_map(|alarm| super::nodes::difference_key(&node.name, alarm)));
+    }
     for service in &status.services {
         let trials = service.evidence.iter().flat_map(|it| it.standbys.iter().chain(&it.owner));
         keys.extend(trials.flat_map(NodeTrial::problems).map(|check| check.key(&service.name)));
