@@ -25,6 +25,9 @@ const OF_NODE: &str = "/bin /boot /dev /lib /lib64 /proc /run /sbin /sys /tmp /u
     /etc/security /etc/nsswitch.conf /etc/krb5.keytab /etc/ssh /etc/machine-id /etc/fstab /etc/crypttab /etc/lvm \
     /etc/iscsi /etc/drbd.d /etc/hostname /etc/hosts /etc/resolv.conf /etc/network /etc/netplan /etc/NetworkManager \
     /etc/systemd/network /etc/sysconfig/network-scripts /etc/systemd/system/multi-user.target.wants \
+    /etc/passwd- /etc/shadow- /etc/gshadow- /etc/drbd.conf /etc/default/sbd /etc/sysconfig/sbd /etc/default/luci \
+    /etc/systemd/system/corosync.service /etc/systemd/system/corosync.service.d /etc/systemd/system/sbd.service.d \
+    /etc/default/rgmanager /var/lib/cluster-folders /var/lib/mysql /var/lib/postgresql /var/lib/pgsql /var/lib/redis \
     /etc/cluster /etc/corosync /etc/luci /etc/default/ricci /etc/default/corosync /etc/sysconfig/ricci \
     /etc/systemd/system/rgmanager.service /etc/systemd/system/rgmanager.service.d /etc/systemd/system/ricci.service \
     /etc/systemd/system/ricci.service.d /var/lib/cluster /var/lib/corosync /var/lib/luci /var/lib/ricci";

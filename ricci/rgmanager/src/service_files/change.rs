@@ -138,7 +138,12 @@ impl Store {
         self.save(INTENT, change)?;
         for step in change.steps(false) {
             if !self.replace(step, accounts, may_go_on)? {
-                return Err(is_changing(step.0));
+                let was_folder = change.paths[step.0][0].as_ref().is_some_and(Entry::is_folder) && step.1.is_none();
+                return Err(if was_folder {
+                    cannot_write(step.0, rustix::io::Errno::NOTEMPTY)
+                } else {
+                    is_changing(step.0)
+                });
             }
         }
         Ok(())

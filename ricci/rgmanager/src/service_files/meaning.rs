@@ -70,23 +70,42 @@ fn is_comment(line: &str) -> bool {
         && !line.starts_with("#include")
 }
 
+/// Packages generate only certificates that sign themselves.
+fn is_issued_certificate(bytes: &[u8]) -> bool {
+    let mut blocks = x509_parser::pem::Pem::iter_from_buffer(bytes).map_while(Result::ok);
+    bytes.starts_with(b"-----BEGIN ")
+        && blocks.any(|block| block.parse_x509().is_ok_and(|it| it.issuer() != it.subject()))
+}
+
 impl Meaning {
     pub fn of(path: &str, bytes: &[u8], names: &NodeNames) -> Self {
         let is_binary = bytes.contains(&0);
         // As Latin-1, every byte of any encoding counts.
         let text: String = if is_binary { String::new() } else { bytes.iter().copied().map(char::from).collect() };
         let is_marked = text.contains(MARK);
+        if is_issued_certificate(bytes) {
+            return Self { settings: Some(Digest::of(bytes)), node_lines: None, has_generated: false, is_marked };
+        }
         if is_binary || text.starts_with("-----BEGIN ") || GENERATED.iter().any(|pattern| matches(pattern, path)) {
             return Self { settings: Some(Digest::of(&[])), node_lines: None, has_generated: true, is_marked };
         }
         // LDIF continues a line after a space.
         let text = if path.ends_with(".ldif") { text.replace("\n ", "") } else { text };
+        // Such as a password that begins with a number sign.
+        let is_one_word = text.split_ascii_whitespace().nth(1).is_none();
         let is_indented = INDENTED.iter().any(|ending| path.ends_with(ending));
         let (mut settings, mut node_lines, mut has_generated) = (Vec::new(), Vec::new(), false);
-        for whole in text.lines().filter(|line| !line.trim_ascii().is_empty() && !is_comment(line.trim_ascii())) {
-            let words: Vec<&str> = whole.split_ascii_whitespace().take_while(|word| *word != "#").collect();
-            let line =
-                if is_indented { whole.to_owned() } else { words.join(" ").replace(" =", "=").replace("= ", "=") };
+        for whole in
+            text.lines().filter(|line| !line.trim_ascii().is_empty() && (is_one_word || !is_comment(line.trim_ascii())))
+        {
+            let (words, quoted) = whole
+                .split_at(whole.find(['"', '\'']).filter(|at| !whole[..*at].contains(" # ")).unwrap_or(whole.len()));
+            let words: Vec<&str> = words.split_ascii_whitespace().take_while(|word| *word != "#").collect();
+            let line = if is_indented {
+                whole.to_owned()
+            } else {
+                words.join(" ").replace(" =", "=").replace("= ", "=") + quoted.trim_ascii()
+            };
             let key = line.trim_ascii().split([' ', '=', ':']).next().unwrap_or_default().to_ascii_lowercase();
             let is_number =
                 key.strip_suffix("id").is_some_and(|it| NUMBERED.contains(&it.trim_end_matches(['_', '-', '.'])));

@@ -64,7 +64,7 @@ impl Clues {
         // The folders of the package also have the settings of other instances.
         if let Some((server, instance)) = stem.split_once('@') {
             self.named.extend(named_paths(&format!("/etc/{server}/{}", instance.replace('-', "/"))));
-        } else {
+        } else if id.ends_with(".service") {
             self.names.insert(stem.to_owned());
             self.packaged.extend([file.to_owned(), format!("/lib/systemd/system/{id}")]);
         }
@@ -73,7 +73,8 @@ impl Clues {
 
     /// The largest paths in /etc that no other package shares.
     fn of_packages(&mut self, packages: &Packages) -> BTreeSet<String> {
-        let own: BTreeSet<&String> = self.packaged.iter().flat_map(|path| packages.of(path)).collect();
+        let own: BTreeSet<&String> =
+            self.packaged.iter().flat_map(|path| packages.of(path)).filter(|name| *name != "systemd").collect();
         let sources: BTreeSet<&String> = own.iter().map(|name| &packages.all[*name].source).collect();
         self.names.extend(own.iter().chain(&sources).map(|name| (*name).clone()));
         let is_own = |name: &String| sources.contains(&packages.all[name].source) && !name.ends_with("-client");
@@ -137,6 +138,15 @@ impl Clues {
         }
         paths
     }
+}
+
+/// The files of administrators to which links lead out of these paths.
+pub fn linked(files: &FileSet, tree: &Tree) -> Vec<String> {
+    let links = tree.iter().filter(|(_, entry)| matches!(entry.content, Content::Link(_)));
+    let targets = links.filter_map(|(path, _)| Path::new(path).canonicalize().ok()?.to_str().map(str::to_owned));
+    let is_local =
+        |path: &String| LOCAL.iter().chain(&["/home/", "/srv/", "/var/www/"]).any(|folder| path.starts_with(folder));
+    targets.filter(|path| is_local(path) && !files.covers(path)).collect()
 }
 
 pub async fn propose(programs: &Programs, is_allowed: impl Fn(&str) -> bool + Send + 'static) -> Result<FileSet> {

@@ -14,7 +14,7 @@ use super::meaning::NodeNames;
 use super::rules::{self, Likeness, Plan};
 use super::scan::{Scanner, meaning_of};
 use super::store::{CONTENTS, Store, VERSIONS};
-use super::version::{ANCESTORS_MAX, Entry, Tree, Version, changed};
+use super::version::{ANCESTORS_MAX, Digest, Entry, Tree, Version, changed};
 use super::{Result, random};
 
 /// So many versions are kept, and as many states that were replaced.
@@ -30,6 +30,18 @@ struct State {
     kept: Vec<FileVersion>,
     /// The last completed change.
     change: u64,
+    /// What this node has left open as a standby. Becoming the owner does not settle it.
+    open: Option<Unsettled>,
+}
+
+/// A version that a standby has not taken, or not all of it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unsettled {
+    pub id: String,
+    /// Of the node that has offered it.
+    pub names: BTreeSet<String>,
+    /// The standby had edits of its own.
+    pub has_conflict: bool,
 }
 
 #[derive(Debug)]
@@ -106,10 +118,11 @@ impl Replica {
         let (mut state, mut counts) = (self.state.clone(), [0, 0]);
         self.store.save(&format!("{VERSIONS}/{}", version.id()), version)?;
         state.kept.retain(|kept| kept.id != version.id());
+        let needed = [self.state.current.as_ref().map(|it| &it.about.id), self.state.open.as_ref().map(|it| &it.id)];
         state.kept.insert(0, version.about.clone());
         state.kept.retain(|kept| {
             counts[usize::from(kept.was_replaced)] += 1;
-            counts[usize::from(kept.was_replaced)] <= KEPT
+            counts[usize::from(kept.was_replaced)] <= KEPT || needed.contains(&Some(&kept.id))
         });
         Ok(state)
     }
@@ -118,6 +131,34 @@ impl Replica {
         self.store.save(STATE, &state)?;
         self.state = state;
         Ok(())
+    }
+
+    pub fn unsettled(&self) -> Option<Unsettled> {
+        self.state.open.clone()
+    }
+
+    /// Keeps the version, because the node that has offered it may never return.
+    pub fn leave_unsettled(&mut self, version: &Version, names: BTreeSet<String>, has_conflict: bool) -> Result<()> {
+        let open = Some(Unsettled { id: version.id().to_owned(), names, has_conflict });
+        if self.state.open == open { Ok(()) } else { self.save(State { open, ..self.with(version)? }) }
+    }
+
+    pub fn settle(&mut self) -> Result<()> {
+        if self.state.open.is_none() { Ok(()) } else { self.save(State { open: None, ..self.state.clone() }) }
+    }
+
+    fn edited_from(&self, disk: &Tree) -> BTreeMap<String, Vec<Digest>> {
+        let (own, Some(current)) = (&self.state.own, &self.state.current) else { return BTreeMap::new() };
+        let mut all = current.edited_from.clone();
+        all.retain(|path, _| disk.contains_key(path) && own.get(path) == current.tree.get(path));
+        for path in changed(own, disk) {
+            if let Some(digest) = own.get(&path).and_then(Entry::digest) {
+                let earlier = all.entry(path).or_default();
+                earlier.insert(0, digest.clone());
+                earlier.truncate(KEPT);
+            }
+        }
+        all
     }
 
     /// Deletes what neither a kept version nor `offered` needs. Nothing is deleted if a version cannot be read.
@@ -158,7 +199,13 @@ impl Replica {
         let mut edited: BTreeSet<String> = changed(&self.state.own, &disk).into_iter().collect();
         edited.extend(others.iter().flat_map(|other| changed(&other.tree, &disk)));
         let about = self.about(number, edited.into_iter().collect(), at);
-        let version = Arc::new(Version { about, ancestors, files: files.clone(), tree: Arc::clone(&disk) });
+        let version = Arc::new(Version {
+            about,
+            ancestors,
+            files: files.clone(),
+            tree: Arc::clone(&disk),
+            edited_from: self.edited_from(&disk),
+        });
         self.save(State { current: Some(Arc::clone(&version)), own: disk, ..self.with(&version)? })?;
         self.prune(None);
         Ok(version)
@@ -194,8 +241,13 @@ impl Replica {
                 }
             };
             self.likenesses.insert(path.to_owned(), (pair, likeness));
-            let is_asked = matches!(likeness, Likeness::OfNode { .. }) && forced.is_some_and(|also| also.covers(path));
-            Result::Ok(if is_asked { Likeness::Settings } else { likeness })
+            // Both nodes had this very file with its names, as a list of back ends, and the owner has edited it.
+            let own = disk.get(path).and_then(Entry::digest);
+            let was_equal = version.edited_from.get(path).zip(own).is_some_and(|(earlier, own)| earlier.contains(own));
+            let is_common = matches!(likeness, Likeness::OfNode { .. })
+                && (forced.is_some_and(|also| also.covers(path))
+                    || (was_equal && self.scanner.meaning(path, names)?.node_lines.is_some()));
+            Result::Ok(if is_common { Likeness::Settings } else { likeness })
         };
         let base = self.state.current.as_deref().filter(|_| forced.is_none());
         let mut plan = rules::plan(&disk, base, &version, likeness)?;
@@ -216,7 +268,13 @@ impl Replica {
         self.save_contents(disk.iter())?;
         let number = self.current().map_or(0, |current| current.number());
         let about = FileVersion { was_replaced: true, ..self.about(number, plan.take.clone(), at) };
-        self.save(self.with(&Version { about, ancestors: Vec::new(), files: files.clone(), tree: Arc::clone(disk) })?)
+        self.save(self.with(&Version {
+            about,
+            ancestors: Vec::new(),
+            files: files.clone(),
+            tree: Arc::clone(disk),
+            edited_from: BTreeMap::new(),
+        })?)
     }
 
     /// Writes the files. `complete` or `Store::undo` must follow, and after an error only the latter.

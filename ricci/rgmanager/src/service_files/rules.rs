@@ -47,7 +47,7 @@ pub enum Conflict {
     Edited,
     /// The owner has missed the standby's version.
     Newer,
-    /// Each has a version that the other has missed.
+    /// Each has changes that the other has missed.
     Forked,
 }
 
@@ -58,8 +58,8 @@ pub struct Plan {
     pub take: Vec<String>,
     /// They have other settings, but stay because they name a node.
     pub held: Vec<String>,
-    /// With the paths that would lose an edit. Only an administrator can then have the version taken.
-    pub conflict: Option<(Conflict, Vec<String>)>,
+    /// An edit would be lost. Only an administrator can then have the version taken.
+    pub conflict: Option<Conflict>,
 }
 
 /// `base`: the version that the node has. `likeness` compares a path on its disk with an entry of a version.
@@ -69,7 +69,7 @@ pub fn plan<E>(
     offered: &Version,
     mut likeness: impl FnMut(&str, Option<&Entry>) -> Result<Likeness, E>,
 ) -> Result<Plan, E> {
-    let (mut plan, mut edited) = (Plan::default(), Vec::new());
+    let (mut plan, mut is_edited, mut has_news) = (Plan::default(), false, false);
     for path in changed(disk, &offered.tree).into_iter().filter(|path| offered.files.covers(path)) {
         let (own, their) = (disk.get(&path), offered.tree.get(&path));
         // A path that is newly declared has no earlier state from which an edit could be told.
@@ -83,19 +83,18 @@ pub fn plan<E>(
             Likeness::OfNode { differs: false } | Likeness::Marked => {}
             Likeness::Comments if own != before => {}
             Likeness::Comments | Likeness::Details | Likeness::Settings => {
-                if own != before && likeness(&path, before)? != Likeness::Comments {
-                    edited.push(path.clone());
-                }
+                is_edited |= own != before && likeness(&path, before)? != Likeness::Comments;
+                has_news |= their != before;
                 plan.take.push(path);
             }
         }
     }
-    let conflict = match base.filter(|base| !offered.includes(base)) {
-        Some(base) if base.includes(offered) => (Conflict::Newer, plan.take.clone()),
-        Some(_) => (Conflict::Forked, plan.take.clone()),
-        None => (Conflict::Edited, edited),
+    plan.conflict = match base.filter(|base| !offered.includes(base)) {
+        _ if plan.take.is_empty() => None,
+        Some(base) if base.includes(offered) => Some(Conflict::Newer),
+        Some(_) => Some(Conflict::Forked),
+        None => is_edited.then_some(if has_news { Conflict::Forked } else { Conflict::Edited }),
     };
-    plan.conflict = Some(conflict).filter(|(_, paths)| !paths.is_empty());
     Ok(plan)
 }
 

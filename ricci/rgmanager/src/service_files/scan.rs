@@ -155,7 +155,7 @@ impl Walk<'_> {
             let found = found.map_err(failed)?;
             let name = found.file_name().to_string_lossy();
             let path = &format!("{}/{name}", place.path);
-            if [".", ".."].contains(&&*name) || is_leftover(&name) || !self.files.covers(path) {
+            if [".", ".."].contains(&&*name) || is_leftover(place.path, &name) || !self.files.covers(path) {
                 continue;
             }
             if found.file_name().to_str().is_err() || !is_plain(path) || path.matches('/').count() > DEPTH_MAX {

@@ -13,7 +13,7 @@ use shared::ids::Time;
 use super::Result;
 use super::meaning::{Meaning, NodeNames};
 use super::replica::Replica;
-use super::rules::{Likeness, Plan, compare};
+use super::rules::{Conflict, Likeness, Plan, compare};
 use super::store::Store;
 use super::version::{Entry, FILES_MAX, Tree};
 
@@ -247,9 +247,10 @@ fn pair(text: &str) -> [Node; 2] {
 }
 
 #[test]
-fn copy_changes_no_line_that_names_a_node() {
+fn file_that_names_a_node_is_copied_only_if_both_had_it() {
     for (before, after, is_copied) in [
         ("peer node1\npeer node2", "peer node1\npeer node2\nlimit 7", true),
+        ("backend node1:80", "backend node2:80", true),
         ("limit 6", "listen 10.0.0.1:80", false),
         ("limit 6", "backend 10.0.0.15\ndb_password x # on node1", true),
     ] {
@@ -259,6 +260,28 @@ fn copy_changes_no_line_that_names_a_node() {
         let plan = standby.follow(&owner, false, usize::MAX).unwrap();
         assert_eq!((standby.files() == owner.files(), plan.held.is_empty()), (is_copied, is_copied), "{after}");
     }
+}
+
+#[test]
+fn own_name_stays_when_the_owner_changes() {
+    let [mut first, mut second] = [Node::new(), Node::new()];
+    first.edit("x", Some("name node1"));
+    second.edit("x", Some("name node2"));
+    first.record();
+    assert_eq!(second.follow(&first, false, usize::MAX).unwrap(), Plan::default());
+    second.edit("x", Some("name node2\nlimit 7"));
+    second.record();
+    assert_eq!(first.follow(&second, false, usize::MAX).unwrap().held, ["/etc/a/x"]);
+}
+
+#[test]
+fn edit_on_a_standby_is_a_fork_once_the_owner_has_one_too() {
+    let [mut owner, mut standby] = pair("a 1");
+    standby.edit("y", Some("b 1"));
+    assert_eq!(standby.follow(&owner, false, usize::MAX).unwrap().conflict, Some(Conflict::Edited));
+    owner.edit("x", Some("a 2"));
+    owner.record();
+    assert_eq!(standby.follow(&owner, false, usize::MAX).unwrap().conflict, Some(Conflict::Forked));
 }
 
 #[test]
@@ -326,7 +349,9 @@ fn likeness(path: &str, one: &[u8], other: &[u8]) -> Likeness {
 
 #[test]
 fn only_settings_are_a_difference() {
-    let cases: [(&str, &[u8], &[u8], Likeness); 9] = [
+    let cases: [(&str, &[u8], &[u8], Likeness); 11] = [
+        ("a", b"#old\n", b"#new\n", Likeness::Settings),
+        ("a", b"pass 'a # b'", b"pass 'a # c'", Likeness::Settings),
         ("a", b"allow a\ndeny all", b"deny all\nallow a", Likeness::Settings),
         ("a", b"name caf\xe9", b"name caf\xe8", Likeness::Settings),
         ("a", b"client_id=1", b"client_id=2", Likeness::Settings),
@@ -349,7 +374,7 @@ fn only_settings_are_a_difference() {
 
 #[test]
 fn layout_never_counts_and_a_further_setting_always_does() {
-    let (dice, words) = (&mut Dice(1), ["a", "node1", "=", "é", "\"", "10.0.0.1:80", "{", "db_x", "İ"]);
+    let (dice, words) = (&mut Dice(1), ["a", "node1", "=", "é", "10.0.0.1:80", "{", "db_x", "İ"]);
     for _ in 0..500 {
         let lines: Vec<Vec<&str>> = (0..4).map(|_| (0..3).map(|_| words[dice.below(words.len())]).collect()).collect();
         let write = |space: &str, end: &str| lines.iter().map(|line| line.join(space) + end).collect::<String>();

@@ -18,8 +18,9 @@ pub(super) const ANCESTORS_MAX: usize = 2000;
 /// The name of a file while it is written.
 pub(super) const STAGED: &str = ".cluster-staged";
 /// What editors, administrators, packages and the cluster leave beside the settings.
-const LEFTOVERS: &str = "*~ #*# .#* *.swp *.swo *.bak *.old *.orig *.save *.disabled *.dpkg-* *.ucf-* *.rpmnew \
+const LEFTOVERS: &str = "*~ #*# .#* *.swp *.swo *.dpkg-* *.ucf-* *.rpmnew \
     *.rpmsave *.pid .*.lock .git __pycache__ .ansible_tmp* zz-rgmanager* .zz-rgmanager*";
+const SET_ASIDE: [&str; 5] = [".bak", ".old", ".orig", ".save", ".disabled"];
 
 /// SHA-256, fit for a file name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -80,10 +81,14 @@ pub struct Version {
     pub ancestors: Vec<String>,
     pub files: FileSet,
     pub tree: Arc<Tree>,
+    /// The last contents from which each file was edited. Those of a node's own variant of the file are not among them.
+    pub edited_from: BTreeMap<String, Vec<Digest>>,
 }
 
-pub(super) fn is_leftover(name: &str) -> bool {
-    name == STAGED || LEFTOVERS.split(' ').any(|pattern| matches(pattern, name))
+pub(super) fn is_leftover(folder: &str, name: &str) -> bool {
+    // nginx reads every file in sites-enabled.
+    let is_set_aside = !folder.ends_with("-enabled") && SET_ASIDE.iter().any(|ending| name.ends_with(ending));
+    name == STAGED || is_set_aside || LEFTOVERS.split(' ').any(|pattern| matches(pattern, name))
 }
 
 pub(super) fn too_large() -> Sentence {
@@ -114,7 +119,7 @@ impl Version {
         &self.about.id
     }
 
-    pub(super) fn number(&self) -> u32 {
+    pub fn number(&self) -> u32 {
         self.id().split('-').next().and_then(|number| number.parse().ok()).unwrap_or_default()
     }
 

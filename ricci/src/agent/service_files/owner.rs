@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use management::wire::service_files::{file_list, file_names, sync_command};
 use rgmanager::service_files::Result;
+use rgmanager::service_files::replica::{Replica, Unsettled};
 use rgmanager::service_files::version::Tree;
 use rgmanager::service_files::watch::{Occasion, Seen};
 use shared::ids::NodeName;
@@ -14,6 +15,7 @@ use shared::sentence::Sentence;
 
 use super::context::{Context, Memory};
 use super::peer::Question;
+use super::standby;
 
 /// Edits that belong together, such as a certificate and its key, become one version.
 const QUIET: Duration = Duration::from_secs(15);
@@ -26,6 +28,40 @@ const HAND_OVER_RETRIES: Duration = Duration::from_secs(3);
 pub(super) async fn look(ctx: &Context, memory: &mut Memory, occasion: Occasion) -> Result<Seen> {
     // A new version deletes the contents that only the offered one had.
     memory.offered = None;
+    let (missed, has_conflict) = ctx.replica(unsettled).await?;
+    let seen = look_at_edits(ctx, memory, occasion, has_conflict).await?;
+    Ok(if matches!(seen, Seen::Problem { .. }) || missed == Seen::Fine { seen } else { missed })
+}
+
+/// What this node still lacks of the former owner's files, and whether it had its own edits as a standby.
+fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(Seen, bool)> {
+    let Some(Unsettled { id, names, has_conflict }) = replica.unsettled() else { return Ok((Seen::Fine, false)) };
+    let version = Arc::new(replica.version(&id)?);
+    let is_missed = replica.current().is_none_or(|current| !current.includes(&version));
+    let plan = replica.plan(&ctx.files, Arc::clone(&version), &ctx.node_names(&names), None)?.plan;
+    let (name, owner, node) = (ctx.name.bare(), &ctx.me, &version.about.node);
+    if is_missed && !plan.take.is_empty() {
+        let cause = sentence!(
+            "{name} runs on {owner} with older files than {node} has: {files}",
+            name,
+            owner,
+            node,
+            files = file_list(&plan.take)
+        );
+        let command = format!("{} version={id}", sync_command(&ctx.name, owner));
+        let remedy = sentence!("To get them, run this, and reload the server: {command}", command);
+        return Ok((Seen::Problem { cause, remedy }, has_conflict));
+    }
+    let has_conflict = has_conflict && !plan.take.is_empty();
+    // With a version of its own, the standbys compare the files that this node really has.
+    let is_compared = replica.current().is_some_and(|current| !is_missed && current.id() != id);
+    if !has_conflict && (plan.held.is_empty() || is_compared) {
+        return replica.settle().map(|()| (Seen::Fine, false));
+    }
+    Ok((standby::of_held(ctx, node, &plan.held), has_conflict))
+}
+
+async fn look_at_edits(ctx: &Context, memory: &mut Memory, occasion: Occasion, has_conflict: bool) -> Result<Seen> {
     let scan = ctx.replica(|replica, ctx| {
         let disk = replica.scan(&ctx.files)?;
         Ok(replica.edits(&ctx.files, &disk).map(|edits| (edits, replica.vanished(&ctx.files, &disk), disk)))
@@ -41,6 +77,7 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, occasion: Occasion)
     }
     let recorded = match vanished {
         Some(path) => Err(sentence!("{path} is missing or empty", path)),
+        None if has_conflict => Err(sentence!("they were made while the node was a standby")),
         None => record(ctx, memory, disk, occasion).await,
     };
     let Err(why) = recorded else { return Ok(Seen::Fine) };

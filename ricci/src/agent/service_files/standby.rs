@@ -16,6 +16,7 @@ use rgmanager::service_files::version::Version;
 use rgmanager::service_files::watch::{Occasion, Seen};
 use shared::ids::NodeName;
 use shared::sentence;
+use shared::sentence::Sentence;
 use shared::text::{ServiceState, shell_word};
 
 use super::context::{Context, Memory};
@@ -95,29 +96,44 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
     if memory.chosen.is_some() {
         return Ok(Seen::Later);
     }
-    let (names, tree) = (ctx.node_names(&offer.names), Arc::clone(&version.tree));
-    let taking = ctx.replica(move |replica, ctx| replica.plan(&ctx.files, version, &names, None)).await;
+    let (names, offered) = (ctx.node_names(&offer.names), Arc::clone(&version));
+    let taking = ctx.replica(move |replica, ctx| replica.plan(&ctx.files, offered, &names, None)).await;
     let taking = taking.inspect_err(|_| memory.offered = None)?;
-    let plan = taking.plan.clone();
-    if let Some((conflict, paths)) = &plan.conflict {
-        return Ok(of_conflict(ctx, owner, *conflict, paths));
+    let (plan, tree) = (taking.plan.clone(), Arc::clone(&version.tree));
+    // What an upgrade has changed on one node is no edit.
+    let upgrade = upgrade(owner, &offer, &plan.take).await;
+    if let Some(conflict) = plan.conflict.filter(|conflict| upgrade.is_none() || *conflict == Conflict::Newer) {
+        let is_ahead = ctx.replica(move |replica, _| {
+            if conflict == Conflict::Newer {
+                replica.settle()
+            } else {
+                replica.leave_unsettled(&version, offer.names, true)
+            }?;
+            Ok(replica.current().is_some_and(|own| own.number() > version.number()))
+        });
+        let from = if is_ahead.await? || conflict != Conflict::Forked { &ctx.me } else { owner };
+        return Ok(of_conflict(ctx, [owner, from], conflict, &plan.take));
     }
-    memory.rejected.take_if(|(failed, _, at)| *failed != tree || at.elapsed() > RETRY || occasion != Occasion::Routine);
-    let taken = if plan.take.is_empty() {
-        take(ctx, taking, true).await
-    } else if let Some((_, why, _)) = &memory.rejected {
-        Err(why.clone())
-    } else if rgmanager::systemd::is_dpkg_working() {
-        Err(sentence!("packages are being installed"))
-    } else if let Some(package) = off_loop(Packages::read).await.unlike(&plan.take, &offer.packages) {
-        Err(sentence!("{node} has another version of the package {package}", node = owner, package))
-    } else {
-        take(ctx, taking, true).await.inspect_err(|why| memory.rejected = Some((tree, why.clone(), Instant::now())))
+    memory.rejected.take_if(|(failed, _, at)| {
+        *failed != tree || at.elapsed() > RETRY || occasion != Occasion::Routine || plan.take.is_empty()
+    });
+    let taken = match upgrade.or(memory.rejected.clone().map(|(_, why, _)| why)) {
+        Some(why) => Err(why),
+        None => {
+            take(ctx, taking, true).await.inspect_err(|why| memory.rejected = Some((tree, why.clone(), Instant::now())))
+        }
     };
+    let is_settled = taken.is_ok() && plan.held.is_empty();
+    ctx.replica(
+        move |replica, _| {
+            if is_settled { replica.settle() } else { replica.leave_unsettled(&version, offer.names, false) }
+        },
+    )
+    .await?;
     let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
-    Ok(match (taken, plan.held.first()) {
-        (Err(why), _) if plan.take.is_empty() => Seen::Unchecked(why),
-        (Err(why), _) => Seen::Problem {
+    Ok(match taken {
+        Err(why) if plan.take.is_empty() => Seen::Unchecked(why),
+        Err(why) => Seen::Problem {
             cause: sentence!(
                 "{node} lacks the latest changes to {files} of {name}: {why}",
                 node,
@@ -127,44 +143,55 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
             ),
             remedy: sentence!("Remove the cause. The node retries by itself, or at once with: {command}", command),
         },
-        (Ok(()), Some(path)) => Seen::Problem {
-            cause: sentence!(
-                "{node} has other settings for {name} than {owner} in files that name a node, and are not copied: {files}",
-                node,
-                name,
-                owner,
-                files = file_list(&plan.held)
-            ),
-            remedy: sentence!(
-                "Make the change on both nodes, or add the comment node-specific. To copy such a file as it is, run: {command}",
-                command = format!("{command} also={}", shell_word(path))
-            ),
-        },
-        (Ok(()), None) => Seen::Fine,
+        Ok(()) => of_held(ctx, owner, &plan.held),
     })
 }
 
-fn of_conflict(ctx: &Context, owner: &NodeName, conflict: Conflict, paths: &[String]) -> Seen {
+/// Why these paths must wait for an upgrade of packages.
+async fn upgrade(owner: &NodeName, offer: &Offer, paths: &[String]) -> Option<Sentence> {
+    if paths.is_empty() {
+        return None;
+    }
+    if rgmanager::systemd::is_dpkg_working() {
+        return Some(sentence!("packages are being installed"));
+    }
+    let packages = off_loop(Packages::read).await;
+    let package = packages.unlike(paths, &offer.packages)?;
+    Some(sentence!("{node} has another version of the package {package}", node = owner, package))
+}
+
+/// `owner`: the present or the former one.
+pub(super) fn of_held(ctx: &Context, owner: &NodeName, paths: &[String]) -> Seen {
+    let Some(path) = paths.first() else { return Seen::Fine };
     let (name, node, files) = (ctx.name.bare(), &ctx.me, file_list(paths));
-    let (cause, from) = match conflict {
-        Conflict::Edited => (
-            sentence!(
-                "{node} has changes to the files of {name} that {owner} lacks: {files}",
-                node,
-                name,
-                owner,
-                files
-            ),
+    Seen::Problem {
+        cause: sentence!(
+            "{node} has other settings for {name} than {owner} in files that name a node, and are not copied: {files}",
             node,
-        ),
-        Conflict::Newer => (
-            sentence!("{name} runs on {owner} with older files than {node} has: {files}", name, owner, node, files),
-            node,
-        ),
-        Conflict::Forked => (
-            sentence!("The files of {name} were changed on both {owner} and {node}: {files}", name, owner, node, files),
+            name,
             owner,
+            files
         ),
+        remedy: sentence!(
+            "Make the change on both nodes, or add the comment node-specific. To copy such a file as it is, run: {command}",
+            command = format!("{} also={}", sync_command(&ctx.name, owner), shell_word(path))
+        ),
+    }
+}
+
+/// `from`: the node whose files the advice proposes.
+fn of_conflict(ctx: &Context, [owner, from]: [&NodeName; 2], conflict: Conflict, paths: &[String]) -> Seen {
+    let (name, node, files) = (ctx.name.bare(), &ctx.me, file_list(paths));
+    let cause = match conflict {
+        Conflict::Edited => {
+            sentence!("{node} has changes to the files of {name} that {owner} lacks: {files}", node, name, owner, files)
+        }
+        Conflict::Newer => {
+            sentence!("{name} runs on {owner} with older files than {node} has: {files}", name, owner, node, files)
+        }
+        Conflict::Forked => {
+            sentence!("The files of {name} were changed on both {owner} and {node}: {files}", name, owner, node, files)
+        }
     };
     let remedy = sentence!(
         "{node} gets no files until you choose whose count; the others are kept as a version. For those of {from}, run: {command}",

@@ -56,16 +56,24 @@ async fn differences(app: &Arc<App>, CompareFiles { service, files, with }: Comp
     let tree = ctx.scanned(&files, |_, tree| Ok(tree)).await?;
     let missing = files.paths.iter().filter(|path| files.covers(path) && !tree.contains_key(*path)).cloned().collect();
     let Some(node) = with else {
-        *lock(&ctx.kept.reviewed) = Some((files, Instant::now()));
-        return Ok(FileDifferences { missing, ..FileDifferences::default() });
+        *lock(&ctx.kept.reviewed) = Some((files.clone(), Instant::now()));
+        let linked = node::files::off_loop(move || proposal::linked(&files, &tree)).await;
+        return Ok(FileDifferences { missing, linked, ..FileDifferences::default() });
     };
     require_member(ctx, &node)?;
     let found = &comparison::with(ctx, &node, Some(files), true).await?;
     Ok(FileDifferences {
         missing,
+        linked: Vec::new(),
         replaced: those(found, &[Likeness::Comments, Likeness::Details, Likeness::Settings]),
-        different: those(found, &[Likeness::Settings]),
-        of_node: those(found, &[true, false].map(|differs| Likeness::OfNode { differs })),
+        different: those(
+            found,
+            if ctx.files.is_empty() { &[Likeness::Settings] } else { &[Likeness::Settings, Likeness::Details] },
+        ),
+        of_node: those(
+            found,
+            &[Likeness::OfNode { differs: true }, Likeness::OfNode { differs: false }, Likeness::Marked],
+        ),
     })
 }
 
@@ -114,7 +122,8 @@ async fn record(ctx: &Context, offers: Vec<Offer>) -> Result<Sentence> {
     let others: Vec<_> = offers.into_iter().filter_map(|offer| offer.version).collect();
     let version = ctx.replica(move |replica, ctx| {
         let disk = replica.scan(&ctx.files)?;
-        replica.record(&ctx.files, disk, &others, commands::clock::now())
+        let version = replica.record(&ctx.files, disk, &others, commands::clock::now())?;
+        replica.settle().map(|()| version)
     });
     let version = version.await?;
     Ok(sentence!("{node} has version {id}", node = ctx.me, id = version.id()))
@@ -148,9 +157,10 @@ async fn take(ctx: &Context, memory: &mut Memory, from: &NodeName, also: BTreeSe
     let (names, also) = (ctx.node_names(&offer.names), FileSet { paths: also, ..FileSet::default() });
     let result = sentence!("{node} has version {id}", node = ctx.me, id = version.id());
     let taking = ctx.replica(move |replica, ctx| replica.plan(&ctx.files, version, &names, Some(&also))).await?;
-    let written = taking.plan.take.clone();
+    let (written, version) = (taking.plan.take.clone(), Arc::clone(&taking.version));
     let taken = standby::take(ctx, taking, true).await;
     taken.map_err(|why| sentence!("{node} has not taken the new files: {why}", node = ctx.me, why))?;
+    ctx.replica(move |replica, _| replica.leave_unsettled(&version, offer.names, false)).await?;
     Ok(with_written(ctx, result, &written))
 }
 

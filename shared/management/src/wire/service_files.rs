@@ -61,11 +61,13 @@ pub struct CompareFiles {
 pub struct FileDifferences {
     /// Declared paths that this node lacks.
     pub missing: Vec<String>,
+    /// Local files outside of the paths to which links in them lead.
+    pub linked: Vec<String>,
     /// A copy replaces, adds or deletes these.
     pub replaced: Vec<String>,
-    /// Those of them that have other settings, beyond comments and generated keys.
+    /// Those of them that require a choice. Comments do not, nor generated keys at the first declaration.
     pub different: Vec<String>,
-    /// They name a node, and stay as they are.
+    /// They name a node or are marked, and stay as they are.
     pub of_node: Vec<String>,
 }
 

@@ -37,7 +37,7 @@ pub struct SyncFiles {
     pub(crate) from: NodeName,
     version: Option<String>,
     also: BTreeSet<String>,
-    /// The other nodes, the owner first, each with the paths in which the review found other settings.
+    /// The other nodes, the owner first, each with the paths that the review has named.
     pub(crate) others: Vec<(NodeName, Vec<String>)>,
 }
 

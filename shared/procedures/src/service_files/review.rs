@@ -141,7 +141,7 @@ impl SyncFiles {
             service: service.clone(),
             files: choice.files(cluster, conf, own, from).await?,
             from: from.clone(),
-            version: version.map(|kept| kept.version.id),
+            version: version.as_ref().map(|kept| kept.version.id.clone()),
             also: read_paths(&choice.also),
             others: nodes.iter().filter(|node| *node != from).map(|node| (node.clone(), Vec::new())).collect(),
         };
@@ -160,6 +160,14 @@ impl SyncFiles {
             .changes
             .push(sentence!("Copy every change on the owner of {name} to its standbys: {paths}", name, paths).into());
         plan.add_differences(cluster, &mut review, !chosen.is_empty()).await?;
+        if let Some(KeptVersion { version, .. }) = version {
+            let all = versions(cluster, conf, service).await.versions.into_iter().map(|kept| kept.version);
+            let later = all.filter(|other| !other.was_replaced && number(other) > number(&version).max(Some(1)));
+            let paths: Vec<String> =
+                later.flat_map(|other| other.changed).collect::<BTreeSet<_>>().into_iter().collect();
+            let undo = sentence!("Undo the later changes to {files}", files = file_list(&paths));
+            review.changes.extend((!paths.is_empty()).then(|| undo.into()));
+        }
         review.findings.extend(off.iter().map(|node| {
             warning(
                 sentence!("{node} is not a member", node),
@@ -185,7 +193,11 @@ impl SyncFiles {
             );
             return Ok(());
         }
-        let mut missing = self.compare(cluster, from).await?.missing;
+        let FileDifferences { mut missing, linked, .. } = self.compare(cluster, from).await?;
+        if !linked.is_empty() {
+            let text = sentence!("Links lead to files that are not copied: {files}", files = file_list(&linked));
+            review.findings.push(warning(text, sentence!("Add them to the paths, or change them on each node.")));
+        }
         missing.retain(|path| !(path.starts_with("/etc/systemd/") && path.ends_with(".d")));
         if !missing.is_empty() {
             let text = sentence!("{node} does not have {files}", node = from, files = file_list(&missing));
@@ -211,15 +223,13 @@ impl SyncFiles {
             }
             if !of_node.is_empty() {
                 let text = sentence!(
-                    "These files name a node, and are not copied to {node}: {files}",
+                    "These files name a node or are marked, and are not copied to {node}: {files}",
                     node,
                     files = file_list(&of_node)
                 );
                 review.findings.push(warning(
                     text,
-                    sentence!(
-                        "Change them on each node, or make the lines with the names equal. A difference is reported."
-                    ),
+                    sentence!("Change them on each node, or make the lines with the names equal."),
                 ));
             }
             if !replaced.is_empty() {
@@ -234,7 +244,7 @@ impl SyncFiles {
                     .into(),
                 );
             }
-            self.others[place].1 = different;
+            self.others[place].1 = replaced;
         }
         Ok(())
     }

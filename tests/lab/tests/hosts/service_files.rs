@@ -130,9 +130,17 @@ fn edits_elsewhere(cluster: &Cluster) {
     sh(cluster, 2, &format!("grep lisen {SITE}"));
     assert!(sh(cluster, 1, "! ccs -h node1 --syncfiles web").contains("from=NODE"));
     sh(cluster, 2, &site("standby"));
-    follow_advice(cluster, "node2 has changes");
-    sh(cluster, 1, "systemctl reload nginx");
+    // A move decides nothing.
+    sh(cluster, 1, "clusvcadm -r web -m node2");
+    shows(cluster, 1, PROBLEMS, "while the node was a standby");
+    sh(cluster, 1, &format!("grep moved {SITE}"));
+    follow_advice(cluster, "while the node was a standby");
+
+    // The new owner lacks a file that names a node.
+    sh(cluster, 2, "echo 'allow 10.77.0.12;' >/etc/nginx/conf.d/own.conf; clusvcadm -r web -m node1");
     serves(cluster, 1, "standby");
+    follow_advice(cluster, "node1 has other settings for web than node2 in files that name a node");
+    sh(cluster, 1, "grep allow /etc/nginx/conf.d/own.conf");
 
     [2, 1].into_iter().for_each(|host| drop(sh(cluster, host, &site("ansible"))));
     shows(cluster, 1, PROBLEMS, "No problems.");
@@ -196,7 +204,7 @@ const PEBBLE: &str = r#"cd /root; echo "$address www.example.org" >>/etc/hosts
         "httpPort": 80, "tlsPort": 443}}' >pebble.json
     systemd-run -u ca -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 -E PEBBLE_AUTHZREUSE=0 pebble -config /root/pebble.json"#;
 /// Every run of the timer's job renews the certificate.
-const FIRST_CERTIFICATE: &str = r#"printf '%s\n' '' 'server = https://10.77.0.12:14000/dir' 'no-verify-ssl = true' \
+const FIRST_CERTIFICATE: &str = r#"printf '%s\n' '' 'server = https://ca.test:14000/dir' 'no-verify-ssl = true' \
         'force-renewal = true' >>/etc/letsencrypt/cli.ini
     certbot certonly -n --agree-tos --register-unsafely-without-email --webroot -w /var/www/html -d www.example.org \
         --deploy-hook 'systemctl reload nginx'
@@ -213,6 +221,9 @@ const OLD_CERTIFICATE: &str = r#"cd /tmp; live=/etc/letsencrypt/live/www.example
 #[test]
 fn certbot_renews_on_each_owner_and_clients_get_the_newest_certificate() {
     let cluster = &boot(&["certbot", "pebble"]);
+    for host in [1, 2] {
+        sh(cluster, host, "echo 10.77.0.12 ca.test >>/etc/hosts");
+    }
     sh(cluster, 2, &format!("address={SERVICE_ADDRESS}; {PEBBLE}"));
     println!("{}", sh(cluster, 1, &add_web("units=certbot.timer files=proposed")));
     sh(cluster, 1, FIRST_CERTIFICATE);
