@@ -40,7 +40,7 @@ fn issue(name: &str) -> [String; 3] {
     let root = CertifiedIssuer::self_signed(authority("root"), key()).expect("root");
     let (middle, own) = (CertifiedIssuer::signed_by(authority("middle"), key(), &root).expect("authority"), key());
     let leaf = CertificateParams::new(["127.0.0.1".to_owned()]).and_then(|it| it.signed_by(&own, &middle));
-    [root.pem(), leaf.expect("certificate").pem() + &middle.pem(), own.serialize_pem()]
+    [root.pem(), leaf.expect("certificate").pem() + middle.pem().as_str(), own.serialize_pem()]
 }
 
 #[tokio::test]
