@@ -893,7 +893,7 @@ async fn managers(State(server): State<Server>, Extension(peer): Extension<Peer>
         managers.extend(world.nodes[&server.name].pinned.iter().map(|it| PairedManager {
             fingerprint: it.clone(),
             label: "luci".into(),
-            paired_at: shared::ids::Time(1_790_000_000_000),
+            paired_at: Time(1_790_000_000_000),
             is_caller: peer.0.as_ref() == Some(it),
         }))
     });
