@@ -120,7 +120,7 @@ impl Store {
         }
         let bytes = to.digest().map(|digest| self.content(digest)).transpose()?.unwrap_or_default();
         place.stage(to, &bytes, ids).map_err(failed)?;
-        go_on()?;
+        go_on().inspect_err(|_| drop(place.unstage()))?;
         // An editor may have saved the file while the disk was synced.
         let is_unchanged = place.present(accounts)?.as_ref() == from;
         if is_unchanged { place.switch() } else { place.unstage() }.map_err(failed)?;

@@ -4,10 +4,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use lab::cluster::Cluster;
 use lab::wait_for;
 
 use super::table::{Row, SERVERS};
-use super::{BATCH, Batch, SERVED_LIMIT, Server, both, install, sh, with_versions};
+use super::{Batch, SERVED_LIMIT, Server, both, install, sh, with_versions};
 
 /// The row, its file, a script of sed, and the line with which a client sees the edit.
 const EDITS: [[&str; 4]; 17] = [
@@ -50,7 +51,8 @@ const EDITS: [[&str; 4]; 17] = [
     ],
 ];
 /// Content that the edits refer to.
-const CONTENT: &str = r#"mkdir /srv/other; echo edited >/srv/other/f; echo '<?php echo getenv("DB");' >/var/www/b.php"#;
+const CONTENT: &str = r#"mkdir /srv/other; echo edited >/srv/other/f; echo '<?php echo getenv("DB");' >/var/www/b.php
+    echo "listen_addresses = '*'" >/etc/postgresql/{pg}/main/conf.d/a.conf"#;
 
 impl Server<'_> {
     fn edit(&self) -> [&'static str; 4] {
@@ -73,7 +75,11 @@ impl Server<'_> {
         let also = if name == "postfix" { format!("also={file}") } else { String::new() };
         println!(
             "{}",
-            sh(self.cluster, 1, &format!("cat /root/{name} >{file}; ccs -h node1 --syncfiles {name} {also}"))?
+            sh(
+                self.cluster,
+                1,
+                &format!("cat /root/{name} >{file}; ccs -h node1 -p westos --syncfiles {name} {also}")
+            )?
         );
         Ok(())
     }
@@ -83,6 +89,27 @@ impl Server<'_> {
         let effect = if self.row.name == "nightly" { "grep node2 /run/edited" } else { self.row.effect };
         Server { row: &Row { client, effect, ..*self.row }, ..*self }.served_by(2)
     }
+}
+
+/// All services begin on node1. One version of cluster.conf is much quicker than a template for each.
+fn with_services(rows: &[&Row]) -> Result<Cluster> {
+    let mut cluster = install(rows)?;
+    let units: Vec<&str> = rows.iter().map(|row| row.units).collect();
+    both(&cluster, &format!("{CONTENT}; systemctl disable --now {}", units.join(" ")))?;
+    cluster.options.rm = "<failoverdomains><failoverdomain name='d' ordered='1' nofailback='1'>\
+        <failoverdomainnode name='node1' priority='1'/><failoverdomainnode name='node2' priority='2'/>\
+        </failoverdomain></failoverdomains>"
+        .to_owned();
+    for (Row { name, units, .. }, last) in rows.iter().zip(101..) {
+        let suffix = if units.ends_with(".timer") { "" } else { ".service" };
+        let units =
+            units.split(' ').filter(|unit| *unit != "nmbd").map(|unit| format!("<systemd unit='{unit}{suffix}'/>"));
+        let resources = with_versions(&units.collect::<String>());
+        cluster.options.rm += &format!(
+            "<service name='{name}' domain='d' guard_starts='1'><ip address='10.77.0.{last}/24'/>{resources}</service>"
+        );
+    }
+    cluster.put_conf(1, 2).map(|()| cluster)
 }
 
 fn eventually(test: impl Fn() -> Result<()>) -> Result<()> {
@@ -98,8 +125,7 @@ fn edit_on_the_owner_is_reported_or_follows_the_service() -> Result<()> {
     };
     let rows: Vec<&Row> = SERVERS.iter().filter(has_edit).collect();
     ensure!(!rows.is_empty(), "SERVERS names no row with an edit");
-    let (begun, cluster) = (Instant::now(), &install(&rows)?);
-    both(cluster, CONTENT)?;
+    let (begun, cluster) = (Instant::now(), &with_services(&rows)?);
     let servers = rows.iter().zip(101..).map(|(row, last)| Server { cluster, row, address: [10, 77, 0, last].into() });
     let mut batch = Batch { servers: servers.collect(), faults: Vec::new(), begun };
     let problems =
@@ -107,8 +133,7 @@ fn edit_on_the_owner_is_reported_or_follows_the_service() -> Result<()> {
     let is_reported = |it: &Server<'_>| {
         eventually(|| sh(cluster, 2, &format!("clustat --problems | grep -F {}", it.file())).map(drop))
     };
-    batch.step("protect", 1, |it| it.protect());
-    batch.step("gather", BATCH, |it| it.move_to(1));
+    batch.step("start", 1, |it| it.served_by(1));
     batch.faults.extend(problems());
 
     batch.step("edit", 1, |it| it.make_edit());
@@ -126,7 +151,7 @@ fn edit_on_the_owner_is_reported_or_follows_the_service() -> Result<()> {
     let files: Vec<String> = batch.servers.iter().map(Server::file).collect();
     sh(cluster, 1, &format!("sed -i '$a too-late' {}", files.join(" ")))?;
     cluster.lab.power_off(1)?;
-    batch.step("power cut", BATCH, |it| it.serves_edit());
+    batch.step("power cut", 1, |it| it.serves_edit());
     cluster.wait_members(2, &[1, 2], SERVED_LIMIT)?;
     batch.step("late edit", 1, |it| {
         is_reported(it).and(sh(cluster, 1, &format!("grep too-late {}", it.file())).map(drop))
