@@ -9,7 +9,7 @@ use lab::{LabOptions, Place, wait_for};
 
 use crate::advice::commands_of;
 use crate::backups::{
-    DATA, FOLDER, boot, boot_with, boot_with_folder, ccs, client, refused, run_long, time, trust_by_ssh, wait_backup,
+    DATA, FOLDER, boot, boot_with, boot_with_folder, ccs, client, refused, time, trust_by_ssh, wait_backup,
     wait_problem,
 };
 
@@ -51,10 +51,10 @@ fn restore_keeps_the_password_that_was_in_force() -> Result<()> {
     client(&db, "select pg_sleep(1); create table kept ();")?;
     let restore = format!("--restoredatabase db {}", time(SystemTime::now())?);
     for (password, before) in [("second", "true"), ("third", "clusvcadm -d db")] {
-        db.local(db.healthy()?, &format!("alter role app password '{password}';"))?;
+        db.local(db.healthy()?, &format!("alter role app password '{password}'; create role later;"))?;
         db.sh(1, before)?;
-        // Its client check still has the former password.
-        run_long(&db, 1, &(crate::backups::command(1, &restore) + " | grep 'the primary is on'"), true)?;
+        ccs(&db, 1, &restore)?;
+        ensure!(db.local(db.healthy()?, "select to_regrole('later') is null;")? == "t", "nothing was restored");
         is_in_force(password)?;
     }
 

@@ -149,7 +149,7 @@ fn migrations_and_a_slow_stop_get_their_time() -> Result<()> {
         )?;
         wait_no_restart_policy(shop, 1)?;
         shop.wait_page("45")?;
-        super::deployments::wait_copied(shop, 1, "localhost/shop")?;
+        deployments::wait_copied(shop, 1, "localhost/shop")?;
 
         let check = "healthcheck: {test: [CMD, test, -e, /data/done75], interval: 3s, retries: 1}";
         extend(shop, &format!("{MIGRATING}\n    {check}"))?;
