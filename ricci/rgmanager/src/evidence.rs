@@ -71,6 +71,10 @@ struct Tracked {
     tried: Option<(Role, Time)>,
     /// The resource whose last real start on this node has failed.
     failed_start: Option<ResourceName>,
+    /// Its client checks have passed since it last came to this node.
+    has_served: bool,
+    /// The client check that never passed while it last ran on this node.
+    failed_check: Option<String>,
     unserved_since: Option<Time>,
     incomplete_since: Option<Time>,
 }
@@ -94,6 +98,7 @@ impl Ledger {
             let tracked = self.services.entry(service.name.clone()).or_default();
             if before.is_some_and(|before| before.service(&service.name) != Some(service)) {
                 (tracked.changed_in, tracked.tried, tracked.failed_start) = (conf.version, None, None);
+                tracked.failed_check = None;
             }
             tracked.tried.take_if(|_| conf.services.len() <= RETRY_ALL_MAX);
         }
@@ -213,6 +218,30 @@ impl Ledger {
         failed.is_some().then_some(text)
     }
 
+    /// The same for a start after which clients got no good answer, as in a drill.
+    pub(crate) fn failed_run(&mut self, service: &ServiceStatus, me: &NodeName, now: Time) -> Option<Text> {
+        if service.owner.as_ref() == Some(me) {
+            return None;
+        }
+        let is_explained = self.judge(service, me, now).problems().any(|it| it.code != CheckCode::LastStart);
+        let failed = &mut self.services.get_mut(&service.name)?.failed_check;
+        failed.take_if(|_| is_explained);
+        Some(sentence!("the client check {name} never passed when it last ran there", name = failed.as_ref()?).into())
+    }
+
+    fn note_run(&mut self, service: &ServiceStatus, is_owner: bool) {
+        let Some(tracked) = self.services.get_mut(&service.name) else { return };
+        tracked.has_served = is_owner && (tracked.has_served || service.is_served());
+        let failed = service.checks.iter().find(|check| check.state.is_failed());
+        if tracked.has_served || !service.is_enabled() || service.database.is_some() {
+            tracked.failed_check = None;
+        } else if let Some(check) =
+            failed.filter(|_| is_owner && service.state == ServiceState::Started && !service.frozen)
+        {
+            tracked.failed_check = Some(check.name.clone());
+        }
+    }
+
     /// Whether the mere passing of time can change the health.
     pub(crate) fn is_waiting(&self) -> bool {
         self.has_task || self.services.values().any(|it| it.unserved_since.or(it.incomplete_since).is_some())
@@ -230,7 +259,9 @@ impl Ledger {
             let methods = conf.node(&node.name).into_iter().flat_map(|node| &node.methods);
             cluster.fencing.extend(methods.filter_map(|method| self.of_method(node, method, status.at)));
         }
+        let me = conf.node_by_id(status.local).map(|node| &node.name);
         for service in &mut status.services {
+            self.note_run(service, service.owner.as_ref() == me);
             let evidence = conf.service(&service.name).and_then(|it| self.of_service(service, it, &cluster, status.at));
             service.evidence = evidence.filter(|_| service.is_enabled()).map(Box::new);
         }

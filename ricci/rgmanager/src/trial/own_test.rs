@@ -64,12 +64,14 @@ impl Step<'_> {
             Err(NotRun(why)) => return self.skip_configuration(name, why),
         };
         let lack = output.lines().find(|line| MISSING.iter().any(|words| line.contains(words)));
+        let may_lack_access =
+            lack.is_some() || ["Permission denied", "unable to", "fd@"].iter().any(|it| output.contains(it));
         if code == 0 {
             let text = sentence!("{program} accepts its configuration", program);
             self.checks.push(Found::with(CheckState::Passed, CheckCode::Configuration, text));
         } else if lacks_address(&output) {
             self.skip_configuration(name, sentence!("its test needs the address of the service"));
-        } else if lacks_mounts || launch.has_privileges || (self.is_preceded && lack.is_some()) {
+        } else if lacks_mounts || (launch.has_privileges && may_lack_access) || (self.is_preceded && lack.is_some()) {
             let mut named =
                 lack.unwrap_or_default().split(|letter: char| letter.is_whitespace() || "\"'".contains(letter));
             if let Some(path) =

@@ -12,35 +12,21 @@ use crate::advice::{SOON, sh, shows};
 const SITE: &str = include_str!("verdicts/site.sh");
 const CCS: &str = "HOME=/root ccs -h node2 -p westos";
 
-/// Each with its service, words of the problem that names it, and whether a client check can see it.
-const HARMFUL: [(&str, &str, &str, bool); 12] = [
-    ("vhost", "web", "blog", false),
-    ("nokey", "web", "new.key", true),
-    ("module", "shop", "redis", true),
-    ("release", "shop", "shop.py", false),
-    ("password", "shop", "shop.env", true),
-    ("closed", "web", "are blocked", true),
-    ("taken", "web", "in use by apache2", true),
-    ("rights", "shop", "cannot write", true),
-    ("allowlist", "shop", "cache", true),
-    ("forgotten", "web", "No: No other node", false),
-    ("fence", "web", "No: bmc-node1 does not answer", false),
-    ("expired", "web", "has expired", true),
+/// Each with its service, and words of the problem that names it. Those of a round are made together.
+const HARMFUL: [&[(&str, &str, &str)]; 7] = [
+    &[("vhost", "web", "blog"), ("release", "shop", "shop.py")],
+    &[("nokey", "web", "new.key"), ("password", "shop", "shop.env")],
+    &[("closed", "web", "are blocked"), ("rights", "shop", "cannot write")],
+    &[("taken", "web", "in use by apache2"), ("module", "shop", "library redis")],
+    &[("expired", "web", "has expired"), ("allowlist", "shop", "cache")],
+    &[("fence", "web", "No: bmc-node1 does not answer")],
+    &[("forgotten", "web", "No: No other node")],
 ];
-const HARMLESS: [&str; 12] = [
-    "opened",
-    "renewed",
-    "patched",
-    "leftovers",
-    "uid",
-    "runtime",
-    "bound",
-    "by_address",
-    "monitor",
-    "header",
-    "label",
-    "tuning",
-];
+/// No client check can see these.
+const INVISIBLE: [&str; 4] = ["vhost", "release", "fence", "forgotten"];
+/// They add up. The first round leaves the settings of the nodes equal.
+const HARMLESS: [&str; 2] =
+    ["opened renewed patched leftovers uid runtime bound", "by_address monitor header label tuning"];
 
 struct Site(Cluster);
 
@@ -89,8 +75,12 @@ impl Site {
         self.run(Place::Luci, &format!("set answers\n{SITE}")).unwrap()
     }
 
-    fn served(&self) -> String {
+    fn await_checks(&self) {
         shows(&self.0, 1, "clustat --ready | grep -c 'and its client checks pass'", "2");
+    }
+
+    fn served(&self) -> String {
+        self.await_checks();
         wait_for("good answers", SOON, || Some(self.answers()).filter(|it| !it.contains("error"))).unwrap()
     }
 
@@ -103,54 +93,64 @@ impl Site {
     }
 
     fn verdict(&self) -> String {
-        self.run(Place::Host(1), "clustat --ready --try").unwrap_or_else(|said| said)
+        let said = self.run(Place::Host(1), "clustat --ready --try").unwrap_or_else(|said| said);
+        println!("{said}");
+        said
+    }
+
+    /// Returns whether the harm remains.
+    fn judge(&self, (name, service, words): (&str, &str, &str), verdict: &str, wanted: &str) -> Result<bool, String> {
+        if verdict.lines().any(|line| line.contains(words) && !line.contains("Not checked")) {
+            println!("CASE {name}: found by the verdict");
+            return Ok(true);
+        }
+        if let Err(said) = self.ccs(&format!("--rehearse {service}")) {
+            println!("CASE {name}: found by the drill: {said}");
+            shows(&self.0, 1, "clustat --problems --try", &format!("unable to take over {service}"));
+            return Ok(true);
+        }
+        let move_to = |host| sh(&self.0, 1, &format!("clusvcadm -r {service} -m node{host}"));
+        move_to(2);
+        self.await_checks();
+        let got = self.answers();
+        move_to(1);
+        println!("CASE {name}: the standby answers {got}");
+        if got == wanted { Ok(false) } else { Err(format!("{name}: {got}\n{verdict}")) }
     }
 }
 
 #[test]
-fn harmless_differences_never_give_no() {
-    let site = Site::new();
-    for name in HARMLESS {
-        site.apply(name);
-        site.served();
-        let said = site.verdict();
-        println!("CASE {name}: {}", said.lines().take(3).collect::<String>());
-        assert_eq!(said.matches("Survives     : Yes").count(), 2, "{name}: {said}");
+fn harmful_changes_are_prevented_or_found_and_harmless_ones_never_give_no() {
+    let (site, mut missed) = (Site::new(), Vec::new());
+    for round in HARMFUL {
+        round.iter().for_each(|(name, ..)| site.apply(name));
+        let (_, verdict, wanted) = (site.served(), site.verdict(), site.served());
+        let mut is_visible = false;
+        for case in round {
+            match site.judge(*case, &verdict, &wanted) {
+                Ok(remains) => is_visible |= remains && !INVISIBLE.contains(&case.0),
+                Err(miss) => missed.push(miss),
+            }
+        }
+        if is_visible {
+            site.await_checks();
+            println!("{:?}", site.ccs("--rollingmaintenance reboot nodes=node1"));
+            assert_eq!(site.answers(), wanted, "{round:?}");
+        }
+        round.iter().for_each(|(name, ..)| site.apply(&format!("repair_{name}")));
+        if is_visible {
+            // Only a start that works ends the problem of one that has failed.
+            site.move_to(2);
+            site.move_to(1);
+        }
+    }
+    site.0.wait_members(1, &[1, 2], SOON).unwrap();
+    for round in HARMLESS {
+        round.split(' ').for_each(|name| site.apply(name));
+        let (_, said) = (site.served(), site.verdict());
+        assert_eq!(said.matches("Survives     : Yes").count(), 2, "{round}");
+        assert!(said.contains("it has served clients on node2"));
     }
     assert_eq!(site.served(), site.move_to(2));
-    shows(&site.0, 1, "clustat --ready --try", "it has served clients on node1");
-}
-
-#[test]
-fn harmful_changes_are_prevented_or_found_and_a_maintenance_keeps_clients_served() {
-    let (site, mut missed) = (Site::new(), Vec::new());
-    for (name, service, words, is_visible) in HARMFUL {
-        site.apply(name);
-        site.served();
-        let is_named = site.verdict().lines().any(|line| line.contains(words) && !line.contains("Not checked"));
-        let wanted = site.served();
-        let result = if is_named {
-            "found by the verdict"
-        } else if let Err(said) = site.ccs(&format!("--rehearse {service}")) {
-            assert!(said.contains("client check") || said.contains("did not start"), "{name}: {said}");
-            "found by the drill"
-        } else if site.move_to(2) == wanted {
-            "prevented"
-        } else {
-            missed.push(name);
-            "missed"
-        };
-        println!("CASE {name}: {result}");
-        site.move_to(1);
-        if is_visible {
-            let said = site.ccs("--rollingmaintenance reboot nodes=node1");
-            println!("{said:?}");
-            assert_eq!(site.answers(), wanted, "{name}");
-        }
-        site.apply(&format!("repair_{name}"));
-        // Only a start that works ends the problem of one that has failed.
-        site.move_to(2);
-        site.move_to(1);
-    }
-    assert!(missed.len() <= 1, "{missed:?}");
+    assert!(missed.len() <= 1, "{missed:#?}");
 }
