@@ -91,6 +91,14 @@ impl Meaning {
         }
         // LDIF continues a line after a space.
         let text = if path.ends_with(".ldif") { text.replace("\n ", "") } else { text };
+        // postconf appends its settings in random order, and continues a line after an indentation.
+        let is_unordered = path.ends_with("/main.cf");
+        let text = if is_unordered {
+            let lines: Vec<&str> = text.lines().filter(|line| !is_comment(line.trim_ascii())).collect();
+            lines.join("\n").replace("\n ", " ").replace("\n\t", " ")
+        } else {
+            text
+        };
         // Such as a password that begins with a number sign.
         let is_one_word = text.split_ascii_whitespace().nth(1).is_none();
         let is_indented = INDENTED.iter().any(|ending| path.ends_with(ending));
@@ -116,6 +124,9 @@ impl Meaning {
             let common = if is_number { key } else { names.blank(&line) };
             node_lines.extend((common != line).then_some(line));
             settings.push(common);
+        }
+        for lines in [&mut settings, &mut node_lines].into_iter().filter(|_| is_unordered) {
+            lines.sort_by(|one, other| one.split('=').next().cmp(&other.split('=').next()));
         }
         let digest = |lines: Vec<String>| (!lines.is_empty()).then(|| Digest::of(lines.join("\n").as_bytes()));
         Self { settings: digest(settings), node_lines: digest(node_lines), has_generated, is_marked }

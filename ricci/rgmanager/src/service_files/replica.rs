@@ -244,10 +244,15 @@ impl Replica {
             // Both nodes had this very file with its names, as a list of back ends, and the owner has edited it.
             let own = disk.get(path).and_then(Entry::digest);
             let was_equal = version.edited_from.get(path).zip(own).is_some_and(|(earlier, own)| earlier.contains(own));
-            let is_common = matches!(likeness, Likeness::OfNode { .. })
-                && (forced.is_some_and(|also| also.covers(path))
-                    || (was_equal && self.scanner.meaning(path, names)?.node_lines.is_some()));
-            Result::Ok(if is_common { Likeness::Settings } else { likeness })
+            Result::Ok(match likeness {
+                Likeness::OfNode { .. } if forced.is_some_and(|also| also.covers(path)) => Likeness::Settings,
+                // A mere change of the name can be a new back end, or the correction of a cloned node.
+                Likeness::OfNode { differs: false } if was_equal => Likeness::OfNode { differs: true },
+                Likeness::OfNode { .. } if was_equal && self.scanner.meaning(path, names)?.node_lines.is_some() => {
+                    Likeness::Settings
+                }
+                _ => likeness,
+            })
         };
         let base = self.state.current.as_deref().filter(|_| forced.is_none());
         let mut plan = rules::plan(&disk, base, &version, likeness)?;

@@ -102,7 +102,7 @@ impl Scanner {
     }
 }
 
-pub(super) fn is_changing(path: &str) -> Sentence {
+pub fn is_changing(path: &str) -> Sentence {
     sentence!("{path} is being changed", path = path.replace(char::is_control, "?"))
 }
 

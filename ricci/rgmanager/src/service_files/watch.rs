@@ -51,7 +51,7 @@ pub enum Occasion {
     Routine,
     /// Somebody waits for the result.
     Asked,
-    /// The service was healthy on this node, and is about to stop as planned.
+    /// The service was healthy on its owner, and is about to stop as planned.
     Move,
 }
 

@@ -1,4 +1,4 @@
-//! Compares the files of two nodes without copying any: the proposed paths of a service that declares none, and the
+//! Compares the files of two nodes without copying any: the proposed paths that a service does not declare, and the
 //! paths of a review.
 
 use std::collections::BTreeSet;
@@ -11,10 +11,11 @@ use rgmanager::service_files::rules::{Likeness, compare};
 use rgmanager::service_files::version::changed;
 use rgmanager::service_files::watch::{Occasion, Seen};
 use rgmanager::service_files::{Result, proposal};
-use shared::conf::service_files::{FileSet, objection};
+use shared::conf::service_files::{FileSet, is_within, objection, write_paths};
 use shared::feature::Feature;
 use shared::ids::NodeName;
 use shared::sentence;
+use shared::text::shell_word;
 
 use super::context::{Context, lock};
 use super::peer::{Listing, Question};
@@ -35,13 +36,22 @@ async fn open_paths(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) ->
         at.elapsed() < PROPOSAL_LIFE && files.objection(&ctx.conf, &ctx.name).is_none()
     };
     if let Some((files, _)) = lock(&ctx.kept.proposed).clone().filter(|kept| !is_asked && is_valid(kept)) {
-        return Ok(files);
+        return Ok(undeclared(ctx, files));
     }
     let (conf, name) = (Arc::clone(&ctx.conf), ctx.name.clone());
     let programs = conf.service(&name).map(Programs::of).unwrap_or_default();
     let files = Box::pin(proposal::propose(&programs, move |path| objection(&conf, &name, path).is_none())).await?;
     *lock(&ctx.kept.proposed) = Some((files.clone(), Instant::now()));
-    Ok(files)
+    Ok(undeclared(ctx, files))
+}
+
+fn is_declared(ctx: &Context, path: &str) -> bool {
+    ctx.files.paths.iter().any(|root| is_within(path, root))
+}
+
+fn undeclared(ctx: &Context, mut files: FileSet) -> FileSet {
+    files.paths.retain(|path| !is_declared(ctx, path));
+    files
 }
 
 pub(super) async fn listing(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) -> Result<Listing> {
@@ -101,11 +111,13 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: Occasion) ->
         return Ok(Seen::Fine);
     }
     let found = Box::pin(with(ctx, owner, None, occasion != Occasion::Routine)).await?;
-    let paths = those(&found, &[Likeness::Settings, Likeness::OfNode { differs: true }]);
+    let mut paths = those(&found, &[Likeness::Settings, Likeness::OfNode { differs: true }]);
+    paths.retain(|path| !is_declared(ctx, path));
     if paths.is_empty() {
         return Ok(Seen::Fine);
     }
-    let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
+    let (name, node, mut command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
+    command.extend(write_paths(&ctx.files.paths).map(|paths| format!(" paths=proposed,{}", shell_word(&paths))));
     Ok(Seen::Problem {
         cause: sentence!(
             "{node} has other settings for {name} than {owner}: {files}",

@@ -39,6 +39,8 @@ pub(super) struct Memory {
     pub(super) offered: Option<Arc<Version>>,
     /// The files that have failed their test, with the reason and the time.
     pub(super) rejected: Option<(Arc<Tree>, Sentence, Instant)>,
+    /// When the proposed paths beside the declared ones were last found equal.
+    pub(super) compared: Option<Instant>,
     /// A task is about to declare these paths, with this node as their source.
     pub(super) expected: Option<(FileSet, Instant)>,
     /// A task has chosen this version, and is about to give it to the owner.

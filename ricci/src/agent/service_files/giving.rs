@@ -13,7 +13,7 @@ use rgmanager::service_files::Result;
 use rgmanager::service_files::packages::Packages;
 use rgmanager::service_files::replica::Replica;
 use rgmanager::service_files::version::Entry;
-use rgmanager::service_files::watch::{Look, Occasion};
+use rgmanager::service_files::watch::{Look, Occasion, Seen};
 use serde::Serialize;
 use shared::sentence;
 
@@ -56,7 +56,8 @@ async fn answer(app: Arc<App>, Envelope { from, service, question, .. }: Envelop
         }
         Question::Listing { reviewed, is_asked } => json(comparison::listing(ctx, reviewed, is_asked).await),
         Question::Meanings { reviewed, paths, names } => json(comparison::meanings(ctx, reviewed, paths, &names).await),
-        Question::Follow => json(Ok(looks::look(app, Look { service, occasion: Occasion::Asked }).await)),
+        Question::Follow if ctx.renewed().await?.owner() != Some(&from) => json(Ok(Seen::Later)),
+        Question::Follow => json(Ok(looks::look(app, Look { service, occasion: Occasion::Move }).await)),
     })
 }
 

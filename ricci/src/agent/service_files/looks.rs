@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rgmanager::service_files::Result;
 use rgmanager::service_files::store::Store;
@@ -14,6 +14,8 @@ use super::context::{Context, STATUS_LIFE};
 use super::{comparison, owner, standby};
 use crate::agent::app::App;
 
+/// For the proposed paths that a declaration leaves out.
+const COMPARE_EVERY: Duration = Duration::from_secs(60);
 const REQUEST_WAIT: Duration = Duration::from_secs(10);
 /// A task saves its declaration within this time, or has ended.
 const EXPECTED_LIFE: Duration = Duration::from_secs(330);
@@ -70,7 +72,14 @@ async fn by_role(app: &Arc<App>, Look { service, occasion }: Look) -> Result<See
     }
     Box::pin(ctx.store.undo()).await?;
     if *owner != ctx.me {
-        return Box::pin(standby::look(ctx, &mut memory, owner, occasion)).await;
+        let seen = Box::pin(standby::look(ctx, &mut memory, owner, occasion)).await?;
+        let is_due = occasion == Occasion::Asked || memory.compared.is_none_or(|at| at.elapsed() > COMPARE_EVERY);
+        if seen != Seen::Fine || occasion == Occasion::Move || !is_due {
+            return Ok(seen);
+        }
+        let rest = Box::pin(comparison::look(ctx, owner, occasion)).await;
+        memory.compared = (rest == Ok(Seen::Fine)).then(Instant::now);
+        return rest;
     }
     let seen = Box::pin(owner::look(ctx, &mut memory, occasion)).await;
     drop(memory);

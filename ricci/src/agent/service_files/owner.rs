@@ -7,7 +7,9 @@ use futures_util::future::join_all;
 use management::wire::service_files::{file_list, file_names, sync_command};
 use rgmanager::service_files::Result;
 use rgmanager::service_files::replica::{Replica, Unsettled};
-use rgmanager::service_files::version::Tree;
+use rgmanager::service_files::rules::Conflict;
+use rgmanager::service_files::scan::is_changing;
+use rgmanager::service_files::version::{Tree, changed};
 use rgmanager::service_files::watch::{Occasion, Seen};
 use shared::ids::NodeName;
 use shared::sentence;
@@ -19,7 +21,7 @@ use super::standby;
 
 /// Edits that belong together, such as a certificate and its key, become one version.
 const QUIET: Duration = Duration::from_secs(15);
-/// A file that changes all the time must not hold back the others.
+/// Files that never rest are tested all the same. One that changes even during the test is reported.
 const RESTLESS: Duration = Duration::from_secs(60);
 const RETEST: Duration = Duration::from_secs(30);
 /// The ricci of a node that has just joined may still be starting.
@@ -40,6 +42,9 @@ fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(Seen, bool)> {
     let is_missed = replica.current().is_none_or(|current| !current.includes(&version));
     let plan = replica.plan(&ctx.files, Arc::clone(&version), &ctx.node_names(&names), None)?.plan;
     let (name, owner, node) = (ctx.name.bare(), &ctx.me, &version.about.node);
+    if is_missed && plan.conflict == Some(Conflict::Forked) {
+        return Ok((standby::of_conflict(ctx, [node, owner, owner], Conflict::Forked, &plan.take), has_conflict));
+    }
     if is_missed && !plan.take.is_empty() {
         let cause = sentence!(
             "{name} runs on {owner} with older files than {node} has: {files}",
@@ -114,9 +119,9 @@ async fn record(ctx: &Context, memory: &mut Memory, disk: Arc<Tree>, occasion: O
         return Err(why);
     }
     obstacle(&ctx.renewed().await?, occasion).map_or(Ok(()), Err)?;
-    let record = ctx.replica(move |replica, ctx| match replica.scan(&ctx.files)? == disk {
-        true => replica.record(&ctx.files, disk, &[], commands::clock::now()),
-        false => Err(sentence!("they have changed during their test")),
+    let record = ctx.replica(move |replica, ctx| match changed(&*replica.scan(&ctx.files)?, &disk).first() {
+        None => replica.record(&ctx.files, disk, &[], commands::clock::now()),
+        Some(path) => Err(is_changing(path)),
     });
     let about = &record.await?.about;
     tracing::info!(
@@ -136,7 +141,14 @@ pub(super) async fn hand_over(ctx: &Context) {
 
 async fn hand_to(ctx: &Context, node: &NodeName) {
     let begun = Instant::now();
-    while let Err(why) | Ok(Seen::Unchecked(why)) = Box::pin(ctx.ask(node, Question::Follow)).await {
+    loop {
+        let why = match Box::pin(ctx.ask(node, Question::Follow)).await {
+            Ok(Seen::Fine | Seen::Later) => return,
+            Ok(Seen::Problem { cause, .. }) => {
+                return tracing::warn!("{} stops as planned, although: {cause}", ctx.name);
+            }
+            Err(why) | Ok(Seen::Unchecked(why)) => why,
+        };
         if begun.elapsed() > HAND_OVER_RETRIES {
             return tracing::warn!("{node} may lack the latest files of {}: {why}", ctx.name);
         }

@@ -112,7 +112,7 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
             Ok(replica.current().is_some_and(|own| own.number() > version.number()))
         });
         let from = if is_ahead.await? || conflict != Conflict::Forked { &ctx.me } else { owner };
-        return Ok(of_conflict(ctx, [owner, from], conflict, &plan.take));
+        return Ok(of_conflict(ctx, [&ctx.me, owner, from], conflict, &plan.take));
     }
     memory.rejected.take_if(|(failed, _, at)| {
         *failed != tree || at.elapsed() > RETRY || occasion != Occasion::Routine || plan.take.is_empty()
@@ -180,8 +180,13 @@ pub(super) fn of_held(ctx: &Context, owner: &NodeName, paths: &[String]) -> Seen
 }
 
 /// `from`: the node whose files the advice proposes.
-fn of_conflict(ctx: &Context, [owner, from]: [&NodeName; 2], conflict: Conflict, paths: &[String]) -> Seen {
-    let (name, node, files) = (ctx.name.bare(), &ctx.me, file_list(paths));
+pub(super) fn of_conflict(
+    ctx: &Context,
+    [node, owner, from]: [&NodeName; 3],
+    conflict: Conflict,
+    paths: &[String],
+) -> Seen {
+    let (name, files) = (ctx.name.bare(), file_list(paths));
     let cause = match conflict {
         Conflict::Edited => {
             sentence!("{node} has changes to the files of {name} that {owner} lacks: {files}", node, name, owner, files)

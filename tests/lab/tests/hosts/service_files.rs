@@ -197,7 +197,7 @@ fn edits_follow_the_service_and_none_is_lost() {
     start_on_an_unfinished_copy(cluster);
 }
 
-/// The certificate authority runs on node2, which stays up.
+/// The certificate authority runs on node2, whose power is not cut.
 const PEBBLE: &str = r#"cd /root; echo "$address www.example.org" >>/etc/hosts
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca -keyout ca.key -out ca.pem
     echo '{"pebble": {"listenAddress": "10.77.0.12:14000", "certificate": "/root/ca.pem", "privateKey": "/root/ca.key",
@@ -245,11 +245,11 @@ fn certbot_renews_on_each_owner_and_clients_get_the_newest_certificate() {
     client_gets(cluster, 2, client, &second);
     shows(cluster, 1, PROBLEMS, "No problems.");
     let third = renew(2);
-    sh(cluster, 2, "clusvcadm --standby node2");
+    crate::unit_forms::reboot(cluster, 2);
     client_gets(cluster, 1, client, &third);
 
     let server = sh(cluster, 1, "cat /run/nginx.pid");
-    sh(cluster, 2, "systemctl stop ca");
+    // The authority has ended with the reboot.
     sh(cluster, 1, "ccs --addsubservice web clientcheck type=https; ! systemctl start certbot.service");
     sh(cluster, 1, OLD_CERTIFICATE);
     shows(cluster, 2, "clustat --problems", "The job certbot.service of web has failed on node1");
