@@ -266,6 +266,8 @@ async fn the_openapi_document_has_every_path() {
         path::APPLICATION_STEP,
         path::PEER_IMAGES,
         path::CONTAINERS,
+        path::MANAGERS,
+        path::REVOCATIONS,
         calls::PROPOSE_FILES.spec.path,
         calls::COMPARE_FILES.spec.path,
         calls::FILES_STEP.spec.path,
