@@ -219,11 +219,21 @@ impl Ledger {
     }
 
     /// The same for a start after which clients got no good answer, as in a drill.
-    pub(crate) fn failed_run(&mut self, service: &ServiceStatus, me: &NodeName, now: Time) -> Option<Text> {
+    pub(crate) fn failed_run(
+        &mut self,
+        status: &ClusterStatus,
+        service: &ServiceStatus,
+        me: &NodeName,
+        now: Time,
+    ) -> Option<Text> {
         if service.owner.as_ref() == Some(me) {
             return None;
         }
-        let is_explained = self.judge(service, me, now).problems().any(|it| it.code != CheckCode::LastStart);
+        let is_open = |key: String| status.evidence.iter().flat_map(|it| &it.accepted).all(|risk| risk.key != key);
+        let is_explained = self
+            .judge(service, me, now)
+            .problems()
+            .any(|it| it.code != CheckCode::LastStart && is_open(it.key(&service.name)));
         let failed = &mut self.services.get_mut(&service.name)?.failed_check;
         failed.take_if(|_| is_explained);
         Some(sentence!("the client check {name} never passed when it last ran there", name = failed.as_ref()?).into())

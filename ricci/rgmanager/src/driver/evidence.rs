@@ -250,7 +250,7 @@ impl Driver {
             (due <= at).then(|| (name.clone(), Vec::new()))
         })?;
         let (conf, shown) = (conf.clone()?, status.service(&name)?);
-        let failed_start = ledger.failed_start(shown, &me, at).or_else(|| ledger.failed_run(shown, &me, at));
+        let failed_start = ledger.failed_start(shown, &me, at).or_else(|| ledger.failed_run(&status, shown, &me, at));
         let last =
             ledger.members.get(&me).and_then(|own| own.trials.get(&name)).map(|(it, _)| Report { at, ..it.clone() });
         let earlier = ledger.report(shown, &me, at).filter(|report| report.is_owner && report.outcome.is_complete());

@@ -69,7 +69,14 @@ impl Step<'_> {
         if code == 0 {
             let text = sentence!("{program} accepts its configuration", program);
             self.checks.push(Found::with(CheckState::Passed, CheckCode::Configuration, text));
-        } else if lacks_address(&output) {
+            let gap = match ["nginx", "haproxy"].contains(&program) {
+                true => sentence!("the addresses on which {program} listens, because its test opens no port", program),
+                false => {
+                    sentence!("the addresses, certificates and keys of {program}, because its test opens none", program)
+                }
+            };
+            self.skip(CheckCode::Port, gap);
+        } else if lacks_address(&output) && !self.trial.is_owner() {
             self.skip_configuration(name, sentence!("its test needs the address of the service"));
         } else if lacks_mounts || (launch.has_privileges && may_lack_access) || (self.is_preceded && lack.is_some()) {
             let mut named =

@@ -6,8 +6,8 @@ use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::{
-    CheckCode, CheckResult, CheckState, ClusterStatus, Command, FenceEvidence, FenceState, Hazard, NodeTrial,
-    ServiceStatus, UNSERVED_LIMIT_MS,
+    CheckCode, CheckResult, CheckState, ClientCheckState, ClusterStatus, Command, FenceEvidence, FenceState, Hazard,
+    NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS,
 };
 use shared::survival::{WeakPoint, Weakness};
 use shared::text::{ServiceState, shell_word};
@@ -40,9 +40,7 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     let degraded = known.iter().filter(|it| matches!(it.kind, Kind::Replication | Kind::ServiceDegraded));
     let degraded: BTreeSet<&ServiceName> = degraded.flat_map(|problem| &problem.services).collect();
     let (mut weak, mut unknown) = (BTreeMap::<String, WeakPoint>::new(), BTreeMap::<String, Problem>::new());
-    for service in
-        status.services.iter().filter(|service| service.is_served() || service.state == ServiceState::Started)
-    {
+    for service in status.services.iter().filter(|service| service.is_served() || passes_a_check(service)) {
         let Some(evidence) = &service.evidence else { continue };
         let is_accepted = |key: &str| records.acceptances.get(key).is_some_and(|one| one.until > now);
         found.extend(evidence.standbys.iter().chain(&evidence.owner).flat_map(|it| of_trial(service, it, is_accepted)));
@@ -68,6 +66,11 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     found.extend(weak.into_iter().map(|(subject, point)| weak_point(status, &subject, point)));
     found.extend(unknown.into_values());
     found
+}
+
+/// One failed client check of several must not hide what is wrong on the standbys.
+fn passes_a_check(service: &ServiceStatus) -> bool {
+    service.checks.iter().any(|check| check.state == ClientCheckState::Passed)
 }
 
 /// A service that has not failed, and has been unavailable for too long.
