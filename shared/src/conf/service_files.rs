@@ -106,11 +106,12 @@ impl FileSet {
     }
 
     pub fn covers(&self, path: &str) -> bool {
+        let Some(root) = self.paths.iter().find(|root| is_within(path, root)) else { return false };
         let excepts = |pattern: &String| match pattern.contains('/') {
             true => matches(pattern, path) || matches(&format!("{pattern}/*"), path),
-            false => path.split('/').any(|name| matches(pattern, name)),
+            false => path[root.len()..].split('/').skip(1).any(|name| matches(pattern, name)),
         };
-        self.paths.iter().any(|root| is_within(path, root)) && !self.except.iter().any(excepts)
+        !self.except.iter().any(excepts)
     }
 
     /// Why a service cannot declare these paths.
@@ -134,7 +135,7 @@ mod tests {
 
     #[test]
     fn exceptions_are_paths_or_names() {
-        let set = FileSet::read("“/etc/a/”，/etc/b\r\n", "*.db /etc/a/own*");
+        let set = FileSet::read("“/etc/a/”，/etc/b\r\n", "*.db a /etc/a/own*");
         let paths = ["/etc/a", "/etc/b/c", "/etc/ab", "/etc/b/x.db", "/etc/a/own2/x", "/etc/b/own"];
         assert_eq!(paths.map(|path| set.covers(path)), [true, true, false, false, false, true]);
     }

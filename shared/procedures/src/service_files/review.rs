@@ -159,6 +159,10 @@ impl SyncFiles {
         review
             .changes
             .push(sentence!("Copy every change on the owner of {name} to its standbys: {paths}", name, paths).into());
+        let dropped: Vec<String> = own.files.paths.iter().filter(|path| !plan.files.covers(path)).cloned().collect();
+        if !dropped.is_empty() {
+            review.changes.push(sentence!("Stop copying {files}", files = file_list(&dropped)).into());
+        }
         plan.add_differences(cluster, &mut review, !chosen.is_empty()).await?;
         if let Some(KeptVersion { version, .. }) = version {
             let all = versions(cluster, conf, service).await.versions.into_iter().map(|kept| kept.version);
