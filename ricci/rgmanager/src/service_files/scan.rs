@@ -112,6 +112,8 @@ pub(super) fn meaning_of(
     names: &NodeNames,
     read: impl FnOnce(&Digest) -> Result<Vec<u8>>,
 ) -> Result<Meaning> {
+    // certbot notes the host that has created an account, and renews nothing without that file.
+    let names = if path.starts_with("/etc/letsencrypt/") { &NodeNames::default() } else { names };
     Ok(match entry.map(|entry| &entry.content) {
         None | Some(Content::Folder) => Meaning::default(),
         Some(Content::Link(target)) => Meaning::of("", format!("link:{target}").as_bytes(), names),
