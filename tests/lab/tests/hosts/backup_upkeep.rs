@@ -53,7 +53,8 @@ fn restore_keeps_the_password_that_was_in_force() -> Result<()> {
     for (password, before) in [("second", "true"), ("third", "clusvcadm -d db")] {
         db.local(db.healthy()?, &format!("alter role app password '{password}'; create role later;"))?;
         db.sh(1, before)?;
-        ccs(&db, 1, &restore)?;
+        // Its last step fails, because the client check still has the first password.
+        refused(&db, 1, &restore, "password authentication failed")?;
         ensure!(db.local(db.healthy()?, "select to_regrole('later') is null;")? == "t", "nothing was restored");
         is_in_force(password)?;
     }
