@@ -15,7 +15,7 @@ pub(super) const TASKS: Topic = Topic {
             .examples(&["3f9c2a71b0de"]),
         long_value("canceltask", "TASK", ASKED, "stop a task of ccs that runs or waits, or undo one that has stopped")
             .examples(&["3f9c2a71b0de"]),
-        long_value("rehearse", "SERVICE", SERVICE, "drill: start a service on each of its nodes")
+        long_value("rehearse", "SERVICE", SERVICE, "start a service on each of its nodes in turn")
             .about("Clients are interrupted at every move.")
             .examples(&["web"]),
         long("rundrill", "make a node or a service fail, and compare the result with the prediction")
