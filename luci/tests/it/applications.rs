@@ -12,7 +12,7 @@ const SHOP: &str = "/clusters/alpha/services/service%3Ashop";
 const API: &str = "/api/v1/clusters/alpha";
 const NODES: [(&str, &str); 2] = [("node", "node1"), ("node", "node2")];
 
-pub(crate) async fn cluster() -> Stage {
+async fn cluster() -> Stage {
     let mut stage = crate::replication::cluster().await;
     stage.fake.change(|world| world.applications.is_offered = true);
     crate::scene::write_conf(&mut stage.browser).await;

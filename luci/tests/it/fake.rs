@@ -170,6 +170,8 @@ impl std::fmt::Debug for StatusEdit {
 /// The state that all nodes share.
 #[derive(Debug, Default)]
 pub struct World {
+    /// That of the members, if they report it.
+    pub protocol: Option<u8>,
     pub applications: applications::Applications,
     pub databases: databases::Databases,
     /// How the server of a node differs from a fresh installation.
@@ -502,7 +504,7 @@ impl World {
             locked: self.locked,
             services: services.collect(),
             nodes,
-            protocol: None,
+            protocol: self.protocol,
             waits_for_fencing_of: victims,
             evidence: self.evidence.clone().map(Box::new),
         }

@@ -4,14 +4,16 @@ use backend::repo::users::Role;
 use serde_json::json;
 
 use crate::api::Script;
-use crate::applications::cluster;
 
 const WEB: &str = "/clusters/alpha/services/service%3Aweb";
 const API: &str = "/api/v1/clusters/alpha/services/web/files";
 
 #[tokio::test]
 async fn files_are_declared_after_a_choice_and_their_versions_are_listed() {
-    let (mut stage, form) = (cluster().await, &format!("{WEB}/sync-files"));
+    let (mut stage, form) = (crate::replication::cluster().await, &format!("{WEB}/sync-files"));
+    stage.fake.change(|world| world.protocol = Some(shared::feature::PROTOCOL));
+    crate::scene::write_conf(&mut stage.browser).await;
+    stage.browser.wait_for("/clusters/alpha", "data-test=\"service-service:db\"").await;
     for (paths, words) in [("proposed", "Choose the node whose files count"), ("/etc/ssh", "belong to the node")] {
         let refused = stage.browser.submit(form, form, &[("a-paths", paths)]).await;
         assert!(refused.status == 422 && refused.text().contains(words), "{}", refused.text());

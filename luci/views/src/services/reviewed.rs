@@ -25,7 +25,7 @@ const IMAGES: &[(&str, &str)] = &[
     ("same", "The same ones, without a restart"),
 ];
 pub(super) const FILES_HELP: &str =
-    "Paths, separated by commas. Enter `proposed` for the settings of the server, or `none`.";
+    "Paths, separated by commas. Enter “proposed” for the settings of the server, or “none”.";
 pub(super) const FILES_FROM_HELP: &str = "A node. Required if the nodes have different settings.";
 pub(super) const SPACE_HELP: &str =
     "NODE/GROUP, NODE/DISK or NODE/file. Default: a volume group with room, else an empty disk, else a file.";
