@@ -36,7 +36,7 @@ const CONTENT: [&str; 3] = ["/home", "/srv", "/var/www"];
 /// A server creates its files there, but not their folders.
 const STATE: [&str; 4] = ["/var/cache", "/var/lib", "/var/log", "/var/spool"];
 /// Endings of the files that a server writes, wherever they are.
-const OUTPUT: [&str; 7] = ["log", ".pid", ".sock", ".lock", ".out", ".db", ".sqlite"];
+const OUTPUT: [&str; 10] = [".log", "_log", "-log", "/log", ".pid", ".sock", ".lock", ".out", ".db", ".sqlite"];
 /// They start as root, and read the content as another user.
 const WEB_SERVERS: [&str; 4] = ["nginx", "apache2ctl", "apachectl", "httpd"];
 /// The settings that servers read unless their command line names others.
@@ -228,6 +228,7 @@ mod tests {
         for (text, expected) in [
             ("ssl_certificate \"/etc/ssl/a.pem\"; # was /etc/ssl/b.pem\r", &["/etc/ssl/a.pem"][..]),
             ("root /var/www/shop/;", &["/var/www/shop", "/var/www/shop/index.*"]),
+            ("root /var/www/blog;", &["/var/www/blog", "/var/www/blog/index.*"]),
             ("log=/opt/a/logs/error.log\ndata: /var/lib/a/rows", &["/opt/a/logs", "/var/lib/a", "/var/lib/a/rows/"]),
             ("pid /run/a.pid; location /api { proxy_pass http://usr/etc; root /srv/$host; }", &[]),
             ("mkdir -p /opt/a/tmp\n/opt/a/run --tmp /opt/a/tmp/x >/opt/a/said", &["/opt/a/run"]),
