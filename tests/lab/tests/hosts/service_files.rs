@@ -130,6 +130,7 @@ fn edits_elsewhere(cluster: &Cluster) {
     sh(cluster, 2, &format!("grep lisen {SITE}"));
     assert!(sh(cluster, 1, "! ccs -h node1 --syncfiles web").contains("from=NODE"));
     sh(cluster, 2, &site("standby"));
+    shows(cluster, 1, &format!("{PROBLEMS} | grep -c 'rejects its configuration'"), "0");
     // A move decides nothing.
     sh(cluster, 1, "clusvcadm -r web -m node2");
     shows(cluster, 1, PROBLEMS, "while the node was a standby");
