@@ -26,7 +26,7 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/clusters/{cluster}/maintenance", ADMINISTRATOR, start).doc(
             says("Update or reboot one node after the other", 202)
                 .takes::<NewMaintenance>()
-                .gives_as::<BegunMaintenance>("Task"),
+                .gives_as::<BegunMaintenance>("MaintenanceTask"),
         ),
     ]
 }

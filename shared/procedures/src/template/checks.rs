@@ -1,6 +1,7 @@
 //! The further client checks of a new service: one for a page that needs its back end, and one for each other port on
 //! which its server answers. They report, and judge planned work. They cause no recovery.
 
+use management::formats::commands;
 use management::formats::page::Page;
 use management::wire::servers::{InspectServer, Port, PortAnswer, Profile};
 use shared::agents::servers::unit_of;
@@ -10,7 +11,6 @@ use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::text::shell_word;
 
 use super::wanted::{ServiceTemplate, Wanted, resource};
 use crate::cluster::model;
@@ -128,10 +128,9 @@ pub(super) async fn add_for_ports(ctx: &Context<'_>, wanted: &Wanted, name: &Ser
         said.push(sentence!("these ports have no client check: {ports}", ports));
     }
     if let Some(web) = answers.iter().find(|answer| answer.kind.has("path") && wanted.page.is_none()) {
-        let (host, service, kind, port) = (shell_word(owner), shell_word(name.bare()), web.kind.name(), web.port);
-        let command = format!(
-            "ccs -h {host} --addsubservice {service} clientcheck type={kind} port={port} on_failure=report path=/PAGE"
-        );
+        let (kind, port) = (format!("type={}", web.kind.name()), format!("port={}", web.port));
+        let start = ["ccs", "-h", owner.as_str(), "--addsubservice", name.bare(), ELEMENT, &kind, &port];
+        let command = commands::line(start.into_iter().chain(["on_failure=report", "path=/PAGE"]));
         said.push(sentence!("to check a page that needs its back end, run: {command}", command));
     }
     Ok(said.into_iter().map(Text::from).collect())
