@@ -84,12 +84,6 @@ fn backup_with_a_damaged_page_is_reported_and_the_sound_one_is_kept_and_restored
     ccs(&db, 1, &format!("{SET_UP} repository={FOLDER}"))?;
     let (sound, primary) = (labels(&db, Place::Host(1))?.remove(0), db.healthy()?);
 
-    let wal = format!("$(ls {FOLDER}/archive/db/*/*/*.zst | head -n 1)");
-    db.sh(1, &format!("chmod 0 {wal}"))?;
-    refused(&db, 1, "--testrestore db", "Permission denied")?;
-    db.sh(1, &format!("chmod 640 {wal}"))?;
-    ensure!(!ccs(&db, 1, "--lsbackups db")?.contains("damaged"), "a read error counts as damage");
-
     let file = db.local(primary, "select pg_relation_filepath('rows');")?;
     db.sh(primary, &format!("cd {DATA}; printf damaged | dd of={file} bs=1 seek=5000 conv=notrunc"))?;
     ensure!(ccs(&db, 1, "--runbackup db")?.contains("damaged pages"));
@@ -131,4 +125,16 @@ fn full_repository_is_freed_by_a_lower_keep_and_replaced_during_a_backup() -> Re
     ccs(&db, 1, &format!("--setbackup db {repository}/srv/larger"))?;
     wait_backup(&db, 1, "a backup", |it| it.last.is_some() && it.failure.is_none())?;
     on_host("ls /srv/larger/backup/db/latest/backup.manifest").map(drop)
+}
+
+#[test]
+fn unreadable_log_does_not_count_as_damage() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    ccs(&db, 1, &format!("{SET_UP} repository={FOLDER}"))?;
+    let wal = format!("{FOLDER}/archive/db/*/*/*.zst");
+    db.sh(1, &format!("chmod 0 {wal}"))?;
+    refused(&db, 1, "--testrestore db", "Permission denied")?;
+    db.sh(1, &format!("chmod 640 {wal}"))?;
+    ensure!(!ccs(&db, 1, "--lsbackups db")?.contains("damaged"), "a read error counts as damage");
+    Ok(())
 }
