@@ -120,6 +120,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "over ten minutes; `cargo xtask test --all` runs it"]
 fn harmful_changes_are_prevented_or_found_and_harmless_ones_never_give_no() {
     let (site, mut missed) = (Site::new(), Vec::new());
     for round in HARMFUL {
