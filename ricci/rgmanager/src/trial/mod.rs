@@ -104,6 +104,7 @@ async fn fails(program: &str, arguments: &[&str]) -> bool {
 
 /// Parses text as a unit file, and as the settings of a server. Only for tests with malformed input.
 pub(crate) fn read_output(text: &str) {
+    own_test::listen_addresses(text).for_each(drop);
     drop((unit::output_folders(text), inputs::named(text), backends::named(text)));
 }
 

@@ -1,5 +1,8 @@
 //! Has a server test its own configuration. What it quotes from there stays on this node.
 
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+
 use engine::Operation;
 use management::formats::{commands, quotes};
 use shared::sentence;
@@ -28,6 +31,17 @@ pub(super) fn lacks_network(output: &str) -> bool {
 
 fn lacks_address(output: &str) -> bool {
     output.contains("Cannot assign requested address")
+}
+
+/// The numeric addresses in the settings of nginx.
+pub(super) fn listen_addresses(settings: &str) -> impl Iterator<Item = IpAddr> {
+    let lines = settings.lines().filter_map(|line| line.split('#').next());
+    lines.flat_map(|line| line.split([';', '{', '}'])).filter_map(|directive| {
+        let mut words = directive.split_whitespace();
+        words.next().filter(|word| *word == "listen")?;
+        let value = words.next()?.trim_matches(['"', '\'']);
+        value.parse::<SocketAddr>().map(|socket| socket.ip()).or_else(|_| value.trim_matches(['[', ']']).parse()).ok()
+    })
 }
 
 impl Step<'_> {
@@ -66,7 +80,15 @@ impl Step<'_> {
         let lack = output.lines().find(|line| MISSING.iter().any(|words| line.contains(words)));
         let may_lack_access =
             lack.is_some() || ["Permission denied", "unable to", "fd@"].iter().any(|it| output.contains(it));
-        if code == 0 {
+        if code == 0
+            && program == "nginx"
+            && let Some(cause) = Box::pin(self.missing_address(launch, &line)).await
+        {
+            self.find(
+                CheckCode::Configuration,
+                sentence!("{program} rejects its configuration: {cause}", program, cause),
+            );
+        } else if code == 0 {
             let text = sentence!("{program} accepts its configuration", program);
             self.checks.push(Found::with(CheckState::Passed, CheckCode::Configuration, text));
             let gap = match ["nginx", "haproxy"].contains(&program) {
@@ -94,6 +116,20 @@ impl Step<'_> {
                 sentence!("{program} rejects its configuration: {cause}", program, cause),
             );
         }
+    }
+
+    /// What the `test` of nginx would have found if it might open ports. Only the owner has all addresses.
+    async fn missing_address(&self, launch: &Launch, test: &[&str]) -> Option<String> {
+        if !self.trial.is_owner() {
+            return None;
+        }
+        let line = [&["/bin/sh", "-c", r#""$$@" -T | grep -aw listen; true"#, "sh"], test].concat();
+        // Without an answer, the addresses stay "not checked".
+        let listed = self.run_as_unit(launch, &line).await.ok()?.output;
+        listen_addresses(&listed).find_map(|address| {
+            let error = UdpSocket::bind((address, 0)).err()?;
+            (error.kind() == ErrorKind::AddrNotAvailable).then(|| format!("listen {address}: {error}"))
+        })
     }
 
     /// The cause without what it quotes, and the command that shows the rest.

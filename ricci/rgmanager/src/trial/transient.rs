@@ -90,7 +90,8 @@ impl Step<'_> {
         crate::withheld::save("", &file.0).map_err(|_| failed())?;
         let (mut line, lacks_mounts) = self.mounts(launch).await;
         line.extend(user_and_environment(launch));
-        line.extend(OPTIONS.into_iter().chain(command[0].ends_with("nginx").then_some(NO_PORTS)).map(str::to_owned));
+        let is_nginx = command.iter().any(|word| word.ends_with("nginx"));
+        line.extend(OPTIONS.into_iter().chain(is_nginx.then_some(NO_PORTS)).map(str::to_owned));
         line.push(format!("-pStandardOutput=append:{}", file.0.display()));
         let folder = launch.directory.as_ref().map_or("/", |(path, _)| path);
         let wrapper = ["--", "/bin/sh", "-c", WRAPPER, folder];

@@ -11,6 +11,7 @@ use crate::trials::cluster_with;
 /// `own` is an nginx with a user, variables, a mount, a managed directory and a dependency. `app` needs a library that
 /// only its environment locates.
 const SETUP: &str = r#"set -e; umask 022; cd /etc/systemd/system; mkdir -p /opt/own /srv/own /opt/lib
+    install -d -o www-data /var/lib/nginx/body /var/lib/nginx/proxy /var/lib/nginx/fastcgi /var/lib/nginx/uwsgi /var/lib/nginx/scgi
     printf 'frontend f\n bind :82\n' >>/etc/haproxy/haproxy.cfg
     echo 'OPTIONS=-e stderr -c /opt/own/nginx.conf' >/etc/default/own
     echo 'daemon off; pid /run/own/pid; error_log stderr; events {}' >/srv/own/nginx.conf
@@ -44,7 +45,7 @@ type Case = (&'static str, &'static [usize], &'static str, &'static str, &'stati
 const TYPO: &str = "echo Lisen 81 >/etc/apache2/conf-enabled/a.conf";
 const NO_TYPO: &str = "rm /etc/apache2/conf-enabled/a.conf";
 
-const OF_SERVERS: [Case; 13] = [
+const OF_SERVERS: [Case; 14] = [
     (
         "gaps",
         &[],
@@ -95,6 +96,13 @@ const OF_SERVERS: [Case; 13] = [
         "echo 'lisen;' >>/srv/own/nginx.conf",
         "! try && says own 'No: a check on node1'",
         "sed -i /lisen/d /srv/own/nginx.conf",
+    ),
+    (
+        "mistyped address",
+        &[1],
+        "printf 'http { access_log off; # listen 10.77.0.87;\\n server { listen 10.77.0.11:8086; listen 10.77.0.88:8086; } }' >>/srv/own/nginx.conf",
+        "! try && says own 'No: a check on node1' && grep -q 'listen 10.77.0.88' /run/said",
+        "sed -i /listen/d /srv/own/nginx.conf",
     ),
     (
         "difference",
