@@ -7,7 +7,11 @@ from pathlib import Path
 
 
 def aged(line: str, days: int) -> str:
-    return re.sub(r"(?<=timestamp-)(\w+.:)(\d+)", lambda it: it[1] + str(int(it[2]) - days * 86400), line)
+    return re.sub(
+        r"(?<=timestamp-)(\w+.:)(\d+)",
+        lambda it: it[1] + str(int(it[2]) - days * 86400),
+        line,
+    )
 
 
 def main(path: str) -> None:
@@ -20,8 +24,12 @@ def main(path: str) -> None:
             days = max(days - 10, 0)
         line = aged(original, days)
         if line.startswith("backrest-checksum"):
-            text = ",".join(f'"{name}":{{{",".join(values)}}}' for name, values in sections.items())
-            digest = hashlib.sha1(f"{{{text}}}".encode(), usedforsecurity=False).hexdigest()
+            text = ",".join(
+                f'"{name}":{{{",".join(values)}}}' for name, values in sections.items()
+            )
+            digest = hashlib.sha1(
+                f"{{{text}}}".encode(), usedforsecurity=False
+            ).hexdigest()
             line = f'backrest-checksum="{digest}"'
         elif line.startswith("["):
             section = sections.setdefault(line[1:-1], [])
