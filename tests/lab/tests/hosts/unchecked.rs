@@ -11,7 +11,6 @@ use crate::trials::cluster_with;
 /// `own` is an nginx with a user, variables, a mount, a managed directory and a dependency. `app` needs a library that
 /// only its environment locates.
 const SETUP: &str = r#"set -e; umask 022; cd /etc/systemd/system; mkdir -p /opt/own /srv/own /opt/lib
-    install -d -o www-data /var/lib/nginx/body /var/lib/nginx/proxy /var/lib/nginx/fastcgi /var/lib/nginx/uwsgi /var/lib/nginx/scgi
     printf 'frontend f\n bind :82\n' >>/etc/haproxy/haproxy.cfg
     echo 'OPTIONS=-e stderr -c /opt/own/nginx.conf' >/etc/default/own
     echo 'daemon off; pid /run/own/pid; error_log stderr; events {}' >/srv/own/nginx.conf
@@ -45,7 +44,7 @@ type Case = (&'static str, &'static [usize], &'static str, &'static str, &'stati
 const TYPO: &str = "echo Lisen 81 >/etc/apache2/conf-enabled/a.conf";
 const NO_TYPO: &str = "rm /etc/apache2/conf-enabled/a.conf";
 
-const OF_SERVERS: [Case; 14] = [
+const OF_SERVERS: [Case; 13] = [
     (
         "gaps",
         &[],
@@ -96,13 +95,6 @@ const OF_SERVERS: [Case; 14] = [
         "echo 'lisen;' >>/srv/own/nginx.conf",
         "! try && says own 'No: a check on node1'",
         "sed -i /lisen/d /srv/own/nginx.conf",
-    ),
-    (
-        "mistyped address",
-        &[1],
-        "printf 'http { access_log off; # listen 10.77.0.87;\\n server { listen 10.77.0.11:8086; listen 10.77.0.88:8086; } }' >>/srv/own/nginx.conf",
-        "! try && says own 'No: a check on node1' && grep -q 'listen 10.77.0.88' /run/said",
-        "sed -i /listen/d /srv/own/nginx.conf",
     ),
     (
         "difference",
@@ -188,4 +180,12 @@ fn agents_and_fence_devices_are_checked_to_the_end() {
     options.files.push(("/usr/lib/ocf/resource.d/heartbeat/deep".into(), AGENT.into(), 0o755));
     let services = [("site", "<apache name='site'/>"), ("deep", "<ocf name='deep' provider='heartbeat' type='deep'/>")];
     judge(&cluster_with(options, "echo Listen 80 >/etc/apache2/ports.conf", &services), &OF_AGENTS);
+}
+
+#[test]
+fn address_that_the_owner_lacks_fails_the_test_of_nginx() {
+    let setup = "echo 'server { listen 127.0.0.1:86; } # listen 10.77.0.87;' >/etc/nginx/conf.d/right.conf";
+    let cluster = cluster_with(ClusterOptions::web(2), setup, &[("web", "<systemd name='web' unit='nginx.service'/>")]);
+    let typo = "echo 'server { listen 10.77.0.88:86; }' >/etc/nginx/conf.d/wrong.conf";
+    judge(&cluster, &[("typo", &[1], typo, "! try && grep -q 'rejects.*listen 10.77.0.88' /run/said", "")]);
 }

@@ -233,7 +233,7 @@ fn folder_whose_store_cannot_be_mounted_does_not_start() -> Result<()> {
     tell_on_folder(None, |_, shop| {
         shop.sh(2, &format!("ln -sT /missing/folder {DIRECTORY}.cluster"))?;
         let said = shop.sh(1, "clusvcadm -r files -m node2 2>&1 || true")?;
-        ensure!(said.contains("fs:files") && said.contains("/srv/shop.cluster"), "{said}");
+        ensure!(said.contains("original owner") && said.contains("/srv/shop.cluster"), "{said}");
         shop.sh(2, "! findmnt --source /dev/drbd/by-res/files/0")?;
         expect_orders(shop, ADDRESS, "0")
     })
