@@ -85,7 +85,9 @@ fn what_would_fail_next_is_named_and_repaired() {
     // A new method is queried at once.
     sh(&cluster, 1, "ip route add prohibit 10.78.0.102");
     cluster.options.fence_extra[1] = " privlvl=\"administrator\"".to_owned();
-    cluster.put_conf(1, 3).unwrap();
+    // Version 3 has added the guard for the enabled unit, and this one drops it.
+    sh(&cluster, 1, "systemctl disable job");
+    cluster.put_conf(1, 4).unwrap();
     let test = cause(&cluster, 2, "fence-device-fails")["command"].take();
     sh(&cluster, 1, &format!("ip route del prohibit 10.78.0.102 && {}", test.as_str().unwrap()));
     healthy(&cluster);
