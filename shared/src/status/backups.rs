@@ -25,6 +25,9 @@ pub struct BackupStatus {
     pub failure: Option<BackupFailure>,
     /// Why the log does not reach the repository.
     pub archive_failure: Option<BackupFailure>,
+    /// Why backups that `keep` no longer needs are still in the repository.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expiry_failure: Option<BackupFailure>,
     /// Files of the log that are not archived yet.
     pub waiting_files: u64,
     /// Log is missing after the last backup, so later times cannot be restored until the next one.

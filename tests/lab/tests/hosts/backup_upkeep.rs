@@ -128,6 +128,33 @@ fn full_repository_is_freed_by_a_lower_keep_and_replaced_during_a_backup() -> Re
 }
 
 #[test]
+fn old_backup_that_stays_in_the_repository_is_a_problem() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    ccs(&db, 1, &format!("{SET_UP} repository={FOLDER}"))?;
+    ccs(&db, 1, "--runbackup db")?;
+    age_backups(&db, Place::Host(1))?;
+    let (before, primary) = (labels(&db, Place::Host(1))?, db.healthy()?);
+    let bundles = format!("{FOLDER}/backup/db/{}/bundle", before[0]);
+    db.sh(1, &format!("chmod a-w {bundles}"))?;
+    ccs(&db, 1, "--setbackup db keep=7d")?;
+    ccs(&db, 1, "--runbackup db")?;
+    wait_problem(&db, 1, "Old backups of db cannot be deleted", true)?;
+    wait_problem(&db, 1, "Permission denied", true)?;
+
+    // pgBackRest no longer lists that backup, and now succeeds without deleting it.
+    let idle = "#!/bin/sh\ncase \"$*\" in *' expire '*) exit 0;; esac\nexec /usr/bin/pgbackrest \"$@\"\n";
+    db.cluster.lab.put(primary, "/usr/local/bin/pgbackrest", idle, 0o755)?;
+    ccs(&db, 1, "--runbackup db")?;
+    wait_problem(&db, 1, &format!("still has {}", before[0]), true)?;
+
+    db.sh(primary, &format!("rm /usr/local/bin/pgbackrest; chmod u+w {bundles}"))?;
+    ccs(&db, 1, "--runbackup db")?;
+    wait_problem(&db, 1, "No problems", true)?;
+    ensure!(labels(&db, Place::Host(1))?[0] == before[1], "not the backups that 7 days need");
+    Ok(())
+}
+
+#[test]
 fn unreadable_log_does_not_count_as_damage() -> Result<()> {
     let (_folder, db) = boot_with_folder(2)?;
     ccs(&db, 1, &format!("{SET_UP} repository={FOLDER}"))?;

@@ -21,6 +21,7 @@ pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, p
         problems.extend(base_backup(service, backup, node));
         problems.extend(test(service, database));
         problems.extend(damaged_pages(service, backup, node));
+        problems.extend(expiry(service, backup, node));
         let standbys = database.copies.iter().filter(|copy| copy.node != *node && backup.archive_failure.is_none());
         problems.extend(standbys.filter_map(|copy| standby(service, copy)));
     }
@@ -86,20 +87,40 @@ fn base_backup(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) 
         }
         None => return None,
     };
-    Some(problem.advice(sentence!(
+    Some(problem.advice(retry_advice(name, node)))
+}
+
+fn retry_advice(name: &str, node: &NodeName) -> Sentence {
+    sentence!(
         "Remove the cause; the primary retries by itself. To retry now: ccs -h {node} --runbackup {name}",
         node,
         name
-    )))
+    )
 }
 
 fn damaged_pages(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
     let (name, last) = (service.name.bare(), backup.last.as_ref().filter(|last| last.has_page_errors)?);
+    let advice = sentence!(
+        "Check the disk of the primary. Switch to a standby, rebuild the former primary, then run: ccs -h {node} --runbackup {name}",
+        node,
+        name
+    );
     let problem = problem(service, "pages", sentence!("The last backup of {name} has found damaged pages", name))
-.since(last.finished)
-.next(sentence!("The last sound backup and all later ones are kept, so the repository grows."))
-.advice(sentence!("Check the disk of the primary. Switch to a standby, rebuild the former primary, then run: ccs -h {node} --runbackup {name}", node, name));
-    Some(problem)
+        .since(last.finished)
+        .next(sentence!("The last sound backup and all later ones are kept, so the repository grows."));
+    Some(problem.advice(advice))
+}
+
+/// It has another kind, because the database can still be restored.
+fn expiry(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
+    let (name, failure) = (service.name.bare(), backup.expiry_failure.as_ref()?);
+    let summary = sentence!("Old backups of {name} cannot be deleted", name);
+    let problem = Problem::new(Kind::Upkeep, &format!("{}/expiry", service.name), summary)
+        .cause(&failure.why)
+        .since(failure.at)
+        .next(sentence!("Backups continue until the repository is full."))
+        .advice(retry_advice(name, node));
+    Some(Problem { services: vec![service.name.clone()], ..problem })
 }
 
 fn test(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {

@@ -86,13 +86,15 @@ impl Subject<'_> {
             self.database.copies.iter().flat_map(|it| it.figures.uses.iter().flatten()).collect();
         let unused = used.into_iter().filter(|it| figures.uses.as_ref().is_some_and(|own| !own.contains(*it)));
         let missing: Vec<&str> = figures.lacks.iter().chain(unused).map(String::as_str).collect();
-        (!missing.is_empty()).then(|| {
-            self.problem("needs", sentence!("{node} lacks what {name} needs as the primary", node, name))
-                .cause(missing.join("; "))
-                .advice(match figures.has_other_collation {
-true => sentence!("Give all nodes the same release of the distribution. Then rebuild the indexes on the node of the primary: ricci reindex {name}", name),
-false => sentence!("Install and configure the server in the same way on all nodes."), })
-        })
+        let advice = match figures.has_other_collation {
+            true => sentence!(
+                "Give all nodes the same release of the distribution. Then rebuild the indexes on the node of the primary: ricci reindex {name}",
+                name
+            ),
+            false => sentence!("Install and configure the server in the same way on all nodes."),
+        };
+        let summary = sentence!("{node} lacks what {name} needs as the primary", node, name);
+        (!missing.is_empty()).then(|| self.problem("needs", summary).cause(missing.join("; ")).advice(advice))
     }
 
     fn settings(self) -> Option<Problem> {

@@ -78,7 +78,7 @@ pub enum Kind {
     Backup,
     /// rgmanager on a node has found something that needs repair.
     Alarm,
-    /// The job of a timer has failed, or a served certificate expires soon.
+    /// The job of a timer has failed, a served certificate expires soon, or old backups cannot be deleted.
     Upkeep,
     /// ricci on a member does not respond, or is not paired with luci.
     Ricci,

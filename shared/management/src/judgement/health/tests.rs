@@ -302,6 +302,8 @@ fn backups_are_a_warning_until_a_restore_has_passed_or_tests_are_declined() {
     assert_eq!(judged(json!({ "checked": 5, "tests_weekly": false })), (Verdict::Unknown, vec![]));
     assert_eq!(judged(json!({ "checked": 5, "tested": 4 })), (Verdict::Yes, vec![]));
     assert_eq!(judged(json!({ "checked": 5, "tested": 4, "has_hole": true })), (Verdict::No, vec![Kind::Backup]));
+    let growing = json!({ "checked": 5, "tested": 4, "expiry_failure": { "at": 5, "why": "Permission denied" } });
+    assert_eq!(judged(growing), (Verdict::Yes, vec![Kind::Upkeep]));
 }
 
 #[test]

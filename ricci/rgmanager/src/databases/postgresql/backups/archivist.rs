@@ -152,7 +152,6 @@ async fn read_own(program: &Pgbackrest, archiver: &Row) -> Outcome<Archive> {
         archive.timelines.remove(&timeline);
     }
     archive.histories.insert(timeline, own);
-
     Ok(archive)
 }
 
@@ -308,9 +307,7 @@ impl Duty {
             has_hole,
             id: archive.id.clone(),
             tested: archive.verdict.at,
-            may_expire: archive
-                .oldest_needed(self.program.kept_since())
-                .is_some_and(|it| *it != archive.backups[0].backup),
+            may_expire: archive.oldest_needed(self.program.kept_since()).is_some(),
         }
     }
 
@@ -332,7 +329,7 @@ impl Duty {
             if is_tested || surveyed.is_none_or(|at| at.elapsed() >= pause) || (due.is_none() && requested > attempted)
             {
                 // The repository may be full.
-                if archiver.is_true(1) {
+                if archiver.is_true(1) || self.expiry_failed_at().is_some() {
                     self.expire(&archiver).await;
                 }
                 let result = self.survey(&archiver).await;
@@ -368,15 +365,25 @@ impl Duty {
         }
     }
 
-    /// A failure must not prevent the backup.
+    fn expiry_failed_at(&self) -> Option<Time> {
+        let mut at = None;
+        self.note(|status| at = status.expiry_failure.as_ref().map(|failure| failure.at));
+        at
+    }
+
+    /// A failure must not prevent the backup. The survey reports a repository that cannot be read.
     async fn expire(&self, archiver: &Row) {
-        let expired = async {
+        let read = async {
             self.program.configure()?;
-            self.program.expire(read_own(&self.program, archiver).await?).await
+            read_own(&self.program, archiver).await
         };
-        if let Err(why) = Box::pin(expired).await {
+        let Ok(archive) = Box::pin(read).await else { return };
+        let since = self.expiry_failed_at();
+        let why = Box::pin(self.program.expire(archive, since.is_some())).await.err();
+        if let Some(why) = &why {
             tracing::warn!("database {}: cannot delete old backups: {why}", self.name);
         }
+        self.note(|status| status.expiry_failure = why.map(|why| BackupFailure { at: since.unwrap_or_else(now), why }));
     }
 
     /// With a `fault`, a backup could go into a repository that belongs to another history.
@@ -408,6 +415,6 @@ struct Due {
     /// The start of the full backup on which the next one can build.
     full: Option<Time>,
     has_hole: bool,
-    /// `keep` no longer needs the oldest backup.
+    /// A backup is older than `keep`.
     may_expire: bool,
 }

@@ -179,7 +179,7 @@ impl Pgbackrest {
     }
 
     /// Returns the warnings.
-    async fn run_long(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<Vec<String>> {
+    pub(super) async fn run_long(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<Vec<String>> {
         let mut warnings = Vec::new();
         let each = |line: &str| {
             percent(line).map(&progress);
