@@ -97,6 +97,10 @@ pub enum Feature {
     LostRosters,
     /// A service stops if a copy that it needs cannot start before another service has.
     DelayedCopies,
+    /// A request that meets a move or a recovery continues until its own goal is reached.
+    RequestGoals,
+    /// A service fails back to a node that has joined while the service was between two nodes.
+    LateFailback,
     /// `store` of `<compose>`.
     VolumeStore,
     /// `images` of `<compose>` can change to those that run, without a restart.
@@ -144,6 +148,8 @@ impl Feature {
             | Self::ProbePort => 10,
             Self::LostRosters
             | Self::DelayedCopies
+            | Self::RequestGoals
+            | Self::LateFailback
             | Self::StartGuards
             | Self::ServiceFiles
             | Self::Deployments

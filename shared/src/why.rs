@@ -32,6 +32,9 @@ pub struct Explanation {
     /// Seconds until a service that failed to start on every node is tried again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_attempt_s: Option<u64>,
+    /// What the next step of the service waits for, unless a check says so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<Sentence>,
 }
 
 /// How often a service has moved for its connectivity targets within the window, and the limit.
@@ -47,6 +50,7 @@ impl Explanation {
         let mut tests = self.tests.clone();
         tests.extend(self.target_moves.map(|TargetMoves { moves, allowed }| Test::TargetMoves { moves, allowed }));
         tests.extend(self.next_attempt_s.map(|seconds| Test::NextAttempt { seconds }));
+        tests.extend(self.waits_for.clone().map(|why| Test::Waits { why }));
         tests
     }
 }
@@ -227,6 +231,11 @@ pub enum Test {
     NextAttempt {
         seconds: u64,
     },
+    /// `Explanation::waits_for`. Not sent.
+    #[serde(skip)]
+    Waits {
+        why: Sentence,
+    },
     /// `Explanation::target_moves`. Not sent.
     #[serde(skip)]
     TargetMoves {
@@ -262,6 +271,7 @@ impl Test {
             | Self::Wanted
             | Self::Load { .. }
             | Self::Targets { .. }
+            | Self::Waits { .. }
             | Self::TargetMoves { .. } => Outcome::Told,
         }
     }
@@ -299,6 +309,7 @@ impl Test {
             Self::Wanted => "requested node",
             Self::Database { .. } | Self::DatabaseCopy { .. } => "database",
             Self::Load { .. } => "load",
+            Self::Waits { .. } => "next step",
             Self::Targets { .. } => "connectivity",
             Self::TargetMoves { .. } => "moves for targets",
         }
@@ -348,6 +359,7 @@ impl Test {
                 "the service was stopped or failed on every node; it starts again after a membership or \
                     configuration change, or with clusvcadm -e"
             ),
+            Self::Waits { why } => why.clone(),
             Self::NextAttempt { seconds } => sentence!(
                 "the service failed to start on every node; the next attempt is in {seconds} s (to start it now: clusvcadm -e)",
                 seconds

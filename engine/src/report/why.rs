@@ -39,6 +39,7 @@ impl Engine {
             nodes: self.explain_nodes(state, conf, service, record, now),
             target_moves: target_moves(conf, service, record, now),
             next_attempt_s: record.next_attempt().map(|at| at.since_ms(now).div_ceil(1000)),
+            waits_for: None,
         })
     }
 

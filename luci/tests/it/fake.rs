@@ -529,6 +529,7 @@ impl World {
         Explanation {
             target_moves: None,
             next_attempt_s: None,
+            waits_for: None,
             service: service.name.clone(),
             state: service.state,
             owner: service.owner.clone(),

@@ -14,6 +14,7 @@ fn explanation() -> Explanation {
     Explanation {
         target_moves: None,
         next_attempt_s: None,
+        waits_for: None,
         service: ServiceName::parse("web"),
         state: ServiceState::Recovering,
         owner: None,

@@ -177,6 +177,7 @@ async fn a_node_is_explained_service_by_service_and_no_other_node_with_it() {
     let explanation = Explanation {
         target_moves: None,
         next_attempt_s: None,
+        waits_for: None,
         service,
         state: ServiceState::Stopped,
         owner: None,

@@ -131,6 +131,7 @@ mod tests {
             }],
             target_moves: None,
             next_attempt_s: None,
+            waits_for: None,
         };
         let expected = "\
 service:web is recoverable: node1 stopped responding

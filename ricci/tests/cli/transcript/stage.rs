@@ -521,6 +521,7 @@ fn explanation(service: &ServiceName) -> Explanation {
     Explanation {
         target_moves: None,
         next_attempt_s: None,
+        waits_for: None,
         service: service.clone(),
         state: ServiceState::Started,
         owner: Some(NodeName::from("node1")),
