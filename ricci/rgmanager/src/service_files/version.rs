@@ -114,6 +114,14 @@ pub fn changed(one: &Tree, other: &Tree) -> Vec<String> {
     found
 }
 
+/// Makes these paths of a tree as in another.
+pub fn copy_entries(from: &Tree, to: &mut Tree, paths: &[String]) {
+    for path in paths {
+        to.remove(path);
+        to.extend(from.get(path).map(|entry| (path.clone(), entry.clone())));
+    }
+}
+
 impl Version {
     pub fn id(&self) -> &str {
         &self.about.id

@@ -19,6 +19,7 @@ use shared::sentence::{Sentence, Text};
 use shared::socket::{Ask, Reply};
 use shared::status::{ClusterStatus, ServiceStatus};
 
+use super::reviews::Reviews;
 use crate::agent::app::App;
 
 const STATUS_WAIT: Duration = Duration::from_secs(10);
@@ -57,6 +58,7 @@ pub(super) struct Kept {
     pub(super) proposed: Mutex<Option<(FileSet, Instant)>>,
     /// A manager has allowed the members to compare these paths.
     pub(super) reviewed: Mutex<Option<(FileSet, Instant)>>,
+    pub(super) reviews: Mutex<Reviews>,
 }
 
 #[derive(Clone)]

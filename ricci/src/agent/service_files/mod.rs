@@ -9,6 +9,7 @@ mod giving;
 mod looks;
 mod owner;
 mod peer;
+mod reviews;
 mod standby;
 mod steps;
 

@@ -19,7 +19,7 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::text::{ServiceState, shell_word};
 
-use super::context::{Context, Memory};
+use super::context::{Context, Memory, lock};
 use super::peer::{Offer, Question};
 
 /// Each attempt puts the files in place for the time of their test.
@@ -59,9 +59,10 @@ pub(super) async fn take(ctx: &Context, taking: Taking, adopts: bool) -> Result<
         return ctx.replica(move |replica, _| if adopts { replica.adopt(&taking) } else { Ok(()) }).await;
     }
     let (id, files) = (taking.version.id().to_owned(), file_list(&taking.plan.take));
-    if let Err(why) = Box::pin(write_and_test(ctx, taking, adopts)).await {
+    if let Err(why) = Box::pin(write_and_test(ctx, taking.clone(), adopts)).await {
         return Box::pin(ctx.store.undo()).await.and(Err(why));
     }
+    lock(&ctx.kept.reviews).note_copy(&taking);
     tracing::info!("took version {id} of the files of {}: {files}", ctx.name);
     Ok(())
 }

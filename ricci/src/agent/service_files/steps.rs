@@ -51,19 +51,29 @@ pub(in crate::agent) async fn compare(
     answer(Box::pin(differences(&app, query)).await)
 }
 
-async fn differences(app: &Arc<App>, CompareFiles { service, files, with }: CompareFiles) -> Result<FileDifferences> {
+async fn differences(app: &Arc<App>, query: CompareFiles) -> Result<FileDifferences> {
+    let CompareFiles { service, files, with, review, is_repeated } = query;
     let ctx = &Context::new(app, &service, Duration::ZERO).await?;
+    // A standby has other files while it tests them.
+    let _no_look = ctx.kept.memory.lock().await;
     let tree = ctx.scanned(&files, |_, tree| Ok(tree)).await?;
+    if !is_repeated {
+        lock(&ctx.kept.reviews).add(review, Arc::clone(&tree));
+    }
+    let edited = lock(&ctx.kept.reviews).edits_since(review, &files, &tree);
+    let (is_review_lost, edited) = (edited.is_none(), edited.unwrap_or_default());
     let missing = files.paths.iter().filter(|path| files.covers(path) && !tree.contains_key(*path)).cloned().collect();
     let Some(node) = with else {
         *lock(&ctx.kept.reviewed) = Some((files.clone(), Instant::now()));
         let linked = node::files::off_loop(move || proposal::linked(&files, &tree)).await;
-        return Ok(FileDifferences { missing, linked, ..FileDifferences::default() });
+        return Ok(FileDifferences { missing, linked, edited, is_review_lost, ..FileDifferences::default() });
     };
     require_member(ctx, &node)?;
     let found = &comparison::with(ctx, &node, Some(files), true).await?;
     Ok(FileDifferences {
         missing,
+        edited,
+        is_review_lost,
         linked: Vec::new(),
         replaced: those(found, &[Likeness::Comments, Likeness::Details, Likeness::Settings]),
         different: those(
@@ -90,7 +100,7 @@ pub(in crate::agent) async fn step(
     answer(done.map(|text| StepDone { text: text.into() }))
 }
 
-async fn perform(app: Arc<App>, FilesStep { service, files, action }: FilesStep) -> Result<Sentence> {
+async fn perform(app: Arc<App>, FilesStep { service, files, action, review }: FilesStep) -> Result<Sentence> {
     let first = Context::new(&app, &service, STATUS_LIFE).await?;
     let mut memory = first.kept.memory.lock().await;
     let (mut ctx, begun) = (first.renewed().await?, Instant::now());
@@ -103,6 +113,7 @@ async fn perform(app: Arc<App>, FilesStep { service, files, action }: FilesStep)
     }
     Box::pin(ctx.store.undo()).await?;
     *memory = Memory::default();
+    lock(&ctx.kept.reviews).keep_only(review);
     match action {
         FilesAction::Keep => {
             files.objection(&ctx.conf, &ctx.name).map_or(Ok(()), Err)?;

@@ -53,6 +53,10 @@ pub struct CompareFiles {
     pub files: FileSet,
     /// A node that has just got the same request without this field.
     pub with: Option<NodeName>,
+    /// A random number, under which the node remembers its files.
+    pub review: u32,
+    /// The task of that review asks what was edited since.
+    pub is_repeated: bool,
 }
 
 /// Paths, by what a copy would do with them.
@@ -69,6 +73,10 @@ pub struct FileDifferences {
     pub different: Vec<String>,
     /// They name a node or are marked, and stay as they are.
     pub of_node: Vec<String>,
+    /// On this node, since the review.
+    pub edited: Vec<String>,
+    /// The edits are unknown, because ricci was restarted or another task has run.
+    pub is_review_lost: bool,
 }
 
 /// One state of the files that a node keeps.
@@ -101,6 +109,8 @@ pub struct FilesStep {
     pub service: ServiceName,
     pub files: FileSet,
     pub action: FilesAction,
+    /// As in `CompareFiles`.
+    pub review: u32,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

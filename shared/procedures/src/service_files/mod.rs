@@ -1,6 +1,7 @@
 //! Declares the files that follow a service, and gives all nodes those of one node, or an earlier version. Each node
 //! keeps what is replaced.
 
+mod premise;
 mod review;
 mod versions;
 
@@ -17,7 +18,7 @@ use shared::sentence::{Sentence, Text};
 
 use crate::cluster::model;
 use crate::context::{Context, saved};
-use crate::failure::{Result, outdated};
+use crate::failure::Result;
 use crate::procedure::{Procedure, Stage, Terms, called};
 
 pub use review::{FileChoice, NONE, PROPOSED, proposed};
@@ -37,13 +38,17 @@ pub struct SyncFiles {
     pub(crate) from: NodeName,
     version: Option<String>,
     also: BTreeSet<String>,
-    /// The other nodes, the owner first, each with the paths that the review has named.
-    pub(crate) others: Vec<(NodeName, Vec<String>)>,
+    /// The other nodes, the owner first.
+    pub(crate) others: Vec<NodeName>,
+    /// The declaration that the review has found.
+    former: FileSet,
+    /// Each node remembers its files under this number.
+    review: u32,
 }
 
 impl SyncFiles {
     async fn act(&self, ctx: &Context<'_>, node: &NodeName, action: FilesAction) -> Result<Text> {
-        let step = FilesStep { service: self.service.clone(), files: self.files.clone(), action };
+        let step = FilesStep { service: self.service.clone(), files: self.files.clone(), action, review: self.review };
         Ok(ctx.cluster.call(node, calls::FILES_STEP, &step).await?.text)
     }
 
@@ -83,7 +88,7 @@ impl Procedure for SyncFiles {
         let mut stages = vec![Stage::once(Step::Declare)];
         if !self.files.is_empty() {
             stages.push(Stage::at(Step::Choose, &self.from));
-            stages.extend(self.others.iter().map(|(node, _)| Stage::at(Step::Take, node)));
+            stages.extend(self.others.iter().map(|node| Stage::at(Step::Take, node)));
         }
         stages
     }
@@ -92,18 +97,8 @@ impl Procedure for SyncFiles {
         Terms::of(Claim::Configuration)
     }
 
-    /// A late retry must not replace settings that its review has not named.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
-        if !ctx.is_resumed || step == Step::Declare || self.version.is_some() {
-            return Ok(());
-        }
-        self.compare(ctx.cluster, &self.from).await?;
-        for (node, named) in &self.others {
-            if !self.compare(ctx.cluster, node).await?.different.iter().all(|path| named.contains(path)) {
-                return Err(outdated());
-            }
-        }
-        Ok(())
+        self.require_reviewed(step, ctx).await
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

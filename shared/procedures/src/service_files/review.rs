@@ -137,13 +137,15 @@ impl SyncFiles {
                 sentence!("the files can come only from these members: {nodes}", nodes),
             ));
         };
-        let mut plan = Self {
+        let plan = Self {
             service: service.clone(),
             files: choice.files(cluster, conf, own, from).await?,
             from: from.clone(),
             version: version.as_ref().map(|kept| kept.version.id.clone()),
             also: read_paths(&choice.also),
-            others: nodes.iter().filter(|node| *node != from).map(|node| (node.clone(), Vec::new())).collect(),
+            others: nodes.iter().filter(|node| *node != from).cloned().collect(),
+            former: own.files.clone(),
+            review: cluster.unique(),
         };
         if let Some(path) = plan.also.iter().find(|path| !plan.files.covers(path)) {
             return Err(Failure::field("also", sentence!("{path} is in none of the paths", path)));
@@ -182,22 +184,42 @@ impl SyncFiles {
         Ok((review, plan))
     }
 
-    /// The source must be first.
-    pub(super) async fn compare(&self, cluster: &dyn Cluster, node: &NodeName) -> Result<FileDifferences> {
-        let with = Some(self.from.clone()).filter(|from| from != node);
-        let query = CompareFiles { service: self.service.clone(), files: self.files.clone(), with };
-        cluster.call(node, calls::COMPARE_FILES, &query).await
+    fn query(&self, with: Option<&NodeName>, is_repeated: bool) -> CompareFiles {
+        let (service, files) = (self.service.clone(), self.files.clone());
+        CompareFiles { service, files, with: with.cloned(), review: self.review, is_repeated }
     }
 
-    async fn add_differences(&mut self, cluster: &dyn Cluster, review: &mut Review, is_chosen: bool) -> Result<()> {
-        let from = &self.from.clone();
+    /// `with` must have been queried first.
+    async fn compare(
+        &self,
+        cluster: &dyn Cluster,
+        node: &NodeName,
+        with: Option<&NodeName>,
+    ) -> Result<FileDifferences> {
+        cluster.call(node, calls::COMPARE_FILES, &self.query(with, false)).await
+    }
+
+    pub(super) async fn compare_again(
+        &self,
+        cluster: &dyn Cluster,
+        node: &NodeName,
+        with: Option<&NodeName>,
+    ) -> Result<FileDifferences> {
+        cluster.call(node, calls::COMPARE_FILES, &self.query(with, true)).await
+    }
+
+    async fn add_differences(&self, cluster: &dyn Cluster, review: &mut Review, is_chosen: bool) -> Result<()> {
+        let from = &self.from;
+        let FileDifferences { mut missing, linked, .. } = self.compare(cluster, from, None).await?;
         if let Some(id) = &self.version {
+            for node in &self.others {
+                self.compare(cluster, node, None).await?;
+            }
             review.changes.push(
                 sentence!("Bring back version {id} on all nodes, and keep their present files as a version", id).into(),
             );
             return Ok(());
         }
-        let FileDifferences { mut missing, linked, .. } = self.compare(cluster, from).await?;
         if !linked.is_empty() {
             let text = sentence!("Links lead to files that are not copied: {files}", files = file_list(&linked));
             review.findings.push(warning(text, sentence!("Add them to the paths, or change them on each node.")));
@@ -209,9 +231,9 @@ impl SyncFiles {
                 .findings
                 .push(warning(text, sentence!("Check the spelling. The other nodes will not have it either.")));
         }
-        for place in 0..self.others.len() {
-            let node = &self.others[place].0;
-            let FileDifferences { mut replaced, different, mut of_node, .. } = self.compare(cluster, node).await?;
+        for node in &self.others {
+            let FileDifferences { mut replaced, different, mut of_node, .. } =
+                self.compare(cluster, node, Some(from)).await?;
             replaced.extend(of_node.extract_if(.., |path| self.also.iter().any(|also| is_within(path, also))));
             replaced.sort_by_key(|path| different.binary_search(path).is_err());
             if !is_chosen && !different.is_empty() {
@@ -248,7 +270,6 @@ impl SyncFiles {
                     .into(),
                 );
             }
-            self.others[place].1 = replaced;
         }
         Ok(())
     }

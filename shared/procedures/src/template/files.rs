@@ -42,7 +42,7 @@ pub(super) async fn add(
         start.nodes.get_or_insert_with(|| vec![plan.from.clone()]);
     }
     creation.stages.push(Stage::at(Step::ChooseFiles, &plan.from));
-    creation.stages.extend(plan.others.iter().map(|(node, _)| Stage::at(Step::TakeFiles, node)));
+    creation.stages.extend(plan.others.iter().map(|node| Stage::at(Step::TakeFiles, node)));
     creation.files = Some(plan);
     Ok(())
 }

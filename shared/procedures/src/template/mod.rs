@@ -253,6 +253,7 @@ impl Creation {
             refuse(findings::unshared_disk(device, &inspect(ctx.cluster, &self.disk(), &hosts).await?))?;
         }
         if let Some(files) = &self.files {
+            files.require_reviewed_differences(ctx).await?;
             files.keep_source(ctx).await?;
         }
         let add = |text: &str| Ok(self.edits(text));
@@ -317,7 +318,7 @@ impl Procedure for Creation {
                 let files = self.files.as_ref().ok_or_else(|| Failure::refused("this task has no such step"))?;
                 let step =
                     if step == Step::TakeFiles { service_files::Step::Take } else { service_files::Step::Choose };
-                files.guard(step, ctx).await?;
+                files.require_reviewed_differences(ctx).await?;
                 files.perform(step, ctx).await
             }
             Step::Start => {

@@ -2,11 +2,13 @@
 
 use management::wire::api::ProblemCode;
 use management::wire::service_files::{CompareFiles, FilesAction, FilesStep};
+use procedures::End;
 use procedures::service_files::{FileChoice, SyncFiles};
 use serde_json::{Value, json};
 use shared::ids::{NodeName, ServiceName};
 
-use crate::fake::Fake;
+use crate::administrator::save;
+use crate::fake::{Fake, Fault, Job};
 use crate::faults::{three, withstands};
 use crate::world::World;
 
@@ -14,12 +16,15 @@ use crate::world::World;
 pub(crate) struct Files {
     setting: u8,
     version: Option<u8>,
+    is_edited_since_review: bool,
 }
 
 pub(crate) fn compare(world: &World, node: &NodeName, query: &CompareFiles) -> Value {
     let differs =
         query.with.as_ref().is_some_and(|other| world.nodes[other].files.setting != world.nodes[node].files.setting);
-    if differs { json!({ "different": ["/etc/web/a"], "replaced": ["/etc/web/a"] }) } else { json!({}) }
+    let list = |is_listed: bool| Vec::from_iter(is_listed.then_some("/etc/web/a"));
+    let is_edited = query.is_repeated && world.nodes[node].files.is_edited_since_review;
+    json!({ "different": list(differs), "replaced": list(differs), "edited": list(is_edited) })
 }
 
 pub(crate) fn step(world: &mut World, node: &NodeName, step: FilesStep) -> Result<Value, ProblemCode> {
@@ -32,7 +37,7 @@ pub(crate) fn step(world: &mut World, node: &NodeName, step: FilesStep) -> Resul
         FilesAction::Keep | FilesAction::Choose { .. } => own.version.unwrap_or_default(),
         FilesAction::Take { from, .. } => world.nodes[&from].files.version.ok_or(ProblemCode::Refused)?,
     };
-    world.node(node.as_str()).files = Files { setting, version: Some(setting) };
+    world.node(node.as_str()).files = Files { setting, version: Some(setting), is_edited_since_review: false };
     Ok(json!({ "text": "done" }))
 }
 
@@ -57,4 +62,40 @@ pub(crate) fn files_of_the_chosen_node_reach_all() {
 fn source_must_be_chosen_only_if_the_nodes_differ() {
     assert!(plan(&Fake::new(three()), "").is_some());
     assert!(plan(&Fake::new(edited_on_standby()), "").is_none());
+}
+
+/// The task fails before one of its steps, and is retried after `meanwhile`. Returns whether it is then done.
+fn retry(fake: &Fake, version: Option<&str>, place: usize, meanwhile: impl Fn(&mut World)) -> bool {
+    let mut saved = json!(plan(fake, "n3"));
+    saved["version"] = json!(version);
+    let job = Job::new(fake, "task", serde_json::from_value::<SyncFiles>(saved).expect("a plan"));
+    let stage = job.saved().steps[place].stage;
+    fake.script().fault = Some((format!("{stage} post {}", calls::FILES_STEP.spec.path), Fault::Failure));
+    assert!(matches!(fake.block_on(job.run()), Some(Ok(End::Failed(_)))));
+    meanwhile(&mut fake.world());
+    matches!(fake.block_on(job.run()), Some(Ok(End::Done)))
+}
+
+#[test]
+fn retry_replaces_no_edit_that_is_newer_than_the_review() {
+    for (version, node, steps) in [(None, "n1", 3), (None, "n2", 4), (Some("1-a"), "n1", 3), (Some("1-a"), "n3", 2)] {
+        for place in 0..steps {
+            let fake = Fake::new(edited_on_standby());
+            let is_done = retry(&fake, version, place, |world| {
+                let files = &mut world.node(node).files;
+                (files.setting, files.is_edited_since_review) = (9, true);
+            });
+            assert!(!is_done && fake.world().node(node).files.setting == 9, "{version:?} {node} {place}");
+        }
+    }
+}
+
+#[test]
+fn retry_replaces_no_newer_list_of_paths() {
+    let fake = Fake::new(edited_on_standby());
+    let is_done = retry(&fake, None, 0, |world| {
+        let text = world.text.replacen("<service ", "<service files=\"/opt/newer\" ", 1);
+        assert!(save(world, &text, None));
+    });
+    assert!(!is_done && fake.world().text.contains("/opt/newer"));
 }
