@@ -258,6 +258,7 @@ impl Driver {
         let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner == Some(me));
         ledger.note_attempt(&name, role.clone(), at);
         let trial = Trial {
+            is_of_edit: false,
             service: conf.service(&name)?.clone(),
             conf,
             role,

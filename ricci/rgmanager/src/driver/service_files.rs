@@ -148,6 +148,7 @@ impl Driver {
         let me = self.name_of(self.replication.me);
         let is_owner = self.clients.feed.status().service(name).is_some_and(|shown| shown.owner == Some(me));
         let trial = Trial {
+            is_of_edit: true,
             service: service.clone(),
             conf: Arc::clone(conf),
             role: if is_owner { Role::Owner(Vec::new()) } else { Role::Standby(Needs::default()) },

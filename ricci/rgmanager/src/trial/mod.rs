@@ -14,6 +14,7 @@ mod own_test;
 mod programs;
 mod read_only;
 mod server;
+mod server_tests;
 mod transient;
 mod unit;
 
@@ -64,6 +65,8 @@ pub(crate) struct Trial {
     pub(crate) conf: Arc<Conf>,
     pub(crate) service: Service,
     pub(crate) role: Role,
+    /// It decides whether edited files are copied.
+    pub(crate) is_of_edit: bool,
     /// When the service started on its owner.
     pub(crate) started: Option<Time>,
     /// The last complete trial on the owner, if this is the owner.

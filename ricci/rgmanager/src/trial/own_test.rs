@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::time::{Duration, Instant};
 
 use engine::Operation;
 use management::formats::{commands, quotes};
@@ -12,17 +13,15 @@ use shared::status::{CheckCode, CheckState};
 use super::outcome::Found;
 use super::programs::is_installed;
 use super::read_only::{NotRun, Tested};
+use super::server_tests::{self, NOT_INSTALLED};
 use super::{Step, fails};
 use crate::cause::cause;
 use crate::systemd::{Command, Launch};
 
-/// Servers that can test their settings, with the option for that.
-const TESTS: [(&[&str], &str); 3] =
-    [(&["nginx"], "-t"), (&["apache2ctl", "apachectl", "apache2", "httpd"], "-t"), (&["haproxy"], "-c")];
-/// These arguments of a start would start the server all the same, or hide the message.
-const DROPPED: [&str; 3] = ["start", "-k", "-q"];
+/// A test that ends without a result after this time has timed out.
+const SLOW: Duration = Duration::from_secs(25);
 /// How servers report a missing file or folder.
-const MISSING: [&str; 4] = ["No such file", "does not exist", "Cannot access", "not a directory"];
+const MISSING: [&str; 5] = ["No such file", "file not found", "does not exist", "Cannot access", "not a directory"];
 
 /// Whether a test has failed because it ran without a network.
 pub(super) fn lacks_network(output: &str) -> bool {
@@ -30,7 +29,7 @@ pub(super) fn lacks_network(output: &str) -> bool {
 }
 
 fn lacks_address(output: &str) -> bool {
-    output.contains("Cannot assign requested address")
+    output.contains("Cannot assign requested address") || output.contains("no local interface found")
 }
 
 /// The numeric addresses in the settings of nginx.
@@ -65,16 +64,22 @@ impl Step<'_> {
 
     pub(super) async fn own_test(&mut self, name: &str, launch: &Launch, start: &Command) {
         let program = start.program.rsplit('/').next().unwrap_or_default();
-        let option = match TESTS.iter().find(|(names, _)| names.contains(&program)) {
-            Some((_, option)) => *option,
+        let test = match server_tests::find(start, self.trial.is_of_edit) {
+            Some(test) => test,
             // The unit only groups others.
             None if program == "true" => return,
             None => return self.skip_own_test(name),
         };
-        let kept = start.arguments.iter().map(String::as_str).filter(|word| !DROPPED.contains(word));
-        let line: Vec<&str> = [start.program.as_str(), option].into_iter().chain(kept).collect();
+        let (line, begun) = (Vec::from_iter(test.words.iter().map(String::as_str)), Instant::now());
         let Tested { code, output, lacks_mounts } = match Box::pin(self.run_as_unit(launch, &line)).await {
+            Ok(tested) if tested.code == NOT_INSTALLED && line[0] != start.program => {
+                return self.skip_configuration(name, sentence!("the program for its test is not installed"));
+            }
             Ok(tested) => tested,
+            // A busy node must not copy a typo.
+            Err(NotRun(why)) if self.trial.is_of_edit && begun.elapsed() > SLOW => {
+                return self.skip(CheckCode::Whole, sentence!("{name}, because {why}", name, why));
+            }
             Err(NotRun(why)) => return self.skip_configuration(name, why),
         };
         let lack = output.lines().find(|line| MISSING.iter().any(|words| line.contains(words)));
@@ -91,7 +96,7 @@ impl Step<'_> {
         } else if code == 0 {
             let text = sentence!("{program} accepts its configuration", program);
             self.checks.push(Found::with(CheckState::Passed, CheckCode::Configuration, text));
-            let gap = match ["nginx", "haproxy"].contains(&program) {
+            let gap = match !program.starts_with("apache") && program != "httpd" {
                 true => sentence!("the addresses on which {program} listens, because its test opens no port", program),
                 false => {
                     sentence!("the addresses, certificates and keys of {program}, because its test opens none", program)
@@ -109,6 +114,10 @@ impl Step<'_> {
                 self.file(path, CheckCode::Requirement).await;
             }
             self.skip_configuration(name, sentence!("its test needs files that only the start provides"));
+        } else if test.is_strict && !self.trial.is_of_edit {
+            let cause = self.rejection(&output);
+            self.find(CheckCode::Input, sentence!("{program} rejects its configuration: {cause}", program, cause));
+            self.skip_configuration(name, sentence!("its test fails, but it may start all the same"));
         } else {
             let cause = self.rejection(&output);
             self.find(

@@ -6,7 +6,7 @@ use shared::sentence;
 use shared::status::CheckCode;
 
 use super::Step;
-use crate::systemd::{Bus, BusError, Launch, Server, redirects, unit_of_script};
+use crate::systemd::{Bus, BusError, Command, Launch, Server, redirects, unit_of_script};
 
 impl Step<'_> {
     /// The unit under its real name, and the services for which it stands.
@@ -42,7 +42,11 @@ impl Step<'_> {
                 _ => return self.server(&name).await,
             }
         }
-        self.skip_own_test(path);
+        let start = Command { program: path.to_owned(), arguments: Vec::new(), may_fail: false };
+        match path.contains("/init.d/") {
+            true => Box::pin(self.own_test(path, &Launch::default(), &start)).await,
+            false => self.skip_own_test(path),
+        }
         Box::pin(self.inputs(path, None, &[path])).await;
     }
 }
