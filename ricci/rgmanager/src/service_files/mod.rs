@@ -1,12 +1,13 @@
 //! The files that follow a service. ricci compares and copies them with these parts; the daemon only says when (`watch`),
 //! and undoes an unfinished `change` before a start.
 //!
-//! `version`, `meaning` and `rules` are pure. `proposal` finds the paths of a server with `packages`. `scan` reads them,
-//! `place` opens them without following a link, and `store` keeps contents and versions. `replica` joins these for one
-//! service on one node.
+//! `version`, `meaning`, `edits` and `rules` are pure. `proposal` finds the paths of a server with `packages`. `scan` reads
+//! them, `place` opens them without following a link, and `store` keeps contents and versions. `replica` joins these for
+//! one service on one node.
 
 mod accounts;
 pub mod change;
+pub mod edits;
 pub mod meaning;
 pub mod packages;
 mod place;

@@ -14,7 +14,7 @@ use super::meaning::NodeNames;
 use super::rules::{self, Likeness, Plan};
 use super::scan::{Scanner, meaning_of};
 use super::store::{CONTENTS, Store, VERSIONS};
-use super::version::{ANCESTORS_MAX, Digest, Entry, Tree, Version, changed};
+use super::version::{ANCESTORS_MAX, Digest, Entry, Tree, Version, changed, copy_entries};
 use super::{Result, random};
 
 /// So many versions are kept, and as many states that were replaced.
@@ -88,13 +88,32 @@ impl Replica {
     }
 
     pub fn scan(&mut self, files: &FileSet) -> Result<Arc<Tree>> {
-        self.scanner.scan(files)
+        let disk = self.scanner.scan(files)?;
+        // From now on, their comparison is that of two pointers.
+        if self.state.own == disk {
+            self.state.own = Arc::clone(&disk);
+        }
+        Ok(disk)
     }
 
     /// The paths that were edited since the current version. `None`: no new version is due.
     pub fn edits(&self, files: &FileSet, disk: &Arc<Tree>) -> Option<Vec<String>> {
         let is_same = self.current().is_some_and(|current| current.files == *files) && self.state.own == *disk;
         (!is_same).then(|| changed(&self.state.own, disk))
+    }
+
+    /// The files of this node when it got its version.
+    pub fn recorded(&self) -> Arc<Tree> {
+        Arc::clone(&self.state.own)
+    }
+
+    /// A scan without the edits of these paths. Folders stay, because other edits can be in them.
+    pub fn without(&self, mut disk: Arc<Tree>, mut paths: Vec<String>) -> Arc<Tree> {
+        paths.retain(|path| !disk.get(path).is_some_and(Entry::is_folder));
+        if !paths.is_empty() {
+            copy_entries(&self.state.own, Arc::make_mut(&mut disk), &paths);
+        }
+        disk
     }
 
     pub fn vanished(&self, files: &FileSet, disk: &Tree) -> Option<String> {

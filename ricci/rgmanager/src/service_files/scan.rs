@@ -135,7 +135,11 @@ impl Walk<'_> {
         let is_recent = u64::try_from(stat.st_ctime).is_ok_and(|at| at.abs_diff(now_s) <= RECENT_S);
         let entry = match self.last.stamps.get(&full) == Some(&stamp(&stat)) {
             true => self.last.tree.get(path).cloned(),
-            false => place.entry(&stat, &mut self.accounts)?,
+            false => match place.entry(&stat, &mut self.accounts) {
+                // A temporary file can vanish during the scan.
+                Err(_) if place.stat()?.is_none() => None,
+                found => found?,
+            },
         };
         // No file has the stamp of zeros, so the next scan reads it again.
         self.stamps.insert(full, if is_recent { Some([0; 4]) } else { stamp(&stat) });

@@ -67,8 +67,10 @@ pub struct Look {
 #[serde(rename_all = "kebab-case")]
 pub enum Seen {
     Fine,
-    /// The service or its files are changing. The last result stays.
+    /// The service is changing. The last result stays.
     Later,
+    /// The same for its files, which are copied as soon as they rest.
+    Editing,
     Problem {
         cause: Sentence,
         remedy: Sentence,
@@ -171,6 +173,7 @@ impl Watch {
         let Some(watched) = services.get_mut(service) else { return };
         watched.due = Some(
             now + match seen {
+                Seen::Editing => TICK / 2,
                 _ if watched.is_declared => EVERY,
                 Seen::Problem { .. } => slow / 6,
                 _ => slow,
@@ -178,7 +181,7 @@ impl Watch {
         );
         let grace = if *occasion == Occasion::Routine { GRACE } else { Duration::ZERO };
         let (cause, remedy, grace) = match seen {
-            Seen::Later => return,
+            Seen::Later | Seen::Editing => return,
             Seen::Fine => return watched.alarm = None,
             Seen::Problem { cause, remedy } => (cause, remedy, grace),
             Seen::Unchecked(why) => (

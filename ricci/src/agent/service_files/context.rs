@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use node::files::{FileIdentity, off_loop};
 use rgmanager::service_files::Result;
+use rgmanager::service_files::edits::Edits;
 use rgmanager::service_files::meaning::NodeNames;
 use rgmanager::service_files::replica::Replica;
 use rgmanager::service_files::scan::Scanner;
@@ -34,8 +35,8 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// What earlier looks have found. Its lock allows one look or step at a time.
 #[derive(Default)]
 pub(super) struct Memory {
-    /// On the owner: files that are in no version, when they last changed, and when they first did.
-    pub(super) edited: Option<(Arc<Tree>, Instant, Instant)>,
+    /// Only on the owner.
+    pub(super) edited: Option<Edits>,
     /// The last version that another node has offered. The store has its contents.
     pub(super) offered: Option<Arc<Version>>,
     /// The files that have failed their test, with the reason and the time.

@@ -6,26 +6,34 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use management::wire::service_files::{file_list, file_names, sync_command};
 use rgmanager::service_files::Result;
+use rgmanager::service_files::edits::Edits;
 use rgmanager::service_files::replica::{Replica, Unsettled};
 use rgmanager::service_files::rules::Conflict;
 use rgmanager::service_files::scan::is_changing;
 use rgmanager::service_files::version::{Tree, changed};
 use rgmanager::service_files::watch::{Occasion, Seen};
+use shared::conf::service_files::write_paths;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
+use shared::text::shell_word;
 
 use super::context::{Context, Memory};
 use super::peer::Question;
 use super::standby;
 
-/// Edits that belong together, such as a certificate and its key, become one version.
-const QUIET: Duration = Duration::from_secs(15);
-/// Files that never rest are tested all the same. One that changes even during the test is reported.
-const RESTLESS: Duration = Duration::from_secs(60);
 const RETEST: Duration = Duration::from_secs(30);
 /// The ricci of a node that has just joined may still be starting.
 const HAND_OVER_RETRIES: Duration = Duration::from_secs(3);
+
+/// What is about to become a version.
+struct Candidate {
+    disk: Arc<Tree>,
+    /// The same without the files that never rest.
+    tree: Arc<Tree>,
+    /// Files that change during the test are left out too.
+    is_restless: bool,
+}
 
 pub(super) async fn look(ctx: &Context, memory: &mut Memory, occasion: Occasion) -> Result<Seen> {
     // A new version deletes the contents that only the offered one had.
@@ -69,23 +77,31 @@ fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(Seen, bool)> {
 async fn look_at_edits(ctx: &Context, memory: &mut Memory, occasion: Occasion, has_conflict: bool) -> Result<Seen> {
     let scan = ctx.replica(|replica, ctx| {
         let disk = replica.scan(&ctx.files)?;
-        Ok(replica.edits(&ctx.files, &disk).map(|edits| (edits, replica.vanished(&ctx.files, &disk), disk)))
+        Ok(replica.edits(&ctx.files, &disk).map(|_| (replica.recorded(), disk)))
     });
     let (found, now) = (scan.await?, Instant::now());
     let earlier = memory.edited.take();
-    let Some((edits, vanished, disk)) = found else { return Ok(Seen::Fine) };
-    let (last, first) =
-        earlier.map_or((now, now), |(tree, last, first)| (if tree == disk { last } else { now }, first));
-    memory.edited = Some((Arc::clone(&disk), last, first));
-    if occasion == Occasion::Routine && now < last + QUIET && now < first + RESTLESS {
-        return Ok(Seen::Later);
+    let Some((recorded, disk)) = found else { return Ok(Seen::Fine) };
+    let edited = memory.edited.insert(earlier.unwrap_or_else(|| Edits::new(recorded, now)));
+    edited.note(Arc::clone(&disk), now);
+    let restless = edited.restless();
+    if occasion == Occasion::Routine && !edited.have_ended() && restless.is_empty() {
+        return Ok(Seen::Editing);
     }
+    let (is_restless, rest) = (!restless.is_empty(), of_restless(ctx, &edited.to_blame(restless.clone())));
+    let choose = ctx.replica(move |replica, ctx| {
+        // A move is the last chance for every file.
+        let tree = replica.without(Arc::clone(&disk), if occasion == Occasion::Move { Vec::new() } else { restless });
+        let (edits, vanished) = (replica.edits(&ctx.files, &tree), replica.vanished(&ctx.files, &tree));
+        Ok(edits.map(|edits| (edits, vanished, Candidate { disk, tree, is_restless })))
+    });
+    let Some((edits, vanished, candidate)) = choose.await? else { return Ok(rest) };
     let recorded = match vanished {
         Some(path) => Err(sentence!("{path} is missing or empty", path)),
         None if has_conflict => Err(sentence!("they were made while the node was a standby")),
-        None => record(ctx, memory, disk, occasion).await,
+        None => record(ctx, memory, candidate, occasion).await,
     };
-    let Err(why) = recorded else { return Ok(Seen::Fine) };
+    let Err(why) = recorded else { return Ok(if memory.edited.is_some() { rest } else { Seen::Fine }) };
     let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, &ctx.me));
     Ok(Seen::Problem {
         cause: sentence!(
@@ -99,6 +115,24 @@ async fn look_at_edits(ctx: &Context, memory: &mut Memory, occasion: Occasion, h
     })
 }
 
+fn of_restless(ctx: &Context, paths: &[String]) -> Seen {
+    let Some(path) = paths.first() else { return Seen::Fine };
+    let except = write_paths(&ctx.files.except.iter().chain([path]).cloned().collect()).unwrap_or_default();
+    let (name, node, files) = (ctx.name.bare(), &ctx.me, file_list(paths));
+    Seen::Problem {
+        cause: sentence!(
+            "Files of {name} change all the time on {node}, and are not copied: {files}",
+            name,
+            node,
+            files
+        ),
+        remedy: sentence!(
+            "The other files are copied. If the server writes such a file, run: {command}",
+            command = format!("{} except={}", sync_command(&ctx.name, node), shell_word(&except))
+        ),
+    }
+}
+
 fn obstacle(ctx: &Context, occasion: Occasion) -> Option<Sentence> {
     let own = ctx.shown().filter(|_| ctx.owner() == Some(&ctx.me));
     match own.filter(|service| service.is_served() || occasion == Occasion::Move) {
@@ -108,29 +142,37 @@ fn obstacle(ctx: &Context, occasion: Occasion) -> Option<Sentence> {
     }
 }
 
-async fn record(ctx: &Context, memory: &mut Memory, disk: Arc<Tree>, occasion: Occasion) -> Result<()> {
-    memory.rejected.take_if(|(tree, _, at)| *tree != disk || at.elapsed() > RETEST || occasion != Occasion::Routine);
+async fn record(ctx: &Context, memory: &mut Memory, candidate: Candidate, occasion: Occasion) -> Result<()> {
+    let Candidate { disk, tree, is_restless } = candidate;
+    memory
+        .rejected
+        .take_if(|(failed, _, at)| *failed != tree || at.elapsed() > RETEST || occasion != Occasion::Routine);
     if let Some(why) = obstacle(ctx, occasion).or(memory.rejected.clone().map(|(_, why, _)| why)) {
         return Err(why);
     }
     if let Some(failure) = ctx.test().await?.first() {
         let why = sentence!("they fail a check: {failure}", failure);
-        memory.rejected = Some((disk, why.clone(), Instant::now()));
+        memory.rejected = Some((tree, why.clone(), Instant::now()));
         return Err(why);
     }
     obstacle(&ctx.renewed().await?, occasion).map_or(Ok(()), Err)?;
-    let record = ctx.replica(move |replica, ctx| match changed(&*replica.scan(&ctx.files)?, &disk).first() {
-        None => replica.record(&ctx.files, disk, &[], commands::clock::now()),
-        Some(path) => Err(is_changing(path)),
+    let record = ctx.replica(move |replica, ctx| {
+        let latest = replica.scan(&ctx.files)?;
+        let untested = changed(&latest, &disk);
+        if let Some(path) = untested.first().filter(|_| !is_restless) {
+            return Err(is_changing(path));
+        }
+        let version = replica.record(&ctx.files, replica.without(tree, untested), &[], commands::clock::now())?;
+        Ok((version.about.clone(), version.tree == latest))
     });
-    let about = &record.await?.about;
+    let (about, is_whole) = record.await?;
     tracing::info!(
         "recorded version {} of the files of {}: {}",
         about.id,
         ctx.name,
         file_names(&about.changed, about.changed_count)
     );
-    memory.edited = None;
+    memory.edited.take_if(|_| is_whole);
     Ok(())
 }
 
@@ -143,7 +185,7 @@ async fn hand_to(ctx: &Context, node: &NodeName) {
     let begun = Instant::now();
     loop {
         let why = match Box::pin(ctx.ask(node, Question::Follow)).await {
-            Ok(Seen::Fine | Seen::Later) => return,
+            Ok(Seen::Fine | Seen::Later | Seen::Editing) => return,
             Ok(Seen::Problem { cause, .. }) => {
                 return tracing::warn!("{} stops as planned, although: {cause}", ctx.name);
             }
