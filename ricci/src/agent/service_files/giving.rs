@@ -56,6 +56,7 @@ async fn answer(app: Arc<App>, Envelope { from, service, question, .. }: Envelop
         }
         Question::Listing { reviewed, is_asked } => json(comparison::listing(ctx, reviewed, is_asked).await),
         Question::Meanings { reviewed, paths, names } => json(comparison::meanings(ctx, reviewed, paths, &names).await),
+        Question::Fetch => json(Ok(looks::look(app, Look { service, occasion: Occasion::Routine }).await)),
         Question::Follow if ctx.renewed().await?.owner() != Some(&from) => json(Ok(Seen::Later)),
         Question::Follow => json(Ok(looks::look(app, Look { service, occasion: Occasion::Move }).await)),
     })

@@ -173,7 +173,18 @@ async fn record(ctx: &Context, memory: &mut Memory, candidate: Candidate, occasi
         file_names(&about.changed, about.changed_count)
     );
     memory.edited.take_if(|_| is_whole);
+    if occasion == Occasion::Routine {
+        announce(ctx);
+    }
     Ok(())
+}
+
+/// A standby that misses this finds the version at its next look.
+fn announce(ctx: &Context) {
+    for node in ctx.others() {
+        let (ctx, node) = (ctx.clone(), node.clone());
+        tokio::spawn(async move { drop(Box::pin(ctx.ask::<Seen>(&node, Question::Fetch)).await) });
+    }
 }
 
 /// Has the standbys look now. Each reports its own problem.

@@ -46,6 +46,8 @@ pub(super) enum Question {
     Meanings { reviewed: Option<FileSet>, paths: Vec<String>, names: BTreeSet<String> },
     /// The service is about to move → `Seen`, when the standby has looked.
     Follow,
+    /// There is a new version → the same.
+    Fetch,
 }
 
 #[derive(Serialize, Deserialize)]

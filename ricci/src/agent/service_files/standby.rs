@@ -16,7 +16,7 @@ use rgmanager::service_files::version::Version;
 use rgmanager::service_files::watch::{Occasion, Seen};
 use shared::ids::NodeName;
 use shared::sentence;
-use shared::sentence::Sentence;
+use shared::sentence::{Sentence, Text};
 use shared::text::{ServiceState, shell_word};
 
 use super::context::{Context, Memory, lock};
@@ -59,7 +59,7 @@ pub(super) async fn take(ctx: &Context, taking: Taking, adopts: bool) -> Result<
         return ctx.replica(move |replica, _| if adopts { replica.adopt(&taking) } else { Ok(()) }).await;
     }
     let (id, files) = (taking.version.id().to_owned(), file_list(&taking.plan.take));
-    if let Err(why) = Box::pin(write_and_test(ctx, taking.clone(), adopts)).await {
+    if let Err(why) = Box::pin(write_unless_worse(ctx, &taking, adopts)).await {
         return Box::pin(ctx.store.undo()).await.and(Err(why));
     }
     lock(&ctx.kept.reviews).note_copy(&taking);
@@ -67,8 +67,22 @@ pub(super) async fn take(ctx: &Context, taking: Taking, adopts: bool) -> Result<
     Ok(())
 }
 
-async fn write_and_test(ctx: &Context, taking: Taking, adopts: bool) -> Result<()> {
-    let before = ctx.test().await?;
+/// The former files are tested only if the new ones fail, which is rare.
+async fn write_unless_worse(ctx: &Context, taking: &Taking, adopts: bool) -> Result<()> {
+    let mut failures = Box::pin(write_and_test(ctx, taking.clone(), adopts, &[])).await?;
+    if !failures.is_empty() {
+        Box::pin(ctx.store.undo()).await?;
+        let before = ctx.test().await?;
+        failures.retain(|failure| !before.contains(failure));
+        if failures.is_empty() {
+            failures = Box::pin(write_and_test(ctx, taking.clone(), adopts, &before)).await?;
+        }
+    }
+    failures.first().map_or(Ok(()), |failure| Err(sentence!("they fail a check: {failure}", failure)))
+}
+
+/// Returns the failures beyond those `before`. Without any, the change is complete.
+async fn write_and_test(ctx: &Context, taking: Taking, adopts: bool, before: &[Text]) -> Result<Vec<Text>> {
     // A start after this line changes the mark, and one before it shows in the status.
     let (start, store) = (ctx.store.last_start(), ctx.store.clone());
     let now = ctx.renewed().await?;
@@ -80,10 +94,12 @@ async fn write_and_test(ctx: &Context, taking: Taking, adopts: bool) -> Result<(
     let (written, may_write) = (taking.clone(), may_go_on.clone());
     let change = ctx.replica(move |replica, _| replica.apply(&written, commands::clock::now(), &may_write)).await?;
     Box::pin(change.reload_units()).await?;
-    if let Some(failure) = ctx.test().await?.iter().find(|failure| !before.contains(failure)) {
-        return Err(sentence!("they fail a check: {failure}", failure));
+    let mut failures = ctx.test().await?;
+    failures.retain(|failure| !before.contains(failure));
+    if failures.is_empty() {
+        ctx.replica(move |replica, _| replica.complete(adopts.then_some(&taking), &change, &may_go_on)).await?;
     }
-    ctx.replica(move |replica, _| replica.complete(adopts.then_some(&taking), &change, &may_go_on)).await
+    Ok(failures)
 }
 
 pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, occasion: Occasion) -> Result<Seen> {
