@@ -11,6 +11,8 @@ mod risks;
 
 use std::process::ExitCode;
 
+use management::judgement::health::{failed_trials, file_warnings};
+use shared::feature::Feature;
 use shared::ids::{NodeName, ServiceName};
 use shared::status::{ClusterStatus, Command, Request};
 use shared::text::ResultCode;
@@ -155,11 +157,25 @@ fn run(job: &Job) -> Result<u8, Failed> {
         let elsewhere = target.as_ref().is_some_and(|target| target != owner);
         let warning = if elsewhere { "Warning: " } else { "" };
         say(&format!("{warning}{} is now running on {owner}\n", job.service));
+        warn_of_files(job, &status, &request, owner);
     }
     if finished.code == ResultCode::Success && matches!(job.action, Action::Rebuild | Action::Discard) {
         say("The new copy is made in the background; clustat shows the progress.\n");
     }
     Ok(finished.code.exit_status())
+}
+
+/// A move goes ahead although its files have not arrived. Prints what was not known `before` it.
+fn warn_of_files(job: &Job, before: &ClusterStatus, request: &Request, owner: &NodeName) {
+    let former = before.service(&job.service).and_then(|service| service.owner.as_ref());
+    let Some(former) = former.filter(|former| *former != owner && before.supports(Feature::ServiceFiles)) else {
+        return;
+    };
+    let Some(status) = connect().ok().and_then(|mut client| ask_status(&mut client).ok()) else { return };
+    let told = failed_trials(before, std::slice::from_ref(&request.command));
+    for cause in file_warnings(&status, &job.service, &[former]).iter().filter(|cause| !told.contains(cause)) {
+        complain(&format!("Warning: {cause}\nFor the remedy, run: clustat --problems"));
+    }
 }
 
 /// Prints the request and its result as one JSON object.

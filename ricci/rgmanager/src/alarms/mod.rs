@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use shared::conf::model::Conf;
-use shared::ids::NodeId;
+use shared::ids::{NodeId, NodeName};
 use shared::status::{Alarm, AlarmKind, ClusterStatus};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinSet;
@@ -171,6 +171,7 @@ impl Alarms {
                 false => self.others.get(&node.id).cloned().unwrap_or_default(),
             });
         }
+        drop_repeated(status);
     }
 
     /// Replaces the alarms of a source, and logs what begins and ends. Returns whether anything changed.
@@ -191,5 +192,21 @@ impl Alarms {
         *known = alarms;
         self.sent.send_replace(self.own.values().flatten().take(exchange::ALARMS_MAX).cloned().collect());
         true
+    }
+}
+
+/// An owner and a standby can find the same fault of files. It is shown once, with the remedy of the standby.
+fn drop_repeated(status: &mut ClusterStatus) {
+    let ClusterStatus { nodes, services, .. } = status;
+    let is_of_owner = |node: &NodeName, alarm: &Alarm| {
+        services.iter().any(|it| Some(&it.name) == alarm.service.as_ref() && it.owner.as_ref() == Some(node))
+    };
+    let mut of_standbys = Vec::new();
+    for node in nodes.iter() {
+        let own = node.alarms.iter().filter(|it| it.kind == AlarmKind::Files && !is_of_owner(&node.name, it));
+        of_standbys.extend(own.map(|alarm| alarm.cause.clone()));
+    }
+    for node in nodes {
+        node.alarms.retain(|alarm| !of_standbys.contains(&alarm.cause) || !is_of_owner(&node.name, alarm));
     }
 }

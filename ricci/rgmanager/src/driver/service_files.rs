@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use engine::{Event, Operation, Run, RunId};
 use shared::conf::model::Conf;
@@ -17,11 +16,8 @@ use tokio_util::sync::CancellationToken;
 use super::{Beside, Driver};
 use crate::agents::OCF_ERR_GENERIC;
 use crate::service_files::store::Store;
-use crate::service_files::watch::{Occasion, Watch};
+use crate::service_files::watch::Watch;
 use crate::trial::{Needs, Outcome, Role, Trial};
-
-/// After this time, a service stops although a standby is behind.
-const MOVE_LIMIT: Duration = Duration::from_secs(30);
 
 pub(super) struct ServiceFiles {
     pub(super) watch: Watch,
@@ -109,10 +105,7 @@ impl Driver {
             if is_start {
                 fault = Box::pin(store.undo()).await.err();
             } else {
-                let look = tokio::time::timeout(MOVE_LIMIT, watch.look(name.clone(), Occasion::Move));
-                if let Some(Err(_)) = wait.run_until_cancelled(look).await {
-                    tracing::warn!("stopping {name} although its files may not have reached the standbys");
-                }
+                wait.run_until_cancelled(watch.before_move(name.clone())).await;
             }
             let _ = done.send(Beside::FilesReady(name, fault)).await;
         });

@@ -35,6 +35,8 @@ const UNCHECKED_GRACE: Duration = Duration::from_secs(300);
 const LOOK_LIMIT: Duration = Duration::from_secs(300);
 /// `clustat --try` waits for the owners and the standbys in turn.
 const TRY_LIMIT: Duration = Duration::from_secs(30);
+/// After this time, a service stops although a standby is behind.
+const MOVE_LIMIT: Duration = Duration::from_secs(30);
 const LOOKS_MAX: usize = 4;
 /// Other alarms of the node must find room.
 const ALARMS_MAX: usize = 30;
@@ -160,11 +162,21 @@ impl Watch {
         Ok(serde_json::from_slice(&answer)?)
     }
 
-    pub(crate) async fn look(self, service: ServiceName, occasion: Occasion) {
+    async fn look(self, service: ServiceName, occasion: Occasion) {
         let (look, node) = (Look { service, occasion }, node::corosync_conf::hostname());
         let seen = tokio::time::timeout(LOOK_LIMIT, self.ask(&look)).await.ok().and_then(Result::ok);
         self.note(&look, seen.unwrap_or_else(|| Seen::Unchecked(sentence!("ricci on {node} is not responding", node))));
         self.report().await;
+    }
+
+    /// Ends when the standbys have the files, or an alarm says why not.
+    pub(crate) async fn before_move(self, service: ServiceName) {
+        let occasion = Occasion::Move;
+        if tokio::time::timeout(MOVE_LIMIT, self.clone().look(service.clone(), occasion)).await.is_err() {
+            let why = sentence!("the move has waited {seconds} s for them", seconds = MOVE_LIMIT.as_secs());
+            self.note(&Look { service, occasion }, Seen::Unchecked(why));
+            self.report().await;
+        }
     }
 
     fn note(&self, Look { service, occasion }: &Look, seen: Seen) {

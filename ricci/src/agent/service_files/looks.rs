@@ -83,8 +83,6 @@ async fn by_role(app: &Arc<App>, Look { service, occasion }: Look) -> Result<See
     }
     let seen = Box::pin(owner::look(ctx, &mut memory, occasion)).await;
     drop(memory);
-    if occasion == Occasion::Move {
-        owner::hand_over(ctx).await;
-    }
-    seen
+    let of_standbys = if occasion == Occasion::Move { owner::hand_over(ctx).await } else { Seen::Fine };
+    if seen == Ok(Seen::Fine) { Ok(of_standbys) } else { seen }
 }

@@ -187,23 +187,18 @@ fn announce(ctx: &Context) {
     }
 }
 
-/// Has the standbys look now. Each reports its own problem.
-pub(super) async fn hand_over(ctx: &Context) {
-    join_all(ctx.others().into_iter().map(|node| hand_to(ctx, node))).await;
+/// Has the standbys look now, and returns the first problem. Their own alarms would come after the move.
+pub(super) async fn hand_over(ctx: &Context) -> Seen {
+    let all = join_all(ctx.others().into_iter().map(|node| hand_to(ctx, node))).await;
+    all.into_iter().find(|seen| matches!(seen, Seen::Problem { .. } | Seen::Unchecked(_))).unwrap_or(Seen::Fine)
 }
 
-async fn hand_to(ctx: &Context, node: &NodeName) {
+async fn hand_to(ctx: &Context, node: &NodeName) -> Seen {
     let begun = Instant::now();
     loop {
-        let why = match Box::pin(ctx.ask(node, Question::Follow)).await {
-            Ok(Seen::Fine | Seen::Later | Seen::Editing) => return,
-            Ok(Seen::Problem { cause, .. }) => {
-                return tracing::warn!("{} stops as planned, although: {cause}", ctx.name);
-            }
-            Err(why) | Ok(Seen::Unchecked(why)) => why,
-        };
-        if begun.elapsed() > HAND_OVER_RETRIES {
-            return tracing::warn!("{node} may lack the latest files of {}: {why}", ctx.name);
+        let seen = Box::pin(ctx.ask(node, Question::Follow)).await.unwrap_or_else(Seen::Unchecked);
+        if !matches!(seen, Seen::Unchecked(_)) || begun.elapsed() > HAND_OVER_RETRIES {
+            return seen;
         }
         tokio::time::sleep(HAND_OVER_RETRIES / 6).await;
     }

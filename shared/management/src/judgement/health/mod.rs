@@ -31,7 +31,7 @@ pub use nodes::telling_line;
 pub use problem::{Acceptance, AgentFailure, Kind, Problem, Remedy, Severity};
 pub use questions::{Answer, LastRun, Readiness, Verdict, unless};
 pub use services::{is_down, why};
-pub use unanswered::{failed_trials, risks_of_checks};
+pub use unanswered::{failed_trials, file_warnings, risks_of_checks};
 pub use work::{Work, WorkKind};
 
 /// Two members record the same event within this time.

@@ -6,8 +6,8 @@ use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::{
-    CheckCode, CheckResult, CheckState, ClientCheckState, ClusterStatus, Command, FenceEvidence, FenceState, Hazard,
-    NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS,
+    AlarmKind, CheckCode, CheckResult, CheckState, ClientCheckState, ClusterStatus, Command, FenceEvidence, FenceState,
+    Hazard, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS,
 };
 use shared::survival::{WeakPoint, Weakness};
 use shared::text::{ServiceState, shell_word};
@@ -148,9 +148,22 @@ pub fn failed_trials(status: &ClusterStatus, requests: &[Command]) -> Vec<Text> 
                 let failure = summary(service, &check);
                 found.push(sentence!("{failure}: {cause}", failure, cause = check.text).into());
             }
+            if requests.iter().any(moves_there) {
+                let nodes = Vec::from_iter(service.owner.iter().chain([node]));
+                let mut causes = file_warnings(status, &service.name, &nodes);
+                causes.retain(|cause| !found.contains(cause));
+                found.extend(causes);
+            }
         }
     }
     found
+}
+
+/// Why a service would get other settings in a move between these nodes.
+pub fn file_warnings(status: &ClusterStatus, service: &ServiceName, nodes: &[&NodeName]) -> Vec<Text> {
+    let alarms = status.nodes.iter().filter(|node| nodes.contains(&&node.name)).flat_map(|node| &node.alarms);
+    let of_files = alarms.filter(|it| it.kind == AlarmKind::Files && it.service.as_ref() == Some(service));
+    of_files.map(|alarm| Text::from(&alarm.cause)).collect()
 }
 
 fn summary(service: &ServiceStatus, CheckResult { node, state, is_certain, .. }: &CheckResult) -> Sentence {
