@@ -141,12 +141,36 @@ impl Clues {
 }
 
 /// The files of administrators to which links lead out of these paths.
-pub fn linked(files: &FileSet, tree: &Tree) -> Vec<String> {
+pub fn linked(files: &FileSet, tree: &Tree, is_allowed: impl Fn(&str) -> bool) -> BTreeSet<String> {
     let links = tree.iter().filter(|(_, entry)| matches!(entry.content, Content::Link(_)));
     let targets = links.filter_map(|(path, _)| Path::new(path).canonicalize().ok()?.to_str().map(str::to_owned));
-    let is_local =
-        |path: &String| LOCAL.iter().chain(&["/home/", "/srv/", "/var/www/"]).any(|folder| path.starts_with(folder));
-    targets.filter(|path| is_local(path) && !files.covers(path)).collect()
+    let is_local = |path: &String| {
+        let is_foreign = path.starts_with("/usr/") || (path.starts_with("/var/") && Path::new(path).is_dir());
+        !is_foreign || ["/usr/local/", "/var/www/"].iter().any(|folder| path.starts_with(folder))
+    };
+    let is_outside = |path: &String| !files.paths.iter().any(|root| is_within(path, root));
+    targets.filter(|path| is_local(path) && is_outside(path) && is_allowed(path)).collect()
+}
+
+/// Those targets of links in a proposal and a declaration that fit into the limits beside the proposal. They are only
+/// compared: the target of a certificate changes with each renewal, and a folder may hold data.
+pub fn behind_links(
+    proposed: &FileSet,
+    (declared, disk): (&FileSet, &Tree),
+    is_allowed: impl Fn(&str) -> bool,
+) -> BTreeSet<String> {
+    let (mut scanner, mut compared) = (Scanner::default(), proposed.clone());
+    let all = FileSet { paths: &proposed.paths | &declared.paths, ..FileSet::default() };
+    // The comparison reports what cannot be read.
+    let targets =
+        &linked(&all, &scanner.scan(proposed).unwrap_or_default(), &is_allowed) | &linked(&all, disk, &is_allowed);
+    for path in targets.into_iter().take(PATHS_MAX.saturating_sub(proposed.paths.len())) {
+        compared.paths.insert(path.clone());
+        if scanner.scan(&compared).is_err() {
+            compared.paths.remove(&path);
+        }
+    }
+    &compared.paths - &proposed.paths
 }
 
 pub async fn propose(programs: &Programs, is_allowed: impl Fn(&str) -> bool + Send + 'static) -> Result<FileSet> {

@@ -2,7 +2,6 @@
 //! paths of a review.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use management::wire::service_files::{Programs, file_list, sync_command};
@@ -11,13 +10,13 @@ use rgmanager::service_files::rules::{Likeness, compare};
 use rgmanager::service_files::version::changed;
 use rgmanager::service_files::watch::{Occasion, Seen};
 use rgmanager::service_files::{Result, proposal};
-use shared::conf::service_files::{FileSet, is_within, objection, write_paths};
+use shared::conf::service_files::{FileSet, is_within, write_paths};
 use shared::feature::Feature;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::text::shell_word;
 
-use super::context::{Context, lock};
+use super::context::{Context, Proposal, lock};
 use super::peer::{Listing, Question};
 
 const PROPOSAL_LIFE: Duration = Duration::from_secs(600);
@@ -32,17 +31,22 @@ async fn open_paths(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) ->
             lock(&ctx.kept.reviewed).as_ref().is_some_and(|(open, at)| *open == files && at.elapsed() < REVIEW_LIFE);
         return if is_open { Ok(files) } else { Err(sentence!("another review has begun; try again")) };
     }
-    let is_valid = |(files, at): &(FileSet, Instant)| {
-        at.elapsed() < PROPOSAL_LIFE && files.objection(&ctx.conf, &ctx.name).is_none()
+    let is_valid = |Proposal { files, declared, at, .. }: &Proposal| {
+        at.elapsed() < PROPOSAL_LIFE && *declared == ctx.files && files.objection(&ctx.conf, &ctx.name).is_none()
     };
-    if let Some((files, _)) = lock(&ctx.kept.proposed).clone().filter(|kept| !is_asked && is_valid(kept)) {
-        return Ok(undeclared(ctx, files));
+    if let Some(kept) = lock(&ctx.kept.proposed).clone().filter(|kept| !is_asked && is_valid(kept)) {
+        return Ok(kept.files);
     }
-    let (conf, name) = (Arc::clone(&ctx.conf), ctx.name.clone());
-    let programs = conf.service(&name).map(Programs::of).unwrap_or_default();
-    let files = Box::pin(proposal::propose(&programs, move |path| objection(&conf, &name, path).is_none())).await?;
-    *lock(&ctx.kept.proposed) = Some((files.clone(), Instant::now()));
-    Ok(undeclared(ctx, files))
+    let programs = ctx.conf.service(&ctx.name).map(Programs::of).unwrap_or_default();
+    let mut files = undeclared(ctx, Box::pin(proposal::propose(&programs, ctx.allows())).await?);
+    let proposed = ctx.replica(move |replica, ctx| {
+        let disk = replica.scan(&ctx.files).unwrap_or_default();
+        let linked = proposal::behind_links(&files, (&ctx.files, &disk), ctx.allows());
+        files.paths.extend(linked.clone());
+        Ok(Proposal { files, linked, declared: ctx.files.clone(), at: Instant::now() })
+    });
+    let proposed = proposed.await?;
+    Ok(lock(&ctx.kept.proposed).insert(proposed).files.clone())
 }
 
 fn is_declared(ctx: &Context, path: &str) -> bool {
@@ -56,7 +60,8 @@ fn undeclared(ctx: &Context, mut files: FileSet) -> FileSet {
 
 pub(super) async fn listing(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) -> Result<Listing> {
     let files = open_paths(ctx, reviewed, is_asked).await?;
-    Ok(Listing { tree: ctx.scanned(&files, |_, tree| Ok(tree)).await?, files, names: ctx.own_names() })
+    let linked = lock(&ctx.kept.proposed).as_ref().map(|kept| kept.linked.clone()).unwrap_or_default();
+    Ok(Listing { linked, tree: ctx.scanned(&files, |_, tree| Ok(tree)).await?, files, names: ctx.own_names() })
 }
 
 pub(super) async fn meanings(
@@ -78,14 +83,14 @@ async fn meanings_in(
     ctx.scanned(files, move |scanner, _| paths.iter().map(|path| scanner.meaning(path, &names)).collect()).await
 }
 
-/// The paths that are not equal on another node.
+/// The paths that are not equal on another node, and the targets of its links.
 pub(super) async fn with(
     ctx: &Context,
     node: &NodeName,
     reviewed: Option<FileSet>,
     is_asked: bool,
-) -> Result<Vec<(String, Likeness)>> {
-    let Listing { files, tree, names } =
+) -> Result<(Vec<(String, Likeness)>, BTreeSet<String>)> {
+    let Listing { files, linked, tree, names } =
         ctx.ask(node, Question::Listing { reviewed: reviewed.clone(), is_asked }).await?;
     let (disk, mut found) = (ctx.scanned(&files, |_, tree| Ok(tree)).await?, Vec::new());
     for paths in changed(&disk, &tree).chunks(PATHS_PER_QUESTION) {
@@ -97,7 +102,7 @@ pub(super) async fn with(
             found.push((path.clone(), compare((disk.get(path), own), (tree.get(path), their))));
         }
     }
-    Ok(found)
+    Ok((found, linked))
 }
 
 pub(super) fn those(found: &[(String, Likeness)], kinds: &[Likeness]) -> Vec<String> {
@@ -110,14 +115,17 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: Occasion) ->
     if !ctx.status.supports(Feature::ServiceFiles) || !is_standby {
         return Ok(Seen::Fine);
     }
-    let found = Box::pin(with(ctx, owner, None, occasion != Occasion::Routine)).await?;
+    let (found, mut linked) = Box::pin(with(ctx, owner, None, occasion != Occasion::Routine)).await?;
     let mut paths = those(&found, &[Likeness::Settings, Likeness::OfNode { differs: true }]);
     paths.retain(|path| !is_declared(ctx, path));
     if paths.is_empty() {
         return Ok(Seen::Fine);
     }
     let (name, node, mut command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
-    command.extend(write_paths(&ctx.files.paths).map(|paths| format!(" paths=proposed,{}", shell_word(&paths))));
+    linked.retain(|root| paths.iter().any(|path| is_within(path, root)));
+    command.extend(
+        write_paths(&(&ctx.files.paths | &linked)).map(|paths| format!(" paths=proposed,{}", shell_word(&paths))),
+    );
     Ok(Seen::Problem {
         cause: sentence!(
             "{node} has other settings for {name} than {owner}: {files}",

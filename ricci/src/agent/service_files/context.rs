@@ -13,7 +13,7 @@ use rgmanager::service_files::scan::Scanner;
 use rgmanager::service_files::store::Store;
 use rgmanager::service_files::version::{Tree, Version};
 use shared::conf::model::Conf;
-use shared::conf::service_files::FileSet;
+use shared::conf::service_files::{FileSet, objection};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -49,6 +49,17 @@ pub(super) struct Memory {
     pub(super) chosen: Option<(Arc<Version>, Instant)>,
 }
 
+/// The paths that are compared although they are not declared.
+#[derive(Clone)]
+pub(super) struct Proposal {
+    pub(super) files: FileSet,
+    /// Those of them to which only links lead.
+    pub(super) linked: BTreeSet<String>,
+    /// The declaration at that time.
+    pub(super) declared: FileSet,
+    pub(super) at: Instant,
+}
+
 /// What lasts between the looks at a service.
 #[derive(Default)]
 pub(super) struct Kept {
@@ -56,7 +67,7 @@ pub(super) struct Kept {
     replica: Mutex<Option<Replica>>,
     /// For paths that are not declared.
     scanner: Mutex<Scanner>,
-    pub(super) proposed: Mutex<Option<(FileSet, Instant)>>,
+    pub(super) proposed: Mutex<Option<Proposal>>,
     /// A manager has allowed the members to compare these paths.
     pub(super) reviewed: Mutex<Option<(FileSet, Instant)>>,
     pub(super) reviews: Mutex<Reviews>,
@@ -146,6 +157,12 @@ impl Context {
     pub(super) fn others(&self) -> Vec<&NodeName> {
         let all = self.conf.nodes.iter().map(|node| &node.name);
         all.filter(|node| **node != self.me && self.is_member(node) && self.may_run_on(node)).collect()
+    }
+
+    /// Whether the service could declare a path.
+    pub(super) fn allows(&self) -> impl Fn(&str) -> bool + Send + use<> {
+        let (conf, name) = (Arc::clone(&self.conf), self.name.clone());
+        move |path: &str| objection(&conf, &name, path).is_none()
     }
 
     pub(super) fn own_names(&self) -> BTreeSet<String> {

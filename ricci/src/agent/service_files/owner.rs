@@ -18,7 +18,7 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::text::shell_word;
 
-use super::context::{Context, Memory};
+use super::context::{Context, Memory, lock};
 use super::peer::Question;
 use super::standby;
 
@@ -172,6 +172,8 @@ async fn record(ctx: &Context, memory: &mut Memory, candidate: Candidate, occasi
         ctx.name,
         file_names(&about.changed, about.changed_count)
     );
+    // The version can have new links.
+    *lock(&ctx.kept.proposed) = None;
     memory.edited.take_if(|_| is_whole);
     if occasion == Occasion::Routine {
         announce(ctx);

@@ -63,6 +63,8 @@ pub(super) struct Offer {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Listing {
     pub(super) files: FileSet,
+    /// Those of its paths to which only links lead.
+    pub(super) linked: BTreeSet<String>,
     pub(super) tree: Arc<Tree>,
     pub(super) names: BTreeSet<String>,
 }

@@ -65,11 +65,12 @@ async fn differences(app: &Arc<App>, query: CompareFiles) -> Result<FileDifferen
     let missing = files.paths.iter().filter(|path| files.covers(path) && !tree.contains_key(*path)).cloned().collect();
     let Some(node) = with else {
         *lock(&ctx.kept.reviewed) = Some((files.clone(), Instant::now()));
-        let linked = node::files::off_loop(move || proposal::linked(&files, &tree)).await;
+        let is_allowed = ctx.allows();
+        let linked = Vec::from_iter(node::files::off_loop(move || proposal::linked(&files, &tree, is_allowed)).await);
         return Ok(FileDifferences { missing, linked, edited, is_review_lost, ..FileDifferences::default() });
     };
     require_member(ctx, &node)?;
-    let found = &comparison::with(ctx, &node, Some(files), true).await?;
+    let found = &comparison::with(ctx, &node, Some(files), true).await?.0;
     Ok(FileDifferences {
         missing,
         edited,
