@@ -386,3 +386,13 @@ fn layout_never_counts_and_a_further_setting_always_does() {
         assert_eq!(likeness("a", plain.as_bytes(), (loose + "b 1").as_bytes()), Likeness::Settings, "{plain}");
     }
 }
+
+#[test]
+fn attempts_of_certbot_are_no_settings() {
+    let mut node = Node::new();
+    for name in ["keys/0001_key-certbot.pem", "csr/0001_csr-certbot.pem", "archive/a/privkey1.pem"] {
+        node.edit(&format!("../letsencrypt/{name}"), Some("a"));
+    }
+    let disk = node.replica.scan(&FileSet::read("/etc/letsencrypt", "")).unwrap();
+    assert_eq!(disk.values().filter_map(Entry::digest).count(), 1);
+}

@@ -21,6 +21,8 @@ pub(super) const STAGED: &str = ".cluster-staged";
 const LEFTOVERS: &str = "*~ #*# .#* *.swp *.swo *.dpkg-* *.ucf-* *.rpmnew \
     *.rpmsave *.pid .*.lock .git __pycache__ .ansible_tmp* zz-rgmanager* .zz-rgmanager*";
 const SET_ASIDE: [&str; 5] = [".bak", ".old", ".orig", ".save", ".disabled"];
+/// certbot adds a file to each at every attempt, thousands in all, and never reads them.
+const OF_CERTBOT: [&str; 2] = ["/etc/letsencrypt/csr", "/etc/letsencrypt/keys"];
 
 /// SHA-256, fit for a file name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -88,7 +90,8 @@ pub struct Version {
 pub(super) fn is_leftover(folder: &str, name: &str) -> bool {
     // nginx reads every file in sites-enabled.
     let is_set_aside = !folder.ends_with("-enabled") && SET_ASIDE.iter().any(|ending| name.ends_with(ending));
-    name == STAGED || is_set_aside || LEFTOVERS.split(' ').any(|pattern| matches(pattern, name))
+    let is_of_certbot = OF_CERTBOT.contains(&folder) && name.ends_with("-certbot.pem");
+    name == STAGED || is_set_aside || is_of_certbot || LEFTOVERS.split(' ').any(|pattern| matches(pattern, name))
 }
 
 pub(super) fn too_large() -> Sentence {
