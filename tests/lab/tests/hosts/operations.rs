@@ -29,3 +29,23 @@ fn web_server_passes_the_audits_of_a_move_a_late_retry_and_a_power_cut() -> Resu
         repair",
     )
 }
+
+#[test]
+fn settings_pass_the_audits_of_edits_a_late_retry_and_a_power_cut() -> Result<()> {
+    holds(
+        "cluster devices template
+        create-web web owner 1
+        sync-files web owner 1
+        edit-settings web owner 2
+        relocate web standby 1
+        edit-standby web standby 3
+        repair
+        restore-files web owner 1
+        sync-files web standby 1 INT=1500
+        edit-settings web owner 4
+        power-off web owner 1
+        repair
+        retry web owner 1
+        repair",
+    )
+}

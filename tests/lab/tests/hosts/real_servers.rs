@@ -185,14 +185,14 @@ fn install(rows: &[&Row]) -> Result<Cluster> {
     let cluster = Cluster::boot_named(options, |_| hosts)?;
     both(&cluster, &format!("echo ricci:westos | chpasswd && {}", install_line(&packages)))?;
     rows.iter().try_for_each(|row| both(&cluster, row.setup))?;
-    let units = Vec::from_iter(rows.iter().map(|row| row.units)).join(" ");
-    both(&cluster, &format!("systemctl enable {units} && systemctl daemon-reload && systemctl start {units}"))?;
-    cluster.wait_members(1, &[1, 2], SERVED_LIMIT)?;
     Ok(cluster)
 }
 
 fn daily_life(rows: &[&Row]) -> Result<Vec<String>> {
     let (begun, cluster) = (Instant::now(), &install(rows)?);
+    let units = Vec::from_iter(rows.iter().map(|row| row.units)).join(" ");
+    both(cluster, &format!("systemctl enable {units} && systemctl daemon-reload && systemctl start {units}"))?;
+    cluster.wait_members(1, &[1, 2], SERVED_LIMIT)?;
     let servers = rows.iter().zip(101..).map(|(row, last)| Server { cluster, row, address: [10, 77, 0, last].into() });
     let mut batch = Batch { servers: servers.collect(), faults: Vec::new(), begun };
     let listed = sh(cluster, 1, "ccs -h node1 -p westos --lsservers")?;

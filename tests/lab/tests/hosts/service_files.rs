@@ -198,6 +198,61 @@ fn edits_follow_the_service_and_none_is_lost() {
     start_on_an_unfinished_copy(cluster);
 }
 
+fn refused_move(cluster: &Cluster) {
+    let edit = "touch /opt/a.conf; echo 'include /opt/a.conf;' >/etc/nginx/conf.d/z.conf";
+    let said = sh(cluster, 1, &format!("{edit}; {}; clusvcadm -r web -m node2", site("refused")));
+    assert!(said.contains("Success") && said.contains("Warning: ") && said.contains("z.conf"), "{said}");
+    serves(cluster, 2, "first");
+    shows(cluster, 1, PROBLEMS, "with older files");
+    let said = sh(cluster, 1, &format!("! {PROBLEMS}"));
+    assert_eq!(said.matches("with older files").count(), 1, "{said}");
+}
+
+/// The task fails, because node2 lacks a file.
+fn late_retry(cluster: &Cluster) {
+    let said = sh(cluster, 1, "! ccs -h node1 --syncfiles web from=node1");
+    let retry =
+        said.split_once("--retry").and_then(|(_, rest)| rest.lines().next()).unwrap_or_else(|| panic!("{said}"));
+    sh(cluster, 2, &format!("touch /opt/a.conf; {}", site("newer")));
+    let said = sh(cluster, 1, &format!("! ccs -h node1 --retry{retry}"));
+    assert!(said.contains("newer than the review"), "{said}");
+    sh(cluster, 1, "ccs -h node1 --syncfiles web from=node2; clusvcadm -r web -m node1");
+    serves(cluster, 1, "newer");
+}
+
+fn restless_file(cluster: &Cluster) {
+    sh(
+        cluster,
+        1,
+        "systemd-run -u restless perl -e 'while (sleep 1) { open F, q(>/etc/nginx/status); print F time; close F }'",
+    );
+    sh(cluster, 1, &site("beside"));
+    arrives(cluster, &format!("cat {SITE}"), "beside");
+    follow_advice(cluster, "change all the time on node1, and are not copied: /etc/nginx/status");
+}
+
+fn edit_behind_a_link(cluster: &Cluster) {
+    for host in [2, 1] {
+        sh(cluster, host, &format!("mv {SITE} /opt/site.conf; ln -s /opt/site.conf {SITE}"));
+    }
+    sh(cluster, 1, &site("linked"));
+    follow_advice(cluster, "node2 has other settings for web than node1: /opt/site.conf");
+    assert!(!sh(cluster, 1, "clusvcadm -r web -m node2").contains("Warning"));
+    serves(cluster, 2, "linked");
+}
+
+#[test]
+fn edits_that_cannot_be_copied_are_reported() {
+    let cluster = &boot(&[]);
+    sh(cluster, 1, &format!("{}; {}", site("first"), add_web("files=proposed files_from=node1")));
+    serves(cluster, 1, "first");
+    shows(cluster, 1, PROBLEMS, "No problems.");
+    refused_move(cluster);
+    late_retry(cluster);
+    restless_file(cluster);
+    edit_behind_a_link(cluster);
+}
+
 /// The certificate authority runs on node2, whose power is not cut.
 const PEBBLE: &str = r#"cd /root; echo "$address www.example.org" >>/etc/hosts
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca -keyout ca.key -out ca.pem
