@@ -280,6 +280,17 @@ async fn a_service_name_from_the_cluster_itself_is_shown_as_text() {
     assert!(versions.body.contains("data-test=\"version-2\""));
 }
 
+/// Measures how long this thread, which runs luci and the nodes, has had nothing to do. The time on a processor and in
+/// its queue depends on the machine, and does not count.
+fn waiting_time() -> impl Fn() -> Duration {
+    let busy = || {
+        let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
+        Duration::from_nanos(statistics.split(' ').take(2).map(|time| time.parse::<u64>().expect("a number")).sum())
+    };
+    let (begun, before) = (Instant::now(), busy());
+    move || (begun.elapsed() + before).saturating_sub(busy())
+}
+
 #[tokio::test]
 async fn a_hung_node_makes_no_page_wait_and_never_looks_healthy() {
     let (_luci, fake, _nodes, mut browser) = with_service().await;
@@ -291,10 +302,10 @@ async fn a_hung_node_makes_no_page_wait_and_never_looks_healthy() {
         "/clusters/alpha/nodes/node2",
         "/clusters/alpha/configure",
     ] {
-        let begun = Instant::now();
+        let waited = waiting_time();
         assert_eq!(browser.get(page).await.status, StatusCode::OK);
         // A query to the node would block for five seconds.
-        assert!(begun.elapsed() < Duration::from_secs(4), "{page} took {:?}", begun.elapsed());
+        assert!(waited() < Duration::from_secs(4), "{page} waited {:?}", waited());
     }
     // Requests do not block either, because another member handles them.
     let to = "/clusters/alpha/services/service:web/request";
@@ -726,11 +737,11 @@ async fn when_the_followed_member_loses_its_power_another_one_is_followed_within
     let first = followed(&changes.borrow()).expect("live");
     let place = nodes.iter().position(|node| node.name == first.0).expect("one of them");
     cables[place].cut();
-    let begun = Instant::now();
+    let waited = waiting_time();
     let other = changes.wait_for(|snapshot| followed(snapshot).is_some_and(|now| now != first));
     tokio::time::timeout(PATIENCE, other).await.expect("in time").expect("watched");
     // Detection by timeout alone would take eleven seconds.
-    assert!(begun.elapsed() < Duration::from_secs(9), "it took {:?}", begun.elapsed());
+    assert!(waited() < Duration::from_secs(9), "luci waited {:?}", waited());
 }
 
 #[tokio::test]

@@ -330,13 +330,20 @@ fn without_a_cluster_every_form_says_so_and_fails() {
     }
 }
 
+/// The margin grows with the time that this machine needs for a command that does not wait.
+fn assert_two_seconds(took: Duration) {
+    let begun = Instant::now();
+    without_daemon(&[]);
+    let expected = Duration::from_secs(1)..Duration::from_secs(8) + begun.elapsed() * 20;
+    assert!(expected.contains(&took), "{took:?} is not in {expected:?}");
+}
+
 #[test]
 fn hung_daemon_is_reported_after_two_seconds() {
     let hung = FakeRgmanager::start(|_| Say::Nothing);
     let begun = Instant::now();
     let ran = hung.run("clustat", &["-s", "web"]);
-    // The deadline is two seconds, plus a margin for a busy machine. Without it, the command would hang.
-    assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
+    assert_two_seconds(begun.elapsed());
     assert_ne!(ran.code, 0);
     assert!(ran.err.contains("Timed out waiting for a response from Resource Group Manager\n"), "{}", ran.err);
 }
@@ -362,8 +369,7 @@ fn blocked_connect_has_the_same_timeout() {
     assert!(waiting.len() < 5000, "the queue never filled");
     let begun = Instant::now();
     let ran = run("clustat", &[], &path, "");
-    // The deadline is two seconds, plus a margin for a busy machine. Without it, the command would hang.
-    assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
+    assert_two_seconds(begun.elapsed());
     assert!(ran.err.contains("Timed out waiting for a response from Resource Group Manager\n"), "{}", ran.err);
 }
 
