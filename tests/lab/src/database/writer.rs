@@ -45,6 +45,8 @@ struct Shared {
     /// The newest session that has committed. Older ones end.
     working: AtomicU64,
     ending: AtomicBool,
+    /// Added to the time between two commits.
+    rest: Duration,
 }
 
 impl Shared {
@@ -62,11 +64,11 @@ pub struct Writer {
 impl Writer {
     /// Creates the table and returns after the first commit.
     pub fn start(lab: &Lab, dialect: Dialect, limit: Duration) -> Result<Self> {
-        Self::start_at(lab, dialect, SERVICE_ADDRESS, limit)
+        Self::start_at(lab, dialect, SERVICE_ADDRESS, Duration::ZERO, limit)
     }
 
-    /// For a dialect whose client uses another address.
-    pub fn start_at(lab: &Lab, dialect: Dialect, address: &str, limit: Duration) -> Result<Self> {
+    /// For a dialect whose client uses another address. With a `rest` after each commit, a long story costs less.
+    pub fn start_at(lab: &Lab, dialect: Dialect, address: &str, rest: Duration, limit: Duration) -> Result<Self> {
         let mut last = Ok(String::new());
         let created = wait_for("the table to be created", limit, || {
             last = super::query(lab, &dialect, dialect.create);
@@ -75,7 +77,7 @@ impl Writer {
         created.with_context(|| format!("{last:?}"))?;
         let namespace = lab.namespace(Place::Client)?;
         let target = SocketAddr::new(address.parse()?, dialect.port);
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(Shared { rest, ..Shared::default() });
         let theirs = Arc::clone(&shared);
         let least = if lab.has_kernels { RETRY_EMULATED } else { Duration::ZERO };
         let thread = std::thread::spawn(move || {
@@ -160,10 +162,10 @@ fn supervise(shared: &Arc<Shared>, dialect: Dialect, target: SocketAddr, least: 
     let (mut opened, mut retry, mut count) = (Instant::now(), RETRY_FIRST, 0);
     let (mut responded, mut probed) = (true, Instant::now());
     while !shared.ending.load(Ordering::Relaxed) {
-        std::thread::sleep(WRITE_EVERY);
+        std::thread::sleep(WRITE_EVERY + shared.rest);
         sessions.retain(|session| session.thread.as_ref().is_some_and(|thread| !thread.is_finished()));
         let silence = shared.commits().last().and_then(|commit| commit.acknowledged.elapsed().ok());
-        if !sessions.is_empty() && silence.is_some_and(|silence| silence < STALLED) {
+        if !sessions.is_empty() && silence.is_some_and(|silence| silence < STALLED + shared.rest) {
             (opened, retry, responded) = (Instant::now(), RETRY_FIRST, true);
             continue;
         }
@@ -199,6 +201,6 @@ fn write(shared: &Shared, dialect: Dialect, session: u64, (mut input, output): (
         }
         shared.commits().push(Commit { number, sent, acknowledged: SystemTime::now() });
         shared.working.fetch_max(session, Ordering::Relaxed);
-        std::thread::sleep(WRITE_EVERY);
+        std::thread::sleep(WRITE_EVERY + shared.rest);
     }
 }

@@ -1,17 +1,21 @@
 //! The commands of docs/operating/distribution.md with the real apt, under the writes of four clients.
+//!
+//! The story is long. With `HOLD=FILE`, its hosts stay after a failed stage and after the last one. Write the name of a
+//! stage into that file to continue there, or `end`.
 
 #![expect(clippy::print_stdout, reason = "the pauses are part of the result")]
 
-use std::time::{Duration, SystemTime};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use lab::archives::ARCHIVES;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::database::{Dialect, MARIADB, POSTGRESQL, Replicated, Writer, numbers, query};
-use lab::{LabOptions, Place, wait_for};
+use lab::{HttpPoller, LabOptions, Place, wait_for};
 
 use crate::advice::commands_of;
-use crate::backups::{ccs, client, time, wait_problem};
+use crate::backups::{ccs, client, time, trust_by_ssh, wait_backup, wait_problem};
 use crate::redis::REDIS;
 
 const WEB: &str = "10.77.0.84";
@@ -30,8 +34,16 @@ const DATABASES: [(&str, &str, Dialect); 3] = [
     ),
 ];
 /// It takes the default answers, and finds the archives in its cache.
-const APT: &str = "APT::Get::Assume-Yes true; APT::Get::Download false; APT::Install-Recommends false;\n\
-    Dpkg::Options { --force-confold; --force-unsafe-io; };\n";
+const APT: &str = r#"APT::Get::Assume-Yes true; APT::Get::Download false; APT::Install-Recommends false;
+Dpkg::Options { "--force-confold"; "--force-unsafe-io"; "--path-exclude=/usr/share/locale/*"; };"#;
+/// Servers of other tests. Their upgrade would take minutes.
+const UNUSED: &str = "apache2 haproxy keepalived ldirectord lvm2 mariadb-backup nfs-kernel-server open-iscsi samba smbclient \
+    xfsprogs";
+/// The machine of luci is the backup host.
+const REPOSITORY: &str = "repository=ssh://postgres@10.77.0.201/mnt/backup";
+/// Between two commits of a client.
+const REST: Duration = Duration::from_millis(200);
+const HOUR: Duration = Duration::from_secs(3600);
 /// Unicode 15 has added letters to this range.
 const WORDS: &str = "create table words (word text primary key, name text collate \"en-x-icu\" unique); \
     insert into words select chr(n), chr(n) from generate_series(x'1df00'::int, x'1e100'::int) n; \
@@ -43,12 +55,30 @@ fn client_at(dialect: Dialect, address: &str) -> Vec<String> {
     (dialect.client)().iter().map(|word| word.replace(SERVICE_ADDRESS, address)).collect()
 }
 
-fn run(db: &Replicated, host: usize, script: &str) -> Result<String> {
-    println!("node{host}: {script}");
+fn run_at(db: &Replicated, place: Place, script: &str) -> Result<String> {
+    println!("{place:?}: {script}");
     let words = ["env", "-C/", "HOME=/root", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", script];
-    let done = db.cluster.lab.exec_within(Duration::from_secs(3600), Place::Host(host), &words)?;
+    let done = db.cluster.lab.exec_within(HOUR, place, &words)?;
     ensure!(done.ok(), "{script}: {}{}", done.stdout, done.stderr);
     Ok(done.stdout)
+}
+
+fn run(db: &Replicated, host: usize, script: &str) -> Result<String> {
+    run_at(db, Place::Host(host), script)
+}
+
+/// A block of the page's first part. The hosts have no network.
+fn debian_block(index: usize, host: usize) -> String {
+    let update =
+        format!("cp {ARCHIVES}/lists/*_* /var/lib/apt/lists; ln -sf {ARCHIVES}/new/*.deb /var/cache/apt/archives");
+    let block = commands_of("distribution.md", "Debian 12").remove(index);
+    block.replace("node2", &lab::host_name(host)).replace("apt update", &update)
+}
+
+/// Runs blocks of the page's second part: a host and an index for each.
+fn run_blocks(db: &Replicated, blocks: &[(usize, usize)]) -> Result<()> {
+    let commands = commands_of("distribution.md", "PostgreSQL 15");
+    blocks.iter().try_for_each(|(host, index)| run(db, *host, &commands[*index]).map(drop))
 }
 
 fn wait_all_copies(db: &Replicated) -> Result<()> {
@@ -61,16 +91,19 @@ fn wait_all_copies(db: &Replicated) -> Result<()> {
     db.explained(wait_for("all copies", db.limit, || DATABASES.iter().all(|it| is_ready(it.0)).then_some(())))
 }
 
-fn set_up(db: &Replicated) -> Result<()> {
+fn install(db: &Replicated) -> Result<()> {
     for host in [1, 2] {
         db.cluster.wait_members(host, &[1, 2], db.limit)?;
         run(db, host, "echo ricci:westos | chpasswd; echo en_US.UTF-8 UTF-8 >>/etc/locale.gen; locale-gen")?;
+        run(db, host, &format!("apt-get autopurge -oAPT::AutoRemove::SuggestsImportant=0 {UNUSED}"))?;
+        run(db, host, "systemctl enable ssh postgresql mariadb redis-server")?;
     }
-    run(
-        db,
-        1,
-        "pg_dropcluster 15 main; pg_createcluster --locale en_US.UTF-8 -o temp_buffers=9MB 15 main; chown postgres /mnt/backup",
-    )?;
+    run(db, 1, "pg_dropcluster 15 main; pg_createcluster --locale en_US.UTF-8 -o temp_buffers=9MB 15 main")?;
+    run(db, 1, "echo lock_timeout=8min >/etc/postgresql/15/main/conf.d/own.conf; chown postgres /mnt/backup")?;
+    trust_by_ssh(db)
+}
+
+fn add_services(db: &Replicated) -> Result<()> {
     let services = DATABASES.map(|(name, address, it)| {
         it.service("").replace("\"db\"", &format!("\"{name}\"")).replace(SERVICE_ADDRESS, address)
     });
@@ -79,27 +112,25 @@ fn set_up(db: &Replicated) -> Result<()> {
     wait_all_copies(db)?;
     ccs(db, 2, &format!("--addfromtemplate web template=nginx address={WEB}/24"))?;
     run(db, 1, "ccs --setparameter db work_mem=7MB; ccs --setaccess db 'host postgres app all reject'")?;
-    ccs(db, 1, "--setbackup db repository=/mnt/backup")?;
     client(db, WORDS)?;
+    ccs(db, 1, &format!("--setbackup db {REPOSITORY}"))?;
     wait_problem(db, 1, "No problems", true)
 }
 
-fn upgrade_node(db: &Replicated, host: usize, commands: &[String]) -> Result<()> {
-    let (lab, name) = (&db.cluster.lab, lab::host_name(host));
-    let update =
-        format!("cp {ARCHIVES}/lists/*_* /var/lib/apt/lists; ln -s {ARCHIVES}/new/*.deb /var/cache/apt/archives");
-    run(db, host, &commands[0].replace("node2", &name).replace("apt update", &update))?;
+fn rejoin(db: &Replicated, host: usize) -> Result<()> {
+    let lab = &db.cluster.lab;
     let boot = lab.boot_id(host)?;
     drop(lab.sh(Place::Host(host), "reboot"));
     wait_for("the boot", db.limit, || lab.boot_id(host).ok().filter(|it| *it != boot))?;
     wait_for("ricci", db.limit, || lab.sh_ok(Place::Host(host), "ss -Hltn | grep :11111").ok())?;
-    run(db, host, &commands[1].replace("node2", &name))?;
+    run(db, host, &debian_block(1, host))?;
     wait_all_copies(db)?;
     run(db, host, "grep ^13 /etc/debian_version; grep -a ^11 /var/lib/mysql/mariadb_upgrade_info").map(drop)
 }
 
 /// The last old node returns from its standby without an upgrade.
 fn old_copies_keep_their_data(db: &Replicated) -> Result<()> {
+    wait_problem(db, 1, "node2 could not continue the backups of db", true)?;
     for name in ["maria", "cache"] {
         run(db, 1, &format!("clusvcadm -r {name} -m node2 2>&1 | grep 'node1 could not follow the newer server'"))?;
     }
@@ -112,78 +143,168 @@ fn old_copies_keep_their_data(db: &Replicated) -> Result<()> {
     run(db, 1, &format!("[ $({count}) -gt 0 ]; [ $(mariadb -BNe 'select count(*) from app.numbers') -gt 0 ]")).map(drop)
 }
 
-fn upgrade_debian(db: &Replicated) -> Result<()> {
-    let (lab, commands, begun) = (&db.cluster.lab, commands_of("distribution.md", "Debian 12"), SystemTime::now());
-    let writers = DATABASES.iter().map(|(_, address, it)| Writer::start_at(lab, *it, address, db.limit));
-    let writers = writers.collect::<Result<Vec<_>>>()?;
-    let browser = lab.poll_http_one_by_one(format!("{WEB}:80").parse()?, "/", Duration::from_secs(1))?;
-    upgrade_node(db, 2, &commands)?;
-    old_copies_keep_their_data(db)?;
-    upgrade_node(db, 1, &commands)?;
-    wait_problem(db, 1, "ricci reindex db", true)?;
-    let primary = db.healthy()?;
-    let indexes = || {
-        client(db, "select pg_relation_filenode(indexrelid) from pg_index where indexrelid::regclass::text in ('words_pkey', 'words_lower_idx');").map(|it| numbers(&it))
-    };
-    let before = indexes()?;
-    run(db, 3 - primary, "ricci reindex db 2>&1 | grep 'run the command there'")?;
-    run(db, primary, &format!("{}\n{AMCHECK}; runuser -u postgres createdb later", commands[2]))?;
-    wait_problem(db, 1, "No problems", true)?;
-    ensure!(before.len() == 2 && indexes()?.is_disjoint(&before), "an index was not rebuilt");
-    println!("web: longest pause {:.1?}", lab::longest_gap(&browser.finish()));
-    for (writer, (name, _, dialect)) in writers.into_iter().zip(DATABASES) {
-        let (pause, commits) = (writer.gap(begun, db.limit)?, writer.finish()?);
-        println!("{name}: longest pause {pause:.1?}, {} commits", commits.len());
-        ensure!(numbers(&query(lab, &dialect, dialect.list)?).is_superset(&commits), "{name} has lost commits");
-    }
-    ensure!(db.cluster.fencings()?.is_empty(), "a node was fenced");
+fn reindex(db: &Replicated) -> Result<()> {
+    wait_problem(db, 2, "ricci reindex db", true)?;
+    let files = "select pg_relation_filenode(unnest('{words_pkey, words_lower_idx}'::regclass[]));";
+    let before = numbers(&client(db, files)?);
+    run(db, 1, "ricci reindex db 2>&1 | grep 'run the command there'")?;
+    println!("amcheck before: {:?}", run(db, 2, AMCHECK).map_err(|error| error.to_string()));
+    run(db, 2, &format!("{}\n{AMCHECK}; runuser -u postgres createdb later", debian_block(2, 2)))?;
+    ensure!(before.len() == 2 && numbers(&client(db, files)?).is_disjoint(&before), "an index was not rebuilt");
     Ok(())
 }
 
-fn upgrade_postgresql(db: &Replicated) -> Result<()> {
-    let (commands, rows) = (commands_of("distribution.md", "PostgreSQL 15"), numbers(&client(db, POSTGRESQL.list)?));
-    let is_whole = |version: &str| {
-        let settings = client(db, "show work_mem; show temp_buffers; show server_version;")?;
-        ensure!(settings.starts_with(&format!("7MB\n9MB\n{version}.")), "{settings}");
-        ensure!(query(&db.cluster.lab, &POSTGRESQL, "\\c postgres").is_err(), "the access rule is gone");
-        db.check_kept(&rows)
-    };
-    if db.healthy()? != 1 {
-        db.switch_over(1)?;
-        db.healthy()?;
-    }
-    let (writer, begun) = (db.writer()?, SystemTime::now());
-    [(1, 0), (2, 1), (1, 2)].into_iter().try_for_each(|(host, at)| run(db, host, &commands[at]).map(drop))?;
-    println!("15 to 17: pause {:.1?}", writer.gap(begun, db.limit)?);
-    run(db, db.healthy()?, &commands[3])?;
-    db.cluster.lab.power_off(db.healthy()?)?;
-    writer.wait_commit(SystemTime::now(), db.limit)?;
-    wait_all_copies(db)?;
-    db.verify(writer)?;
-    let before = time(SystemTime::now())?;
-    client(db, "drop table numbers;")?;
-    ccs(db, 1, &format!("--restoredatabase db {before} node=node1"))?;
-    is_whole("17")?;
-    run(db, db.healthy()?, &AMCHECK.replace("15", "17"))?;
-    wait_problem(db, 1, "No problems", true)?;
+/// It gets only the new pgBackRest.
+fn upgrade_backup_host(db: &Replicated) -> Result<()> {
+    wait_problem(db, 2, "The log of db is not being archived", true)?;
+    let block = debian_block(0, 2).replace("full-upgrade", "install pgbackrest");
+    run_at(db, Place::Luci, &Vec::from_iter(block.lines().filter(|line| line.contains("apt"))).join("\n"))?;
+    wait_problem(db, 2, "The log of db is not being archived", false)
+}
 
-    run(db, db.healthy()?, &commands[4])?;
-    [(1, 5), (2, 5), (1, 6)].into_iter().try_for_each(|(host, at)| run(db, host, &commands[at]).map(drop))?;
-    is_whole("15")?;
-    wait_problem(db, 1, "clusvcadm --discard db -m node2", true)?;
-    run(db, 1, "clusvcadm --discard db -m node2")?;
-    wait_problem(db, 1, "No problems", true)
+struct Story {
+    /// While Debian is upgraded.
+    clients: Option<(Vec<Writer>, HttpPoller)>,
+    /// Before PostgreSQL is upgraded: its rows, and the hash of the password.
+    kept: (BTreeSet<u64>, String),
+    db: Replicated,
+}
+
+impl Story {
+    fn start_clients(&mut self) -> Result<()> {
+        let (lab, limit) = (&self.db.cluster.lab, self.db.limit);
+        let writers = DATABASES.iter().map(|(_, address, it)| Writer::start_at(lab, *it, address, REST, limit));
+        let browser = lab.poll_http_one_by_one(format!("{WEB}:80").parse()?, "/", Duration::from_secs(1))?;
+        self.clients = Some((writers.collect::<Result<_>>()?, browser));
+        Ok(())
+    }
+
+    fn judge_clients(&mut self) -> Result<()> {
+        let ((writers, browser), db) = (self.clients.take().context("no client runs")?, &self.db);
+        browser.wait_page(SystemTime::now(), db.limit, |page| !page.is_empty())?;
+        println!("web: longest pause {:.1?}", lab::longest_gap(&browser.finish()));
+        for (writer, (name, _, dialect)) in writers.into_iter().zip(DATABASES) {
+            let (pause, commits) = (writer.gap(UNIX_EPOCH, db.limit)?, writer.finish()?);
+            println!("{name}: longest pause {pause:.1?}, {} commits", commits.len());
+            let stored = numbers(&query(&db.cluster.lab, &dialect, dialect.list)?);
+            ensure!(stored.is_superset(&commits), "{name} has lost the commits {:?}", &commits - &stored);
+        }
+        ensure!(db.cluster.fencings()?.is_empty(), "a node was fenced");
+        wait_problem(db, 1, "No problems", true)?;
+        // A backup of the former pgBackRest, with the WAL of both.
+        ccs(db, 1, "--testrestore db").map(drop)
+    }
+
+    fn password(&self) -> Result<String> {
+        self.db.local(1, "select rolpassword from pg_authid where rolname = 'app';")
+    }
+
+    fn check_whole(&self, version: &str) -> Result<()> {
+        let settings = client(&self.db, "show work_mem; show temp_buffers; show lock_timeout; show server_version;")?;
+        ensure!(settings.starts_with(&format!("7MB\n9MB\n8min\n{version}.")), "{settings}");
+        let refusal = format!("{:?}", query(&self.db.cluster.lab, &POSTGRESQL, "\\c postgres"));
+        ensure!(refusal.contains("rejects connection"), "the access rule is gone: {refusal}");
+        ensure!(self.password()? == self.kept.1, "the password was set anew");
+        self.db.check_kept(&self.kept.0)
+    }
+
+    fn upgrade_postgresql(&mut self) -> Result<()> {
+        let db = &self.db;
+        if db.healthy()? != 1 {
+            db.switch_over(1)?;
+            db.healthy()?;
+        }
+        self.kept = (numbers(&client(db, POSTGRESQL.list)?), self.password()?);
+        let writer = Writer::start_at(&db.cluster.lab, POSTGRESQL, SERVICE_ADDRESS, REST, db.limit)?;
+        run_blocks(db, &[(2, 0), (1, 1), (1, 2)])?;
+        println!("15 to 17: pause {:.1?}", db.explained(writer.gap(UNIX_EPOCH, db.limit))?);
+        run_blocks(db, &[(db.healthy()?, 3)])?;
+        db.verify(writer)?;
+        self.check_whole("17")
+    }
+
+    fn fail_over(&mut self) -> Result<()> {
+        let db = &self.db;
+        let writer = Writer::start_at(&db.cluster.lab, POSTGRESQL, SERVICE_ADDRESS, REST, db.limit)?;
+        let primary = db.healthy()?;
+        let since = db.cluster.lab.power_off(primary)?;
+        println!("failover: pause {:.1?}", db.explained(writer.gap(since, db.limit))?);
+        db.cluster.lab.restore(primary)?;
+        wait_all_copies(db)?;
+        db.verify(writer).map(drop)
+    }
+
+    fn restore(&mut self) -> Result<()> {
+        let (db, before) = (&self.db, time(SystemTime::now())?);
+        client(db, "drop table numbers;")?;
+        ccs(db, 1, &format!("--restoredatabase db {before} node=node1"))?;
+        run(db, db.healthy()?, &AMCHECK.replace("15", "17"))?;
+        self.check_whole("17")?;
+        wait_problem(db, 1, "No problems", true)
+    }
+
+    fn go_back(&mut self) -> Result<()> {
+        let db = &self.db;
+        run_blocks(db, &[(1, 4), (1, 5), (2, 5), (1, 6)])?;
+        self.check_whole("15")?;
+        wait_problem(db, 1, "clusvcadm --discard db -m node2", true)?;
+        run_blocks(db, &[(1, 7)])?;
+        db.healthy()?;
+        wait_backup(db, 1, "the former repository", |it| it.last.is_some() && !it.has_hole)?;
+        wait_problem(db, 1, "No problems", true)?;
+        ccs(db, 1, "--testrestore db").map(drop)
+    }
+}
+
+type Stage = (&'static str, fn(&mut Story) -> Result<()>);
+
+const STAGES: &[Stage] = &[
+    ("install", |it| install(&it.db)),
+    ("services", |it| add_services(&it.db)),
+    ("clients", Story::start_clients),
+    ("upgrade-node2", |it| run(&it.db, 2, &debian_block(0, 2)).map(drop)),
+    ("rejoin-node2", |it| rejoin(&it.db, 2)),
+    ("old-copies", |it| old_copies_keep_their_data(&it.db)),
+    ("reindex", |it| reindex(&it.db)),
+    ("backup-host", |it| upgrade_backup_host(&it.db)),
+    ("upgrade-node1", |it| run(&it.db, 1, &debian_block(0, 1)).map(drop)),
+    ("rejoin-node1", |it| rejoin(&it.db, 1)),
+    ("commits", Story::judge_clients),
+    ("postgresql-17", Story::upgrade_postgresql),
+    ("failover", Story::fail_over),
+    ("restore", Story::restore),
+    ("way-back", Story::go_back),
+];
+
+/// The stage that the file of `HOLD` names.
+fn chosen_stage(result: &Result<()>) -> Option<usize> {
+    let file = std::env::var("HOLD").ok()?;
+    println!("{result:?}\nwaiting for {file}");
+    let name = wait_for(&file, HOUR, || std::fs::read_to_string(&file).ok().filter(|it| !it.is_empty())).ok()?;
+    std::fs::remove_file(file).ok()?;
+    STAGES.iter().position(|stage| stage.0 == name.trim())
 }
 
 #[test]
 #[ignore = "over ten minutes; `cargo xtask test --all` runs it"]
 fn debian_and_postgresql_are_upgraded_as_documented() -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let hosts = LabOptions::hosts(2).with_next_release()?.share(folder.path(), "/mnt/backup");
+    let hosts = LabOptions::hosts(2).with_console().with_next_release()?.share(folder.path(), "/mnt/backup");
     let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..POSTGRESQL.options(2) };
-    let cluster = Cluster::boot_named(options, |_| hosts.file("/etc/apt/apt.conf.d/99test", APT, 0o644))?;
+    let cluster = Cluster::boot_named(options, |_| hosts)?;
     let db = Replicated { limit: Duration::from_secs(300), ..Replicated::new(cluster, POSTGRESQL) };
-    set_up(&db)?;
-    upgrade_debian(&db)?;
-    upgrade_postgresql(&db)
+    for place in [Place::Host(1), Place::Host(2), Place::Luci] {
+        run_at(&db, place, &format!("echo '{APT}' >/etc/apt/apt.conf.d/99test"))?;
+    }
+    let (mut story, begun) = (Story { clients: None, kept: Default::default(), db }, Instant::now());
+    let (mut next, mut verdict) = (Some(0), Ok(()));
+    while let Some(first) = next {
+        let result = STAGES[first..].iter().try_for_each(|(name, stage)| {
+            println!("== {name} at {:.0?} in {}", begun.elapsed(), story.db.cluster.lab.name());
+            stage(&mut story).context(*name)
+        });
+        next = chosen_stage(&result);
+        verdict = verdict.and(result);
+    }
+    verdict
 }
