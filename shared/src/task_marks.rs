@@ -12,8 +12,6 @@ use crate::text::ServiceState;
 const PREFIX: &str = "#task:";
 /// The reason why a service is disabled does not outlast a restart of the cluster, so rgmanager notes the service.
 const SERVICE_PREFIX: &str = "#task-service:";
-/// Stands between the user and the host in the origin of a task of ccs. All releases store and read this form.
-pub const OF_CCS: &str = " with ccs on ";
 /// How often ricci renews a mark. Every member saves each renewal.
 pub const RENEW_MS: u64 = 20_000;
 /// The program of a task has gone if its mark is older.
@@ -99,7 +97,8 @@ impl TaskMark {
         changes
     }
 
+    /// In every release, luci's IDs are UUIDs with hyphens. Nodes accept only letters and digits in those of ccs.
     pub fn is_of_ccs(&self) -> bool {
-        self.origin.contains(OF_CCS)
+        !self.id.contains('-')
     }
 }

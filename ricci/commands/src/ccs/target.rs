@@ -428,12 +428,7 @@ fn read_file(path: &Path) -> Result<String, Fault> {
 
 /// The user and the command, for the cluster logs.
 pub(super) fn origin() -> String {
-    format!(
-        "{}{}{}",
-        crate::operator(),
-        shared::task_marks::OF_CCS,
-        rustix::system::uname().nodename().to_string_lossy()
-    )
+    format!("{} with ccs on {}", crate::operator(), rustix::system::uname().nodename().to_string_lossy())
 }
 
 /// The errors of `text` that `before` does not have.

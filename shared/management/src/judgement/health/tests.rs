@@ -373,3 +373,12 @@ fn accepting_one_result_accepts_no_other_but_a_key_of_an_earlier_release_covers_
     assert_eq!(open("failover/service:db/node".into()), ["a is missing"]);
     assert!(open("failover/service:db/node2".into()).is_empty());
 }
+
+#[test]
+fn program_of_a_task_does_not_depend_on_the_name_of_its_user() {
+    for (id, is_of_ccs) in [("b85e42a06a72", true), ("0b9d2c1e-5f6a-4c3b-8d7e-1a2b3c4d5e6f", false)] {
+        let mark =
+            json!({ "id": id, "title": "", "origin": "a with ccs on b via luci", "since": 5, "is_running": true });
+        assert_eq!(serde_json::from_value::<shared::task_marks::TaskMark>(mark).unwrap().is_of_ccs(), is_of_ccs);
+    }
+}
