@@ -9,7 +9,7 @@ use crate::ids::{NodeName, ServiceName};
 use crate::placement::prerequisites::is_lack;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
-use crate::status::{AlarmKind, ClusterStatus, Reason, Refusal};
+use crate::status::{ClusterStatus, Reason, Refusal};
 pub use crate::status::{Fault, WeakPoint, Weakness};
 use crate::text::ServiceState;
 
@@ -41,9 +41,9 @@ pub struct Survival {
     /// For each member, the time until its services can start elsewhere after each kind of failure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forecasts: Vec<Forecast>,
-    /// A standby that would get a service, and differs from its owner.
+    /// The first exception to `survived` that the checks have found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub differing: Option<NodeName>,
+    pub unless: Option<Text>,
 }
 
 impl Survival {
@@ -52,7 +52,7 @@ impl Survival {
         let is_down = |state| matches!(state, ServiceState::Stopped | ServiceState::Failed | ServiceState::Recoverable);
         self.some_are_down = status.services.iter().any(|service| is_down(service.state));
         let Some(cluster) = status.evidence.as_ref().filter(|_| self.refused.is_none()) else { return };
-        self.differing = status.differing_standby().cloned();
+        self.unless = status.services.iter().flat_map(|service| status.doubts(service)).next().map(Text::from);
         for service in &status.services {
             let (Some(node), Some(evidence)) = (&service.owner, &service.evidence) else { continue };
             let unfenced = cluster.fails_to_fence(node).map(|_| Weakness::FencingFails { node: node.clone() });
@@ -84,10 +84,8 @@ impl Survival {
         match (single.next(), single.count()) {
             (None, _) if self.services == 0 => sentence!("No services are running"),
             (None, _) if self.some_are_down => sentence!("Some services are down; no single failure stops the others"),
-            (None, _) => match &self.differing {
-                Some(node) => {
-                    sentence!("No single failure stops a service, unless a difference on {node} matters", node)
-                }
+            (None, _) => match &self.unless {
+                Some(case) => sentence!("No single failure stops a service, unless {case}", case),
                 None => sentence!("No single failure stops a service"),
             },
             (Some(only), 0) => only.summary(),
@@ -97,8 +95,8 @@ impl Survival {
 
     /// The heading of `survived`.
     pub fn survived_heading(&self) -> Sentence {
-        if let Some(node) = &self.differing {
-            return sentence!("Unless a difference on {node} matters, the running services are recovered if", node);
+        if let Some(case) = &self.unless {
+            return sentence!("Unless {case}, a running service is recovered if", case);
         }
         match self.some_are_down {
             true => sentence!("The services that run now keep running or are recovered if"),
@@ -115,18 +113,6 @@ impl Survival {
             WeakPoint { services, failure: point.failure.clone(), cause: point.cause.clone() }
         });
         reduced.filter(|point| !point.services.is_empty()).collect()
-    }
-}
-
-impl ClusterStatus {
-    /// The first standby that would get a service, and differs from its owner.
-    pub fn differing_standby(&self) -> Option<&NodeName> {
-        self.services.iter().find_map(|service| {
-            let trial = service.evidence.as_ref()?.successor()?;
-            let mut alarms = self.node(&trial.node)?.alarms.iter().filter(|alarm| alarm.kind == AlarmKind::Files);
-            let has_other_files = alarms.any(|alarm| alarm.service.as_ref() == Some(&service.name));
-            (has_other_files || trial.checks.iter().any(|check| check.state.is_problem())).then_some(&trial.node)
-        })
     }
 }
 

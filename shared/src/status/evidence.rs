@@ -4,7 +4,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{CheckCode, CheckResult, CheckState, ClientCheckState, Fault, ServiceStatus, WeakPoint};
+use super::{
+    AlarmKind, CheckCode, CheckResult, CheckState, ClientCheckState, ClusterStatus, Fault, ServiceStatus, WeakPoint,
+};
 use crate::ids::{NodeName, Time};
 use crate::risks::AcceptedRisk;
 use crate::sentence;
@@ -189,10 +191,53 @@ impl ServiceEvidence {
         self.standbys.iter().flat_map(|trial| &trial.checks).find(|check| check.code == CheckCode::Whole)
     }
 
-    /// Why no standby can take over, if the trials have failed on all of them.
+    /// The owner rejects settings that the standby could not test. They may be on the storage of the service.
+    pub fn moving_fault(&self) -> Option<CheckResult> {
+        let is_of_settings = |check: &CheckResult| check.code == CheckCode::Configuration;
+        let is_tested = self.successor()?.checks.iter().any(|it| is_of_settings(it) && it.state == CheckState::Passed);
+        self.owner.as_ref()?.problems().find(is_of_settings).filter(|_| !is_tested)
+    }
+
+    /// Why no standby can take over: the trials have failed on all of them, or the fault moves with the service.
     pub fn failed_everywhere(&self) -> Option<Sentence> {
+        if let Some(fault) = self.moving_fault() {
+            return Some(failed_trial(&fault.node, &fault.text));
+        }
         let first = self.standbys.first().filter(|_| self.standbys.iter().all(|trial| trial.fault.is_some()))?;
         Some(failed_trial(&first.node, first.fault.as_ref()?))
+    }
+}
+
+impl ClusterStatus {
+    /// The checks of the standby that would get the service, with the files in which it differs.
+    pub fn checks_of_successor(&self, service: &ServiceStatus) -> Vec<CheckResult> {
+        let Some(trial) = service.evidence.as_ref().and_then(|evidence| evidence.successor()) else {
+            return Vec::new();
+        };
+        // The owner reports a change that it holds back.
+        let nodes = [&trial.node].into_iter().chain(&service.owner).filter_map(|name| self.node(name));
+        let alarms = nodes.flat_map(|node| &node.alarms).filter(|alarm| alarm.kind == AlarmKind::Files);
+        let own = alarms.filter(|alarm| alarm.service.as_ref() == Some(&service.name));
+        let files = own.map(|alarm| CheckResult::new(CheckCode::Files, &trial.node, &alarm.cause));
+        trial.results().into_iter().chain(files).collect()
+    }
+
+    /// What the checks leave open about the recovery of a service, as clauses that follow "unless".
+    pub fn doubts(&self, service: &ServiceStatus) -> Vec<Sentence> {
+        let evidence = service.evidence.as_ref().filter(|evidence| evidence.moving_fault().is_none());
+        let Some((evidence, trial)) = evidence.and_then(|it| Some((it, it.successor()?))) else { return Vec::new() };
+        let mut all = Vec::new();
+        // A failover goes to the best standby whatever its checks say, and continues only if the start fails there.
+        for NodeTrial { node, .. } in evidence.standbys.iter().take_while(|it| it.node != trial.node) {
+            all.push(sentence!("it starts on {node}, whose checks have not passed", node));
+        }
+        if let Some(CheckResult { node, .. }) = evidence.owner.iter().flat_map(NodeTrial::problems).next() {
+            all.push(sentence!("the fault on {node} moves with it", node));
+        }
+        if self.checks_of_successor(service).iter().any(|check| check.state == CheckState::Differs) {
+            all.push(sentence!("a difference on {node} matters", node = trial.node));
+        }
+        all
     }
 }
 

@@ -47,8 +47,8 @@ fn fingerprint(status: &ClusterStatus) -> u64 {
     for service in &status.services {
         (&service.name, service.state, service.frozen, service.running_on()).hash(&mut hasher);
         service.evidence.as_ref().and_then(|evidence| evidence.failed_everywhere()).hash(&mut hasher);
+        status.doubts(service).hash(&mut hasher);
     }
-    status.differing_standby().hash(&mut hasher);
     for method in status.evidence.iter().flat_map(|evidence| &evidence.fencing) {
         (method.works(), method.took_ms).hash(&mut hasher);
     }

@@ -562,7 +562,7 @@ fn survival(pairs: bool) -> shared::survival::Survival {
         survived,
         weak_points,
         forecasts: if pairs { forecasts } else { Vec::new() },
-        differing: None,
+        unless: None,
     }
 }
 

@@ -5,9 +5,7 @@ use shared::conf::client_check::CheckKind;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{
-    AlarmKind, CheckCode, CheckResult, CheckState, ClusterStatus, Fault, NodeTrial, ServiceStatus, failed_trial,
-};
+use shared::status::{CheckCode, CheckResult, CheckState, ClusterStatus, Fault, NodeTrial, ServiceStatus};
 use shared::text::shell_word;
 
 use super::questions::{Answer, LastRun, Verdict};
@@ -31,8 +29,8 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answe
         let check = method.check();
         return Answer { checks: vec![check.clone()], ..Verdict::No.because(check.text, method.at) };
     }
-    let checks: Vec<CheckResult> = evidence.standbys.iter().flat_map(NodeTrial::results).collect();
     if let Some(why) = evidence.failed_everywhere() {
+        let checks = evidence.standbys.iter().flat_map(NodeTrial::results).chain(evidence.moving_fault()).collect();
         return Answer { checks, ..Verdict::No.because(why, evidence.standbys.first().and_then(|trial| trial.at)) };
     }
     let Some(trial) = evidence.successor() else {
@@ -44,30 +42,9 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answe
     let Some(method) = cluster.fences(node) else {
         return unknown(sentence!("no fence device of {node} has answered", node));
     };
-    // A failover goes to the best standby whatever its checks say, and continues only if the start fails there.
-    for NodeTrial { node, .. } in evidence.standbys.iter().take_while(|it| it.node != trial.node) {
-        unless.push(sentence!("it starts on {node}, whose checks have not passed", node).into());
-    }
-    let mut checks = trial.results();
-    // Settings and programs on the storage of the service move with it.
-    for fault in evidence.owner.iter().flat_map(NodeTrial::problems).take(1) {
-        let is_tested = checks.iter().any(|check| check.code == fault.code && check.state == CheckState::Passed);
-        if fault.code == CheckCode::Configuration && !is_tested {
-            return Answer {
-                checks: vec![fault.clone()],
-                ..Verdict::No.because(failed_trial(node, &fault.text), None)
-            };
-        }
-        unless.push(sentence!("the fault on {node} moves with it", node).into());
-        checks.push(fault);
-    }
-    // The owner reports a change that it holds back.
-    let alarms = [&trial.node, node].into_iter().filter_map(|name| status.node(name)).flat_map(|it| &it.alarms);
-    let of_files = alarms.filter(|it| it.kind == AlarmKind::Files && it.service.as_ref() == Some(&service.name));
-    checks.extend(of_files.map(|alarm| CheckResult::new(CheckCode::Files, &trial.node, &alarm.cause)));
-    if checks.iter().any(|check| check.state == CheckState::Differs) {
-        unless.push(sentence!("a difference on {node} matters", node = trial.node).into());
-    }
+    unless.extend(status.doubts(service).into_iter().map(Text::from));
+    let mut checks = status.checks_of_successor(service);
+    checks.extend(evidence.owner.iter().flat_map(NodeTrial::problems));
     checks.extend([method.check(), clients(service, &trial.node)]);
     let passed = checks.iter().filter(|check| check.state == CheckState::Passed).map(|check| check.text.clone());
     let first = Text::from(sentence!("the checks on {node} passed", node = trial.node));
