@@ -43,6 +43,14 @@ impl Rehearsal {
         let owner = owner.ok_or_else(|| {
             Failure::refused("only a service that runs on one node and is not frozen can have a move drill")
         })?;
+        // It would fail on every node, and count against the first standby.
+        if let Some(check) = own.into_iter().flat_map(|own| &own.checks).find(|check| check.state.is_failed()) {
+            return Err(Failure::refused(sentence!(
+                "the client check {name} already fails on {owner}; repair it before a drill",
+                name = check.name,
+                owner
+            )));
+        }
         let mut nodes: Vec<NodeName> = match service.domain.as_ref().and_then(|domain| conf.domain(domain)) {
             Some(domain) => domain.nodes.iter().map(|(node, _)| node.clone()).collect(),
             None => conf.nodes.iter().map(|node| node.name.clone()).collect(),

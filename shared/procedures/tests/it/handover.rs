@@ -122,3 +122,10 @@ fn service_leaves_a_node_that_its_update_has_broken() {
     assert_eq!(place(&fake), ("n2".into(), true));
     assert_eq!(fake.world().deeds, ["update n1"]);
 }
+
+#[test]
+fn drill_does_not_begin_while_a_client_check_fails() {
+    let (fake, [.., drill]) = (cluster("nginx", |_, _| false), moving_plans());
+    let said = failure(&fake, &Job::new(&fake, "task", drill));
+    assert!(said.contains("already fails on n1"), "{said}");
+}
