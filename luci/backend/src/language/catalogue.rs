@@ -67,6 +67,14 @@ pub(super) fn released_file(language: Language) -> String {
     file(&format!("{}/{RELEASED}.toml", language.folder()))
 }
 
+/// A clause for its `place` in `text`. Chinese has a space before a Latin name, with which only some clauses begin.
+fn spaced(text: &str, place: &str, clause: &str) -> String {
+    let before = text.split(&format!("{{{place}}}")).next().unwrap_or_default();
+    let is_needed = before.ends_with(|letter| ('\u{4e00}'..='\u{9fff}').contains(&letter))
+        && clause.starts_with(|letter: char| letter.is_ascii_alphanumeric());
+    format!("{}{clause}", if is_needed { " " } else { "" })
+}
+
 impl Catalogue {
     /// Reads files of lines `"English" = "translation"`, each with its language and topic.
     fn read(files: impl Iterator<Item = (Language, String, String)>) -> Result<Self, toml::de::Error> {
@@ -108,7 +116,7 @@ impl Catalogue {
         }
         let text = without_markup(self.text(&sentence.id, language)?);
         fill(&text, |place| match sentence.args.get(place.trim_start_matches(['~', '^']))? {
-            Value::Sentence(part) => self.tell(part, language),
+            Value::Sentence(part) => Some(spaced(&text, place, &self.tell(part, language)?)),
             Value::Text(text) if place.starts_with('~') => {
                 let known = |source| finished::translate(text, source, language);
                 known(Source::Console).or_else(|| known(Source::Nodes)).or_else(|| Some(text.clone()))
