@@ -101,6 +101,27 @@ async fn refused_login_is_not_repeated_and_a_new_password_is_tried_at_once() {
 }
 
 #[tokio::test]
+async fn device_that_a_member_watches_is_not_queried_again() {
+    let mut stage = healthy().await;
+    let app = stage.luci.app.clone();
+    let (cluster, now) = (app.cluster("alpha").await.expect("a cluster"), backend::clock::now_ms());
+    let conf = app.known_conf(cluster.id).await.expect("read").expect("a configuration");
+    let mut devices = Devices::new(&cluster, now);
+    for (state, shown) in [("silent", "does not respond to node2"), ("answered", NO_PROBLEMS)] {
+        let answer = |node: &shared::conf::model::Node| json!({ "node": node.name, "method": node.methods[0].name, "devices": "pdu", "state": state, "by": "node2" });
+        let fencing = serde_json::from_value(conf.nodes.iter().map(answer).collect()).expect("evidence");
+        stage.fake.change(|world| {
+            world.evidence.get_or_insert_default().fencing = fencing;
+            world.fence_tests.clear();
+        });
+        stage.browser.wait_for(API, &format!("\"state\":\"{state}\"")).await;
+        devices.check(&app, &cluster, now).await.expect("checked");
+        assert_eq!(stage.fake.change(|world| world.fence_tests.len()), 0, "{state}");
+        problems(&mut stage, shown).await;
+    }
+}
+
+#[tokio::test]
 async fn devices_are_left_alone_while_a_node_is_fenced() {
     let mut stage = cluster().await;
     let (since, step) = (crate::fake::now(), FencingStep::Running);

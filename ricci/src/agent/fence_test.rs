@@ -57,7 +57,9 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     let run = Run { program: &program, arguments: &[], environment: &environment, stdin: input.as_bytes(), wait: WAIT };
     let mut ended = run.end().await?;
     let mut output = mask(&format!("{}{}", ended.stdout, ended.stderr), &arguments, &secrets);
-    if test.action == FenceTestAction::Status && ended.code == Some(STATUS_OFF) {
+    // rgmanager would otherwise report a repaired device until its next query, hours later.
+    let may_be_repaired = ended.code == Some(0) && !node::silent_devices::read(&app.options.socket).is_empty();
+    if test.action == FenceTestAction::Status && (ended.code == Some(STATUS_OFF) || may_be_repaired) {
         let ask = Ask::VerifyOff { agent: test.agent.clone(), arguments: test.arguments.clone() };
         // Without rgmanager, or with an older one, nothing contradicts the device.
         if let Ok(Reply::Disproved { text }) = app.rgmanager.ask(&ask, WAIT.saturating_sub(ended.duration)).await {

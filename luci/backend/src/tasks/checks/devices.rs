@@ -1,5 +1,7 @@
 //! Queries the fence devices of a cluster without switching them: several times an hour, one session at a time, never
 //! while a node is being fenced, and rarely after a failure that may be a refused login, which can lock the account.
+//!
+//! A device that a member watches is queried only for an administrator, who has requested a check or changed it.
 
 use management::judgement::checks::{DeviceAnswer, DeviceQuery, evaluate_devices};
 use management::judgement::health::telling_line;
@@ -29,6 +31,15 @@ fn mentions(answer: &DeviceAnswer, words: &[&str]) -> bool {
     matches!(answer, DeviceAnswer::Failed { said, .. } if words.iter().any(|word| said.to_lowercase().contains(word)))
 }
 
+/// The last result of the member that watches a method. It does not say which of several devices has failed.
+fn answer_of_member(evidence: &FenceEvidence, devices: usize) -> DeviceAnswer {
+    match (evidence.state, evidence.by.clone()) {
+        (FenceState::Answered, _) => DeviceAnswer::Status,
+        (FenceState::Silent, Some(by)) if devices == 1 => DeviceAnswer::Failed { by, said: String::new() },
+        _ => DeviceAnswer::NotAsked(evidence.check().text),
+    }
+}
+
 /// When the devices of a cluster are queried next, and which ones have failed.
 #[derive(Debug, Clone)]
 pub struct Devices {
@@ -40,6 +51,7 @@ pub struct Devices {
 struct Failed {
     device: FenceInstance,
     answer: DeviceAnswer,
+    at: i64,
     retry_at: i64,
 }
 
@@ -64,6 +76,7 @@ impl Devices {
     /// Queries the devices that may be queried at this time, and stores the findings.
     pub async fn check(&mut self, app: &App, cluster: &Cluster, now: i64) -> Result<(), AppError> {
         self.due_at = now + EVERY_MS;
+        let is_changed = self.due_at(app, cluster).await? < now;
         let mut held = std::mem::take(&mut self.failed);
         held.retain(|failed| failed.retry_at > now);
         let Some(conf) = app.known_conf(cluster.id).await? else { return Ok(()) };
@@ -72,8 +85,7 @@ impl Devices {
         let mut nodes = app.repo.nodes_of(cluster.id).await?;
         nodes.retain(|node| conf.node(&node.name).is_some());
         let nodes: Vec<(&Node, bool)> = nodes.iter().map(|node| (node, responds(node))).collect();
-        let answers = snapshot.live().and_then(|status| status.evidence.as_ref()).map_or(&[][..], |it| &it.fencing);
-        let queries = self.query_all(app, cluster, (&conf, &nodes), (&held, answers)).await?;
+        let queries = self.query_all(app, cluster, (&conf, &nodes), (&held, is_changed)).await?;
         app.end_device_check(cluster, evaluate_devices(&queries)).await
     }
 
@@ -83,22 +95,23 @@ impl Devices {
         &mut self,
         app: &App,
         cluster: &Cluster,
-        conf: &Conf,
-        nodes: &[(&Node, bool)],
+        (conf, nodes): (&Conf, &[(&Node, bool)]),
+        is_requested: bool,
     ) -> Result<Vec<DeviceQuery>, AppError> {
         (self.due_at, self.failed) = (clock::now_ms() + EVERY_MS, Vec::new());
-        self.query_all(app, cluster, (conf, nodes), (&[], &[])).await
+        self.query_all(app, cluster, (conf, nodes), (&[], is_requested)).await
     }
 
-    /// The `held` devices are not queried; they keep their last answer. Nor are those that answer a member.
+    /// The `held` devices are not queried; they keep their last answer.
     async fn query_all(
         &mut self,
         app: &App,
         cluster: &Cluster,
         (conf, nodes): (&Conf, &[(&Node, bool)]),
-        (held, answers): (&[Failed], &[FenceEvidence]),
+        (held, is_requested): (&[Failed], bool),
     ) -> Result<Vec<DeviceQuery>, AppError> {
-        let mut queries = Vec::new();
+        let (mut queries, snapshot) = (Vec::new(), app.watchers.snapshot_or_unknown(cluster));
+        let answers = snapshot.live().and_then(|status| status.evidence.as_ref()).map_or(&[][..], |it| &it.fencing);
         // A single node has no peer to fence it.
         for (place, (node, _)) in nodes.iter().enumerate().filter(|_| nodes.len() > 1) {
             let (before, after) = nodes.split_at(place);
@@ -107,13 +120,16 @@ impl Devices {
             // A node raises an alarm if its watchdog is not armed.
             for method in methods.iter().filter(|method| !method.is_watchdog()) {
                 let of_member = answers.iter().find(|it| it.node == node.name && it.method == method.name);
-                let has_answered = of_member.is_some_and(|it| it.state == FenceState::Answered);
-                let answered = if has_answered { method.power_devices() } else { Vec::new() };
+                // A member that the device has failed learns of a repair from a query on its own node.
+                let waiting = of_member.filter(|it| it.state == FenceState::Silent).and_then(|it| it.by.as_ref());
+                let waiting = nodes.iter().find(|(node, responds)| *responds && Some(&node.name) == waiting);
+                let (tester, watched) = (waiting.map(|(node, _)| *node).or(tester), method.power_devices());
                 for (number, device) in method.devices.iter().enumerate() {
-                    let is_held = held.iter().any(|failed| failed.device == *device);
-                    let answer = match !is_held && answered.iter().any(|it| it.device == device.device) {
-                        true => DeviceAnswer::Status,
-                        false => self.answer(app, cluster, (tester, device), held).await?,
+                    let is_watched = !is_requested && watched.iter().any(|it| it.device == device.device);
+                    let failed_at = held.iter().find(|it| it.device == *device).map(|it| clock::time(it.at));
+                    let answer = match of_member.filter(|it| is_watched && it.at >= failed_at) {
+                        Some(evidence) => self.note(device, answer_of_member(evidence, watched.len()), (0, 0)),
+                        None => self.answer(app, cluster, (tester, device), held).await?,
                     };
                     let (node, place) = (node.name.clone(), format!("{} {number}", method.name));
                     queries.push(DeviceQuery { node, place, device: device.device.clone(), answer });
@@ -133,19 +149,23 @@ impl Devices {
         let has_refused = |other: &&Failed| other.device.device == device.device && mentions(&other.answer, &LOGIN);
         let known =
             held.iter().find(|failed| failed.device == *device).or_else(|| self.failed.iter().find(has_refused));
-        let (answer, retry_at) = match (known, tester) {
-            (Some(known), _) => (known.answer.clone(), known.retry_at),
+        let (answer, times) = match (known, tester) {
+            (Some(known), _) => (known.answer.clone(), (known.at, known.retry_at)),
             (None, None) => return Ok(DeviceAnswer::NotAsked(sentence!("no other node responds").into())),
             (None, Some(tester)) => {
                 let answer = query(app, cluster, tester, device).await?;
                 let pause_ms = if mentions(&answer, &UNREACHABLE) { 0 } else { AFTER_REFUSAL_MS };
-                (answer, clock::now_ms() + pause_ms)
+                (answer, (clock::now_ms(), clock::now_ms() + pause_ms))
             }
         };
+        Ok(self.note(device, answer, times))
+    }
+
+    fn note(&mut self, device: &FenceInstance, answer: DeviceAnswer, (at, retry_at): (i64, i64)) -> DeviceAnswer {
         if matches!(answer, DeviceAnswer::Failed { .. }) {
-            self.failed.push(Failed { device: device.clone(), answer: answer.clone(), retry_at });
+            self.failed.push(Failed { device: device.clone(), answer: answer.clone(), at, retry_at });
         }
-        Ok(answer)
+        answer
     }
 }
 

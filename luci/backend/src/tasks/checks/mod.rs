@@ -122,8 +122,11 @@ async fn collect(app: &App, cluster: &Cluster, devices: &mut Devices) -> Result<
         .map(|(facts, node)| (NodeFacts { has_agents: listed.contains_key(&node.name), ..facts }, node))
         .collect();
     let testers: Vec<(&Node, bool)> = nodes.iter().map(|(facts, node)| (*node, facts.report.is_ok())).collect();
+    let schedule = app.repo.check_schedule(cluster.id).await?;
+    let is_nightly =
+        schedule.is_some_and(|it| it.ended_at.is_some_and(|end| app.next_check(cluster, end) == it.due_at));
     let devices = match &conf {
-        Some(conf) => devices.query_now(app, cluster, conf, &testers).await?,
+        Some(conf) => devices.query_now(app, cluster, (conf, &testers), !is_nightly).await?,
         None => Vec::new(),
     };
     let now_ms = u64::try_from(clock::now_ms()).unwrap_or_default();
