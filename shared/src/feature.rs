@@ -72,6 +72,8 @@ pub enum Feature {
     GuestFencing,
     /// Leases and waits of watchdogs follow the timeouts that corosync runs with.
     RunningTimes,
+    /// Each result of a check is a risk of its own.
+    RisksOfResults,
     /// `guard_starts`.
     StartGuards,
     /// `files` of a service, and the comparison of files between the nodes.
@@ -150,6 +152,7 @@ impl Feature {
             | Self::DelayedCopies
             | Self::RequestGoals
             | Self::LateFailback
+            | Self::RisksOfResults
             | Self::StartGuards
             | Self::ServiceFiles
             | Self::Deployments

@@ -1,13 +1,14 @@
 //! `clusvcadm --accept-risk` and `--reopen-risk`.
 
 use management::judgement::health::{Observation, Records, health, risks_of_checks};
+use shared::feature::Feature;
 use shared::risks::{AcceptedRisk, DAYS_MAX, meant};
 use shared::socket::{Ask, Reply};
 
 use super::options::Output;
 use crate::client::ACCEPT_LIMIT;
 use crate::clock;
-use crate::console::print;
+use crate::console::{complain, print};
 use crate::request::{Failed, Unreachable, ask_status, connect};
 
 const DAYS_DEFAULT: u64 = 30;
@@ -40,13 +41,19 @@ pub(super) fn run(Wish { risk, reason, days }: Wish, output: Output) -> Result<u
     let problems = health(&Observation::Live(&status), &[], &Records::of_members(&status), now).problems;
     let open = problems.iter().filter(|it| accepts && it.kind.can_be_accepted()).map(|it| &it.key);
     let accepted = status.evidence.iter().flat_map(|it| &it.accepted).map(|it| &it.key);
-    let mut keys = meant(&key, accepted.chain(open).chain(risks_of_checks(&status).iter().filter(|_| accepts)));
+    let of_checks = if accepts { risks_of_checks(&status) } else { Vec::new() };
+    let mut keys = meant(&key, accepted.chain(open).chain(&of_checks));
     if keys.is_empty() {
         return Err(fail(&format!("unknown risk '{key}'; use the line \"Risk\" of: clustat --ready")));
     }
     // What an earlier release has accepted is not renewed with its wider scope.
     if accepts && keys.len() > 1 {
         keys.remove(&key);
+    }
+    if !status.supports(Feature::RisksOfResults) && of_checks.iter().any(|key| keys.contains(key)) {
+        complain(
+            "Warning: if a node with an older release has found this risk, such nodes show it until their upgrade",
+        );
     }
     let until = now.plus_ms(if accepts { days * DAY_MS } else { 0 });
     let risk = AcceptedRisk { key, by: crate::operator(), reason: reason.trim().to_owned(), until };

@@ -255,7 +255,7 @@ impl Driver {
             ledger.members.get(&me).and_then(|own| own.trials.get(&name)).map(|(it, _)| Report { at, ..it.clone() });
         let earlier = ledger.report(shown, &me, at).filter(|report| report.is_owner && report.outcome.is_complete());
         let earlier = earlier.map(|report| (report.at, report.outcome.clone()));
-        let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner == Some(me));
+        let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner.as_ref() == Some(&me));
         ledger.note_attempt(&name, role.clone(), at);
         let trial = Trial {
             is_of_edit: false,
@@ -272,11 +272,13 @@ impl Driver {
         let served = served.of(&trial.service).filter(|_| !is_owner);
         let (abort, done) = (CancellationToken::new(), self.beside.clone());
         *running = Some((name.clone(), abort.clone()));
+        let accepted: Vec<_> = status.evidence.iter().flat_map(|it| &it.accepted).map(|it| it.key.clone()).collect();
         let files = self.files.watch.before_trial(&name);
         self.tasks.spawn(async move {
             files.await;
             let report = abort.run_until_cancelled(Box::pin(trial.run())).await.map(|mut outcome| {
                 outcome.add(failed_start.map(|text| Found::new(CheckCode::LastStart, text)));
+                outcome.omit_for_older(&me, |check| accepted.contains(&check.key(&name)));
                 Report { at, version, is_owner, outcome, served }
             });
             let news = match report {

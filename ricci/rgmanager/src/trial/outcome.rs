@@ -118,6 +118,12 @@ impl Outcome {
         self.checks = Some(kept);
     }
 
+    /// Members of d291225a cannot read the keys of single results, so they do not get those that are accepted.
+    pub(crate) fn omit_for_older(&mut self, node: &NodeName, is_accepted: impl Fn(CheckResult) -> bool) {
+        let open = self.checks.iter().flatten().filter(|it| !is_accepted(CheckResult::new(it.code, node, &it.text)));
+        self.findings = open.filter_map(Found::finding).collect();
+    }
+
     /// What has failed, whatever other nodes have found.
     pub(crate) fn failures(&self) -> Vec<Text> {
         self.found()
@@ -224,5 +230,9 @@ mod tests {
         let old = serde_json::json!({ "findings": [["certain", { "text": "broken" }]] });
         assert_eq!(serde_json::json!(outcome(Some(Configuration)))["findings"], old["findings"]);
         assert_eq!(states(&serde_json::from_value(old).unwrap(), &outcome(None)), [Failed, NotChecked]);
+        let mut accepted = outcome(Some(Configuration));
+        accepted.add([Found::new(Requirement, "later")]);
+        accepted.omit_for_older(&"node2".into(), |check| check.code == Configuration);
+        assert_eq!(accepted.findings, [(Weight::Likely, "later".into())]);
     }
 }
