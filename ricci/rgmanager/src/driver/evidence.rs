@@ -253,8 +253,6 @@ impl Driver {
         let failed_start = ledger.failed_start(shown, &me, at).or_else(|| ledger.failed_run(&status, shown, &me, at));
         let last =
             ledger.members.get(&me).and_then(|own| own.trials.get(&name)).map(|(it, _)| Report { at, ..it.clone() });
-        let earlier = ledger.report(shown, &me, at).filter(|report| report.is_owner && report.outcome.is_complete());
-        let earlier = earlier.map(|report| (report.at, report.outcome.clone()));
         let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner.as_ref() == Some(&me));
         ledger.note_attempt(&name, role.clone(), at);
         let trial = Trial {
@@ -262,7 +260,7 @@ impl Driver {
             service: conf.service(&name)?.clone(),
             conf,
             role,
-            earlier,
+            earlier: None,
             started: shown.last_transition,
             runs: self.agents.runs.clone(),
             times: self.agents.times.clone(),
@@ -276,7 +274,7 @@ impl Driver {
         let files = self.files.watch.before_trial(&name);
         self.tasks.spawn(async move {
             files.await;
-            let report = abort.run_until_cancelled(Box::pin(trial.run())).await.map(|mut outcome| {
+            let report = abort.run_until_cancelled(Box::pin(trial.run_after_earlier())).await.map(|mut outcome| {
                 outcome.add(failed_start.map(|text| Found::new(CheckCode::LastStart, text)));
                 outcome.omit_for_older(&me, |check| accepted.contains(&check.key(&name)));
                 Report { at, version, is_owner, outcome, served }

@@ -7,6 +7,7 @@
 
 mod agent;
 mod backends;
+mod earlier;
 mod inputs;
 mod network;
 mod outcome;
