@@ -73,8 +73,9 @@ struct Tracked {
     failed_start: Option<ResourceName>,
     /// Its client checks have passed since it last came to this node.
     has_served: bool,
-    /// The client check that never passed while it last ran on this node.
-    failed_check: Option<String>,
+    is_owner: bool,
+    /// Why it served no client while it last ran on this node.
+    failed_check: Option<Text>,
     unserved_since: Option<Time>,
     incomplete_since: Option<Time>,
 }
@@ -236,11 +237,20 @@ impl Ledger {
             .any(|it| it.code != CheckCode::LastStart && is_open(it.key(&service.name)));
         let failed = &mut self.services.get_mut(&service.name)?.failed_check;
         failed.take_if(|_| is_explained);
-        Some(sentence!("the client check {name} never passed when it last ran there", name = failed.as_ref()?).into())
+        failed.clone()
+    }
+
+    /// A server can start, and crash before a client check has a result.
+    pub(crate) fn note_crash(&mut self, service: &ServiceName, resource: &ResourceName) {
+        if let Some(tracked) = self.services.get_mut(service).filter(|it| it.is_owner && !it.has_served) {
+            let text = sentence!("{resource} failed right after its last start there", resource);
+            tracked.failed_check = Some(text.into());
+        }
     }
 
     fn note_run(&mut self, service: &ServiceStatus, is_owner: bool) {
         let Some(tracked) = self.services.get_mut(&service.name) else { return };
+        tracked.is_owner = is_owner;
         tracked.has_served = is_owner && (tracked.has_served || service.is_served());
         let failed = service.checks.iter().find(|check| check.state.is_failed());
         if tracked.has_served || !service.is_enabled() || service.database.is_some() {
@@ -248,7 +258,8 @@ impl Ledger {
         } else if let Some(check) =
             failed.filter(|_| is_owner && service.state == ServiceState::Started && !service.frozen)
         {
-            tracked.failed_check = Some(check.name.clone());
+            let text = sentence!("the client check {name} never passed when it last ran there", name = check.name);
+            tracked.failed_check = Some(text.into());
         }
     }
 

@@ -95,6 +95,11 @@ impl Driver {
         if finished.operation == engine::Operation::Start && (finished.code.is_some() || finished.timed_out) {
             self.evidence.ledger.note_start(&finished.service, &finished.resource, finished.code != Some(OCF_SUCCESS));
         }
+        if finished.operation == engine::Operation::Monitor
+            && matches!(finished.code, Some(1..=crate::run::OCF_NOT_RUNNING))
+        {
+            self.evidence.ledger.note_crash(&finished.service, &finished.resource);
+        }
         let RunFinished { id, code, duration_ms, .. } = finished;
         let mut output = telling(&finished.output, OUTPUT_TOLD_BYTES);
         // Probe results are not failures: most configured services do not run on this node.
