@@ -67,6 +67,9 @@ impl Local {
 
 /// Reads from the newest entry until the selection is full. After `limit`, it returns the lines so far.
 pub async fn read(mut selection: Selection, limit: Duration) -> Result<NodeLog, LogError> {
+    let end = tokio::time::Instant::now() + limit;
+    let settings = rgmanager::settings::Settings::of_units(selection.units.iter().cloned().collect());
+    selection.passwords = Box::pin(settings.passwords(limit / 2)).await;
     let mut journalctl = Command::new("journalctl")
         .args(selection.arguments())
         .env_clear()
@@ -76,7 +79,7 @@ pub async fn read(mut selection: Selection, limit: Duration) -> Result<NodeLog, 
         .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn()?;
-    let filled = tokio::time::timeout(limit, Box::pin(fill(&mut selection, &mut journalctl))).await;
+    let filled = tokio::time::timeout_at(end, Box::pin(fill(&mut selection, &mut journalctl))).await;
     match filled {
         Ok(filled) => filled.map(|()| selection.finish()),
         Err(_) => selection.interrupt().ok_or(LogError::Late(limit.as_secs())),

@@ -32,6 +32,7 @@ pub(crate) use super::run::{
     OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OCF_SUCCESS, SEARCH_PATH, essentials, lock,
 };
 pub use super::run::{RunFinished, RunSpec, Runner};
+use super::settings::{self, Settings};
 use super::withheld::withhold_quotes;
 use super::{address_probe, mounts, ports, systemd};
 use node::guests::choose_definition;
@@ -101,12 +102,18 @@ impl Runs {
     /// Starts a run and returns immediately. Exactly one `RunFinished` with its ID follows.
     pub fn start(&self, spec: RunSpec) {
         let runs = self.clone();
-        self.start_with((spec.id, spec.is_probe()), |abort| async move { runs.call(spec, abort).await });
+        self.start_with((spec.id, spec.is_probe()), Settings::of_run(&spec), |abort| async move {
+            runs.call(spec, abort).await
+        });
     }
 
     /// Like `start`, for work that consists of several calls.
-    pub(crate) fn start_with<F>(&self, (id, is_probe): (RunId, bool), work: impl FnOnce(CancellationToken) -> F)
-    where
+    pub(crate) fn start_with<F>(
+        &self,
+        (id, is_probe): (RunId, bool),
+        settings: Settings,
+        work: impl FnOnce(CancellationToken) -> F,
+    ) where
         F: Future<Output = RunFinished> + Send + 'static,
     {
         let abort = CancellationToken::new();
@@ -117,7 +124,11 @@ impl Runs {
         while tasks.try_join_next().is_some() {}
         tasks.spawn(async move {
             let finished = work.await;
-            let finished = if is_probe || finished.code == Some(0) { finished } else { inner.explain(finished).await };
+            let finished = if is_probe || finished.code == Some(0) {
+                finished
+            } else {
+                Box::pin(inner.explain(finished, settings)).await
+            };
             lock(&inner.aborts).remove(&id);
             // If there is no receiver, the driver has stopped, and the result is not needed.
             let _ = inner.results.send(finished).await;
@@ -271,7 +282,7 @@ impl Inner {
     }
 
     /// Prepares the output of a failure for other members and for people.
-    async fn explain(&self, failed: RunFinished) -> RunFinished {
+    async fn explain(&self, failed: RunFinished, settings: Settings) -> RunFinished {
         let secrets = &self.places.secrets;
         let of_node: Vec<String> = secrets.names().iter().filter_map(|name| secrets.read(name).ok()).collect();
         let mut output = mask_log(&failed.output, &of_node);
@@ -281,7 +292,8 @@ impl Inner {
             output = format!("{}\n{finding}", output.trim_end());
         }
         let file = self.places.output_file(&failed.service, &failed.resource, failed.operation.name());
-        RunFinished { output: withhold_quotes(&output, &file), ..failed }
+        let passwords = settings.passwords(settings::WAIT).await;
+        RunFinished { output: withhold_quotes(&output, &passwords, &file), ..failed }
     }
 
     /// VirtualDomain reports every failed migration in the same way. Whether the virtual machine still runs here

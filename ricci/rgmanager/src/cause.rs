@@ -119,6 +119,8 @@ fn shortened(mut text: String, bytes_max: usize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use management::formats::passwords::Passwords;
+
     use super::*;
 
     /// As systemd 252 reports a unit that failed to start with these lines in its log.
@@ -176,7 +178,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("output/web");
         let log = "AH00526: Syntax error on line 4 of /etc/a.conf:\nIllegal option Zq7\nAction 'start' failed.";
-        let output = crate::withheld::withhold_quotes(&unit(log), &file);
+        let output = crate::withheld::withhold_quotes(&unit(log), &Passwords::default(), &file);
         let place = "AH00526: Syntax error on line 4 of /etc/a.conf: Illegal option (hidden)";
         for operation in [Operation::Start, Operation::Monitor] {
             assert_eq!(cause(&output, operation), format!("{place}; {FULL_OUTPUT}cat {}", file.display()));

@@ -69,6 +69,7 @@ mod reload;
 mod replicas;
 mod run;
 pub mod service_files;
+pub mod settings;
 pub mod start;
 pub mod started;
 pub mod systemd;

@@ -6,14 +6,15 @@ use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
+use management::formats::passwords::Passwords;
 use management::formats::quotes;
 
 /// Begins the line with the command.
 pub(crate) const FULL_OUTPUT: &str = "for the full message, run on that node: ";
 
 /// Returns the output that may leave the node. If that lacks something, `file` gets the whole output.
-pub(crate) fn withhold_quotes(output: &str, file: &Path) -> String {
-    let public = quotes::hide(output);
+pub(crate) fn withhold_quotes(output: &str, passwords: &Passwords, file: &Path) -> String {
+    let public = passwords.hide(&quotes::hide(output));
     if !public.contains(quotes::HIDDEN) {
         return public;
     }

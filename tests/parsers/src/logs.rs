@@ -33,6 +33,8 @@ pub(crate) fn check(text: &str) {
     assert!(!mask.hide(&format!("{before}{CANARY}{after}")).contains(CANARY));
     let rejected = format!("{before}\n[emerg] {} {CANARY} {after}", before.replace('\n', " "));
     assert!(text.contains(CANARY) || !quotes::hide(&rejected).contains(CANARY));
+    let passwords = management::formats::passwords::Passwords::in_settings(&format!("{text}\npassword={CANARY}"));
+    assert!(!passwords.hide(&format!("{text} {CANARY}")).ends_with(CANARY));
 
     let query = LogQuery { service: Some("service:web".into()), lines: 5, ..LogQuery::default() };
     let mut selection = Selection::new(&query, None, mask);

@@ -26,6 +26,7 @@ use self::agent::Agent;
 use self::view::Notice;
 pub(crate) use self::view::View;
 use crate::agents::{RunFinished, Runs, lock};
+use crate::settings::Settings;
 use crate::times::Times;
 
 /// Time limit for the delivery of an attribute. It can take as long as corosync needs to form a new ring.
@@ -80,7 +81,7 @@ impl Replicas {
     pub(crate) fn start(&self, id: RunId, run: &Run, is_probe: bool, times: &Times) -> Result<(), RunFinished> {
         let agent = Agent::new(&self.context, id, run, is_probe, times)?;
         let (part, operation, name) = (replicated::part(&run.resource), run.operation, run.resource.name.clone());
-        self.context.runs.start_with((id, is_probe), |abort| async move {
+        self.context.runs.start_with((id, is_probe), Settings::of_run(&agent.check), |abort| async move {
             let agent = agent.aborted_by(abort);
             let finished = match (part, operation) {
                 (Some(Part::Copy), Operation::Start) => agent.start().await,

@@ -16,6 +16,7 @@ use super::{LIMIT, Step, fails};
 use crate::agents::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, RunSpec};
 use crate::cause::cause;
 use crate::masking::mask;
+use crate::settings::Settings;
 use crate::withheld::withhold_quotes;
 
 /// Agents whose validation needs nothing from the resources before them, and writes nothing.
@@ -66,7 +67,7 @@ impl Step<'_> {
             _ if kind == "nginx" && lacks_network(&output) => {
                 return Err(NotRun(sentence!("its test needs the network")));
             }
-            _ => self.rejected(spec, &output),
+            _ => Box::pin(self.rejected(spec, &output)).await,
         }
         Ok(())
     }
@@ -78,13 +79,14 @@ impl Step<'_> {
         !self.trial.is_owner() && named.any(|address| used.contains(&Thing::Address(address)))
     }
 
-    fn rejected(&mut self, spec: &RunSpec, output: &str) {
+    async fn rejected(&mut self, spec: &RunSpec, output: &str) {
         // An agent that tests its right to write finds none in a trial, on the owner too.
         let writes = output.to_lowercase().split(' ').any(|word| word.starts_with("writ"));
         let code = if writes { CheckCode::Condition } else { CheckCode::Agent };
         let parameters = spec.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let output = self.without_secrets(&mask(output, parameters, &[]));
-        let cause = cause(&withhold_quotes(&output, &self.output_file("validate-all")), Operation::Start);
+        let passwords = Settings::of_run(spec).passwords(LIMIT).await;
+        let cause = cause(&withhold_quotes(&output, &passwords, &self.output_file("validate-all")), Operation::Start);
         self.find_regardless(code, sentence!("the agent rejects {resource}: {cause}", resource = spec.resource, cause));
     }
 

@@ -4,6 +4,7 @@ pub mod commands;
 pub mod masking;
 pub mod openmetrics;
 pub mod page;
+pub mod passwords;
 pub mod period;
 pub mod point_in_time;
 pub mod quotes;

@@ -85,14 +85,18 @@ pub fn rejection(lines: &[&str]) -> Option<String> {
 pub fn reduce(line: &str) -> String {
     let rest = LABELS.iter().find_map(|label| line.strip_prefix(label)).unwrap_or(line).trim_start();
     let words: Vec<&str> = rest.split_whitespace().collect();
-    let (mut kept, mut has_begun) = (Vec::new(), rest.starts_with(QUOTES));
+    let (mut kept, mut has_begun, mut is_quoted) = (Vec::new(), rest.starts_with(QUOTES), false);
     for (at, word) in words.iter().enumerate() {
         has_begun |= word.contains(char::is_alphabetic) && !word.starts_with('[');
-        if is_harmless(&words, at) {
+        is_quoted |= word.starts_with(QUOTES);
+        // A password can consist of usual words.
+        let is_usual = !is_quoted && WORDS.contains(bare(word).to_lowercase().as_str());
+        if is_usual || is_harmless(&words, at) {
             kept.push(*word);
         } else if has_begun && kept.last() != Some(&HIDDEN) {
             kept.push(HIDDEN);
         }
+        is_quoted &= !word.trim_end_matches([')', ']', ',', '.', ':', ';']).ends_with(QUOTES);
     }
     format!("{}{}", &line[..line.len() - rest.len()], kept.join(" "))
 }
@@ -118,6 +122,10 @@ fn has_settings(path: &str) -> bool {
     path.starts_with("/etc/") || (path.contains('.') && ENDINGS.split(' ').any(|ending| path.ends_with(ending)))
 }
 
+pub(super) fn is_file(word: &str) -> bool {
+    path(word).is_some_and(|(path, _)| has_settings(path) || FOLDERS.split(' ').any(|folder| path.starts_with(folder)))
+}
+
 /// Whether the line names a line in a file with settings.
 fn names_a_place(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
@@ -136,16 +144,13 @@ fn is_line_number(words: &[&str], at: usize) -> bool {
 
 fn is_harmless(words: &[&str], at: usize) -> bool {
     let (word, text) = (words[at], bare(words[at]));
-    let is_file = |(path, is_numbered): (&str, bool)| {
-        let is_place = is_numbered || (at >= 2 && words[at - 1] == "of" && is_line_number(words, at - 2));
-        has_settings(path)
-            || (is_place && path.starts_with('/'))
-            || FOLDERS.split(' ').any(|folder| path.starts_with(folder))
+    let is_place = |(path, is_numbered): (&str, bool)| {
+        path.starts_with('/') && (is_numbered || (at >= 2 && words[at - 1] == "of" && is_line_number(words, at - 2)))
     };
     let is_error_number = word.starts_with('(') && word.ends_with(':') && text.len() <= 3 && is_number(text);
-    WORDS.contains(text.to_lowercase().as_str())
+    is_file(word)
         || (word.len() <= 4 && !word.contains(char::is_alphanumeric))
-        || path(word).is_some_and(is_file)
+        || path(word).is_some_and(is_place)
         || is_line_number(words, at)
         || is_error_number
         || text.strip_prefix("AH").is_some_and(is_number)
@@ -220,7 +225,7 @@ mod tests {
             "LOG:  syntax error in file \"/db/postgresql.conf\" line 1, near token \"SECRET\"",
             "LOG: syntax error in file \"/db/postgresql.conf\" line 1, near token (hidden)",
         ),
-        ("invalid value for parameter \"port\": \"SECRET\"", "invalid value for parameter \"port\": (hidden)"),
+        ("invalid value for parameter \"port\": \"SECRET\"", "invalid value for parameter (hidden)"),
         ("sh: 1: /etc/default/a: SECRET: not found", "sh: 1: /etc/default/a: (hidden) not found"),
         ("/a/.env: line 1: SECRET: command not found", "/a/.env: line 1: (hidden) command not found"),
         ("  File \"/a/settings.py\", line 1\n    A=(SECRET", "  File \"/a/settings.py\", line 1\n    (hidden)"),
@@ -247,6 +252,11 @@ mod tests {
                 assert!(!hidden.contains("Zq7") && !hidden.contains("4711"), "{hidden}");
             }
         }
+    }
+
+    #[test]
+    fn usual_words_are_hidden_between_quotation_marks() {
+        assert_eq!(hide("[emerg] unknown \"open the file\" in /etc/n:3"), "[emerg] unknown (hidden) in /etc/n:3");
     }
 
     #[test]

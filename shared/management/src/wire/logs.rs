@@ -13,6 +13,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::tree::start_order;
 
 use crate::formats::masking::Mask;
+use crate::formats::passwords::Passwords;
 use crate::formats::period::{Period, SECOND_US};
 use crate::formats::quotes::{FOLLOWING_MAX, Quotes};
 
@@ -136,7 +137,10 @@ fn text_of(field: &Value) -> Option<String> {
 pub struct Selection {
     query: LogQuery,
     words: Vec<String>,
-    units: BTreeSet<String>,
+    /// Of the services.
+    pub units: BTreeSet<String>,
+    /// In their settings.
+    pub passwords: Passwords,
     /// The name of the service's cgroup, which a rename does not change.
     cgroup: String,
     /// Whether errors of the kernel are included.
@@ -159,6 +163,7 @@ impl Selection {
             cgroup: instance.unwrap_or_default().replace('%', "%25").replace('/', "%2f"),
             words: query.words.split_whitespace().map(str::to_lowercase).collect(),
             units: units.collect(),
+            passwords: Passwords::default(),
             query: LogQuery { lines: query.lines.clamp(1, LINES_MAX), ..query.clone() },
             kernel: query.service.is_none(),
             mask,
@@ -208,7 +213,7 @@ impl Selection {
                 let quotes = programs.entry((record.unit.clone(), record.entry.program.clone())).or_default();
                 let text = quotes.hide(&printable(&record.entry.text));
                 if at < count {
-                    record.entry.text = text;
+                    record.entry.text = self.passwords.hide(&text);
                 }
             }
         }
