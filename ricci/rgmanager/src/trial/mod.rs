@@ -7,6 +7,7 @@
 
 mod agent;
 mod backends;
+mod beyond_test;
 mod earlier;
 mod inputs;
 mod network;
@@ -108,8 +109,7 @@ async fn fails(program: &str, arguments: &[&str]) -> bool {
 
 /// Parses text as a unit file, and as the settings of a server. Only for tests with malformed input.
 pub(crate) fn read_output(text: &str) {
-    own_test::listen_addresses(text).for_each(drop);
-    drop((unit::output_folders(text), inputs::named(text), backends::named(text)));
+    drop((beyond_test::address(text), unit::output_folders(text), inputs::named(text), backends::named(text)));
 }
 
 impl Trial {

@@ -107,13 +107,16 @@ impl Trial {
         }
     }
 
+    pub(super) fn is_of_a_service(&self, address: IpAddr) -> bool {
+        self.conf.services.iter().flat_map(start_order).flat_map(things).any(|thing| thing == Thing::Address(address))
+    }
+
     /// The tests of servers bind no address, so they accept one that only the owner has.
     fn foreign_listener(&self, needs: &Needs) -> Option<Found> {
         let own = netlink::addresses().unwrap_or_default();
-        let moving = || self.conf.services.iter().flat_map(start_order).flat_map(things);
         let address = needs.tcp.iter().filter_map(|(address, _)| *address).find(|address| {
             let is_here = address.is_loopback() || own.iter().any(|it| it.address == *address);
-            !is_here && !moving().any(|thing| thing == Thing::Address(*address))
+            !is_here && !self.is_of_a_service(*address)
         })?;
         let text = sentence!("where it would listen, because it now uses {address}, which only the owner has", address);
         Some(Found::skipped(CheckCode::Port, text))

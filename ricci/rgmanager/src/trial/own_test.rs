@@ -1,7 +1,5 @@
 //! Has a server test its own configuration. What it quotes from there stays on this node.
 
-use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use engine::Operation;
@@ -14,8 +12,9 @@ use super::outcome::Found;
 use super::programs::is_installed;
 use super::read_only::{NotRun, Tested};
 use super::server_tests::{self, NOT_INSTALLED};
-use super::{Step, fails};
+use super::{LIMIT, Step, beyond_test, fails};
 use crate::cause::cause;
+use crate::settings::Settings;
 use crate::systemd::{Command, Launch};
 
 /// A test that ends without a result after this time has timed out.
@@ -30,17 +29,6 @@ pub(super) fn lacks_network(output: &str) -> bool {
 
 fn lacks_address(output: &str) -> bool {
     output.contains("Cannot assign requested address") || output.contains("no local interface found")
-}
-
-/// The numeric addresses in the settings of nginx.
-pub(super) fn listen_addresses(settings: &str) -> impl Iterator<Item = IpAddr> {
-    let lines = settings.lines().filter_map(|line| line.split('#').next());
-    lines.flat_map(|line| line.split([';', '{', '}'])).filter_map(|directive| {
-        let mut words = directive.split_whitespace();
-        words.next().filter(|word| *word == "listen")?;
-        let value = words.next()?.trim_matches(['"', '\'']);
-        value.parse::<SocketAddr>().map(|socket| socket.ip()).or_else(|_| value.trim_matches(['[', ']']).parse()).ok()
-    })
 }
 
 impl Step<'_> {
@@ -70,9 +58,10 @@ impl Step<'_> {
             None if program == "true" => return,
             None => return self.skip_own_test(name),
         };
-        let (line, begun) = (Vec::from_iter(test.words.iter().map(String::as_str)), Instant::now());
+        let wrapper = beyond_test::wrapper(program);
+        let (line, begun) = (Vec::from_iter(wrapper.iter().chain(&test.words).map(String::as_str)), Instant::now());
         let Tested { code, output, lacks_mounts } = match Box::pin(self.run_as_unit(launch, &line)).await {
-            Ok(tested) if tested.code == NOT_INSTALLED && line[0] != start.program => {
+            Ok(tested) if tested.code == NOT_INSTALLED && test.words[0] != start.program => {
                 return self.skip_configuration(name, sentence!("the program for its test is not installed"));
             }
             Ok(tested) => tested,
@@ -85,24 +74,10 @@ impl Step<'_> {
         let lack = output.lines().find(|line| MISSING.iter().any(|words| line.contains(words)));
         let may_lack_access =
             lack.is_some() || ["Permission denied", "unable to", "fd@"].iter().any(|it| output.contains(it));
-        if code == 0
-            && program == "nginx"
-            && let Some(cause) = Box::pin(self.missing_address(launch, &line)).await
-        {
-            self.find(
-                CheckCode::Configuration,
-                sentence!("{program} rejects its configuration: {cause}", program, cause),
-            );
-        } else if code == 0 {
+        if code == 0 {
             let text = sentence!("{program} accepts its configuration", program);
             self.checks.push(Found::with(CheckState::Passed, CheckCode::Configuration, text));
-            let gap = match !program.starts_with("apache") && program != "httpd" {
-                true => sentence!("the addresses on which {program} listens, because its test opens no port", program),
-                false => {
-                    sentence!("the addresses, certificates and keys of {program}, because its test opens none", program)
-                }
-            };
-            self.skip(CheckCode::Port, gap);
+            Box::pin(self.beyond_test(program, launch, &output)).await;
         } else if lacks_address(&output) && !self.trial.is_owner() {
             self.skip_configuration(name, sentence!("its test needs the address of the service"));
         } else if lacks_mounts || (launch.has_privileges && may_lack_access) || (self.is_preceded && lack.is_some()) {
@@ -115,11 +90,11 @@ impl Step<'_> {
             }
             self.skip_configuration(name, sentence!("its test needs files that only the start provides"));
         } else if test.is_strict && !self.trial.is_of_edit {
-            let cause = self.rejection(&output);
+            let cause = Box::pin(self.rejection(name, &output)).await;
             self.find(CheckCode::Input, sentence!("{program} rejects its configuration: {cause}", program, cause));
             self.skip_configuration(name, sentence!("its test fails, but it may start all the same"));
         } else {
-            let cause = self.rejection(&output);
+            let cause = Box::pin(self.rejection(name, &output)).await;
             self.find(
                 CheckCode::Configuration,
                 sentence!("{program} rejects its configuration: {cause}", program, cause),
@@ -127,22 +102,8 @@ impl Step<'_> {
         }
     }
 
-    /// What the `test` of nginx would have found if it might open ports. Only the owner has all addresses.
-    async fn missing_address(&self, launch: &Launch, test: &[&str]) -> Option<String> {
-        if !self.trial.is_owner() {
-            return None;
-        }
-        let line = [&["/bin/sh", "-c", r#""$$@" -T | grep -aw listen; true"#, "sh"], test].concat();
-        // Without an answer, the addresses stay "not checked".
-        let listed = self.run_as_unit(launch, &line).await.ok()?.output;
-        listen_addresses(&listed).find_map(|address| {
-            let error = UdpSocket::bind((address, 0)).err()?;
-            (error.kind() == ErrorKind::AddrNotAvailable).then(|| format!("listen {address}: {error}"))
-        })
-    }
-
     /// The cause without what it quotes, and the command that shows the rest.
-    fn rejection(&self, output: &str) -> Sentence {
+    async fn rejection(&self, unit: &str, output: &str) -> Sentence {
         let file = self.output_file("test");
         if let Err(error) = crate::withheld::save(output, &file) {
             tracing::warn!("cannot save the output of a failure in {}: {error}", file.display());
@@ -154,8 +115,11 @@ impl Step<'_> {
             // Apache begins with a harmless notice about its ServerName.
             None => output.lines().filter(|line| !line.starts_with("AH00558")).map(quotes::reduce).collect(),
         };
-        let (cause, command) =
-            (cause(&lines.join("\n"), Operation::Start), commands::line(["cat", &file.to_string_lossy()]));
+        let passwords = Settings::of_units(vec![unit.to_owned()]).passwords(LIMIT).await;
+        let (cause, command) = (
+            cause(&passwords.hide(&lines.join("\n")), Operation::Start),
+            commands::line(["cat", &file.to_string_lossy()]),
+        );
         sentence!("{cause} (for the full message, run on that node: {command})", cause, command)
     }
 }

@@ -36,7 +36,7 @@ pub(super) fn output_folders(text: &str) -> Vec<&str> {
 }
 
 /// Whether a file exists, and `test` with this option fails for that user.
-async fn is_denied([user, group]: &[String; 2], right: &str, path: &str) -> bool {
+pub(super) async fn is_denied([user, group]: &[String; 2], right: &str, path: &str) -> bool {
     fails("setpriv", &[user, group, "--init-groups", "test", right, path]).await && !fails("test", &["-e", path]).await
 }
 
@@ -125,7 +125,7 @@ impl Step<'_> {
     }
 
     /// The options of setpriv for the user of the unit, if it has one.
-    async fn user(&mut self, launch: &Launch) -> Option<[String; 2]> {
+    pub(super) async fn user(&mut self, launch: &Launch) -> Option<[String; 2]> {
         if launch.has_dynamic_user {
             return None;
         }
