@@ -69,6 +69,20 @@ fn passwords_in_broken_settings_stay_on_their_node() {
 }
 
 #[test]
+fn password_of_usual_words_in_an_unknown_message_stays_on_its_node() {
+    let setup = r#"echo 'DB_PASS=misspelled-parenthesis' >/etc/default/app
+        printf '%s\n' [Service] Type=oneshot RemainAfterExit=1 EnvironmentFile=/etc/default/app \
+            'ExecStart=/bin/sh -c "[ %H = node1 ] || { echo login failed as anna/$DB_PASS today; sleep 1; false; }"' \
+            >/etc/systemd/system/app.service"#;
+    let cluster = &cluster_with(ClusterOptions::web(2), setup, &[("app", "<systemd name='app' unit='app.service'/>")]);
+    let said = sh(cluster, 1, "clusvcadm -r app -m node2 2>&1 || true");
+    assert!(said.contains("login failed as (hidden) today"), "{said}");
+    sh(cluster, 2, "grep -r parenthesis /run/cluster/output");
+    sh(cluster, 1, "mkdir /root/b; cd /root/b; clustat --bundle && tar xf *.tar.gz && grep -r 'login failed' .");
+    assert_eq!(sh(cluster, 1, "grep -rs parenthesis /root/b /var/log/cluster || true"), "");
+}
+
+#[test]
 fn trials_change_no_file() {
     let agent = "<ocf name='agent' provider='heartbeat' type='nginx' configfile='/etc/nginx/nginx.conf' \
                  status10url='http://localhost/'/>";

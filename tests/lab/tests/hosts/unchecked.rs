@@ -12,6 +12,11 @@ use crate::trials::cluster_with;
 /// only its environment locates.
 const SETUP: &str = r#"set -e; umask 022; cd /etc/systemd/system; mkdir -p /opt/own /srv/own /opt/lib
     printf 'frontend f\n bind :82\n' >>/etc/haproxy/haproxy.cfg
+    for key in a b; do
+        openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -keyout /opt/$key.key -out /opt/$key.crt
+    done; cp /opt/a.key /opt/site.key; a2enmod ssl
+    printf '%s\n' '<VirtualHost *:443>' 'SSLEngine on' 'SSLCertificateFile /opt/a.crt' 'SSLCertificateKeyFile /opt/site.key' \
+        '</VirtualHost>' >/etc/apache2/sites-enabled/tls.conf
     echo 'OPTIONS=-e stderr -c /opt/own/nginx.conf' >/etc/default/own
     echo 'daemon off; pid /run/own/pid; error_log stderr; events {}' >/srv/own/nginx.conf
     printf '%s\n' [Service] 'ExecStart=/bin/touch /run/helped' >helper.service
@@ -44,12 +49,12 @@ type Case = (&'static str, &'static [usize], &'static str, &'static str, &'stati
 const TYPO: &str = "echo Lisen 81 >/etc/apache2/conf-enabled/a.conf";
 const NO_TYPO: &str = "rm /etc/apache2/conf-enabled/a.conf";
 
-const OF_SERVERS: [Case; 13] = [
+const OF_SERVERS: [Case; 17] = [
     (
         "gaps",
         &[],
         "",
-        "try && says app 'Not checked .* configuration of app.service' && says proxy 'haproxy accepts' && says proxy 'Yes, unless the plug of node1 is pulled' && says proxy 'node2 has no record'",
+        "try && says app 'Not checked .* configuration of app.service' && says proxy 'haproxy accepts' && says own 'nginx accepts' && says proxy 'Yes, unless the plug of node1 is pulled' && says proxy 'node2 has no record'",
         "",
     ),
     (
@@ -86,15 +91,43 @@ const OF_SERVERS: [Case; 13] = [
         "interpreter everywhere",
         &[1, 2],
         "echo '#!/usr/bin/env gone' >/opt/prepare",
-        "! try && says app 'No: .*gone does not exist'",
+        "systemctl reload rgmanager && until clustat --ready | grep -q 'Survives *: Yes'; do sleep 1; done; ! try && says app 'No: .*gone does not exist'",
         "echo '#!/bin/sh' >/opt/prepare",
     ),
     (
         "only the owner can test",
+        &[1, 2],
+        "echo 'include /srv/node1;' >>/srv/own/nginx.conf; echo 'lisen;' >/srv/$(hostname)",
+        "! try && says own 'No: a check on node1' && clustat --survival | grep 'If node1 fails, own stays down'",
+        "sed -i /include/d /srv/own/nginx.conf",
+    ),
+    (
+        "address without root",
         &[1],
-        "echo 'lisen;' >>/srv/own/nginx.conf",
-        "! try && says own 'No: a check on node1'",
-        "sed -i /lisen/d /srv/own/nginx.conf",
+        "echo 'http { server { listen 10.77.0.88:8086; } }' >>/srv/own/nginx.conf",
+        "! try && grep -q 'listen 10.77.0.88' /run/said && clustat --survival | grep -i 'unless the fault on node1'",
+        "sed -i /listen/d /srv/own/nginx.conf",
+    ),
+    (
+        "wrong key",
+        &[2],
+        "cp /opt/b.key /opt/site.key",
+        "! try && says site 'No: .*/opt/site.key does not match'",
+        "cp /opt/a.key /opt/site.key",
+    ),
+    (
+        "folder of a socket",
+        &[2],
+        "mv /run/haproxy /run/old",
+        "! try && says proxy 'No: .*/run/haproxy does not exist'",
+        "mv /run/old /run/haproxy",
+    ),
+    (
+        "address of the owner",
+        &[1, 2],
+        "echo ' bind 10.77.0.11:83' >>/etc/haproxy/haproxy.cfg",
+        "! try && says proxy 'No: .*listen 10.77.0.11'",
+        "sed -i /:83/d /etc/haproxy/haproxy.cfg",
     ),
     (
         "difference",
