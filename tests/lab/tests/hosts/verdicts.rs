@@ -1,5 +1,5 @@
 //! Two applications with what their templates propose, and 24 things that administrators do to them. A client on another
-//! machine judges the verdict, the move drill and a rolling maintenance.
+//! machine judges the verdict, the move drill and a rolling maintenance. `CASES="taken rights"` selects harmful ones.
 
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the test prints its table")]
 
@@ -12,21 +12,29 @@ use crate::advice::{SOON, sh, shows};
 const SITE: &str = include_str!("verdicts/site.sh");
 const CCS: &str = "HOME=/root ccs -h node2 -p westos";
 
-/// Each with its service, and words of the problem that names it. Those of a round are made together.
-const HARMFUL: [&[(&str, &str, &str)]; 7] = [
-    &[("vhost", "web", "blog"), ("release", "shop", "shop.py")],
-    &[("nokey", "web", "new.key"), ("password", "shop", "shop.env")],
-    &[("closed", "web", "are blocked"), ("rights", "shop", "cannot write")],
-    &[("taken", "web", "in use by apache2"), ("module", "shop", "library redis")],
-    &[("expired", "web", "has expired"), ("allowlist", "shop", "cache")],
-    &[("fence", "web", "No: bmc-node1 does not answer")],
-    &[("forgotten", "web", "No: No other node")],
+/// Each with its service, and words of the problem that names it.
+const HARMFUL: [(&str, &str, &str); 12] = [
+    ("module", "shop", "library redis"),
+    ("expired", "web", "has expired"),
+    ("allowlist", "shop", "cache"),
+    ("closed", "web", "are blocked"),
+    ("rights", "shop", "cannot write"),
+    ("taken", "web", "in use by apache2"),
+    ("nokey", "web", "new.key"),
+    ("password", "shop", "shop.env"),
+    ("vhost", "web", "blog"),
+    ("release", "shop", "shop.py"),
+    ("fence", "web", "No: bmc-node1 does not answer"),
+    ("forgotten", "web", "No: No other node"),
 ];
 /// No client check can see these.
 const INVISIBLE: [&str; 4] = ["vhost", "release", "fence", "forgotten"];
-/// They add up. The first round leaves the settings of the nodes equal.
-const HARMLESS: [&str; 2] =
-    ["opened renewed patched leftovers uid runtime bound", "by_address monitor header label tuning"];
+/// They add up. Each round says whether it stays without a problem: the last one edits settings on the standby.
+const HARMLESS: [(&str, bool); 3] = [
+    ("opened renewed patched leftovers uid runtime bound", true),
+    ("by_address monitor header label", true),
+    ("tuning", false),
+];
 
 struct Site(Cluster);
 
@@ -98,60 +106,83 @@ impl Site {
         said
     }
 
-    /// Returns whether the harm remains.
-    fn judge(&self, (name, service, words): (&str, &str, &str), verdict: &str, wanted: &str) -> Result<bool, String> {
+    /// Waits until nothing is being copied or repaired.
+    fn await_green(&self) -> Result<(), String> {
+        let line = "until said=$(clustat --problems --try); do ((SECONDS < 120)) || { echo \"$said\"; exit 1; }; sleep 5; done";
+        self.run(Place::Host(1), line).map(drop)
+    }
+
+    /// Says how the harm was found or prevented.
+    fn judge(&self, (service, words): (&str, &str), wanted: &str) -> Result<String, String> {
+        let verdict = self.verdict();
         if verdict.lines().any(|line| line.contains(words) && !line.contains("Not checked")) {
-            println!("CASE {name}: found by the verdict");
-            return Ok(true);
+            return Ok("found by the verdict".into());
         }
         if let Err(said) = self.ccs(&format!("--rehearse {service}")) {
-            println!("CASE {name}: found by the drill: {said}");
-            shows(&self.0, 1, "clustat --problems --try", &format!("unable to take over {service}"));
-            return Ok(true);
+            let is_remembered = self.verdict().contains(&format!("unable to take over {service}"));
+            return if is_remembered { Ok(format!("found by the drill: {said}")) } else { Err(said) };
         }
-        let move_to = |host| sh(&self.0, 1, &format!("clusvcadm -r {service} -m node{host}"));
-        move_to(2);
+        let got = self.move_to(2);
+        self.move_to(1);
+        if got == wanted { Ok("prevented".into()) } else { Err(format!("the standby answers {got}")) }
+    }
+
+    /// Whether it ends or stops, the next request of a client must get the same answers as before.
+    fn maintain(&self, wanted: &str) -> Result<String, String> {
         self.await_checks();
+        let said = self.ccs("--rollingmaintenance reboot nodes=node1").unwrap_or_else(|said| said);
         let got = self.answers();
-        move_to(1);
-        println!("CASE {name}: the standby answers {got}");
-        if got == wanted { Ok(false) } else { Err(format!("{name}: {got}\n{verdict}")) }
+        if got == wanted { Ok(format!("served after: {said}")) } else { Err(format!("{got} after: {said}")) }
+    }
+
+    fn repair(&self, name: &str) -> Result<String, String> {
+        self.move_to(1);
+        self.apply(&format!("repair_{name}"));
+        // Only a start that works ends the problem of one that has failed.
+        if self.run(Place::Host(1), "clustat --problems --try").is_err_and(|said| said.contains("/last-start-")) {
+            self.move_to(2);
+            self.move_to(1);
+        }
+        self.await_green().map(|()| "green after its repair".into())
     }
 }
 
 #[test]
 #[ignore = "over ten minutes; `cargo xtask test --all` runs it"]
-fn harmful_changes_are_prevented_or_found_and_harmless_ones_never_give_no() {
-    let (site, mut missed) = (Site::new(), Vec::new());
-    for round in HARMFUL {
-        round.iter().for_each(|(name, ..)| site.apply(name));
-        let (_, verdict, wanted) = (site.served(), site.verdict(), site.served());
-        let mut is_visible = false;
-        for case in round {
-            match site.judge(*case, &verdict, &wanted) {
-                Ok(remains) => is_visible |= remains && !INVISIBLE.contains(&case.0),
-                Err(miss) => missed.push(miss),
-            }
+fn harmful_changes_are_prevented_or_found_and_a_maintenance_ends_with_clients_served() {
+    let (site, mut wrong, chosen) = (Site::new(), Vec::new(), std::env::var("CASES").ok());
+    for (name, service, words) in HARMFUL.into_iter().filter(|it| chosen.as_ref().is_none_or(|all| all.contains(it.0)))
+    {
+        let mut note = |result: Result<String, String>| {
+            println!("CASE {name}: {result:?}");
+            wrong.extend(result.err().map(|why| format!("{name}: {why}")));
+        };
+        site.apply(name);
+        let wanted = site.served();
+        note(site.judge((service, words), &wanted));
+        if !INVISIBLE.contains(&name) {
+            note(site.maintain(&wanted));
         }
-        if is_visible {
-            site.await_checks();
-            println!("{:?}", site.ccs("--rollingmaintenance reboot nodes=node1"));
-            assert_eq!(site.answers(), wanted, "{round:?}");
-        }
-        round.iter().for_each(|(name, ..)| site.apply(&format!("repair_{name}")));
-        if is_visible {
-            // Only a start that works ends the problem of one that has failed.
-            site.move_to(2);
-            site.move_to(1);
-        }
+        note(site.repair(name));
     }
-    site.0.wait_members(1, &[1, 2], SOON).unwrap();
-    for round in HARMLESS {
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+#[ignore = "installs packages, and takes minutes; `cargo xtask test --all` runs it"]
+fn harmless_changes_never_give_no_and_only_an_edit_on_the_standby_is_a_problem() {
+    let (site, mut wrong) = (Site::new(), Vec::new());
+    for (round, is_green) in HARMLESS {
         round.split(' ').for_each(|name| site.apply(name));
-        let (_, said) = (site.served(), site.verdict());
-        assert_eq!(said.matches("Survives     : Yes").count(), 2, "{round}");
-        assert!(said.contains("it has served clients on node2"));
+        let (wanted, said) = (site.served(), site.verdict());
+        wrong.extend((said.matches("Survives     : Yes").count() != 2).then(|| format!("{round}: {said}")));
+        // A move also hands over the files that are not copied yet.
+        assert_eq!(site.move_to(2), wanted, "{round}");
+        site.move_to(1);
+        if is_green {
+            wrong.extend(site.await_green().err().map(|said| format!("{round}: {said}")));
+        }
     }
-    assert_eq!(site.served(), site.move_to(2));
-    assert!(missed.len() <= 1, "{missed:#?}");
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(site.verdict().contains("it has served clients on node2"));
 }

@@ -35,7 +35,7 @@ applications() {
     put /var/www/html/index.html home
     put /var/www/html/a.php '<?php echo "php";'
     put /etc/shop/shop.env REDIS_HOST=cache REDIS_PASSWORD=first SPOOL=/var/lib/shop
-    systemctl start "$(basename /lib/systemd/system/php*-fpm.service)"
+    systemctl enable --now "$(basename /lib/systemd/system/php*-fpm.service)"
     sed -i /^IPT_SYSCTL/d /etc/default/ufw
     certificate 1 90
     put $site 'server {' 'listen 80 default_server;' 'listen 443 ssl default_server;' 'root /var/www/html;' \
