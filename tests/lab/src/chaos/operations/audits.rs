@@ -1,15 +1,25 @@
 //! The audits that follow every step. The clients and the hosts' kernels judge; the cluster's reports are only ever
 //! the claims under test.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use serde_json::{Value, json};
 
 use super::clients::{Client, Service};
 use super::play::{Attempt, Run};
+use super::servers::ServerWatch;
 use super::site::{Placed, items};
-use super::step::Harm;
+use super::step::{Act, Effect, Harm};
 use crate::{Place, host_name, wait_for};
+
+/// The warnings that are true of a new cluster in the lab, as the beginnings of their keys.
+const TRUE_WARNINGS: [&str; 1] = ["weak-point"];
+/// These kinds of problems concern every service.
+const OF_THE_CLUSTER: [&str; 3] = ["unknown", "stopped", "no-quorum"];
+/// These can say that a service is not served now. The others are about its future.
+const OF_AN_OUTAGE: [&str; 8] =
+    ["node-failed", "service-down", "not-served", "client-check", "replication", "service-degraded", "task", "alarm"];
 
 /// A promise of the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,8 +30,12 @@ pub enum Audit {
     Data,
     /// A step that does no harm leaves the clients served.
     Served,
-    /// Without a problem, clients are served.
+    /// Without a problem of their service, clients are served.
     Green,
+    /// A new cluster shows no problem that it does not have.
+    FalseAlarm,
+    /// No daemon panics, fails, grows without bounds or leaves buffers behind, and members have the same cluster.conf.
+    Daemons,
     /// The services survive a failure if `clustat --survival` has said so.
     Survival,
     /// A time that is shown as restorable can be restored.
@@ -55,12 +69,12 @@ impl Run<'_> {
     }
 
     /// The services that the cluster promises to recover after the failure of this step.
-    pub(super) fn promised(&self, placed: &Placed) -> Vec<Service> {
-        let Some(kind) = placed.operation.step.failure.filter(|_| self.harm() <= Harm::Latent) else {
+    pub(super) fn promised(&self, placed: &Placed, harm: Harm) -> Vec<Service> {
+        let Some(kind) = placed.operation.step.failure.filter(|_| harm <= Harm::Latent) else {
             return Vec::new();
         };
         let failure = json!({"kind": kind, "node": host_name(placed.node)});
-        if self.harm() == Harm::Latent {
+        if harm == Harm::Latent {
             // Otherwise the standbys would see the damage only at their next trial, some minutes later.
             self.site.any_clustat(&["--ready", "--try"]);
         }
@@ -68,22 +82,63 @@ impl Run<'_> {
         if items(&survival["survived"]).any(|survived| *survived == failure) { self.served.clone() } else { Vec::new() }
     }
 
+    /// Whether all clients are served, and the cluster has noticed and fenced every host that is gone.
+    pub(super) fn is_steady(&self) -> bool {
+        let (running, services) = (self.site.running(), self.services());
+        let is_true = |status: Value| {
+            let expected = |host| if running.contains(&host) { "member" } else { "absent" };
+            status["quorum"]["quorate"] == true
+                && self.site.hosts().all(|host| status["nodes"][host - 1]["member"] == expected(host))
+        };
+        // A failover takes longer than the audits wait.
+        let is_slow = || self.site.conf().is_some_and(|(_, text)| text.contains("work_interruption"));
+        self.served == services
+            && !services.iter().any(|service| self.is_stopped(*service))
+            && running.iter().all(|host| self.site.clustat(*host, &[]).is_some_and(is_true))
+            && !is_slow()
+    }
+
+    /// What the line of a changing effect prints now.
+    pub(super) fn observe(&self, placed: &Placed) -> Option<String> {
+        let (place, line) = match placed.operation.step.effect? {
+            Effect::Changes(line) if self.site.running().contains(&placed.node) => (Place::Host(placed.node), line),
+            Effect::ChangesAtConsole(line) => (Place::Luci, line),
+            _ => return None,
+        };
+        self.site.run(placed, place, line).ok().filter(|seen| seen.ok()).map(|seen| seen.stdout)
+    }
+
+    fn has_effect(&self, Attempt { placed, before, .. }: &Attempt) -> bool {
+        match placed.operation.step.effect {
+            Some(Effect::Holds(line)) => self.site.run(placed, Place::Host(placed.node), line).is_ok_and(|it| it.ok()),
+            Some(Effect::Changes(_) | Effect::ChangesAtConsole(_)) => {
+                self.observe(placed).is_some_and(|now| Some(now) != *before)
+            }
+            Some(Effect::Struck(_) | Effect::Audited) | None => true,
+        }
+    }
+
     /// `harm`: what was to be expected before the command.
     pub(super) fn audit_command(&mut self, attempt: &Attempt, harm: Harm, has_changed_conf: bool) {
         let Attempt { placed, done: Some(done), .. } = attempt else { return };
         let (step, said) = (placed.operation.step, done.stdout.trim());
         let is_undisturbed = harm == Harm::Nothing && !attempt.is_retry;
-        if done.ok() {
+        // A line that reboots its node ends by a signal.
+        if done.ok() || (matches!(step.act, Act::OnNode(_)) && said.is_empty() && done.code > 128) {
             let Some(effect) = step.effect.filter(|_| harm <= Harm::Latent) else { return };
-            let look = || self.site.run(placed, Place::Host(placed.node), effect).ok().filter(|seen| seen.ok());
-            if wait_for(effect, self.site.patience / 3, look).is_err() {
-                self.report(Audit::Effect, format!("`{effect}` fails on node{} after: {said}", placed.node));
+            let is_absent = || harm > Harm::Nothing && !self.site.running().contains(&placed.node);
+            if wait_for("the effect", self.site.patience, || (is_absent() || self.has_effect(attempt)).then_some(()))
+                .is_err()
+            {
+                self.report(Audit::Effect, format!("{effect:?} fails on node{} after: {said}", placed.node));
             }
-        } else if attempt.is_refused() && has_changed_conf {
+        } else if has_changed_conf
+            && ((is_undisturbed && attempt.is_refused()) || said.to_lowercase().contains("nothing was changed"))
+        {
             self.report(Audit::Refusal, format!("cluster.conf has changed after: {said}"));
         } else if is_undisturbed && step.restores {
             self.report(Audit::Restorable, said.to_owned());
-        } else if is_undisturbed && self.damage.is_empty() && said.contains("\" failed") {
+        } else if is_undisturbed && self.damage.is_empty() && attempt.has_begun_task {
             self.report(Audit::Effect, said.to_owned());
         }
     }
@@ -91,16 +146,19 @@ impl Run<'_> {
     /// `must_serve`: these services break that promise if they stay down.
     pub(super) fn audit_services(&mut self, must_serve: &[Service], promise: Audit) {
         let since = Instant::now();
-        let is_green =
-            || self.site.running().into_iter().any(|host| self.problems(host).is_some_and(|all| all.is_empty()));
+        let is_green = |service| {
+            let is_silent = |problems: Vec<Value>| !problems.iter().any(|problem| shows_outage(problem, service));
+            self.site.running().into_iter().any(|host| self.problems(host).is_some_and(is_silent))
+        };
         let mut served = Vec::new();
         let mut findings = Vec::new();
         for client in &self.clients {
             let service = client.service;
             let is_due = must_serve.contains(&service);
             // Long enough for a few requests.
-            let is_excused =
-                || !is_due && since.elapsed() > self.site.patience / 20 && (self.is_stopped(service) || !is_green());
+            let is_excused = || {
+                !is_due && since.elapsed() > self.site.patience / 20 && (self.is_stopped(service) || !is_green(service))
+            };
             let look = || verified(client, since).map(Some).or_else(|| is_excused().then_some(None));
             match wait_for("clients", self.site.patience.saturating_sub(since.elapsed()), look) {
                 Ok(Some(data)) => {
@@ -117,7 +175,48 @@ impl Run<'_> {
         self.audit_owners();
     }
 
+    /// After a creation. The first checks of a service take a moment.
+    pub(super) fn audit_new_cluster(&mut self) {
+        let is_true =
+            |key: &Value| TRUE_WARNINGS.iter().any(|known| key.as_str().is_some_and(|it| it.starts_with(known)));
+        let mut keys = Vec::new();
+        let seen = wait_for("only true warnings", self.site.patience, || {
+            keys = self.problems(1)?.iter().map(|problem| problem["key"].clone()).collect();
+            keys.iter().all(is_true).then_some(())
+        });
+        (self.say)(&format!("    # new warnings: {}", json!(keys)));
+        if seen.is_err() {
+            self.report(Audit::FalseAlarm, format!("the new cluster shows {}", json!(keys)));
+        }
+        self.first_warnings.extend(keys);
+    }
+
+    pub(super) fn audit_daemons(&mut self, is_repaired: bool) {
+        let site = self.site;
+        let line = [include_str!("daemons.sh"), if is_repaired { "rm $killed" } else { "" }].concat();
+        for place in site.machines() {
+            // The host may lose its power meanwhile.
+            if let Some(done) = site.administer(place, &line).ok().filter(|done| done.ok() && !done.stdout.is_empty()) {
+                self.report(Audit::Daemons, format!("{}: {}", place.name(), done.stdout.trim()));
+            }
+        }
+        let are_equal = |hosts: Vec<usize>| {
+            let texts = hosts.into_iter().filter_map(|host| site.lab.get(host, "/etc/cluster/cluster.conf").ok());
+            BTreeSet::from_iter(texts).len() <= 1
+        };
+        let is_member = |host: &usize| {
+            site.clustat(*host, &[]).is_some_and(|it| it["phase"] == "member" && it["quorum"]["quorate"] == true)
+        };
+        let look = || are_equal(site.running()) || are_equal(site.running().into_iter().filter(is_member).collect());
+        if wait_for("equal files", site.patience, || look().then_some(())).is_err() {
+            self.report(Audit::Daemons, "cluster.conf differs between the members".to_owned());
+        }
+    }
+
     pub(super) fn audit_owners(&mut self) {
+        for overlap in Vec::from_iter(self.servers.iter().filter_map(ServerWatch::take_overlap)) {
+            self.report(Audit::OneOwner, overlap);
+        }
         let fresh = self.clients.iter().map(|client| self.site.lab.watch_address(client.service.address())).collect();
         for watch in std::mem::replace(&mut self.watches, fresh) {
             if let Err(error) = watch.finish() {
@@ -141,4 +240,31 @@ impl Run<'_> {
 
 fn verified(client: &Client<'_>, since: Instant) -> Option<Result<(), String>> {
     client.is_served_since(since).then(|| client.verify())?
+}
+
+fn shows_outage(problem: &Value, service: Service) -> bool {
+    let is_among = |kinds: &[&str]| kinds.iter().any(|kind| problem["kind"] == *kind);
+    let name = format!("service:{service}");
+    is_among(&OF_THE_CLUSTER) || (is_among(&OF_AN_OUTAGE) && items(&problem["services"]).any(|it| *it == name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_present_problem_of_the_service_or_of_the_whole_cluster_shows_its_outage() {
+        for (kind, service, shows) in [
+            ("service-down", "service:web", true),
+            ("service-down", "service:db", false),
+            ("weak-point", "service:web", false),
+            ("no-quorum", "", true),
+        ] {
+            assert_eq!(
+                shows_outage(&json!({"kind": kind, "services": [service]}), Service::Web),
+                shows,
+                "{kind} {service}"
+            );
+        }
+    }
 }

@@ -11,7 +11,8 @@ use clap::ValueEnum;
 
 use super::ledger::{Ledger, Rows, Snapshot};
 use super::script::word_of;
-use crate::database::{POSTGRESQL, numbers};
+use crate::cluster::SERVICE_ADDRESS;
+use crate::database::{MARIADB, POSTGRESQL, numbers};
 use crate::{Lab, Place, epoch_s};
 
 const WRITE_EVERY: Duration = Duration::from_millis(400);
@@ -21,7 +22,11 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 pub(super) enum Service {
     /// nginx from its template. It stores nothing.
     Web,
+    /// PostgreSQL.
     Db,
+    Maria,
+    /// Redis. Only a write that has reached a standby counts as acknowledged.
+    Cache,
     Shop,
     /// Takes orders like the shop, and stores them in a replicated folder.
     Files,
@@ -39,6 +44,8 @@ impl Service {
             Self::Shop => 80,
             Self::Web => 81,
             Self::Files => 82,
+            Self::Maria => 83,
+            Self::Cache => 84,
             Self::Db => 100,
         };
         Ipv4Addr::new(10, 77, 0, last).into()
@@ -50,14 +57,33 @@ impl Service {
             Self::Web => Some("pgrep -f '^nginx: '"),
             Self::Shop => Some("pgrep -f '^httpd -f -p 8080'"),
             Self::Files => Some("grep ' /srv/files ' /proc/1/mounts || grep -qs /files.service /proc/[0-9]*/cgroup"),
-            Self::Db => None,
+            Self::Db | Self::Maria | Self::Cache => None,
+        }
+    }
+
+    /// How the command line of that server begins on a native host.
+    pub(super) fn command_line(self) -> Option<&'static str> {
+        match self {
+            Self::Web => Some("nginx: "),
+            Self::Shop => Some("httpd\0-f\0-p\x008080"),
+            Self::Db | Self::Maria | Self::Cache | Self::Files => None,
         }
     }
 
     /// `request`: a statement, or the port and path of a URL.
-    fn send(self, lab: &Lab, request: &str) -> Option<String> {
+    fn send(self, (lab, password): Access<'_>, request: &str) -> Option<String> {
         let words = match self {
             Self::Db => [(POSTGRESQL.client)(), vec![format!("--command={request}")]].concat(),
+            Self::Maria => {
+                let client = (MARIADB.client)()
+                    .into_iter()
+                    .map(|word| word.replace(SERVICE_ADDRESS, &self.address().to_string()));
+                client.chain([format!("--execute={request}")]).collect()
+            }
+            Self::Cache => {
+                let line = format!("echo '{request}' | REDISCLI_AUTH=\"$0\" redis-cli -h {}", self.address());
+                vec!["sh".into(), "-c".into(), line, password.into()]
+            }
             _ => vec![
                 "curl".into(),
                 "-sf".into(),
@@ -69,29 +95,45 @@ impl Service {
         lab.exec_within(ANSWER_LIMIT, Place::Client, &words).ok().filter(|done| done.ok()).map(|done| done.stdout)
     }
 
-    fn write(self, lab: &Lab, number: u64) -> bool {
-        match self {
-            Self::Web => self.send(lab, "/").is_some(),
-            Self::Db => self.send(lab, &(POSTGRESQL.insert)(number)).is_some(),
-            Self::Shop | Self::Files => {
-                self.send(lab, &format!(":8080/cgi-bin/order?{number}")).is_some_and(|page| page.contains("stored"))
+    /// `None`: not served. Otherwise whether the write is acknowledged.
+    fn write(self, access: Access<'_>, number: u64) -> Option<bool> {
+        let answer = match self {
+            Self::Web => self.send(access, "/"),
+            Self::Db => self.send(access, &(POSTGRESQL.insert)(number)),
+            Self::Maria => self.send(access, &(MARIADB.insert)(number)),
+            Self::Cache => {
+                let answer = self.send(access, &format!("SADD numbers {number}\nWAIT 1 500"))?;
+                return Some(answer.strip_prefix("1\n")?.trim().parse().is_ok_and(|standbys: u32| standbys > 0));
             }
-        }
+            Self::Shop | Self::Files => {
+                self.send(access, &format!(":8080/cgi-bin/order?{number}")).filter(|page| page.contains("stored"))
+            }
+        };
+        answer.map(|_| true)
     }
 
-    fn read(self, lab: &Lab) -> Option<Rows> {
+    fn read(self, access: Access<'_>) -> Option<Rows> {
         let list = match self {
-            Self::Db => self.send(lab, POSTGRESQL.list),
-            _ => self.send(lab, ":8080/cgi-bin/orders").filter(|list| list.ends_with("end\n")),
+            Self::Db => self.send(access, POSTGRESQL.list),
+            Self::Maria => self.send(access, MARIADB.list),
+            // `redis-cli` prints errors like answers.
+            Self::Cache => self
+                .send(access, "MULTI\nSMEMBERS numbers\nECHO end\nEXEC")
+                .filter(|list| list.starts_with("OK\nQUEUED\nQUEUED\n") && list.ends_with("end\n")),
+            _ => self.send(access, ":8080/cgi-bin/orders").filter(|list| list.ends_with("end\n")),
         };
         list.as_deref().map(numbers)
     }
 }
 
+/// The lab, and the password that the cluster has generated for the service, if any.
+type Access<'a> = (&'a Lab, &'a str);
+
 /// Writes until it is dropped.
 pub(super) struct Client<'a> {
     pub service: Service,
     lab: &'a Lab,
+    password: String,
     /// Locked during a request.
     ledger: Arc<Mutex<Ledger>>,
     /// When the last acknowledged request was sent.
@@ -102,15 +144,18 @@ pub(super) struct Client<'a> {
 impl<'a> Client<'a> {
     pub(super) fn start(scope: &'a Scope<'a, '_>, lab: &'a Lab, service: Service) -> Self {
         let (_stop, stopped) = mpsc::channel();
-        let client = Self { service, lab, ledger: Arc::default(), served: Arc::default(), _stop };
+        let secret = lab.sh(Place::Host(1), &format!("cat /etc/cluster/secrets/{service}.password.*"));
+        let password = secret.map(|done| done.stdout.trim().to_owned()).unwrap_or_default();
+        let client =
+            Self { service, lab, password: password.clone(), ledger: Arc::default(), served: Arc::default(), _stop };
         let (ledger, served) = (Arc::clone(&client.ledger), Arc::clone(&client.served));
         scope.spawn(move || {
             while stopped.recv_timeout(WRITE_EVERY) == Err(RecvTimeoutError::Timeout) {
                 let mut ledger = lock(&ledger);
                 let (number, sent) = (ledger.next, Instant::now());
                 ledger.next += 1;
-                if service.write(lab, number) {
-                    ledger.acknowledged.insert(number);
+                if let Some(is_acknowledged) = service.write((lab, &password), number) {
+                    ledger.acknowledged.extend(is_acknowledged.then_some(number));
                     *lock(&served) = Some(sent);
                 }
             }
@@ -132,7 +177,8 @@ impl<'a> Client<'a> {
             return Some(Ok(()));
         }
         let mut ledger = self.ledger();
-        let rows = self.service.read(self.lab)?;
+        let mut rows = self.service.read((self.lab, &self.password))?;
+        rows.retain(|row| self.service != Service::Cache || ledger.acknowledged.contains(row));
         Some(ledger.compare(Snapshot { at_ms: (epoch_s(SystemTime::now()) * 1000.0) as u64, rows }))
     }
 }

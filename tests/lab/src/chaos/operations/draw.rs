@@ -58,6 +58,7 @@ fn draw_parts(chance: &mut Chance, wanted: &[Part]) -> Vec<Part> {
     }
     while parts.iter().all(|part| part.service().is_none()) {
         parts.extend([Template, Database, Backups, Application].into_iter().filter(|_| chance.below(3) == 0));
+        parts.extend([Part::Mariadb, Part::Redis].into_iter().filter(|_| chance.below(6) == 0));
     }
     parts.extend(parts.contains(&Backups).then_some(Database));
     parts.sort_by_key(|part| *part as u8);

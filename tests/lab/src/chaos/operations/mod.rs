@@ -11,6 +11,7 @@ mod ledger;
 mod play;
 mod repair;
 mod script;
+mod servers;
 mod shorten;
 mod site;
 mod step;

@@ -11,14 +11,21 @@ use super::audits::{Audit, Finding};
 use super::clients::{Client, Service};
 use super::ledger::{Restore, Snapshot};
 use super::script::{Operation, Part, Script, text_of};
-use super::site::{Placed, Site, items};
-use super::step::{Act, Harm};
+use super::servers::ServerWatch;
+use super::site::{Placed, Site};
+use super::step::{Act, Effect, Harm};
 use crate::{Finished, HolderWatch, Place, wait_for};
+
+/// The exit code of `api` in `prelude.sh` after a failed task.
+const TASK_FAILED: i32 = 3;
+
+/// The writes of about a minute.
+const UNSAVED_WRITES: u64 = 150;
 
 /// The result of a script.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// Those that ran, with creations and repairs.
+    /// With creations and repairs, and without those that found nothing to act on.
     pub steps: usize,
     pub findings: Vec<Finding>,
 }
@@ -32,11 +39,33 @@ pub(super) struct Attempt {
     target: Option<Snapshot>,
     pub is_retry: bool,
     pub done: Option<Finished>,
+    /// What the line of its effect printed before.
+    pub before: Option<String>,
+    /// It found something to act on.
+    has_struck: bool,
+    /// A task has begun its first step.
+    pub has_begun_task: bool,
 }
 
 impl Attempt {
+    fn new(placed: Placed) -> Self {
+        Self {
+            placed,
+            line: None,
+            target: None,
+            is_retry: false,
+            done: None,
+            before: None,
+            has_struck: false,
+            has_begun_task: false,
+        }
+    }
+
+    /// A command has failed before it began.
     pub(super) fn is_refused(&self) -> bool {
-        self.done.as_ref().is_some_and(|done| !done.ok() && done.stdout.to_lowercase().contains("nothing was changed"))
+        let Operation { step, interruption, .. } = self.placed.operation;
+        let is_whole = matches!(step.act, Act::Command(_)) && interruption.is_none() && !self.is_retry;
+        is_whole && !self.has_begun_task && self.done.as_ref().is_some_and(|done| !done.ok())
     }
 }
 
@@ -52,6 +81,7 @@ pub(super) struct Run<'a> {
     pub say: &'a dyn Fn(&str),
     pub clients: Vec<Client<'a>>,
     pub watches: Vec<HolderWatch>,
+    pub servers: Vec<ServerWatch>,
     /// At the last audit.
     pub served: Vec<Service>,
     /// The keys of the warnings that no repair has to remove.
@@ -81,7 +111,8 @@ pub fn play(script: &Script, token_ms: Option<u64>, say: &dyn Fn(&str)) -> Resul
                 [only] if only.is_creation() => run.create(scope, only)?,
                 _ => run.operate(line)?,
             }
-            run.outcome.steps += line.len();
+            run.outcome.steps += usize::from(line[0].step.weight == 0);
+            run.audit_daemons(line[0].is_repair());
             say(&format!("    # {:.0?}", began.elapsed()));
             if run.outcome.findings.len() > found && !line[0].is_repair() {
                 run.repair()?;
@@ -89,6 +120,10 @@ pub fn play(script: &Script, token_ms: Option<u64>, say: &dyn Fn(&str)) -> Resul
             if run.outcome.findings.iter().any(|finding| finding.audit == Audit::Recovery) {
                 break;
             }
+        }
+        // Only a service that answers shows its data.
+        if run.served != run.services() && run.outcome.findings.is_empty() {
+            run.repair()?;
         }
         run.audit_owners();
         Ok(run.outcome)
@@ -102,6 +137,7 @@ impl<'a> Run<'a> {
             say,
             clients: Vec::new(),
             watches: Vec::new(),
+            servers: Vec::new(),
             served: Vec::new(),
             first_warnings: Vec::new(),
             damage: Vec::new(),
@@ -143,25 +179,34 @@ impl<'a> Run<'a> {
         let attempt = self.attempt(vec![attempt])?.remove(0);
         ensure!(attempt.done.as_ref().is_some_and(Finished::ok), "{operation} failed\n{}", self.site.state());
         self.audit_command(&attempt, Harm::Nothing, true);
-        if operation.step.needs == Some(Part::Database) {
-            self.site.create_table()?;
+        if let Some(Part::Database | Part::Mariadb) = operation.step.needs {
+            self.site.create_table(operation.service)?;
         }
         let new = operation.step.service.filter(|service| !self.services().contains(service));
         self.offer_undo(conf.filter(|_| operation.step.needs == Some(Part::Folder) && new.is_none()))?;
         self.clients.extend(new.map(|service| Client::start(scope, &self.site.lab, service)));
         self.audit_services(&self.services(), Audit::Served);
-        let problems = self.site.any_clustat(&["--problems"]).unwrap_or_default();
-        let warnings = items(&problems).filter(|problem| problem["severity"] == "warning");
-        self.first_warnings = warnings.map(|problem| problem["key"].clone()).collect();
+        self.servers.extend(new.and_then(|service| ServerWatch::start(scope, &self.site.lab, service)));
+        self.audit_new_cluster();
         Ok(())
     }
 
     fn operate(&mut self, line: &[Operation]) -> Result<()> {
         let is_plain = line.len() == 1 && line[0].interruption.is_none();
+        let harm = if is_plain { self.present_harm() } else { Harm::Outage };
         self.is_disturbed |= !is_plain;
         let attempts = Vec::from_iter(line.iter().map(|operation| self.prepare(*operation)));
-        let (harm, conf, promised) = (self.harm(), self.site.conf(), self.promised(&attempts[0].placed));
+        let (conf, promised) = (self.site.conf(), self.promised(&attempts[0].placed, harm));
         let attempts = self.attempt(attempts)?;
+        for Attempt { placed, has_struck, .. } in &attempts {
+            let is_fault = matches!(placed.operation.step.act, Act::Fault(_));
+            ensure!(*has_struck || !is_fault || harm > Harm::Nothing, "{} did not strike", placed.operation);
+            if *has_struck {
+                self.outcome.steps += 1;
+            } else {
+                (self.say)(&format!("    # no step: {} found nothing to act on", placed.operation));
+            }
+        }
         let has_changed_conf = self.site.conf() != conf;
         if let [only] = &attempts[..] {
             self.audit_command(only, harm, has_changed_conf);
@@ -177,6 +222,34 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
+    /// What is left of the harm. The audits do not wait for a repair if the cluster has dealt with an outage.
+    fn present_harm(&mut self) -> Harm {
+        if self.harm() <= Harm::Latent || !self.is_steady() {
+            return self.harm();
+        }
+        let is_lasting = |placed: &Placed| {
+            let step = placed.operation.step;
+            step.repair.is_some() || step.harm == Harm::Latent || matches!(step.act, Act::Fault(_))
+        };
+        if self.site.hosts().all(|host| self.problems(host).is_some_and(|all| all.is_empty())) {
+            self.damage.retain(is_lasting);
+            // An interrupted task may have left a node in standby.
+            self.is_disturbed &= !self.tasks.is_empty();
+        }
+        self.harm().min(Harm::Latent)
+    }
+
+    /// Redis writes to its disk once a second, so it keeps its promise only while one copy has power.
+    fn excuse_cache(&self) {
+        let faults = self.damage.iter().filter(|placed| placed.operation.step.harm == Harm::Outage);
+        let cache = self.clients.iter().find(|client| client.service == Service::Cache);
+        if let Some(client) = cache.filter(|_| faults.count() > 1 || self.site.running().is_empty()) {
+            let mut ledger = client.ledger();
+            let recent = ledger.next.saturating_sub(UNSAVED_WRITES);
+            ledger.acknowledged.retain(|number| *number < recent);
+        }
+    }
+
     /// Leaves an earlier cluster.conf for the step `undo`, with the next version number.
     pub(super) fn offer_undo(&self, earlier: Option<(u64, String)>) -> Result<()> {
         let attribute = |version: u64| format!("config_version=\"{version}\"");
@@ -189,7 +262,7 @@ impl<'a> Run<'a> {
 
     fn prepare(&mut self, operation: Operation) -> Attempt {
         let placed = self.site.place(operation);
-        let empty = Attempt { placed, line: None, target: None, is_retry: false, done: None };
+        let empty = Attempt { before: self.observe(&placed), ..Attempt::new(placed) };
         match operation.step.act {
             Act::Command(line) if operation.step.restores => {
                 let target = self.restorable(operation.number);
@@ -210,7 +283,7 @@ impl<'a> Run<'a> {
 
     pub(super) fn next_retry(&mut self) -> Option<Attempt> {
         let OpenTask { id, placed, target } = self.tasks.pop_front()?;
-        Some(Attempt { placed, line: Some(format!("ccs --retry {id}")), target, is_retry: true, done: None })
+        Some(Attempt { line: Some(format!("ccs --retry {id}")), target, is_retry: true, ..Attempt::new(placed) })
     }
 
     /// A snapshot within the periods that the cluster shows as restorable.
@@ -240,13 +313,14 @@ impl<'a> Run<'a> {
     pub(super) fn attempt(&mut self, mut attempts: Vec<Attempt>) -> Result<Vec<Attempt>> {
         let next_number = |run: &Self| run.database().map_or(0, |client| client.ledger().next);
         let (site, first, earlier) = (self.site, next_number(self), self.task_ids()?);
+        let begun = site.begun_tasks();
         std::thread::scope(|scope| {
             for attempt in &mut attempts {
                 scope.spawn(move || carry_out(site, attempt));
             }
         });
         let during = first..next_number(self);
-        for attempt in &attempts {
+        for attempt in attempts.iter_mut().filter(|attempt| attempt.has_struck) {
             let step = attempt.placed.operation.step;
             self.damage.extend((step.harm > Harm::Nothing || step.repair.is_some()).then_some(attempt.placed));
             let Some(done) = &attempt.done else { continue };
@@ -254,8 +328,10 @@ impl<'a> Run<'a> {
                 client.ledger().restores.push(Restore { target, during: during.clone(), has_succeeded: done.ok() });
             }
             self.note_end(done);
+            attempt.has_begun_task = !done.ok() && (done.code == TASK_FAILED || !site.begun_tasks().is_subset(&begun));
             self.is_disturbed |= !done.ok() && !attempt.is_refused() && !done.stdout.is_empty();
         }
+        self.excuse_cache();
         // A killed command has not printed its ID. Of two failed ones, only a restore needs to be recognised later.
         let failed = attempts.iter().filter(|attempt| attempt.done.as_ref().is_some_and(|done| !done.ok()));
         if let Some(attempt) = failed.max_by_key(|attempt| attempt.target.is_some()) {
@@ -295,11 +371,14 @@ impl<'a> Run<'a> {
 
 /// A fault or a command can find its host without power. It then does nothing.
 fn carry_out(site: &Site, attempt: &mut Attempt) {
-    let placed = &attempt.placed;
+    let (placed, step) = (&attempt.placed, attempt.placed.operation.step);
     std::thread::sleep(Duration::from_millis(placed.operation.after_ms));
     if let Some(line) = &attempt.line {
         attempt.done = site.run(placed, if attempt.is_retry { Place::Luci } else { placed.place() }, line).ok();
-    } else if let Act::Fault(strike) = placed.operation.step.act {
-        let _ = strike(&site.lab, placed.node);
+        // `test` and `pkill` fail without a word. So does a line that a signal ends, but with another code.
+        attempt.has_struck = attempt.done.as_ref().is_some_and(|done| done.code != 1 || !done.stdout.is_empty());
+    } else if let (Act::Fault(strike), Some(Effect::Struck(is_struck))) = (step.act, step.effect) {
+        let (lab, host) = (&site.lab, placed.node);
+        attempt.has_struck = !is_struck(lab, host) && strike(lab, host).is_ok() && is_struck(lab, host);
     }
 }

@@ -15,6 +15,22 @@ compose() { (cd /srv/shop && docker compose "$@"); }
 check_backups() { ccs --testrestore db || true; }
 repository() { interrupt='' ccs --getconf | grep -o '/srv/backup/[0-9]*'; }
 
+# For effects.
+boot_id() { cat /proc/sys/kernel/random/boot_id; }
+invocation() { systemctl show --value -p InvocationID "$@"; }
+is_down() { ! systemctl is-active "$1"; }
+in_conf() { grep -E "$1" /etc/cluster/cluster.conf; }
+started_at() { docker inspect -f '{{.State.StartedAt}} {{.State.Running}}' "shop-$1-1" || true; }
+# Arguments: a list of the status, the name of an item, its field.
+shown() {
+    clustat -o json | python3 -c 'import json, sys
+_, items, name, field = sys.argv
+print(*(item.get(field) for item in json.load(sys.stdin)[items] if item["name"] == name))' "$@"
+}
+transition() { shown services "service:$service" last_transition; }
+# The nodes whose bit is set in the argument.
+nodes_in() { for it in ${nodes//,/ }; do test $(($1 >> (${it#node} - 1) & 1)) = 0 || echo "$it"; done; }
+
 luci=https://localhost:8084
 browse() { curl -sSk --fail-with-body -m 90 --retry 5 --retry-connrefused -H "Origin: $luci" "$@"; }
 field() { python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"; }
@@ -41,7 +57,7 @@ call() {
 
 request() { call POST "clusters/lab/services/service:$service/actions/$1" "$2"; }
 
-# Like `call`, for a route that starts a task. Waits for its end, and gives it up if it fails.
+# Like `call`, for a route that starts a task. Waits for its end, and gives it up with exit code 3 if it fails.
 api() {
     call "$@"
     task=$(field id <<<"$response")
@@ -49,7 +65,7 @@ api() {
         case $(field state <<<"$response") in
         done) return ;;
         confirm) call POST "tasks/$task/confirm" ;;
-        failed) echo "$response" && call POST "tasks/$task/give-up" && exit 1 ;;
+        failed) echo "$response" && call POST "tasks/$task/give-up" && exit 3 ;;
         *) sleep 1 ;;
         esac
     done

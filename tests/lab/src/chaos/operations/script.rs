@@ -33,6 +33,8 @@ pub enum Part {
     Template,
     Database,
     Backups,
+    Mariadb,
+    Redis,
     Application,
     /// Needs true kernels.
     Folder,
@@ -43,6 +45,8 @@ impl Part {
         match self {
             Self::Template => Some(Service::Web),
             Self::Database | Self::Backups => Some(Service::Db),
+            Self::Mariadb => Some(Service::Maria),
+            Self::Redis => Some(Service::Cache),
             Self::Application => Some(Service::Shop),
             Self::Folder => Some(Service::Files),
             Self::ThirdNode | Self::Devices | Self::Watchdogs | Self::Console => None,

@@ -1,5 +1,6 @@
 //! The hosts of a script, set up as the manual says, and the administrator's machine with `ccs`, luci and the witness.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use tempfile::TempDir;
 use super::clients::Service;
 use super::script::{Operation, Part, Script};
 use super::step::{Act, Role};
-use crate::database::{PASSWORD, POSTGRESQL, USER};
+use crate::database::{MARIADB, PASSWORD, POSTGRESQL, USER};
 use crate::shop::{self, Shop};
 use crate::{BMC_PASSWORD, BMC_USER, Finished, Lab, LabOptions, Place, before_the_test, bmc_address, host_name};
 
@@ -117,13 +118,19 @@ impl Site {
         shop.sh(1, &format!("cd {}; docker compose {job} dump", shop::DIRECTORY)).map(drop)
     }
 
-    pub(super) fn create_table(&self) -> Result<()> {
-        let line = format!(
+    pub(super) fn create_table(&self, service: Service) -> Result<()> {
+        let mariadb = format!(
+            "mariadb -e \"create database {USER}; grant all on {USER}.* to {USER} identified by '{PASSWORD}'; \
+             use {USER}; {}\"",
+            MARIADB.create
+        );
+        let postgresql = format!(
             "sql \"create role {USER} login password '{PASSWORD}'\"; sql 'create database {USER} owner {USER}'; \
              cd /; {} -c 'set role {USER}; {}'",
             POSTGRESQL.local_client, POSTGRESQL.create
         );
-        let done = self.administer(Place::Host(self.owner(Service::Db)), &line)?;
+        let line = if service == Service::Maria { mariadb } else { postgresql };
+        let done = self.administer(Place::Host(self.owner(service)), &line)?;
         ensure!(done.ok(), "cannot create the table: {}", done.stdout);
         Ok(())
     }
@@ -194,6 +201,18 @@ impl Site {
         let texts = self.running().into_iter().filter_map(|host| self.lab.get(host, "/etc/cluster/cluster.conf").ok());
         let version = |text: &str| text.split_once("config_version=\"")?.1.split('"').next()?.parse().ok();
         texts.filter_map(|text| Some((version(&text)?, text))).max()
+    }
+
+    /// The files of the tasks of `ccs` that have begun a step, on all machines.
+    pub(super) fn begun_tasks(&self) -> BTreeSet<String> {
+        let line = r#"grep -lsE 'has_begun\\?": ?true' /var/lib/ricci/tasks/* /root/.ccs/task-*.json"#;
+        let lists = self.machines().filter_map(|place| self.lab.sh(place, line).ok());
+        lists.flat_map(|done| Vec::from_iter(done.stdout.lines().map(str::to_owned))).collect()
+    }
+
+    /// The running hosts and the administrator's machine.
+    pub(super) fn machines(&self) -> impl Iterator<Item = Place> + use<> {
+        self.running().into_iter().map(Place::Host).chain([Place::Luci])
     }
 
     /// What an administrator would look at after a failure.

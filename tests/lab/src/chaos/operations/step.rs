@@ -23,6 +23,21 @@ pub(super) enum Act {
     Repair,
 }
 
+/// How to see that a step has done what it is for.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Effect {
+    /// The shell line succeeds on the node.
+    Holds(&'static str),
+    /// The shell line prints something else on the node than before the step.
+    Changes(&'static str),
+    /// The same on the administrator's machine.
+    ChangesAtConsole(&'static str),
+    /// Of a fault: the state of the host.
+    Struck(fn(&Lab, usize) -> bool),
+    /// The audits of all steps show it: clients are served, and have the right data.
+    Audited,
+}
+
 /// What a step may do to clients until the next repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Harm {
@@ -53,8 +68,8 @@ pub(super) struct Step {
     /// `None`: drawn.
     pub role: Option<Role>,
     pub harm: Harm,
-    /// A shell line that must succeed on the node after the step has reported success.
-    pub effect: Option<&'static str>,
+    /// Checked after the step has reported success. A test demands it.
+    pub effect: Option<Effect>,
     /// A shell line for the same machine as the step.
     pub repair: Option<&'static str>,
     /// The failure, as `clustat --survival` calls it.
@@ -96,8 +111,8 @@ pub(super) const fn on_owner(name: &'static str, line: &'static str) -> Step {
     on_node(name, line).at(Role::Owner)
 }
 
-pub(super) const fn fault(name: &'static str, strike: Fault) -> Step {
-    step(name, Act::Fault(strike)).harms(Harm::Outage)
+pub(super) const fn fault(name: &'static str, strike: Fault, has_struck: fn(&Lab, usize) -> bool) -> Step {
+    step(name, Act::Fault(strike)).harms(Harm::Outage).shows(Effect::Struck(has_struck))
 }
 
 impl Step {
@@ -106,7 +121,7 @@ impl Step {
     }
 
     pub(super) const fn creates(self, part: Part) -> Self {
-        self.needs(part).at(Role::Owner).weight(0)
+        self.needs(part).at(Role::Owner).weight(0).shows(Effect::Audited)
     }
 
     pub(super) const fn at(self, role: Role) -> Self {
@@ -122,7 +137,15 @@ impl Step {
     }
 
     pub(super) const fn effect(self, line: &'static str) -> Self {
-        Self { effect: Some(line), ..self }
+        self.shows(Effect::Holds(line))
+    }
+
+    pub(super) const fn changes(self, line: &'static str) -> Self {
+        self.shows(Effect::Changes(line))
+    }
+
+    pub(super) const fn shows(self, effect: Effect) -> Self {
+        Self { effect: Some(effect), ..self }
     }
 
     pub(super) const fn predicted_as(self, failure: &'static str) -> Self {
@@ -130,7 +153,7 @@ impl Step {
     }
 
     pub(super) const fn restores(self) -> Self {
-        Self { restores: true, ..self }
+        Self { restores: true, ..self }.shows(Effect::Audited)
     }
 
     pub(super) const fn followed_by(self, step: &'static str) -> Self {
