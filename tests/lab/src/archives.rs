@@ -45,11 +45,12 @@ impl LabOptions {
     }
 
     /// Gives hosts with Debian 12 the lists and archives of an upgrade to Debian 13, in `lists` and `new` of [`ARCHIVES`].
-    pub fn with_next_release(self) -> Result<Self> {
+    /// `packages`: further arguments of that upgrade.
+    pub fn with_next_release(self, packages: &[&str]) -> Result<Self> {
         let debian = image::find()?.pop().context("the image has no layer")?;
         let folder = debian.with_file_name("next-release");
         let (sources, done) = (folder.join("sources.list"), folder.join("done"));
-        if !done.exists() {
+        if fs::read_to_string(&done).ok() != Some(packages.join(" ")) {
             ["lists/partial", "new/partial"].into_iter().try_for_each(|it| fs::create_dir_all(folder.join(it)))?;
             fs::write(
                 &sources,
@@ -57,8 +58,9 @@ impl LabOptions {
             )?;
             let sources = format!("-oDir::Etc::sourcelist={}", sources.display());
             apt_get(&debian, &folder, &[&sources, "-oAcquire::GzipIndexes=false", "update"])?;
-            apt_get(&debian, &folder, &[&sources, "dist-upgrade", "--download-only", "--no-install-recommends"])?;
-            File::create(done)?;
+            let upgrade = [sources.as_str(), "dist-upgrade", "--download-only", "--no-install-recommends"];
+            apt_get(&debian, &folder, &[&upgrade[..], packages].concat())?;
+            fs::write(done, packages.join(" "))?;
         }
         Ok(self.bind(folder, ARCHIVES))
     }

@@ -38,7 +38,9 @@ const APT: &str = r#"APT::Get::Assume-Yes true; APT::Get::Download false; APT::I
 Dpkg::Options { "--force-confold"; "--force-unsafe-io"; "--path-exclude=/usr/share/locale/*"; };"#;
 /// Servers of other tests. Their upgrade would take minutes.
 const UNUSED: &str = "apache2 haproxy keepalived ldirectord lvm2 mariadb-backup nfs-kernel-server open-iscsi samba smbclient \
-    xfsprogs";
+    xfsprogs sbd";
+/// As on the page.
+const AGENTS: [&str; 2] = ["fence-agents-", "fence-agents-ipmilan"];
 /// The machine of luci is the backup host.
 const REPOSITORY: &str = "repository=ssh://postgres@10.77.0.201/mnt/backup";
 /// Between two commits of a client.
@@ -157,7 +159,7 @@ fn reindex(db: &Replicated) -> Result<()> {
 /// It gets only the new pgBackRest.
 fn upgrade_backup_host(db: &Replicated) -> Result<()> {
     wait_problem(db, 2, "The log of db is not being archived", true)?;
-    let block = debian_block(0, 2).replace("full-upgrade", "install pgbackrest");
+    let block = debian_block(0, 2).replace(&format!("full-upgrade {}", AGENTS.join(" ")), "install pgbackrest");
     run_at(db, Place::Luci, &Vec::from_iter(block.lines().filter(|line| line.contains("apt"))).join("\n"))?;
     wait_problem(db, 2, "The log of db is not being archived", false)
 }
@@ -289,7 +291,7 @@ fn chosen_stage(result: &Result<()>) -> Option<usize> {
 #[ignore = "over ten minutes; `cargo xtask test --all` runs it"]
 fn debian_and_postgresql_are_upgraded_as_documented() -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let hosts = LabOptions::hosts(2).with_console().with_next_release()?.share(folder.path(), "/mnt/backup");
+    let hosts = LabOptions::hosts(2).with_console().with_next_release(&AGENTS)?.share(folder.path(), "/mnt/backup");
     let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..POSTGRESQL.options(2) };
     let cluster = Cluster::boot_named(options, |_| hosts)?;
     let db = Replicated { limit: Duration::from_secs(300), ..Replicated::new(cluster, POSTGRESQL) };
