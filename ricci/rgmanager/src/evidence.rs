@@ -74,6 +74,10 @@ struct Tracked {
     /// Its client checks have passed since it last came to this node.
     has_served: bool,
     is_owner: bool,
+    /// It came here during a task that still runs, such as a drill.
+    is_on_trial: bool,
+    /// Since it came here. An open port between two crashes proves nothing.
+    has_crashed: bool,
     /// Why it served no client while it last ran on this node.
     failed_check: Option<Text>,
     unserved_since: Option<Time>,
@@ -242,7 +246,10 @@ impl Ledger {
 
     /// A server can start, and crash before a client check has a result.
     pub(crate) fn note_crash(&mut self, service: &ServiceName, resource: &ResourceName) {
-        if let Some(tracked) = self.services.get_mut(service).filter(|it| it.is_owner && !it.has_served) {
+        if let Some(tracked) =
+            self.services.get_mut(service).filter(|it| it.is_on_trial || (it.is_owner && !it.has_served))
+        {
+            tracked.has_crashed = true;
             let text = sentence!("{resource} failed right after its last start there", resource);
             tracked.failed_check = Some(text.into());
         }
@@ -250,8 +257,9 @@ impl Ledger {
 
     fn note_run(&mut self, service: &ServiceStatus, is_owner: bool) {
         let Some(tracked) = self.services.get_mut(&service.name) else { return };
-        tracked.is_owner = is_owner;
-        tracked.has_served = is_owner && (tracked.has_served || service.is_served());
+        tracked.is_on_trial = is_owner && self.has_task && (tracked.is_on_trial || !tracked.is_owner);
+        (tracked.is_owner, tracked.has_crashed) = (is_owner, tracked.has_crashed && tracked.is_on_trial);
+        tracked.has_served = is_owner && !tracked.has_crashed && (tracked.has_served || service.is_served());
         let failed = service.checks.iter().find(|check| check.state.is_failed());
         if tracked.has_served || !service.is_enabled() || service.database.is_some() {
             tracked.failed_check = None;

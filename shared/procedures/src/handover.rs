@@ -27,7 +27,7 @@ use crate::task::Note;
 /// Timeout for moving services; a database can be slow to stop.
 pub(crate) const MOVE_WAIT: Duration = Duration::from_secs(600);
 /// A server can open its port, and crash when it loads its application.
-const CALM_MS: u64 = 5_000;
+pub(crate) const CALM_MS: u64 = 5_000;
 /// How long a service has for its client checks after its start, unless their `recover_after` is longer.
 const PATIENCE_MS: u64 = 30_000;
 /// Beginnings of the names of agents and units whose package updates convert no data. Compose keeps its images.

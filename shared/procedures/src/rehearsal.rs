@@ -1,17 +1,20 @@
 //! Starts a service on each node of its failover domain in turn, and ends on the node where it ran, also after a
 //! failure.
 
+use std::time::Duration;
+
 use calls::claims::Claim;
 use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::Command;
+use shared::status::{Command, ServiceStatus};
 use shared::text::ServiceState;
 
 use crate::cluster::{Cluster, View, model};
 use crate::context::Context;
 use crate::failure::{Failure, Result, outdated};
+use crate::handover::CALM_MS;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::Start;
 use crate::task::StepRecord;
@@ -29,6 +32,19 @@ pub struct Rehearsal {
 
 fn is_ready(view: &View, node: &NodeName) -> bool {
     view.is_member(node) && view.node(node).is_some_and(|node| !node.standby)
+}
+
+/// Starts the service on the node of the step, where it must also keep running.
+async fn visit(start: Start<'_>) -> Result<Text> {
+    let (answer, node) = (start.run().await?, start.ctx.node()?);
+    let restarts = start.until(Duration::ZERO, &|_| true).await?.map_or(u32::MAX, |own| own.restarts);
+    let has_failed =
+        |own: &ServiceStatus| !own.is_served() || own.restarts > restarts || own.owner.as_ref() != Some(node);
+    let Some(own) = start.until(Duration::from_millis(CALM_MS), &has_failed).await? else { return Ok(answer) };
+    let failed = sentence!("{name} did not keep serving on {node}", name = own.name.bare(), node);
+    let cause = own.failure.as_ref().map(|failure| Text::from(failure.sentence()));
+    let cause = cause.or_else(|| own.checks.iter().find_map(|check| check.cause.clone()));
+    Err(Failure::refused(Text::clauses([failed.into()].into_iter().chain(cause))))
 }
 
 impl Rehearsal {
@@ -92,13 +108,15 @@ impl Procedure for Rehearsal {
 
     async fn perform(&self, _: Step, ctx: &Context<'_>) -> Result<Text> {
         let (service, name) = (&self.service, self.service.bare());
-        let (cause, node) = match (Start { ctx, service }.run().await, self.nodes.last()) {
-            (Err(failure @ Failure::Refused(_)), Some(home)) if home != ctx.node()? => (failure.text(), home),
-            (result, _) => return result,
+        let (start, here) = (Start { ctx, service }, ctx.node()?);
+        let Some(node) = self.nodes.last().filter(|home| *home != here) else { return start.run().await };
+        let cause = match visit(start).await {
+            Err(failure @ Failure::Refused(_)) => failure.text(),
+            result => return result,
         };
         let view = ctx.cluster.view().await;
         let own = view.live().and_then(|status| status.service(service));
-        if own.is_none_or(|own| own.is_served() || !own.is_enabled()) {
+        if own.is_none_or(|own| (own.is_served() && own.owner.as_ref() != Some(here)) || !own.is_enabled()) {
             return Err(Failure::refused(cause));
         }
         let step = &StepRecord { node: Some(node.clone()), ..ctx.step.clone() };

@@ -1,5 +1,6 @@
 //! The steps that several procedures need for a service: its passwords, and a start that ends with a client's answer.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use management::wire::api::{ProblemCode, Secret};
@@ -176,7 +177,12 @@ impl Start<'_> {
     }
 
     async fn answer(&self) -> Result<Text> {
+        // The status loses a failure with the next start.
+        let first_failure = OnceLock::new();
         let passes = |own: &ServiceStatus| {
+            if let Some(failure) = &own.failure {
+                first_failure.get_or_init(|| failure.clone());
+            }
             self.is_there(own) && own.checks.iter().all(|check| check.state == ClientCheckState::Passed)
         };
         if let Some(own) = self.until(ANSWER_WAIT, &passes).await? {
@@ -190,7 +196,7 @@ impl Start<'_> {
         let view = self.ctx.cluster.view().await;
         let own = self.status(&view);
         let failed = own.into_iter().flat_map(|own| &own.checks).find_map(|it| Some((&it.target, it.cause.as_ref()?)));
-        Err(Failure::refused(match (failed, own.and_then(|own| own.failure.as_ref())) {
+        Err(Failure::refused(match (failed, own.and_then(|own| own.failure.as_ref()).or(first_failure.get())) {
             (Some((target, cause)), _) => sentence!("the client check of {target} fails: {cause}", target, cause),
             (None, Some(failure)) => {
                 sentence!("{name} did not start: {cause}", name = self.service.bare(), cause = failure.sentence())

@@ -133,3 +133,15 @@ fn maintenance_that_fails_on_the_standby_brings_the_service_back() {
     sh(cluster, 2, "chmod 755 /var/www/html; clusvcadm --unstandby node1");
     no_problem(cluster);
 }
+
+#[test]
+fn server_that_crashes_after_its_start_fails_its_drill_and_its_next_answer() {
+    let setup = r#"echo ricci:westos | chpasswd
+        printf '%s\n' [Service] 'ExecStart=/bin/sh -c "[ %H = node1 ] && exec sleep 1d; sleep 3; exit 3"' \
+            >/etc/systemd/system/app.service"#;
+    let cluster = &cluster_with(ClusterOptions::web(2), setup, &[("app", "<systemd name='app' unit='app.service'/>")]);
+    let drill = ["sh", "-c", "HOME=/root ccs -h node2 -p westos --rehearse app"];
+    let done = cluster.lab.exec_within(2 * SOON, Place::Host(2), &drill).unwrap();
+    assert!(!done.ok() && done.stderr.contains("app did not keep serving on node2"), "{done:?}");
+    shows(cluster, 1, "systemctl is-active app && clustat --ready --try", "No: a check on node2 failed");
+}
