@@ -142,6 +142,8 @@ fn may_convert_data(service: &Service) -> bool {
 pub(crate) struct Patience {
     /// For each service that has started on another node, or does not pass a check. A restart does not extend it.
     ends: BTreeMap<ServiceName, Time>,
+    /// The status loses a failure with the next start.
+    failures: BTreeMap<ServiceName, Text>,
     /// Since when all services are served.
     calm_since: Option<Time>,
 }
@@ -153,13 +155,20 @@ impl Patience {
         self.calm_since = self.calm_since.or(Some(now)).filter(|_| served.lack(view).is_none());
         if self.calm_since.is_some_and(|since| now.since_ms(since) >= CALM_MS) {
             self.ends.clear();
+            self.failures.clear();
             return Ok(None);
         }
         let is_on_its_way = served.services(view).any(|(other, _)| is_moving(other) && other.restarts == 0);
         for (service, before) in served.services(view) {
             let (lack, end) = (before.lack(service), self.ends.get(&service.name));
+            if let Some(failure) = &service.failure {
+                let text =
+                    sentence!("{name} did not start: {cause}", name = service.name.bare(), cause = failure.with_node());
+                self.failures.insert(service.name.clone(), text.into());
+            }
             if lack.is_some() && (has_given_up(service) || end.is_some_and(|end| now >= *end)) {
-                return Ok(lack);
+                let has_cause = before.unpassed(service).any(|check| check.cause.is_some());
+                return Ok(self.failures.remove(&service.name).filter(|_| !has_cause).or(lack));
             }
             // A service may need another one that is still on its way.
             let is_due = (lack.is_some() || service.owner.as_ref() != Some(&before.owner)) && !is_on_its_way;
