@@ -34,8 +34,12 @@ fn because(why: DatabaseReason) -> Reason {
 fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, decision: &Decision, reason: &Reason) -> bool {
     let Decision::Stop { after: AfterStop::Relocate { to: Some(to) }, .. } = decision else { return false };
     let serves = |node| view.replication.figures_pass(node, |figures| figures.lacks.is_empty());
+    // `lacks` is too late for this: it depends on how far the copy had replayed at its last survey.
+    let sorts_alike = view
+        .replication
+        .figures_pass(owner, |primary| view.replication.figures_pass(*to, |next| !next.may_sort_unlike(primary)));
     matches!(reason, Reason::HomeAgain { .. } | Reason::BetterNode { targets: None, .. })
-        && (view.strands_a_copy(*to) || (serves(owner) && !serves(*to)))
+        && (view.strands_a_copy(*to) || !sorts_alike || (serves(owner) && !serves(*to)))
 }
 
 impl ServiceView<'_> {

@@ -10,6 +10,7 @@ use anyhow::Context as _;
 use shared::conf::database::DatabaseKind;
 use shared::ids::ServiceName;
 use shared::socket::{Ask, Reply};
+use shared::status::CopyRole;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
@@ -140,6 +141,16 @@ pub async fn reindex(options: Options, name: &str) -> anyhow::Result<()> {
         status.node(primary).is_some_and(|it| it.local),
         "the primary of {name} is on {primary}; run the command there"
     );
+    // As the primary, such a copy would damage the new indexes, and its upgrade would then hide the problem.
+    let copies = status.service(&service).and_then(|it| it.database.as_deref()).map_or(&[][..], |it| &it.copies);
+    let own = copies.iter().find(|copy| copy.node == *primary);
+    let mut standbys = copies.iter().filter(|copy| copy.role == CopyRole::Streaming);
+    if let Some(other) = standbys.find(|copy| own.is_some_and(|own| copy.figures.may_sort_unlike(&own.figures))) {
+        let node = &other.node;
+        anyhow::bail!(
+            "{node} has not reported the same locales; keep it in standby until it is upgraded: clusvcadm --standby {node}"
+        );
+    }
     rgmanager::reindex(&database, |line| drop(writeln!(io::stdout(), "{line}"))).await.map_err(anyhow::Error::msg)
 }
 

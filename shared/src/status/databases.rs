@@ -165,6 +165,9 @@ pub struct CopyFigures {
     /// Its node sorts text by another version of a locale than the indexes were built with. `lacks` names it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_other_collation: bool,
+    /// The versions that its node has of the locales of the data. They are current while `uses` is known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub locale_versions: Vec<String>,
 }
 
 /// The major version of a server: `[15]`, `[10, 11]`. A copy cannot follow a primary with a higher one.
@@ -204,6 +207,12 @@ pub struct LocalSetting {
 }
 
 impl CopyFigures {
+    /// Whether this copy may sort text in another order than the primary. Earlier releases report no versions.
+    pub fn may_sort_unlike(&self, primary: &Self) -> bool {
+        let differs = !self.locale_versions.is_empty() && self.locale_versions != primary.locale_versions;
+        !primary.locale_versions.is_empty() && (self.uses.is_none() || differs)
+    }
+
     /// A disk with less free space would be full again at once.
     const ROOM_BYTES: u64 = 64 << 20;
 

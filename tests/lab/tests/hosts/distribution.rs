@@ -13,6 +13,7 @@ use lab::archives::ARCHIVES;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::database::{Dialect, MARIADB, POSTGRESQL, Replicated, Writer, numbers, query};
 use lab::{HttpPoller, LabOptions, Place, wait_for};
+use shared::status::CopyRole;
 
 use crate::advice::commands_of;
 use crate::backups::{ccs, client, time, trust_by_ssh, wait_backup, wait_problem};
@@ -46,9 +47,9 @@ const REPOSITORY: &str = "repository=ssh://postgres@10.77.0.201/mnt/backup";
 /// Between two commits of a client.
 const REST: Duration = Duration::from_millis(200);
 const HOUR: Duration = Duration::from_secs(3600);
-/// Unicode 15 has added letters to this range.
+/// Unicode 16 has added letters to this range, so `lower` has other results on Debian 13.
 const WORDS: &str = "create table words (word text primary key, name text collate \"en-x-icu\" unique); \
-    insert into words select chr(n), chr(n) from generate_series(x'1df00'::int, x'1e100'::int) n; \
+    insert into words select chr(n), chr(n) from generate_series(x'10d00'::int, x'10e00'::int) n; \
     create index on words (lower(word));";
 const AMCHECK: &str =
     "runuser -u postgres -- /usr/lib/postgresql/15/bin/pg_amcheck --install-missing --heapallindexed app";
@@ -130,17 +131,30 @@ fn rejoin(db: &Replicated, host: usize) -> Result<()> {
     run(db, host, "grep ^13 /etc/debian_version; grep -a ^11 /var/lib/mysql/mariadb_upgrade_info").map(drop)
 }
 
+fn leave_node1(db: &Replicated) -> Result<()> {
+    run(db, 1, "clusvcadm --standby node1")?;
+    let has_left = |name| {
+        let database = db.cluster.service(2, name).and_then(|it| it.database);
+        database.is_some_and(|it| it.copies.iter().map(|copy| copy.role).eq([CopyRole::Stopped, CopyRole::Primary]))
+    };
+    db.explained(wait_for("the moves", db.limit, || DATABASES.iter().all(|it| has_left(it.0)).then_some(())))
+}
+
 /// The last old node returns from its standby without an upgrade.
 fn old_copies_keep_their_data(db: &Replicated) -> Result<()> {
     wait_problem(db, 1, "node2 could not continue the backups of db", true)?;
     for name in ["maria", "cache"] {
         run(db, 1, &format!("clusvcadm -r {name} -m node2 2>&1 | grep 'node1 could not follow the newer server'"))?;
     }
-    run(db, 1, "clusvcadm --standby node1; clusvcadm --unstandby node1")?;
+    leave_node1(db)?;
+    let term = db.status(2).map(|it| it.term);
+    run(db, 1, "clusvcadm --unstandby node1")?;
+    db.healthy()?;
     for name in ["maria", "cache"] {
         wait_problem(db, 2, &format!("The server of {name} on node1 is too old"), true)?;
     }
     wait_problem(db, 2, "and this node 7.0; upgrade this node", true)?;
+    ensure!(db.status(2).map(|it| it.term) == term, "PostgreSQL has returned to the former locales");
     let count = "REDISCLI_AUTH=$(cat /etc/cluster/secrets/db.user) redis-cli SCARD numbers";
     run(db, 1, &format!("[ $({count}) -gt 0 ]; [ $(mariadb -BNe 'select count(*) from app.numbers') -gt 0 ]")).map(drop)
 }
@@ -150,7 +164,9 @@ fn reindex(db: &Replicated) -> Result<()> {
     let files = "select pg_relation_filenode(unnest('{words_pkey, words_lower_idx}'::regclass[]));";
     let before = numbers(&client(db, files)?);
     run(db, 1, "ricci reindex db 2>&1 | grep 'run the command there'")?;
-    println!("amcheck before: {:?}", run(db, 2, AMCHECK).map_err(|error| error.to_string()));
+    run(db, 2, "ricci reindex db 2>&1 | grep 'clusvcadm --standby node1'")?;
+    leave_node1(db)?;
+    run(db, 2, &format!("{AMCHECK} -t words 2>&1 | grep 'lacks matching index tuple'"))?;
     run(db, 2, &format!("{}\n{AMCHECK}; runuser -u postgres createdb later", debian_block(2, 2)))?;
     ensure!(before.len() == 2 && numbers(&client(db, files)?).is_disjoint(&before), "an index was not rebuilt");
     Ok(())

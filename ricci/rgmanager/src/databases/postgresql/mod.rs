@@ -509,6 +509,9 @@ impl Server for Postgresql {
         if self.archives {
             self.stop(ctx).await?;
         }
+        if needs::doubt_locales(&ctx.reporter) {
+            self.survey.take().inspect(JoinHandle::abort);
+        }
         self.start_standby(ctx, &files, Part::Frozen, "").await
     }
 

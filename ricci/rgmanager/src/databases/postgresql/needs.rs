@@ -25,7 +25,11 @@ const DATABASE: &str = "select distinct 'library ' || probin from pg_proc where 
         where case when datname = current_database() then datcollversion <> pg_database_collation_actual_version(oid) end; \
     with used as materialized (select distinct refobjid as id from pg_depend where refclassid = 'pg_collation'::regclass) \
         select format('version %s of the collation %s', collversion, collname) from used join pg_collation on oid = id \
-        where collversion <> pg_collation_actual_version(id);";
+        where collversion <> pg_collation_actual_version(id); \
+    select 'installed ' || version from ( \
+        select pg_database_collation_actual_version(oid) from pg_database where datname = current_database() union \
+        select pg_collation_actual_version(refobjid) from pg_depend where refclassid = 'pg_collation'::regclass \
+    ) as found (version) where version is not null;";
 
 /// Updates the figures of the copy, then waits until the next survey is due.
 pub(super) async fn survey(files: Files, port: u16, reporter: Reporter) {
@@ -39,19 +43,30 @@ pub(super) async fn survey(files: Files, port: u16, reporter: Reporter) {
     tokio::time::sleep(PAUSE[0] + PAUSE[1] * databases).await;
 }
 
+/// The node may have been upgraded while its server was stopped. Returns whether a survey is due at once.
+pub(super) fn doubt_locales(reporter: &Reporter) -> bool {
+    let mut is_due = false;
+    reporter.note(|figures| {
+        is_due = !figures.locale_versions.is_empty();
+        figures.uses.take_if(|_| is_due);
+    });
+    is_due
+}
+
 /// Returns the number of databases.
 async fn compare(files: &Files, port: u16, reporter: &Reporter) -> Outcome<u32> {
     let server = ask(files, port, "postgres", SERVER, COMMAND_WAIT).await?;
     let mut lines = server.lines();
     let (libraries, certificate) = (Path::new(lines.next().unwrap_or_default()), lines.next().unwrap_or_default());
-    let (mut lacks, mut count) = (BTreeSet::new(), 0);
+    let (mut lacks, mut versions, mut count) = (BTreeSet::new(), BTreeSet::new(), 0);
     for database in lines {
         count += 1;
         match ask(files, port, database, DATABASE, COMMAND_WAIT).await {
-            Ok(found) => lacks.extend(found.lines().filter_map(|line| match line.strip_prefix("library ") {
-                Some(name) => (!has_library(libraries, name)).then(|| format!("the library {name}")),
-                None => Some(line.to_owned()),
-            })),
+            Ok(found) => found.lines().for_each(|line| match line.split_once(' ') {
+                Some(("installed", version)) => versions.extend([version.to_owned()]),
+                Some(("library", name)) => lacks.extend((!has_library(libraries, name)).then(|| format!("the {line}"))),
+                _ => lacks.extend([line.to_owned()]),
+            }),
             Err(why) if why.contains("locale") || why.contains("LC_") => {
                 let named = why.rsplit('"').nth(1).unwrap_or(&why);
                 lacks.insert(format!("the locale {named} for {database}"));
@@ -65,6 +80,7 @@ async fn compare(files: &Files, port: u16, reporter: &Reporter) -> Outcome<u32> 
     ];
     reporter.note(|figures| {
         figures.has_other_collation = lacks.iter().any(|it| it.starts_with("version "));
+        figures.locale_versions = versions.into_iter().take(LACKS_MAX).collect();
         figures.lacks = lacks.into_iter().take(LACKS_MAX).collect();
         figures.uses = Some(uses.into_iter().flatten().collect());
     });
