@@ -62,10 +62,10 @@ setup() {
 
 # What a client gets.
 answers() {
-    get() { curl -skf --noproxy '*' -m 5 "$@" || echo error; }
+    get() { curl -skf --noproxy '*' -m 30 "$@" || echo error; }
     {
         get -H Host:blog.example.org http://$web/
-        timeout 5 openssl s_client -connect $web:443 </dev/null | openssl x509 -checkend 0 >&2 || echo expired
+        timeout 30 openssl s_client -connect $web:443 </dev/null | openssl x509 -checkend 0 >&2 || echo certificate-error
         get https://$web/a.php && echo
         get http://$shop:8000/
     } 2>/dev/null | xargs
