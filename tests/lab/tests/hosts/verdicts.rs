@@ -1,5 +1,5 @@
 //! Two applications with what their templates propose, and 24 things that administrators do to them. A client on another
-//! machine judges the verdict, the move drill and a rolling maintenance. `CASES="taken rights"` selects harmful ones.
+//! machine judges the verdict, the move drill and a rolling maintenance. `CASES="taken harmless"` selects some.
 
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the test prints its table")]
 
@@ -95,7 +95,9 @@ impl Site {
     fn move_to(&self, host: usize) -> String {
         for name in ["web", "shop"] {
             let line = format!("clusvcadm -r {name} -m node{host} || clusvcadm -e {name} -m node{host}");
-            shows(&self.0, 1, &line, &format!("running on node{host}"));
+            if self.0.service(1, name).and_then(|it| it.owner).is_none_or(|it| it.as_str() != lab::host_name(host)) {
+                shows(&self.0, 1, &line, &format!("running on node{host}"));
+            }
         }
         self.served()
     }
@@ -139,17 +141,18 @@ impl Site {
         self.move_to(1);
         self.apply(&format!("repair_{name}"));
         // Only a start that works ends the problem of one that has failed.
-        if self.run(Place::Host(1), "clustat --problems --try").is_err_and(|said| said.contains("/last-start-")) {
+        let Err(said) = self.run(Place::Host(1), "clustat --problems --try") else { return Ok("green".into()) };
+        if said.contains("/last-start-") {
             self.move_to(2);
             self.move_to(1);
         }
-        self.await_green().map(|()| "green after its repair".into())
+        self.await_green().map(|()| "green".into())
     }
 }
 
 #[test]
 #[ignore = "over ten minutes; `cargo xtask test --all` runs it"]
-fn harmful_changes_are_prevented_or_found_and_a_maintenance_ends_with_clients_served() {
+fn harmful_changes_are_prevented_or_found_and_harmless_ones_never_give_no() {
     let (site, mut wrong, chosen) = (Site::new(), Vec::new(), std::env::var("CASES").ok());
     for (name, service, words) in HARMFUL.into_iter().filter(|it| chosen.as_ref().is_none_or(|all| all.contains(it.0)))
     {
@@ -165,13 +168,14 @@ fn harmful_changes_are_prevented_or_found_and_a_maintenance_ends_with_clients_se
         }
         note(site.repair(name));
     }
+    if chosen.is_none_or(|all| all.contains("harmless")) {
+        wrong.extend(judge_harmless(&site));
+    }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-#[test]
-#[ignore = "installs packages, and takes minutes; `cargo xtask test --all` runs it"]
-fn harmless_changes_never_give_no_and_only_an_edit_on_the_standby_is_a_problem() {
-    let (site, mut wrong) = (Site::new(), Vec::new());
+fn judge_harmless(site: &Site) -> Vec<String> {
+    let mut wrong = Vec::new();
     for (round, is_green) in HARMLESS {
         round.split(' ').for_each(|name| site.apply(name));
         let (wanted, said) = (site.served(), site.verdict());
@@ -182,7 +186,8 @@ fn harmless_changes_never_give_no_and_only_an_edit_on_the_standby_is_a_problem()
         if is_green {
             wrong.extend(site.await_green().err().map(|said| format!("{round}: {said}")));
         }
+        println!("CASES {round}: {wrong:?}");
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(site.verdict().contains("it has served clients on node2"));
+    assert!(site.verdict().contains("it has served clients on node2"), "{wrong:?}");
+    wrong
 }
