@@ -26,6 +26,7 @@ impl Replicated {
         match &decide.decision {
             Decision::Start { service, on, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.start(step, *on, reason));
+                self.keep_newcomers(conf, service);
                 self.note_arrival(conf, service, *on);
                 self.fold_promotion(at, conf, service, *on, folded);
                 // The decision did not consider members that joined after it was made.

@@ -194,17 +194,49 @@ impl Replicated {
     /// Like `note_newcomer`, for some services.
     pub(crate) fn note_better_node(&mut self, conf: &Conf, node: NodeId, concerns: impl Fn(&Service) -> bool) {
         let eligible_nodes = eligible_nodes(self);
+        let remembers = self.supports(Feature::LateFailback);
         let is_better = |name: &ServiceName, record: &Record| {
-            let Some(owner) = record.owner.filter(|owner| *owner != node) else { return false };
             let Some(service) = conf.service(name).filter(|service| concerns(service)) else { return false };
-            let situation = situation(record, &eligible_nodes);
-            level(conf, service, node, situation) > level(conf, service, owner, situation)
-                || self.gives_way_on(conf, name, (owner, false)).is_some()
+            // Its next node may be chosen already. `keep_newcomers` compares the two.
+            let is_moving =
+                matches!(record.state, ServiceState::Stopping | ServiceState::Recoverable | ServiceState::Recovering);
+            (is_moving && remembers) || self.is_better_node(conf, (service, record), node, &eligible_nodes)
         };
         for name in self.services.select(is_better) {
             if let Some(mut record) = self.services.get_mut(&name) {
                 record.moves.newcomers.insert(node);
             }
+        }
+    }
+
+    fn is_better_node(
+        &self,
+        conf: &Conf,
+        (service, record): (&Service, &Record),
+        node: NodeId,
+        online: &[NodeId],
+    ) -> bool {
+        let Some(owner) = record.owner.filter(|owner| *owner != node) else { return false };
+        let situation = situation(record, online);
+        level(conf, service, node, situation) > level(conf, service, owner, situation)
+            || self.gives_way_on(conf, &service.name, (owner, false)).is_some()
+    }
+
+    /// A service is starting: it may still move to a better node that has joined while it was on its way. Each move
+    /// uses up the node that it was meant for, so the moves end.
+    pub(crate) fn keep_newcomers(&mut self, conf: &Conf, name: &ServiceName) {
+        let Some(record) = self.services.get(name).filter(|it| !it.moves.newcomers.is_empty()) else { return };
+        let (online, round) = (eligible_nodes(self), &record.round);
+        let is_left = |node: &NodeId| {
+            ![round.prefer, record.last_owner].contains(&Some(*node))
+                && !round.tried.contains(node)
+                && conf
+                    .service(name)
+                    .is_some_and(|service| self.is_better_node(conf, (service, record), *node, &online))
+        };
+        let left = record.moves.newcomers.iter().copied().filter(is_left).collect();
+        if let Some(mut record) = self.services.get_mut(name) {
+            record.moves.newcomers = left;
         }
     }
 

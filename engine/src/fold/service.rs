@@ -110,7 +110,9 @@ impl Record {
         self.forget_home_on(on);
         self.resources.clear();
         self.stopped_parts.clear();
-        self.moves.newcomers.clear();
+        if !recovering || self.order.is_some() || !step.supports(Feature::LateFailback) {
+            self.moves.newcomers.clear();
+        }
         self.enter(ServiceState::Starting, step.at, reason.clone());
         let service = step.service;
         let text = sentence!("Starting service {service} on {node}", service, node = step.name_of(on));
