@@ -4,7 +4,9 @@ use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{NodeId, NodeName, Time};
 use shared::sentence;
-use shared::status::{Command, FactKind, FactSeverity, FenceAttempt, FenceDeviceRun, FencedHow, Reason, Subject};
+use shared::status::{
+    Command, FactKind, FactSeverity, FenceAttempt, FenceDeviceRun, FencedHow, Outcome, Reason, Subject,
+};
 
 use crate::fold::proof::tell_unwitnessed;
 use crate::fold::step::{Folded, Step, done, is_told};
@@ -136,14 +138,14 @@ impl Replicated {
             let Some(mut record) = self.services.get_mut(service) else { continue };
             record.lose_owner(&mut Step { at, conf, service, protocol, folded }, is_known, reason.clone());
         }
-        self.finish_fence_requests(&name, folded);
+        self.finish_fence_requests(&name, &done(None), folded);
     }
 
-    pub(crate) fn finish_fence_requests(&self, node: &NodeName, folded: &mut Folded) {
+    pub(crate) fn finish_fence_requests(&self, node: &NodeName, outcome: &Outcome, folded: &mut Folded) {
         let waiting = self.requests.iter().filter(|record| record.outcome.is_none() && record.refused.is_none());
         let fulfilled =
             waiting.filter(|record| matches!(&record.command, Command::Fence { node: wanted } if wanted == node));
-        folded.ended.extend(fulfilled.map(|record| (record.id.clone(), done(None))));
+        folded.ended.extend(fulfilled.map(|record| (record.id.clone(), outcome.clone())));
     }
 
     /// An operator has a node fenced.

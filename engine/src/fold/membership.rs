@@ -9,10 +9,10 @@ use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
 use shared::placement::level;
 use shared::sentence;
 use shared::status::{FactKind, FactSeverity, FencedHow, Placement, Reason, Subject};
-use shared::text::ServiceState;
+use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::requests::is_about_database;
-use crate::fold::step::{Folded, Step};
+use crate::fold::step::{Folded, Step, done};
 use crate::hash::Fnv;
 use crate::message::Hello;
 use crate::state::losses::Lost;
@@ -430,7 +430,13 @@ impl Replicated {
             (FactSeverity::Warning, sentence!("{name} reconnected; no fencing needed", name))
         };
         folded.fact(at, Subject::Node(name.clone()), severity, FactKind::NodeForgiven, text, None);
-        self.finish_fence_requests(&name, folded);
+        let mut outcome = done(None);
+        if self.supports(Feature::RequestGoals) {
+            // Its earlier boot is unknown, so nothing shows whether it was switched off.
+            outcome.code = ResultCode::Warning;
+            outcome.text = sentence!("{name} joined the cluster before its fencing was confirmed", name).text();
+        }
+        self.finish_fence_requests(&name, &outcome, folded);
     }
 
     /// The daemon of a member is about to restart.

@@ -62,7 +62,7 @@ impl Record {
         // The other node was fenced meanwhile, and the virtual machine with it.
         self.release(step);
         self.enter(ServiceState::Recovering, step.at, reason);
-        self.end_order(step.folded, ResultCode::NodeDead, None, "the target node failed".into());
+        self.fail_migration_order(step, ResultCode::NodeDead, "the target node failed".into());
     }
 
     /// The meaning of an agent's exit code for a migration (rhel6.md#requests): the virtual machine stayed, it runs
@@ -85,13 +85,11 @@ impl Record {
             self.forget_home_on(from);
             let reason = self.reason.clone();
             self.enter(ServiceState::Started, step.at, reason);
-            self.end_order(step.folded, code, Some(step.name_of(from)), failure.text());
         } else if !was_source || failure.code == Some(OCF_NOT_RUNNING) {
             // The VM runs on neither node: clean up with a stop, then recover the service.
             self.round.tried.clear();
             self.round.check_failed = true;
             self.fail(step, from, failure);
-            self.end_order(step.folded, code, None, failure.text());
         } else {
             self.migration_lost(
                 step,
@@ -102,8 +100,8 @@ impl Record {
                     failure = failure.sentence()
                 ),
             );
-            self.end_order(step.folded, code, None, failure.text());
         }
+        self.fail_migration_order(step, code, failure.text());
     }
 
     /// The daemon of the previous node has restarted: the progress of the migration is unknown.
@@ -113,7 +111,7 @@ impl Record {
         let text =
             sentence!("Service {service} is failed: rgmanager stopped on its owner during the migration", service);
         self.migration_lost(step, to, text.clone());
-        self.end_order(step.folded, ResultCode::Failure, None, text.text());
+        self.fail_migration_order(step, ResultCode::Failure, text.text());
     }
 
     /// The virtual machine may run on either node.

@@ -11,6 +11,7 @@ mod databases;
 mod decision;
 mod doubts;
 mod fencing;
+mod goals;
 mod membership;
 mod migration;
 mod parts;

@@ -108,12 +108,14 @@ impl Replicated {
         let holds = |to: &NodeName| conf.node(to).is_some_and(|node| record.owner == Some(node.id));
         let is_there =
             record.state == ServiceState::Started && matches!(command, Command::Migrate { to, .. } if holds(to));
+        // Copies are still stopping for an earlier request.
+        let is_unfinished = record.order.is_some() && self.supports(Feature::RequestGoals);
         let standing = Standing {
             state: record.state,
             is_frozen: record.frozen,
             is_partial: !record.stopped_parts.is_empty(),
             // A stop request cancels the next attempt.
-            is_parked: record.pause.parked && record.next_attempt().is_none(),
+            is_parked: record.pause.parked && record.next_attempt().is_none() && !is_unfinished,
             has_copies: conf.services_with_copies().contains(service),
             is_stuck: record.is_stuck(),
             is_held: record.owner.is_some(),

@@ -7,12 +7,12 @@ use shared::feature::Feature;
 use shared::ids::{Epoch, NodeId, NodeName, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::status::{Command, FactKind, FactSeverity, Failure, Outcome, Reason, Request};
+use shared::status::{Command, FactKind, FactSeverity, Failure, Outcome, Reason};
 use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::step::{Folded, Step};
 use crate::state::copies::CopyState;
-use crate::state::record::{IMMEDIATE_MS, Migration, Order, Record, Round, StopAttempt, TargetMove, has_exceeded};
+use crate::state::record::{IMMEDIATE_MS, Migration, Record, Round, StopAttempt, TargetMove, has_exceeded};
 use crate::state::replicated::node_name;
 use crate::types::{AfterStop, Intent};
 
@@ -104,6 +104,10 @@ impl Record {
         if matches!(&self.order, Some(order) if matches!(order.request.command, Command::Enable { .. })) {
             self.enabled_by_hand = true;
             step.folded.intents_changed += 1;
+        }
+        // A new request outdates the decisions about a service without an owner, so this one was made for it.
+        if let Some(order) = self.order.as_mut().filter(|order| !order.wants_down()) {
+            order.begun |= step.supports(Feature::RequestGoals);
         }
         self.owner = Some(on);
         self.copies.nodes.remove(&on);
@@ -207,17 +211,17 @@ impl Record {
         }
         step.fact(severity, kind, text, Some(reason.clone()));
         self.plan_retry(step);
-        let code = match (self.is_ordered_down(), dependency_missing, crowded_out) {
-            (true, _, _) => ResultCode::Success,
-            (false, true, _) => ResultCode::Dependency,
-            (false, false, true) => ResultCode::Exclusive,
-            (false, false, false) => ResultCode::Failure,
-        };
         let why = match &reason {
             Reason::ExclusiveConflict { rival: Some(_) } | Reason::Database { .. } | Reason::Excluded { .. } => {
                 reason.text()
             }
             _ => String::new(),
+        };
+        let code = match reason {
+            _ if self.is_ordered_down() => return self.judge_order(step, why),
+            Reason::DependencyMissing { .. } => ResultCode::Dependency,
+            Reason::ExclusiveConflict { .. } => ResultCode::Exclusive,
+            _ => ResultCode::Failure,
         };
         self.end_order(step.folded, code, None, why);
     }
@@ -276,13 +280,12 @@ impl Record {
             None => sentence!("Service {service} is {state}, was on {node}", service, state = next.name(), node = was),
         };
         step.fact(FactSeverity::Warning, FactKind::ServiceRecovering, text, Some(reason));
-        let (code, text) = match unstopped {
-            _ if !self.is_ordered_down() => (ResultCode::NodeDead, None),
-            Some(failure) => (ResultCode::Warning, Some(failure.text())),
-            None => (ResultCode::Success, None),
-        };
-        let text = text.unwrap_or_else(|| "the node failed while processing the request".to_owned());
-        self.end_order(step.folded, code, None, text);
+        let text = "the node failed while processing the request".to_owned();
+        match unstopped {
+            _ if !self.is_ordered_down() => self.end_order(step.folded, ResultCode::NodeDead, None, text),
+            Some(failure) => self.end_order(step.folded, ResultCode::Warning, None, failure.text()),
+            None => self.judge_order(step, text),
+        }
     }
 
     pub(crate) fn started(&mut self, step: &mut Step<'_>, on: NodeId) {
@@ -291,32 +294,18 @@ impl Record {
         self.complete_start(step, on);
     }
 
-    /// A start succeeded: failed nodes are forgotten, and the request is complete.
+    /// A start succeeded: failed nodes are forgotten, and the request is judged.
     pub(crate) fn complete_start(&mut self, step: &mut Step<'_>, on: NodeId) {
         self.round = Round::default();
         self.failure = None;
         self.pause.retry = None;
         self.forget_home_on(on);
         let name = step.name_of(on);
-        let (wanted, before) = match &self.order {
-            Some(Order { request: Request { command: Command::Relocate { to, .. }, .. }, owner_before, .. }) => {
-                (to.as_ref(), *owner_before)
-            }
-            _ => (None, None),
-        };
-        let stayed = before == Some(on) && wanted != Some(&name);
-        let code = if stayed { ResultCode::OriginalOwner } else { ResultCode::Success };
         let service = step.service;
         let text = sentence!("Service {service} is now running on {node}", service, node = name);
         step.fact(FactSeverity::Info, FactKind::ServiceStarted, text, Some(self.reason.clone()));
-        let is_elsewhere = |it: &&mut Order| matches!(&it.request.command, Command::Migrate { to, .. } if *to != name);
-        if let Some(order) =
-            self.order.as_mut().filter(is_elsewhere).filter(|_| step.supports(Feature::MigrationTarget))
-        {
-            // The request has crossed a decision to move the service, and is carried out now.
-            order.begun = false;
-        } else if !self.is_ordered_down() {
-            self.end_order(step.folded, code, Some(name), String::new());
+        if !self.is_ordered_down() {
+            self.judge_order(step, String::new());
         }
     }
 
@@ -373,7 +362,9 @@ impl Record {
             AfterStop::Disabled => self.enabled_by_hand = false,
             AfterStop::Stopped | AfterStop::Wait | AfterStop::Removed | AfterStop::Recover => {}
         }
-        if next != ServiceState::Recovering {
+        if next == ServiceState::Recovering {
+            self.aim_at_goal(step);
+        } else {
             self.round.tried.clear();
             self.round.check_failed = false;
         }
@@ -410,7 +401,7 @@ impl Record {
         let goes_on = self.is_being_enabled() || (wanted_down && self.stop.after == AfterStop::Wait);
         if down && !goes_on {
             let code = match (wanted_down, &unstopped) {
-                (true, None) => ResultCode::Success,
+                (true, None) => return self.judge_order(step, String::new()),
                 (true, Some(_)) => ResultCode::Warning,
                 (false, _) => ResultCode::Failure,
             };

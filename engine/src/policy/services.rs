@@ -537,7 +537,7 @@ impl ServiceView<'_> {
                 && !self.has_database_crashed()
                 && !self.record.has_primary_failed();
             match here {
-                Some(node) if in_place => return Some((node, Choice::Given(Placement::SameNode))),
+                Some(node) if in_place && avoid != here => return Some((node, Choice::Given(Placement::SameNode))),
                 _ => avoid = avoid.or(self.record.last_owner),
             }
         }

@@ -191,9 +191,9 @@ pub struct Order {
     /// The member that received the request.
     pub asked_on: NodeId,
     pub since: Time,
-    /// The owner of the service at the time of the request.
+    /// The owner of the service when the request came, or when an earlier move had ended.
     pub owner_before: Option<NodeId>,
-    /// The stop for this request was decided.
+    /// A stop, start or migration was decided for it.
     pub begun: bool,
     /// The first failure since the request. It explains the result, even if the service then starts elsewhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
