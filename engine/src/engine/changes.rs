@@ -6,6 +6,7 @@ use shared::ids::ServiceName;
 
 use crate::engine::Engine;
 use crate::engine::conditions::Conditions;
+use crate::engine::outbox::Outbox;
 use crate::policy::agenda::Agenda;
 
 impl Engine {
@@ -24,6 +25,15 @@ impl Engine {
         self.conditions = Some(Conditions::of(&joined.state, quorum, reachability));
         self.agenda = Agenda::everything();
         None
+    }
+
+    /// The same engine without its memory of what it has sent. At rest, the simulator expects no message from it.
+    pub fn forgetful(&self) -> Self {
+        let mut engine = self.afresh();
+        engine.outbox = Outbox::default();
+        engine.findings_sent.clear();
+        engine.forget_pending_decisions();
+        engine
     }
 
     /// The same engine without this optimization: it examines every service after every event. The simulator compares

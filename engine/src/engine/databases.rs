@@ -24,8 +24,9 @@ impl Engine {
             is_leaving: self.departure.is_leaving(),
             is_conf_final: quorum == QuorumHere::Yes && state.is_some_and(|state| is_newest(state.conf.version)),
         };
-        for (database, news) in self.databases.follow(here, &mut out.actions) {
-            out.multicast(Message::Database { at: now, incarnation: self.incarnation, database, news: Box::new(news) });
+        for (database, news, is_known) in self.databases.follow(here, &mut out.actions) {
+            let message = Message::Database { at: now, incarnation: self.incarnation, database, news: Box::new(news) };
+            self.offer_report(now, message, is_known, out);
         }
     }
 }

@@ -12,6 +12,7 @@ use shared::sentence::Sentence;
 use shared::status::{FactKind, Subject};
 use shared::text::ResultCode;
 
+use crate::engine::outbox::Outbox;
 use crate::engine::progress::{Departure, Stage};
 use crate::engine::renames::update_hello;
 use crate::engine::requests::{refused, refused_conf};
@@ -235,7 +236,7 @@ impl Engine {
 
     fn enter_state(&mut self, state: Replicated, conf: Arc<Conf>, out: &mut Out) {
         self.joining.repeat_at = None;
-        self.joining.ready_sent = None;
+        self.outbox = Outbox::default();
         self.joining.is_turned_away = false;
         self.dirty = true;
         // A version never decreases: a newer one on this node was active once, or an administrator saved it here. It
@@ -282,7 +283,6 @@ impl Engine {
         if from == self.me {
             // Sent before this node formed the cluster. The others now treat it as a joining node, so it reports its
             // progress again.
-            self.joining.ready_sent = None;
             return;
         }
         if !admitted {
@@ -316,7 +316,6 @@ impl Engine {
         self.forget_pending_decisions();
         self.joining.buffer.clear();
         self.joining.own_hello_seen = false;
-        self.joining.ready_sent = None;
         if let Departure::Leaving { announced } | Departure::Restarting { announced } = &mut self.departure {
             *announced = false;
         }
@@ -339,18 +338,16 @@ impl Engine {
         self.send_hello(now, out);
     }
 
-    /// Reports once that this node has the state, and once that it runs nothing that it does not own.
+    /// Reports that this node has the state, and that it runs nothing that it does not own.
     pub(crate) fn send_ready(&mut self, now: Time, out: &mut Out) {
         let me = self.me;
         let known = self.replicated().and_then(|state| Some((state, state.members.get(&me)?)));
-        let Some((state, _)) = known.filter(|(_, member)| !member.clean) else { return };
+        let Some((state, member)) = known.filter(|(_, member)| !member.clean) else { return };
         let granted = state.owned_by(me).cloned().collect::<BTreeSet<_>>();
         let clean = self.runner.claims().keys().all(|service| granted.contains(service));
-        if self.joining.ready_sent == Some(clean) || (self.joining.ready_sent.is_some() && !clean) {
-            return;
+        if clean || !member.has_state {
+            self.offer_report(now, Message::Ready { at: now, incarnation: self.incarnation, clean }, false, out);
         }
-        self.joining.ready_sent = Some(clean);
-        out.multicast(Message::Ready { at: now, incarnation: self.incarnation, clean });
     }
 
     /// The lowest node forms the cluster when no node has a state, all have sent a hello (or timed out), and there is

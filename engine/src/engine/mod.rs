@@ -19,6 +19,7 @@ mod joining;
 mod lease;
 mod leaving;
 mod long_lease;
+mod outbox;
 pub(crate) mod progress;
 mod quorum;
 mod releases;
@@ -40,6 +41,7 @@ use shared::sentence::Sentence;
 use shared::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
 
 use crate::engine::conditions::Conditions;
+use crate::engine::outbox::Outbox;
 use crate::engine::progress::{Departure, Joining, Stage};
 use crate::engine::ring::{QuorumRecord, QuorumReport, Ring};
 use crate::engine::timers::{Countdown, GuestQuery, Lease};
@@ -103,6 +105,7 @@ pub struct Engine {
     view_at: Time,
     pub(crate) runner: Runner,
     databases: Databases,
+    outbox: Outbox,
     /// Set before this node had the state.
     unsent_attributes: Vec<Change>,
     pub(crate) losses: BTreeMap<NodeId, LossSeen>,
@@ -176,6 +179,7 @@ impl Engine {
             view_at: Time(0),
             runner: Runner::default(),
             databases: Databases::default(),
+            outbox: Outbox::default(),
             unsent_attributes: Vec::new(),
             losses: BTreeMap::new(),
             found_off: BTreeMap::new(),
@@ -252,6 +256,7 @@ impl Engine {
             reboot,
             self.by_hand_latest(),
             self.databases.next_timeout(),
+            self.outbox.next_timeout(),
             self.lease.next_round,
             self.guest_queries.values().filter_map(|query| query.next_at).min(),
         ]
@@ -446,6 +451,7 @@ impl Engine {
             let before = std::mem::replace(conf, Arc::new(compiled));
             state.fold_conf_in_force(at, &before, conf, &mut folded);
             self.runner.rename(&state.renamed);
+            self.outbox.rename(&state.renamed);
         }
         let intents = (state.intents_changed != intents_before).then(|| state.intents(conf));
         if has_switched {
@@ -501,6 +507,9 @@ impl Engine {
     fn handle_with_state(&mut self, now: Time, from: NodeId, mut message: Message, out: &mut Out) {
         if let Some(state) = self.replicated() {
             renames::update_report(&state.renamed, &mut message);
+        }
+        if from == self.me {
+            self.outbox.note_delivery(&message);
         }
         match message {
             Message::Hello(hello) => self.handle_hello(now, from, *hello, out),
@@ -638,6 +647,7 @@ impl Engine {
         self.tell_fenced_by_hand(now, out);
         self.send_attributes(out);
         self.send_ready(now, out);
+        self.outbox.sweep(now);
         self.offer_newer(now, out);
         self.send_targets(now, out);
         self.leave_by_steps(out);
@@ -658,6 +668,7 @@ impl Engine {
     fn follow_state(&mut self, now: Time, out: &mut Out) {
         let quorum = self.quorum_here();
         let changed = self.take_changes();
+        self.outbox.due(now).for_each(|service| self.runner.note(service));
         let mut reports = Vec::new();
         let state = self.joined.as_ref().map(|joined| (&joined.state, &*joined.conf));
         let grants = Grants { state, me: self.me, quorum, changed: changed.as_ref() };
@@ -667,29 +678,39 @@ impl Engine {
     }
 
     fn send_reports(&mut self, now: Time, reports: Vec<LocalReport>, out: &mut Out) {
-        self.dirty |= !reports.is_empty();
+        let incarnation = self.incarnation;
+        let message = |service, epoch, outcome| {
+            Message::Report(Box::new(Report { at: now, incarnation, service, epoch, outcome }))
+        };
+        let sent_before = out.actions.len();
         for report in reports {
-            let in_group = self.stage == Stage::InGroup;
-            out.multicast(match report {
+            match report {
                 LocalReport::SelfFence { service, resource } => {
                     let reason = RebootReason::StopFailed { resource };
                     out.actions.push(Action::Reboot { services: vec![service], reason });
-                    continue;
                 }
-                _ if !in_group => continue,
-                LocalReport::Report { service, epoch, outcome } => Message::Report(Box::new(Report {
-                    at: now,
-                    incarnation: self.incarnation,
-                    service,
-                    epoch,
-                    outcome,
-                })),
-                LocalReport::Progress { service, epoch, resources } => Message::Progress { service, epoch, resources },
-                LocalReport::Cleared { service, leftovers } => Message::Cleared { service, leftovers },
-                LocalReport::Copy { service, copy } => {
-                    Message::Copy { at: now, incarnation: self.incarnation, service, copy }
+                _ if self.stage != Stage::InGroup => self.dirty = true,
+                LocalReport::Report { service, epoch, outcome } => out.multicast(message(service, epoch, outcome)),
+                LocalReport::Progress { service, epoch, resources } => {
+                    out.multicast(Message::Progress { service, epoch, resources })
                 }
-            });
+                LocalReport::Lacking { service, epoch, outcome } => {
+                    self.offer_report(now, message(service, epoch, outcome), false, out)
+                }
+                LocalReport::Cleared { service, leftovers } => {
+                    self.offer_report(now, Message::Cleared { service, leftovers }, false, out)
+                }
+                LocalReport::Copy { service, copy, is_known } => {
+                    self.offer_report(now, Message::Copy { at: now, incarnation, service, copy }, is_known, out)
+                }
+            }
+        }
+        self.dirty |= out.actions.len() > sent_before;
+    }
+
+    fn offer_report(&mut self, now: Time, message: Message, is_known: bool, out: &mut Out) {
+        if self.outbox.offer(now, &message, is_known) {
+            out.multicast(message);
         }
     }
 

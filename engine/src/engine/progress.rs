@@ -42,8 +42,6 @@ pub(crate) struct Joining {
     pub(crate) awaits_all: bool,
     /// The log says that this node and the members differ too much in their releases.
     pub(crate) is_turned_away: bool,
-    /// `clean` in the last `Message::Ready` of this node.
-    pub(crate) ready_sent: Option<bool>,
     /// A new member may have another history, and not all members have reported theirs yet.
     pub(crate) histories_open: bool,
 }

@@ -510,21 +510,9 @@ impl Replication {
         self.count_position(from);
     }
 
-    /// Notes a report that bounds what the copy has confirmed or acknowledged.
     fn count_position(&mut self, node: NodeId) {
-        let (Some(roster), Some(report)) = (&self.roster, self.report(node)) else { return };
-        let position = match (report.purpose, &report.observation.condition) {
-            (Purpose::Freeze, _) => self.confirmed_at_most(node, roster.is_synchronous),
-            (Purpose::Demote | Purpose::Stop, Condition::Stopped { position: Some(position) })
-                if node == roster.primary =>
-            {
-                Some(*position)
-            }
-            _ => None,
-        };
-        let Some(position) = position else { return };
-        if let Some(vacancy) = self.vacancy.as_mut().filter(|_| !roster.doubtful.contains(&node)) {
-            vacancy.positions.entry(node).or_insert(position);
+        if let Some((position, vacancy)) = self.uncounted_position(node).zip(self.vacancy.as_mut()) {
+            vacancy.positions.insert(node, position);
         }
     }
 }

@@ -148,6 +148,12 @@ pub(crate) enum LocalReport {
         epoch: Epoch,
         outcome: ReportOutcome,
     },
+    /// A condition that the state does not have. It is offered again until it does (`engine::outbox`).
+    Lacking {
+        service: ServiceName,
+        epoch: Epoch,
+        outcome: ReportOutcome,
+    },
     Progress {
         service: ServiceName,
         epoch: Epoch,
@@ -162,6 +168,8 @@ pub(crate) enum LocalReport {
     Copy {
         service: ServiceName,
         copy: CopyState,
+        /// The state has it.
+        is_known: bool,
     },
     /// A resource with `self_fence` did not stop.
     SelfFence {

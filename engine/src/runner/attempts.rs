@@ -1,9 +1,7 @@
 //! Failure counts and retry times of the always-ready resources on this node.
 
-use shared::ids::{Epoch, Time};
+use shared::ids::Time;
 use shared::status::Failure;
-
-use crate::state::copies::CopyState;
 
 /// The delay after the first failure. Doubles with each further failure.
 const PAUSE_MS: u64 = 5_000;
@@ -19,9 +17,6 @@ pub(crate) struct Attempts {
     pub(crate) failure: Option<Failure>,
     /// When the next attempt starts.
     pub(crate) next: Option<Time>,
-    /// Last reported.
-    pub(crate) reported: Option<CopyState>,
-    pub(crate) reported_in: Option<Epoch>,
 }
 
 impl Attempts {

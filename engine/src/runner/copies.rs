@@ -9,7 +9,6 @@ use shared::ids::Time;
 use shared::status::ResourceState;
 
 use crate::runner::assignment::{Ask, Assignment, LocalReport, QuorumHere, StopFor};
-use crate::runner::local::Local;
 use crate::runner::ready::Ready;
 use crate::runner::sequence::{Agents, Sequence, statuses};
 use crate::runner::service::{LocalService, Work};
@@ -52,55 +51,26 @@ impl LocalService {
         }
     }
 
-    /// Reports progress unless the other members already have it.
-    pub(crate) fn report_copy(&mut self, ask: Ask<'_>, reports: &mut Vec<LocalReport>) {
-        if self.local.service.copies {
-            return;
-        }
-        let Local { attempts, service, .. } = &mut self.local;
-        // The state forgets the copies whenever the service is stopped, but those of a `<replicated>` keep running.
-        let epoch = ask.record.map(|record| record.epoch);
-        if service.promotes() && std::mem::replace(&mut attempts.reported_in, epoch) != epoch {
-            attempts.reported = None;
-        }
-        let readiness = match (&self.work, &attempts.failure) {
-            (Work::Ready(ready), None) if ready.since.is_some() => CopyState::Running,
-            (_, Some(failure)) => CopyState::Failed(failure.clone()),
-            _ => CopyState::Starting,
-        };
-        let known = attempts.reported.as_ref().or_else(|| ask.record?.copies.nodes.get(&ask.me));
-        if *known.unwrap_or(&CopyState::Starting) != readiness {
-            attempts.reported = Some(readiness.clone());
-            reports.push(LocalReport::Copy { service: service.name.clone(), copy: readiness });
-        }
-    }
-
-    /// For `copies="all"`: reports every change of the copy, including its stop, which other services wait for.
-    pub(crate) fn report_whole_copy(&mut self, ask: Ask<'_>, reports: &mut Vec<LocalReport>) {
-        let Some(record) = ask.record.filter(|record| record.owner.is_none()) else {
-            self.local.copy_reported = None;
-            return;
-        };
-        let known = self.local.copy_reported.as_ref().or(record.copies.nodes.get(&ask.me));
-        let is_awaited = record.copies.nodes.get(&ask.me) == Some(&CopyState::Stopping);
-        if !self.local.service.copies && !is_awaited {
-            return;
-        }
+    /// The state of the copy. For `copies="all"`, that includes its stop, which other services wait for.
+    pub(crate) fn report_copy(&self, ask: Ask<'_>) -> Option<LocalReport> {
+        let (record, service) = (ask.record?, &self.local.service);
+        let known = record.copies.nodes.get(&ask.me);
+        let is_whole = record.owner.is_none() && (service.copies || known == Some(&CopyState::Stopping));
         let is_assigned = matches!(ask.assignment, Assignment::Copy(_));
         let copy = match (&self.work, &self.local.attempts.failure) {
-            (Work::StopFailed { .. }, _) => {
+            _ if !is_whole && (service.copies || !is_assigned) => return None,
+            (Work::StopFailed { .. }, _) if is_whole => {
                 self.local.stop_failure.clone().map_or(CopyState::Stopping, CopyState::Failed)
             }
             (Work::Ready(ready), None) if ready.since.is_some() => CopyState::Running,
             (_, Some(failure)) if is_assigned => CopyState::Failed(failure.clone()),
+            _ if !is_whole => CopyState::Starting,
             (Work::Ready(_), _) => CopyState::Starting,
             (Work::Stopped { .. }, _) => CopyState::Stopped,
             _ => CopyState::Stopping,
         };
-        if *known.unwrap_or(&CopyState::Stopped) != copy {
-            self.local.copy_reported = Some(copy.clone());
-            reports.push(LocalReport::Copy { service: self.local.service.name.clone(), copy });
-        }
+        let is_known = copy == *known.unwrap_or(if is_whole { &CopyState::Stopped } else { &CopyState::Starting });
+        Some(LocalReport::Copy { service: service.name.clone(), copy, is_known })
     }
 
     /// A start of the service that omits the resources that already run.

@@ -62,7 +62,6 @@ struct LocalCopy {
     /// This node had the last primary, according to the shared state.
     was_primary: bool,
     failures: Failures,
-    told: Told,
 }
 
 #[derive(Debug, Clone)]
@@ -88,15 +87,6 @@ struct Disk {
 struct Failures {
     count: u32,
     retry_at: Option<Time>,
-}
-
-/// What this node has sent since it last joined.
-#[derive(Debug, Clone, Default)]
-struct Told {
-    /// `DatabaseNews::Disk` is on its way.
-    disk: bool,
-    saved: Option<(Roster, bool)>,
-    report: Option<CopyReport>,
 }
 
 impl Failures {
@@ -183,8 +173,12 @@ impl Databases {
         retries.flatten().chain(self.lingers_until).min()
     }
 
-    /// Reconciles the copies with the state, and returns what the group must learn. Called after every event.
-    pub(crate) fn follow(&mut self, here: Circumstances<'_>, actions: &mut Vec<Action>) -> Vec<(String, DatabaseNews)> {
+    /// Reconciles the copies with the state, after every event. Returns the reports, and whether the state has each.
+    pub(crate) fn follow(
+        &mut self,
+        here: Circumstances<'_>,
+        actions: &mut Vec<Action>,
+    ) -> Vec<(String, DatabaseNews, bool)> {
         let Circumstances { now, conf, .. } = here;
         let services = || conf.services_with_database().iter().filter_map(|name| conf.service(name));
         if here.is_leaving && !std::mem::replace(&mut self.is_leaving, true) && services().next().is_some() {
@@ -196,7 +190,6 @@ impl Databases {
             let is_removed = !services().any(|service| service.database.as_ref().is_some_and(|it| it.name == *name));
             if is_removed {
                 (copy.job, copy.failures, copy.disk.failures) = (None, Failures::default(), Failures::default());
-                copy.told = Told::default();
             }
             let is_released = is_removed && here.is_conf_final;
             actions.extend(
@@ -210,25 +203,27 @@ impl Databases {
             let copy = self.copies.entry(database.name.clone()).or_default();
             let view = here.state.and_then(|state| state.database(conf, &service.name));
             let heard = view.filter(|view| view.replication.disks.contains_key(&here.me));
-            let mut told = copy.tell_disk(view.is_some(), heard.is_some());
+            // The state learns what is on the disk before this node overwrites it.
+            if view.is_some() && heard.is_none() && copy.disk.saving.is_none() {
+                news.push((database.name.clone(), DatabaseNews::Disk(copy.disk.saved.clone()), false));
+            }
             copy.disk.failures.take_due(now);
             if let Some(view) = heard {
-                told.extend(copy.save(view, here.me, actions));
+                news.extend(copy.save(view, here.me, actions).map(|saved| (database.name.clone(), saved, false)));
             }
             let role = copy.role(here, service, heard, is_overdue);
             if let Some(job) = copy.next_job(here, service, heard, role) {
                 self.jobs += 1;
                 let id = JobId(self.jobs);
-                // Only a report ends an erasure, also if the folder was empty before.
-                copy.told.report.take_if(|_| matches!(job.0.role, Role::Erase { .. }));
-                // The state forgets the positions when the source of a new database changes.
-                let was_source = copy.job.as_ref().is_some_and(|given| given.job.role == Role::Create);
-                copy.told.report.take_if(|_| job.0.role == Role::Create && !was_source);
                 copy.job = Some(Given { id, job: job.0.clone(), purpose: job.1, observation: None });
                 actions.push(Action::RunDatabase { id, job: Box::new(job.0) });
             }
-            told.extend(heard.and_then(|view| copy.tell_report(view, here.me)));
-            news.extend(told.into_iter().map(|one| (database.name.clone(), one)));
+            if let Some(view) = heard
+                && let Some(report) = copy.report(view, here.me)
+            {
+                let is_known = copy.is_known(view, here.me, &report);
+                news.push((database.name.clone(), DatabaseNews::Copy(report), is_known));
+            }
         }
         news
     }
@@ -240,16 +235,17 @@ impl LocalCopy {
         given.and_then(|given| given.observation.as_ref()).is_some_and(|it| it.condition != Condition::Starting)
     }
 
-    /// The state learns what is on the disk before this node overwrites it.
-    fn tell_disk(&mut self, has_state: bool, is_heard: bool) -> Vec<DatabaseNews> {
-        if is_heard {
-            self.told.disk = false;
-            return Vec::new();
-        }
-        let was_told = self.told.disk && has_state;
-        let tells = has_state && !was_told && self.disk.saving.is_none();
-        self.told = Told { disk: was_told || tells, ..Told::default() };
-        tells.then(|| DatabaseNews::Disk(self.disk.saved.clone())).into_iter().collect()
+    /// Whether the state has the report, and what the job was given for.
+    fn is_known(&self, view: DatabaseView<'_>, me: NodeId, report: &CopyReport) -> bool {
+        let replication = view.replication;
+        let is_awaited = self.job.as_ref().is_some_and(|given| match given.job.role {
+            Role::Erase { .. } => {
+                report.observation.condition == Condition::Empty && replication.erasures.contains_key(&me)
+            }
+            Role::Create => replication.in_force().is_some() && replication.uncounted_position(me).is_some(),
+            _ => false,
+        });
+        !is_awaited && replication.reports.get(&me) == Some(report)
     }
 
     fn wanted_on_disk(&self, view: DatabaseView<'_>, me: NodeId) -> Option<SavedRoster> {
@@ -270,12 +266,8 @@ impl LocalCopy {
             actions.push(Action::SaveRoster { database: view.database.name.clone(), saved: wanted.clone() });
         }
         let is_saved = disk.saved.as_ref().is_some_and(|saved| saved.roster == wanted.roster);
-        let answer = (is_saved || failed.is_some()).then_some((wanted.roster, is_saved))?;
-        if self.told.saved.as_ref() == Some(&answer) {
-            return None;
-        }
-        self.told.saved = Some(answer.clone());
-        Some(DatabaseNews::Saved { roster: answer.0, failed: failed.filter(|_| !is_saved) })
+        let is_lacking = (is_saved || failed.is_some()) && view.replication.saved_by.get(&me) != Some(&is_saved);
+        is_lacking.then(|| DatabaseNews::Saved { roster: wanted.roster, failed: failed.filter(|_| !is_saved) })
     }
 
     /// What the copy must be. `None`: its job continues.
@@ -362,7 +354,7 @@ impl LocalCopy {
         Some((job, purpose))
     }
 
-    fn tell_report(&mut self, view: DatabaseView<'_>, me: NodeId) -> Option<DatabaseNews> {
+    fn report(&self, view: DatabaseView<'_>, me: NodeId) -> Option<CopyReport> {
         let wanted = self.wanted_on_disk(view, me);
         let is_to_lead =
             view.record.owner == Some(me) && view.replication.vacancy.is_none() && view.replication.links().is_none();
@@ -409,10 +401,6 @@ impl LocalCopy {
         if !view.state.supports(Feature::StrayCopies) {
             report.observation.forget_strays();
         }
-        if self.told.report.as_ref() == Some(&report) {
-            return None;
-        }
-        self.told.report = Some(report.clone());
-        Some(DatabaseNews::Copy(report))
+        Some(report)
     }
 }

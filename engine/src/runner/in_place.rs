@@ -52,12 +52,8 @@ impl Running {
         }
         // Parts that are being started again count as running only when they have started.
         let convalesces = self.change.as_ref().is_some_and(|change| matches!(change.aim, Aim::Convalesce(_)));
-        if ask.record.is_some_and(|record| record.stopped_parts != local.parts.stopped)
-            && !convalesces
-            && local.parts_reported.as_ref() != Some(&(epoch, local.parts.stopped.clone()))
-        {
-            local.parts_reported = Some((epoch, local.parts.stopped.clone()));
-            reports.push(local.report(epoch, ReportOutcome::PartsStopped { parts: local.parts.stopped.clone() }));
+        if ask.record.is_some_and(|record| record.stopped_parts != local.parts.stopped) && !convalesces {
+            reports.push(local.lacking(epoch, ReportOutcome::PartsStopped { parts: local.parts.stopped.clone() }));
         }
         if ask.is_frozen() {
             // The service is frozen: earlier failures are checked again when it is unfrozen, and a new tree waits.

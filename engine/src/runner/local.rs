@@ -13,8 +13,6 @@ use crate::runner::assignment::{LocalReport, QuorumHere};
 use crate::runner::attempts::Attempts;
 use crate::runner::isolation::Parts;
 use crate::runner::sequence::{Agents, Sequence};
-use crate::state::copies::CopyState;
-use crate::state::leftovers::Leftover;
 
 /// Node-local data about a service, in any state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,18 +21,12 @@ pub(crate) struct Local {
     pub(crate) service: Arc<Service>,
     pub(crate) resources: Vec<ResourceStatus>,
     pub(crate) parts: Parts,
-    /// The parts that were last reported as stopped, and in which epoch.
-    pub(crate) parts_reported: Option<(Epoch, BTreeSet<ResourceName>)>,
     /// The convalesce request that was last reported as complete, and in which epoch.
     pub(crate) convalesced: Option<(Epoch, RequestId)>,
     /// It has never run, or did not start the last time.
     pub(crate) is_untried: bool,
-    /// Last reported as cleared.
-    pub(crate) cleared_reported: Vec<Leftover>,
     /// For always-ready resources while the service runs on another node.
     pub(crate) attempts: Attempts,
-    /// For `copies="all"`: the last report about the copy.
-    pub(crate) copy_reported: Option<CopyState>,
     /// Why the last stop failed.
     pub(crate) stop_failure: Option<Failure>,
     /// For `copies="all"`: a service that needs the copy has not stopped on this node.
@@ -101,6 +93,11 @@ impl Local {
     /// Reports the result of a task.
     pub(crate) fn report(&self, epoch: Epoch, outcome: ReportOutcome) -> LocalReport {
         LocalReport::Report { service: self.service.name.clone(), epoch, outcome }
+    }
+
+    /// Reports a condition that the state lacks.
+    pub(crate) fn lacking(&self, epoch: Epoch, outcome: ReportOutcome) -> LocalReport {
+        LocalReport::Lacking { service: self.service.name.clone(), epoch, outcome }
     }
 
     /// Reports the progress of the service's resources.

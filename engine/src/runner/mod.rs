@@ -283,7 +283,7 @@ impl Runner {
         let had_sequence = entry.work.sequence().is_some();
         entry.follow(now, ask, &mut Agents { runs: &mut self.runs, actions }, reports);
         if let Some(left) =
-            state.and_then(|(state, _)| state.leftovers.get(name)).filter(|_| assignment != Assignment::Foreign)
+            state.and_then(|(state, _)| state.leftovers.get(name)).filter(|_| grants.granted(name).is_some())
         {
             entry.report_cleared(left, reports);
         }
@@ -460,6 +460,11 @@ impl Runner {
     /// When the next check, or the next attempt to stop a service of another owner, is due.
     pub(crate) fn next_check(&self) -> Option<Time> {
         self.timetable.first()
+    }
+
+    /// Makes the next `reconcile` examine the service.
+    pub(crate) fn note(&mut self, service: &ServiceName) {
+        self.noted.insert(service.clone());
     }
 
     /// Makes the next event re-examine every service on this node.

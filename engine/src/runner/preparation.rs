@@ -9,7 +9,8 @@ use shared::conf::overlap::{always_ready, overlapping};
 use shared::ids::{Epoch, ResourceName, Time};
 use shared::tree::start_order;
 
-use crate::runner::assignment::{Ask, QuorumHere, StopFor};
+use crate::message::ReportOutcome;
+use crate::runner::assignment::{Ask, Assignment, LocalReport, QuorumHere, StopFor};
 use crate::runner::sequence::Agents;
 use crate::runner::service::{LocalService, Work};
 
@@ -22,15 +23,8 @@ impl LocalService {
             Work::Ready(ready) => ask.quorum == QuorumHere::Yes && !ready.has_failed(),
             // The failure was reported; the state will change soon.
             Work::StartFailed { epoch: failed } if *failed == epoch => return,
-            Work::Preparing { epoch: known, sequence, is_counted } if ask.quorum != QuorumHere::No => {
-                let was_counted = *is_counted;
-                *is_counted = ask.record.is_some_and(|record| record.copies.has_prepared());
-                if (*known != epoch || was_counted) && !*is_counted {
-                    // The report came in an earlier epoch, or before a new coordinator repeated the decision. If
-                    // everything has started, it is repeated.
-                    *known = epoch;
-                    sequence.cancelled &= sequence.current.is_some();
-                }
+            Work::Preparing { epoch: known, .. } if ask.quorum != QuorumHere::No => {
+                *known = epoch;
                 return;
             }
             Work::Stopping { .. } => return,
@@ -40,11 +34,19 @@ impl LocalService {
         match ask.service(&self.local.service.name).filter(|_| may_start) {
             Some(service) => {
                 let part = overlapping(service);
-                self.work = Work::Preparing { epoch, sequence: self.start_rest(&part, now, agents), is_counted: false };
+                self.work = Work::Preparing { epoch, sequence: self.start_rest(&part, now, agents) };
                 self.local.service = Arc::new(part);
             }
             None => self.begin_stop(StopFor::Foreign, agents),
         }
+    }
+
+    pub(crate) fn report_preparation(&self, ask: Ask<'_>) -> Option<LocalReport> {
+        let (Assignment::Prepare(epoch), Work::Preparing { sequence, .. }) = (ask.assignment, &self.work) else {
+            return None;
+        };
+        let is_lacking = sequence.current.is_none() && sequence.todo.is_empty() && !ask.record?.copies.has_prepared();
+        is_lacking.then(|| self.local.lacking(epoch, ReportOutcome::Started))
     }
 
     /// Starts the rest of the service. Prepared resources keep running.

@@ -51,8 +51,6 @@ pub(crate) enum Work {
     Preparing {
         epoch: Epoch,
         sequence: Sequence,
-        /// The state has the report.
-        is_counted: bool,
     },
     /// Always-ready resources are running or starting.
     Ready(Ready),
@@ -82,12 +80,9 @@ impl LocalService {
             service,
             resources: Vec::new(),
             parts: Parts::default(),
-            parts_reported: None,
             convalesced: None,
             is_untried: false,
-            cleared_reported: Vec::new(),
             attempts: Attempts::default(),
-            copy_reported: None,
             stop_failure: None,
             is_needed: false,
         };
@@ -112,12 +107,11 @@ impl LocalService {
             running.follow(&mut self.local, now, epoch, ask, agents, reports);
             self.advance(now, ask.quorum, agents, reports);
         }
-        if let Assignment::Copy(_) = ask.assignment {
-            self.report_copy(ask, reports);
-        } else {
+        if !matches!(ask.assignment, Assignment::Copy(_)) {
             self.local.attempts = Attempts::default();
         }
-        self.report_whole_copy(ask, reports);
+        reports.extend(self.report_preparation(ask));
+        reports.extend(self.report_copy(ask));
     }
 
     /// Starts the required operation if it is not in progress.
@@ -296,18 +290,11 @@ impl LocalService {
                     }
                 }
             }
-            Work::Preparing { epoch, sequence, .. } => {
-                let epoch = *epoch;
-                if !local.step(sequence, None, now, quorum, agents, reports) {
-                    return;
-                }
-                match sequence.failure.take() {
-                    None => (epoch, ReportOutcome::Started),
-                    Some(failure) => {
-                        *work = Work::StartFailed { epoch };
-                        (epoch, ReportOutcome::StartFailed { failure })
-                    }
-                }
+            Work::Preparing { epoch, sequence } => {
+                let (epoch, has_ended) = (*epoch, local.step(sequence, None, now, quorum, agents, reports));
+                let Some(failure) = sequence.failure.take_if(|_| has_ended) else { return };
+                *work = Work::StartFailed { epoch };
+                (epoch, ReportOutcome::StartFailed { failure })
             }
             Work::Ready(ready) => {
                 let has_ended = local.step(&mut ready.sequence, None, now, quorum, agents, reports);
@@ -391,14 +378,12 @@ impl LocalService {
     }
 
     /// Reports resources of earlier configurations that the state still expects on this node, but that have stopped.
-    pub(crate) fn report_cleared(&mut self, leftovers: &[Leftover], reports: &mut Vec<LocalReport>) {
+    pub(crate) fn report_cleared(&self, leftovers: &[Leftover], reports: &mut Vec<LocalReport>) {
         let trees = self.trees();
         let has: Vec<Thing> = trees.iter().flat_map(|tree| start_order(tree)).flat_map(things).collect();
-        let gone =
-            leftovers.iter().filter(|left| !has.contains(&left.thing) && !self.local.cleared_reported.contains(left));
+        let gone = leftovers.iter().filter(|left| !has.contains(&left.thing));
         let gone: Vec<Leftover> = gone.cloned().collect();
         if !gone.is_empty() {
-            self.local.cleared_reported.clone_from(&gone);
             reports.push(LocalReport::Cleared { service: self.local.service.name.clone(), leftovers: gone });
         }
     }
@@ -508,7 +493,6 @@ impl LocalService {
         if let Some(service) = configured {
             self.work = Work::Starting { epoch, sequence: self.start_rest(service, now, agents) };
             self.local.parts = Parts::default();
-            self.local.parts_reported = None;
             self.local.service = Arc::new(service.clone());
         }
     }

@@ -149,6 +149,17 @@ impl Replication {
         self.waiting_log(node).filter(|_| !self.is_stray(node)).map(|log| log.position)
     }
 
+    /// A reported position that bounds what the copy has confirmed or acknowledged, if the vacancy lacks one.
+    pub(crate) fn uncounted_position(&self, node: NodeId) -> Option<Position> {
+        let (roster, report, vacancy) = (self.roster.as_ref()?, self.report(node)?, self.vacancy.as_ref()?);
+        match (report.purpose, &report.observation.condition) {
+            _ if roster.doubtful.contains(&node) || vacancy.positions.contains_key(&node) => None,
+            (Purpose::Freeze, _) => self.confirmed_at_most(node, roster.is_synchronous),
+            (Purpose::Demote | Purpose::Stop, Condition::Stopped { position }) if node == roster.primary => *position,
+            _ => None,
+        }
+    }
+
     /// The copy that is furthest ahead. A doubtful copy counts only if there is no other.
     pub(crate) fn best(&self) -> Option<(NodeId, Position)> {
         let positions = self.reports.keys().rev().filter_map(|&node| Some((node, self.position(node)?)));
