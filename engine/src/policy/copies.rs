@@ -2,24 +2,25 @@
 //! its own copy accordingly (`state::copies`).
 
 use shared::conf::model::Service;
+use shared::ids::NodeId;
 use shared::placement::is_allowed;
 use shared::status::{Command, Reason};
 use shared::text::ServiceState;
 
-use crate::message::Decision;
+use crate::policy::next::{Next, Wait};
 use crate::policy::services::ServiceView;
 use crate::types::AfterStop;
 
 impl ServiceView<'_> {
-    pub(super) fn decide_copies(&self, service: &Service) -> Option<(Decision, Reason)> {
+    pub(super) fn decide_copies(&self, service: &Service) -> Next {
         let record = self.record;
         if record.frozen {
-            return None;
+            return Next::Rest;
         }
-        if record.owner.is_some() {
-            return self.stop_owner();
+        if let Some(owner) = record.owner {
+            return self.stop_owner(owner);
         }
-        if let Some(order) = &record.order {
+        if let Some((order, reason)) = record.order.as_ref().zip(self.requested()) {
             let wanted = match order.request.command {
                 Command::Disable { .. } => ServiceState::Disabled,
                 Command::Stop { .. } => ServiceState::Stopped,
@@ -27,9 +28,9 @@ impl ServiceView<'_> {
             };
             // The request ends when the nodes have reported.
             let is_under_way = order.begun && record.state == wanted;
-            return self.settle(wanted, self.requested()?).filter(|_| !is_under_way);
+            return Wait::OwnCopies.unless(self.settle(wanted, reason).filter(|_| !is_under_way));
         }
-        match record.state {
+        Next::from(match record.state {
             ServiceState::Started | ServiceState::Disabled => None,
             ServiceState::Stopped if record.pause.parked => None,
             _ if !service.autostart && !record.enabled_by_hand && record.last_transition.is_none() => {
@@ -38,27 +39,28 @@ impl ServiceView<'_> {
             _ if record.enabled_by_hand => self.settle(ServiceState::Started, Reason::EnabledByHand),
             _ if !service.autostart => self.settle(ServiceState::Started, Reason::NodeFree),
             _ => self.settle(ServiceState::Started, Reason::Autostart),
-        }
+        })
     }
 
     /// The service had an owner before cluster.conf changed. The owner stops it before any copy starts.
-    fn stop_owner(&self) -> Option<(Decision, Reason)> {
-        self.record.owner.filter(|owner| self.state.members.contains_key(owner))?;
+    fn stop_owner(&self, owner: NodeId) -> Next {
         match self.record.state {
-            ServiceState::Started => self.stop(AfterStop::Recover, Reason::ConfChanged { version: self.conf.version }),
-            ServiceState::Starting => self.decide_starting(),
-            ServiceState::Failed | ServiceState::Disabled => self.decide_failed(),
-            _ => None,
+            ServiceState::Started => {
+                self.stop(AfterStop::Recover, Reason::ConfChanged { version: self.conf.version }).into()
+            }
+            ServiceState::Starting => self.decide_starting(owner),
+            ServiceState::Failed | ServiceState::Disabled => self.decide_failed().into(),
+            _ => Next::Wait(Wait::Agents(owner)),
         }
     }
 
-    /// Whether a copy that the service needs is about to start on a node that could then run the service.
-    pub(super) fn waits_for_copies(&self, service: &Service) -> bool {
+    /// A copy that the service needs is about to start on a node that could then run the service.
+    pub(super) fn await_copies(&self, service: &Service) -> Option<Wait> {
         let is_pending = |needed| {
             let mut nodes = self.eligible_nodes.iter().filter(|node| is_allowed(self.conf, service, **node));
             let may_start = self.state.services.get(needed).is_some_and(|record| !record.frozen);
             may_start && nodes.any(|node| self.state.is_copy_coming(self.conf, needed, *node))
         };
-        service.needs.iter().any(is_pending)
+        service.needs.iter().find(|&needed| is_pending(needed)).cloned().map(Wait::Copies)
     }
 }

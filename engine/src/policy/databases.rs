@@ -10,6 +10,7 @@ use shared::text::ServiceState;
 
 use crate::database::{Condition, Roster};
 use crate::message::{Decision, RosterChange};
+use crate::policy::next::{Next, Wait};
 use crate::policy::obstacles::obstacle;
 use crate::policy::services::ServiceView;
 use crate::state::database_view::DatabaseView;
@@ -44,12 +45,12 @@ fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, decision: &Decision, re
 
 impl ServiceView<'_> {
     /// For a service that is starting or started. `decided`: its next step if it had no database.
-    pub(super) fn decide_database(&self, load: &Load<'_>, now: Time, decided: Decided) -> Decided {
+    pub(super) fn decide_database(&self, load: &Load<'_>, now: Time, decided: Next) -> Next {
         let Some(view) = self.state.database(self.conf, self.name) else { return decided };
-        let owner = self.record.owner.filter(|owner| self.state.members.contains_key(owner) && !self.record.frozen)?;
+        let Some(owner) = self.record.owner.filter(|_| !self.record.frozen) else { return Next::Rest };
         if view.replication.vacancy.is_some() {
-            let stop = decided.filter(|(decision, _)| matches!(decision, Decision::Stop { .. }));
-            return stop.or_else(|| self.stop(AfterStop::Recover, because(DatabaseReason::PrimaryStopped)));
+            let stop = decided.decision().filter(|(decision, _)| matches!(decision, Decision::Stop { .. }));
+            return stop.or_else(|| self.stop(AfterStop::Recover, because(DatabaseReason::PrimaryStopped))).into();
         }
         let has_successor = || self.others(view.service, load).next().is_some();
         // The primary of a node in standby stays until a standby has caught up.
@@ -64,11 +65,15 @@ impl ServiceView<'_> {
             }
             _ => false,
         };
-        let decided = decided.filter(|(decision, reason)| {
-            !awaits_standby(reason) && !lacks_room(decision) && !awaits_upgrade(view, owner, decision, reason)
-        });
-        let decided = decided.or_else(|| self.leave_unwritable(view, load));
-        decided.or_else(|| self.change_roster(view, now)).or_else(|| {
+        let decided = match decided {
+            Next::Do(_, reason) if awaits_standby(&reason) => Next::Wait(Wait::Successor),
+            Next::Do(decision, reason) if lacks_room(&decision) || awaits_upgrade(view, owner, &decision, &reason) => {
+                Next::Rest
+            }
+            decided => decided,
+        };
+        let decided = decided.or_do(|| self.leave_unwritable(view, load));
+        decided.or_do(|| self.change_roster(view, now)).or_do(|| {
             let is_calm = self.record.state == ServiceState::Started
                 && self.record.order.is_none()
                 && self.eligible_nodes.contains(&owner)
@@ -176,7 +181,7 @@ impl ServiceView<'_> {
     }
 
     /// The nodes on which the copy may be promoted now, best first. `Err`: what to do instead of choosing one.
-    pub(super) fn promotable(&self, service: &Service, load: &Load<'_>, now: Time) -> Result<Vec<Rank>, Box<Decided>> {
+    pub(super) fn promotable(&self, service: &Service, load: &Load<'_>, now: Time) -> Result<Vec<Rank>, Box<Next>> {
         let ranked = self.ranked(service, load);
         let Some(view) = self.state.database(self.conf, self.name) else { return Ok(ranked) };
         if let Some(why) = view.obstacle() {
@@ -185,7 +190,8 @@ impl ServiceView<'_> {
                 DatabaseReason::Reports { .. } | DatabaseReason::Saving { .. } | DatabaseReason::OldPrimary { .. }
             );
             let is_due = self.record.order.is_some() || self.record.state == ServiceState::Recovering;
-            return Err(Box::new(self.settle(ServiceState::Stopped, because(why)).filter(|_| is_due && !is_brief)));
+            let settled = self.settle(ServiceState::Stopped, because(why.clone())).filter(|_| is_due && !is_brief);
+            return Err(Box::new(Wait::Obstacle(because(why)).unless(settled)));
         }
         let replication = view.replication;
         let (Some(roster), Some(vacancy)) = (&replication.roster, &replication.vacancy) else { return Ok(ranked) };
@@ -217,13 +223,16 @@ impl ServiceView<'_> {
             ready.retain(keeps_all);
         }
         let first = self.choose(service, &possible, now).map(|(node, _)| node);
-        let is_best = first.is_none_or(|first| ready.iter().any(|rank| rank.node == first));
+        let behind = first.filter(|first| ready.iter().all(|rank| rank.node != *first));
         let asked = self.record.order.as_ref().map(|order| order.since);
         let since = self.record.last_transition.max(asked).unwrap_or(self.state.formed_at);
         let until = since.plus_ms(CATCH_UP_MS);
-        if !is_best && (!vacancy.has_crashed || ready.is_empty()) && now < until {
+        if let Some(node) = behind
+            && (!vacancy.has_crashed || ready.is_empty())
+            && now < until
+        {
             self.look_again(Some(until));
-            return Err(Box::new(None));
+            return Err(Box::new(Next::Wait(Wait::CatchUp(node))));
         }
         let serving: Vec<Rank> = ranked.iter().copied().filter(serves).collect();
         Ok([ready, serving].into_iter().find(|nodes| !nodes.is_empty()).unwrap_or(ranked))

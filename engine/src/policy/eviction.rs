@@ -10,20 +10,12 @@ use shared::status::Reason;
 use shared::text::ServiceState;
 
 use crate::message::Decision;
+use crate::policy::next::{Next, Wait};
 use crate::state::dependency;
 use crate::state::placement::{Load, situation};
 use crate::state::record::Record;
 use crate::state::replicated::Replicated;
 use crate::types::AfterStop;
-
-/// How an exclusive service without a node gets one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Eviction {
-    /// A service of lower priority is stopped.
-    Stop(Box<(Decision, Reason)>),
-    /// One is being stopped.
-    UnderWay,
-}
 
 /// Looks for a service to evict.
 pub(crate) fn evict(
@@ -33,7 +25,7 @@ pub(crate) fn evict(
     record: &Record,
     eligible_nodes: &[NodeId],
     load: &Load<'_>,
-) -> Option<Eviction> {
+) -> Option<Next> {
     if !conf.rm.central_processing || service.exclusive == 0 {
         return None;
     }
@@ -60,9 +52,9 @@ pub(crate) fn evict(
             ServiceState::Started => {
                 let after = AfterStop::Recover;
                 let stop = Decision::Stop { service: name.clone(), epoch: runs.epoch, after };
-                Some(Eviction::Stop(Box::new((stop, reason))))
+                Some(Next::Do(stop, reason))
             }
-            ServiceState::Stopping if runs.reason == reason => Some(Eviction::UnderWay),
+            ServiceState::Stopping if runs.reason == reason => Some(Next::Wait(Wait::Move(name.clone()))),
             _ => None,
         }
     })

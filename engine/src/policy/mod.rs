@@ -8,6 +8,7 @@ mod copies;
 mod databases;
 pub(crate) mod eviction;
 pub(crate) mod fencing;
+pub(crate) mod next;
 pub(crate) mod obstacles;
 pub(crate) mod plan;
 pub(crate) mod precedence;

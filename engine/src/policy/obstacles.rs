@@ -26,7 +26,7 @@ pub(crate) fn obstacle(state: &Replicated, conf: &Conf, name: &ServiceName, reco
         return Some(Reason::Locked);
     }
     if !state.lost.is_empty() {
-        return Some(Reason::FencingPending { nodes: state.lost.keys().map(|&id| node_name(conf, id)).collect() });
+        return Some(fencing_pending(state, conf));
     }
     let claimant = state.members.iter().find(|(_, member)| member.claims.contains_key(name));
     if let Some(node) = claimant.map(|(&node, _)| node).or_else(|| record.copies.stopping_on()) {
@@ -36,6 +36,10 @@ pub(crate) fn obstacle(state: &Replicated, conf: &Conf, name: &ServiceName, reco
         return Some(Reason::ExclusiveConflict { rival: Some(rival) });
     }
     dependency::missing(state, conf, name).map(|service| Reason::DependencyMissing { service })
+}
+
+pub(crate) fn fencing_pending(state: &Replicated, conf: &Conf) -> Reason {
+    Reason::FencingPending { nodes: state.lost.keys().map(|&id| node_name(conf, id)).collect() }
 }
 
 /// Why no member can run the service now; `None`: at least one can.

@@ -122,10 +122,10 @@ impl Queue<'_, '_> {
         earlier.filter_map(|other| Some((other, self.needed_node(other)?))).filter(|_| !self.has_evicted(service))
     }
 
-    /// Whether the service depends on one that is about to give way. If it started, it could take the room for which
+    /// A dependency that is about to give way. If the service started, it could take the room for which
     /// that one stops, and both would start and stop without end.
-    pub(crate) fn loses_dependency(&self, service: &Service) -> bool {
-        service.depend.iter().any(|other| {
+    pub(crate) fn leaving_dependency<'s>(&self, service: &'s Service) -> Option<&'s ServiceName> {
+        service.depend.iter().find(|&other| {
             let owner = self.state.services.get(other).and_then(|record| record.owner);
             self.claims(other).any(|(_, node)| Some(node) == owner)
         })

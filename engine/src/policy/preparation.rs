@@ -8,6 +8,7 @@ use shared::ids::NodeId;
 use shared::status::Reason;
 
 use crate::message::Decision;
+use crate::policy::next::{Next, Wait};
 use crate::policy::obstacles::obstacle;
 use crate::policy::services::ServiceView;
 use crate::state::copies::PreparationStep;
@@ -16,39 +17,33 @@ use crate::types::AfterStop;
 
 impl ServiceView<'_> {
     /// Prepares the next node before a planned move. `decided`: the next step without preparation.
-    pub(super) fn prepare_move(
-        &self,
-        load: &Load<'_>,
-        decided: Option<(Decision, Reason)>,
-    ) -> Option<(Decision, Reason)> {
-        let Some((decision, reason)) = decided else { return self.end_preparation() };
+    pub(super) fn prepare_move(&self, load: &Load<'_>, decided: Next) -> Next {
+        let Next::Do(decision, reason) = decided else { return decided.or_do(|| self.end_preparation()) };
         let to = match &decision {
             Decision::Stop { after: AfterStop::Relocate { to }, .. } => *to,
             Decision::Stop { after: AfterStop::Recover, .. } => None,
-            _ => return Some((decision, reason)),
+            _ => return Next::Do(decision, reason),
         };
         let service = self.service.filter(|service| self.state.supports(Feature::PreparedMove) && has_overlap(service));
         // The copies of a `<replicated>` already run.
-        let Some(service) = service.filter(|service| !service.promotes()) else { return Some((decision, reason)) };
+        let Some(service) = service.filter(|service| !service.promotes()) else { return Next::Do(decision, reason) };
         match obstacle(self.state, self.conf, self.name, self.record) {
             // A node must first stop resources that it does not own. Until then the service keeps running.
-            Some(Reason::ClaimedBy { .. }) => return None,
-            Some(_) => return Some((decision, reason)),
+            Some(claim @ Reason::ClaimedBy { .. }) => return Next::Wait(Wait::Obstacle(claim)),
+            Some(_) => return Next::Do(decision, reason),
             None => {}
         }
-        let Some(next) = self.next_node(service, to, load) else { return Some((decision, reason)) };
+        let Some(next) = self.next_node(service, to, load) else { return Next::Do(decision, reason) };
         match self.record.copies.next.filter(|it| it.on == next).map(|it| it.step) {
-            Some(PreparationStep::Starting) => None,
-            Some(PreparationStep::Started | PreparationStep::Failed) => Some((decision, reason)),
-            None => Some((self.prepare(Some(next)), reason)),
+            Some(PreparationStep::Starting) => Next::Wait(Wait::Preparation(next)),
+            Some(PreparationStep::Started | PreparationStep::Failed) => Next::Do(decision, reason),
+            None => Next::Do(self.prepare(Some(next)), reason),
         }
     }
 
-    /// Ends a preparation that is no longer needed. If the owner is lost, the service moves soon, and the preparation
-    /// stays.
+    /// Ends a preparation that is no longer needed.
     fn end_preparation(&self) -> Option<(Decision, Reason)> {
-        let runs = self.record.owner.is_some_and(|owner| self.state.members.contains_key(&owner));
-        self.record.copies.next.filter(|_| runs).map(|_| (self.prepare(None), self.record.reason.clone()))
+        self.record.copies.next.map(|_| (self.prepare(None), self.record.reason.clone()))
     }
 
     fn prepare(&self, on: Option<NodeId>) -> Decision {

@@ -7,6 +7,7 @@ use shared::status::Reason;
 use shared::text::ServiceState;
 
 use crate::message::Decision;
+use crate::policy::next::Wait;
 use crate::policy::services::ServiceView;
 use crate::state::placement::{Load, Rank};
 use crate::state::replicated::node_name;
@@ -17,9 +18,9 @@ const SCORE_PATIENCE_MS: u64 = 90_000;
 
 impl ServiceView<'_> {
     /// A first start waits for all copies. A failover waits only if no copy can be promoted yet.
-    pub(super) fn waits_for_replicas(&self, service: &Service, ranked: &[Rank], now: Time) -> bool {
+    pub(super) fn await_replicas(&self, service: &Service, ranked: &[Rank], now: Time) -> Option<Wait> {
         if !service.promotes() {
-            return false;
+            return None;
         }
         let record = self.record;
         let restarts_on = record.last_owner.filter(|_| record.round.check_failed && !record.has_primary_failed());
@@ -27,12 +28,12 @@ impl ServiceView<'_> {
         let is_awaited = |node: NodeId| waits_for_all || record.round.prefer.or(restarts_on) == Some(node);
         let mut nodes = self.eligible_nodes.iter().copied().filter(|node| !record.round.tried.contains(node));
         if nodes.clone().any(|node| is_awaited(node) && self.state.is_replica_pending(self.conf, self.name, node)) {
-            return true;
+            return Some(Wait::OwnCopies);
         }
         let until = record.order.as_ref().map(|order| order.since.plus_ms(SCORE_PATIENCE_MS));
         let until = until.filter(|at| now < *at && ranked.is_empty() && nodes.any(|node| record.copies.runs_on(node)));
         self.look_again(until);
-        until.is_some()
+        until.map(|_| Wait::PromotionScore)
     }
 
     /// A missing score is no reason: scores are lost when all daemons restart, and the next check sets them again.

@@ -12,6 +12,7 @@ use shared::status::Reason;
 use shared::text::ServiceState;
 
 use crate::message::Decision;
+use crate::policy::next::Wait;
 use crate::policy::obstacles::obstacle;
 use crate::policy::precedence::Queue;
 use crate::policy::services::ServiceView;
@@ -114,20 +115,23 @@ impl ServiceView<'_> {
             && score(service, owner, load).is_ok_and(|here| score(service, node, load).is_ok_and(|there| there >= here))
     }
 
-    /// Removes the nodes that earlier services need for their start. Returns whether there were any.
-    pub(super) fn keep_clear(&self, ranked: &mut Vec<Rank>, load: &Load<'_>) -> bool {
-        let before = ranked.len();
-        for (_, node) in self.queue(load).claims(self.name) {
-            ranked.retain(|rank| rank.node != node);
+    /// Removes the nodes that earlier services need for their start. Returns the wait for one of those.
+    pub(super) fn keep_clear(&self, ranked: &mut Vec<Rank>, load: &Load<'_>) -> Option<Wait> {
+        let mut wait = None;
+        for (other, node) in self.queue(load).claims(self.name) {
+            if let Some(at) = ranked.iter().position(|rank| rank.node == node) {
+                ranked.remove(at);
+                wait = Some(Wait::Start(other.clone()));
+            }
         }
-        ranked.len() < before
+        wait
     }
 
-    /// Whether a partner must first leave another node, or the decision that brings it to this one must be delivered.
-    pub(super) fn waits_for_partners(&self, service: &Service, node: NodeId) -> bool {
-        self.conf.partners(self.name).next().is_some()
-            && (self.state.straggler(self.conf, self.name, node).is_some()
-                || Load::of(self.state, self.conf).veto(node, service).is_some())
+    /// A partner must first leave another node, or the decision that brings it to this one must be delivered.
+    pub(super) fn await_partners(&self, service: &Service, node: NodeId) -> Option<Wait> {
+        let first = &self.conf.partners(self.name).next()?.name;
+        let undelivered = || Load::of(self.state, self.conf).veto(node, service).map(|_| first);
+        self.state.straggler(self.conf, self.name, node).or_else(undelivered).cloned().map(Wait::Move)
     }
 
     /// The service has failed to start beside its partners: moves the first of them to a node that is left to try. The
@@ -159,16 +163,25 @@ impl ServiceView<'_> {
         view.move_to(first, to, Reason::Together { service: self.name.clone() })
     }
 
-    /// Whether a service without a node may get one soon: others give way, or its partners are still on their way.
-    pub(super) fn expects_room(&self, load: &Load<'_>) -> bool {
-        let is_busy = |other: &Service| {
+    /// A service without a node may get one soon: others give way, or its partners are still on their way.
+    pub(super) fn await_room(&self, load: &Load<'_>) -> Option<Wait> {
+        let is_busy = |other: &&Service| {
             self.state.services.get(&other.name).is_some_and(|record| {
                 use ServiceState::{Migrating, Recoverable, Starting, Stopping};
                 !record.frozen && matches!(record.state, Starting | Stopping | Recoverable | Migrating)
             })
         };
-        let may_displace = self.conf.apart_from(self.name, true).next().is_some();
-        self.conf.partners(self.name).any(is_busy)
-            || (may_displace && self.queue(load).needed_node(self.name).is_some())
+        if let Some(partner) = self.conf.partners(self.name).find(is_busy) {
+            return Some(Wait::Move(partner.name.clone()));
+        }
+        self.conf.apart_from(self.name, true).next()?;
+        let there = self.state.services.on(self.queue(load).needed_node(self.name)?);
+        Some(
+            self.conf
+                .apart_from(self.name, true)
+                .find(|other| there.contains(*other))
+                .cloned()
+                .map_or(Wait::Node, Wait::Move),
+        )
     }
 }

@@ -12,8 +12,10 @@ use shared::text::ServiceState;
 
 use crate::message::Decision;
 use crate::policy::agenda::Agenda;
-use crate::policy::eviction::{Eviction, evict};
-use crate::policy::obstacles::{blocked_by, obstacle};
+use crate::policy::eviction::evict;
+use crate::policy::fencing::RESTART_GRACE_MS;
+use crate::policy::next::{Next, Wait};
+use crate::policy::obstacles::{blocked_by, fencing_pending, obstacle};
 use crate::policy::plan::{Local, PendingDecision, Plan};
 use crate::policy::standby;
 use crate::state::dependency;
@@ -69,7 +71,7 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
             agenda.hold(name, node);
             continue;
         }
-        let decided = view.decide(&load, local.now);
+        let decided = view.decide(&load, local.now).decision();
         let pending = decided.as_ref().map(|(decision, _)| PendingDecision::of(decision));
         if let Some(at) = view.due.get().filter(|_| pending.as_ref() != Some(&own)) {
             agenda.wait_until(name, at);
@@ -153,25 +155,41 @@ impl<'a> ServiceView<'a> {
 }
 
 impl ServiceView<'_> {
-    pub(crate) fn decide(&self, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
+    pub(crate) fn decide(&self, load: &Load<'_>, now: Time) -> Next {
+        // Only a live member can stop a service; a lost one is fenced first.
+        if self.record.owner.is_some_and(|owner| !self.state.members.contains_key(&owner)) {
+            return self.await_fencing();
+        }
         if let Some(service) = self.service.filter(|service| service.copies) {
             return self.decide_copies(service);
         }
+        let Some(owner) = self.record.owner else { return self.decide_unowned(load, now) };
         match self.record.state {
             ServiceState::Started => {
-                self.decide_database(load, now, self.prepare_move(load, self.decide_started(load, now)))
+                self.decide_database(load, now, self.prepare_move(load, self.decide_started(owner, load, now)))
             }
-            ServiceState::Disabled if self.record.is_stuck() => self.decide_stuck(load, now),
-            ServiceState::Stopped | ServiceState::Recovering | ServiceState::Disabled => self.decide_unowned(load, now),
-            ServiceState::Failed => self.decide_failed(),
-            ServiceState::Starting => self.decide_database(load, now, self.decide_starting()),
-            // The owner is busy; its report follows.
-            ServiceState::Stopping
-            | ServiceState::Recoverable
-            | ServiceState::Migrating
-            | ServiceState::Uninitialized
-            | ServiceState::Checking => None,
+            ServiceState::Disabled => self.decide_stuck(owner, load, now),
+            ServiceState::Failed => self.decide_failed().into(),
+            ServiceState::Starting => self.decide_database(load, now, self.decide_starting(owner)),
+            _ => Next::Wait(Wait::Agents(owner)),
         }
+    }
+
+    fn await_fencing(&self) -> Next {
+        Next::Wait(Wait::Obstacle(fencing_pending(self.state, self.conf)))
+    }
+
+    /// A request does not fall back to another node just because the daemon of its own node restarts.
+    fn await_reload(&self, node: Option<NodeId>, now: Time) -> Option<Wait> {
+        let (order, node) = (self.record.order.as_ref()?, node?);
+        let member = self.state.members.get(&node).filter(|member| !member.leaving && !member.goodbye)?;
+        let until = order.since.max(self.record.last_transition.unwrap_or_default()).plus_ms(RESTART_GRACE_MS);
+        let is_excluded = self.state.standby.contains(&node) || self.record.round.tried.contains(&node);
+        if member.takes_services() || is_excluded || until <= now {
+            return None;
+        }
+        self.look_again(Some(until));
+        Some(Wait::Reload(node))
     }
 
     pub(crate) fn stop(&self, after: AfterStop, reason: Reason) -> Option<(Decision, Reason)> {
@@ -189,52 +207,70 @@ impl ServiceView<'_> {
 
     /// A disable or stop does not wait for a start, which may hang: the service is stopped immediately
     /// (rhel6.md#admission).
-    pub(super) fn decide_starting(&self) -> Option<(Decision, Reason)> {
-        let owner = self.record.owner.filter(|owner| self.state.members.contains_key(owner))?;
-        self.record.order.as_ref().filter(|order| order.wants_down())?;
-        self.stop(self.after_order(owner)?, self.requested()?)
+    pub(super) fn decide_starting(&self, owner: NodeId) -> Next {
+        let after = self.after_order(owner).filter(|_| self.record.is_ordered_down());
+        Wait::Agents(owner).unless(after.and_then(|after| self.stop(after, self.requested()?)))
     }
 
-    fn decide_started(&self, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
-        let owner = self.record.owner?;
-        // Only a live member can stop a service; a lost one is fenced first.
-        let member = self.state.members.get(&owner)?;
-        let Some(service) = self.service else { return self.stop(AfterStop::Removed, Reason::Removed) };
+    fn decide_started(&self, owner: NodeId, load: &Load<'_>, now: Time) -> Next {
+        let Some(service) = self.service else { return self.stop(AfterStop::Removed, Reason::Removed).into() };
         if self.record.frozen {
-            return None;
+            return Next::Rest;
         }
-        if let Some(reason) = self.requested() {
-            if let Some(migration) = self.migrate_order(service, reason.clone()) {
-                return Some(migration);
-            }
-            let after = self.with_destination(service, self.after_order(owner)?, load);
-            // A node was lost after the request: if the service stopped now, it could not start before that node is
-            // fenced.
-            let comes_back = matches!(after, AfterStop::Relocate { .. } | AfterStop::Restart { .. });
-            return if comes_back && !self.state.lost.is_empty() { None } else { self.stop(after, reason) };
+        if self.record.order.is_some() {
+            return self.carry_out_order(service, owner, load, now);
         }
         if let Some(needs) = dependency::lost(self.state, self.conf, service) {
-            return self.stop(AfterStop::Wait, Reason::DependencyMissing { service: needs.clone() });
+            return self.stop(AfterStop::Wait, Reason::DependencyMissing { service: needs.clone() }).into();
         }
         if let Some(rival) = rivals::runs_elsewhere(self.state, self.conf, self.name, owner) {
-            return self.stop(AfterStop::Wait, Reason::ExclusiveConflict { rival: Some(rival.clone()) });
+            return self.stop(AfterStop::Wait, Reason::ExclusiveConflict { rival: Some(rival.clone()) }).into();
         }
-        if member.leaving {
+        if self.state.members.get(&owner).is_some_and(|member| member.leaving) {
             let node = node_name(self.conf, owner);
             let reason = Reason::OwnerLeft { node };
             // This is not a relocation: if the node returns before the service is placed, it is as good as any other.
-            return self.migrate_away(service, load, &reason).or_else(|| self.stop(AfterStop::Recover, reason));
+            return self.migrate_away(service, load, &reason).or_else(|| self.stop(AfterStop::Recover, reason)).into();
         }
         if self.state.standby.contains(&owner) {
-            // It stays until the other node has caught up.
             if unequipped(service, owner, self.eligible_nodes, load).is_some() {
-                return None;
+                return Next::Wait(Wait::Successor);
             }
             let node = node_name(self.conf, owner);
             let reason = Reason::Standby { node };
             let stop = || self.stop(AfterStop::Recover, reason.clone()).filter(|_| self.state.lost.is_empty());
-            return self.migrate_away(service, load, &reason).or_else(stop);
+            return self.await_fencing().or_do(|| self.migrate_away(service, load, &reason).or_else(stop));
         }
+        self.move_by_itself(service, owner, load, now).into()
+    }
+
+    fn carry_out_order(&self, service: &Service, owner: NodeId, load: &Load<'_>, now: Time) -> Next {
+        let Some((order, reason)) = self.record.order.as_ref().zip(self.requested()) else { return Next::Rest };
+        if self.record.asked_to_migrate().is_some() {
+            return Wait::Upgrade.unless(self.migrate_order(service, reason));
+        }
+        if let Command::Convalesce { .. } = order.request.command {
+            return Next::Wait(Wait::Agents(owner));
+        }
+        let Some(after) = self.after_order(owner) else { return Next::Rest };
+        match self.with_destination(service, after, load) {
+            // If the service stopped now, it could not start before the lost node is fenced.
+            AfterStop::Relocate { .. } | AfterStop::Restart { .. } if !self.state.lost.is_empty() => {
+                self.await_fencing()
+            }
+            AfterStop::Relocate { to } if let Some(wait) = self.await_reload(to, now) => Next::Wait(wait),
+            after => self.stop(after, reason).into(),
+        }
+    }
+
+    /// The moves that copies, rules and better nodes cause.
+    fn move_by_itself(
+        &self,
+        service: &Service,
+        owner: NodeId,
+        load: &Load<'_>,
+        now: Time,
+    ) -> Option<(Decision, Reason)> {
         if let Some(needed) = service.needs.iter().find(|needed| self.state.is_copy_going(self.conf, needed, owner)) {
             let reason = match self.state.database(self.conf, needed).filter(|database| database.is_wanted()) {
                 Some(_) => Reason::Database { why: DatabaseReason::CopiesChanged { unwritable: None } },
@@ -341,53 +377,46 @@ impl ServiceView<'_> {
 
     pub(super) fn decide_failed(&self) -> Option<(Decision, Reason)> {
         // A failed service accepts only a disable request.
-        let reason = self.requested()?;
-        let owner = self.record.owner?;
-        self.state.members.contains_key(&owner).then(|| self.stop(AfterStop::Disabled, reason))?
+        self.stop(AfterStop::Disabled, self.requested()?)
     }
 
     /// The service is disabled but may still run on its owner. It can start there directly; before it starts on
     /// another node, its owner stops it.
-    fn decide_stuck(&self, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
-        let (order, reason) = (self.record.order.as_ref()?, self.requested()?);
-        let owner = self.record.owner.filter(|owner| self.state.members.contains_key(owner))?;
-        if order.wants_down() {
-            return self.stop(AfterStop::Disabled, reason);
+    fn decide_stuck(&self, owner: NodeId, load: &Load<'_>, now: Time) -> Next {
+        if self.record.is_ordered_down() {
+            return self.decide_failed().into();
         }
-        match self.decide_unowned(load, now)? {
-            (Decision::Start { on, .. }, _) if on != owner => self.stop(AfterStop::Disabled, reason),
-            (Decision::Settle { .. }, reason) => self.settle(ServiceState::Disabled, reason),
-            decided => Some(decided),
+        match self.decide_unowned(load, now) {
+            Next::Do(Decision::Start { on, .. }, _) if on != owner => self.decide_failed().into(),
+            Next::Do(Decision::Settle { .. }, reason) => self.settle(ServiceState::Disabled, reason).into(),
+            next => next,
         }
     }
 
-    fn decide_unowned(&self, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
-        let service = self.service?;
-        if self.record.frozen {
-            return None;
-        }
+    fn decide_unowned(&self, load: &Load<'_>, now: Time) -> Next {
+        let Some(service) = self.service.filter(|_| !self.record.frozen) else { return Next::Rest };
         let order = self.record.order.as_ref();
         if let Some(order) = order.filter(|order| order.wants_down()) {
             let disable = matches!(order.request.command, Command::Disable { .. });
             let state = if disable { ServiceState::Disabled } else { ServiceState::Stopped };
-            return self.settle(state, self.requested()?);
+            return self.requested().and_then(|reason| self.settle(state, reason)).into();
         }
         match self.record.state {
-            ServiceState::Disabled if order.is_none() => return None,
+            ServiceState::Disabled if order.is_none() => return Next::Rest,
             ServiceState::Stopped if order.is_none() => {
                 if !service.autostart && !self.record.enabled_by_hand && self.record.last_transition.is_none() {
-                    return self.settle(ServiceState::Disabled, Reason::NoAutostart);
+                    return self.settle(ServiceState::Disabled, Reason::NoAutostart).into();
                 }
                 let next_attempt = self.record.next_attempt();
                 if self.record.pause.parked && next_attempt.is_none_or(|at| at > now) {
                     self.look_again(next_attempt);
-                    return None;
+                    return next_attempt.map_or(Next::Rest, |_| Next::Wait(Wait::NextAttempt));
                 }
             }
             _ => {}
         }
-        if let Some(settled) = self.give_up_by_policy(service, now) {
-            return Some(settled);
+        if let Some((decision, reason)) = self.give_up_by_policy(service, now) {
+            return Next::Do(decision, reason);
         }
         match obstacle(self.state, self.conf, self.name, self.record) {
             None => self.place(service, load, now),
@@ -397,9 +426,9 @@ impl ServiceView<'_> {
                 if order.is_some() || self.record.state == ServiceState::Recovering =>
             {
                 let disabled = self.record.state == ServiceState::Disabled;
-                self.settle(if disabled { ServiceState::Disabled } else { ServiceState::Stopped }, reason)
+                self.settle(if disabled { ServiceState::Disabled } else { ServiceState::Stopped }, reason).into()
             }
-            Some(_) => None,
+            Some(reason) => Next::Wait(Wait::Obstacle(reason)),
         }
     }
 
@@ -425,10 +454,12 @@ impl ServiceView<'_> {
     }
 
     /// Selects the node, or waits until something changes.
-    pub(crate) fn place(&self, service: &Service, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
+    fn place(&self, service: &Service, load: &Load<'_>, now: Time) -> Next {
         let queue = self.queue(load);
-        if queue.awaited(service).is_some() || queue.loses_dependency(service) {
-            return None;
+        let turn = queue.awaited(service).cloned().map(Wait::Start);
+        let turn = turn.or_else(|| queue.leaving_dependency(service).cloned().map(Wait::Move));
+        if let Some(wait) = turn.or_else(|| self.await_reload(self.wanted_node(), now)) {
+            return Next::Wait(wait);
         }
         let mut ranked = match self.promotable(service, load, now) {
             Ok(ranked) => ranked,
@@ -437,27 +468,23 @@ impl ServiceView<'_> {
         let because = self.requested().unwrap_or_else(|| self.cause());
         let waits_quietly = self.record.state == ServiceState::Stopped && self.record.order.is_none();
         // A first start waits for all copies, so that the fastest node does not get every service.
-        if (waits_quietly || ranked.is_empty()) && self.waits_for_copies(service) {
-            return None;
-        }
-        if self.waits_for_replicas(service, &ranked, now) {
-            return None;
+        let copies = if waits_quietly || ranked.is_empty() { self.await_copies(service) } else { None };
+        if let Some(wait) = copies.or_else(|| self.await_replicas(service, &ranked, now)) {
+            return Next::Wait(wait);
         }
         let gives_way = self.keep_clear(&mut ranked, load);
         let Some((node, choice)) = self.choose(service, &ranked, now) else {
-            if gives_way || self.expects_room(load) {
-                return None;
+            if let Some(wait) = gives_way.or_else(|| self.await_room(load)) {
+                return Next::Wait(wait);
             }
-            if let Some(moved) = self.bring_partners(service, load) {
-                return Some(moved);
+            if let Some((decision, reason)) = self.bring_partners(service, load) {
+                return Next::Do(decision, reason);
             }
-            match evict(self.state, self.conf, service, self.record, self.eligible_nodes, load) {
-                Some(Eviction::Stop(decision)) => return Some(*decision),
-                Some(Eviction::UnderWay) => return None,
-                None => {}
+            if let Some(next) = evict(self.state, self.conf, service, self.record, self.eligible_nodes, load) {
+                return next;
             }
             if waits_quietly {
-                return None;
+                return Next::Wait(Wait::Node);
             }
             let reason = if let Some(reason) = blocked_by(service, self.record, self.eligible_nodes, load) {
                 reason
@@ -468,10 +495,10 @@ impl ServiceView<'_> {
                     tried: self.record.round.tried.iter().map(|&id| node_name(self.conf, id)).collect(),
                 }
             };
-            return self.settle(ServiceState::Stopped, reason);
+            return self.settle(ServiceState::Stopped, reason).into();
         };
-        if self.waits_for_partners(service, node) {
-            return None;
+        if let Some(wait) = self.await_partners(service, node) {
+            return Next::Wait(wait);
         }
         // Released members and consoles do not know the values of `Placement` for placement rules.
         let (placement, ready, targets) = match choice {
@@ -492,7 +519,7 @@ impl ServiceView<'_> {
         let (name, because) = (node_name(self.conf, node), Box::new(because));
         let reason = Reason::Placed { node: name, because, placement, ready, targets };
         let decision = Decision::Start { service: self.name.clone(), epoch: self.record.epoch, on: node };
-        Some((decision, reason))
+        Next::Do(decision, reason)
     }
 
     /// The nodes that can run it now, best first.

@@ -1,6 +1,8 @@
 //! Explains the state of a service: every check of the policy and the law with its result, from the same functions
 //! that decide. Read only.
 
+use std::collections::BTreeMap;
+
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeId, ServiceName, Time};
 use shared::placement::rules::{Usage as _, Veto};
@@ -11,6 +13,7 @@ use shared::text::ServiceState;
 use shared::why::{Explanation, NodeExplanation, NodeTargets, Outcome, RuleKind, TargetMoves, Test, Verdict};
 
 use crate::engine::Engine;
+use crate::policy::next::Next;
 use crate::policy::precedence::Queue;
 use crate::policy::services::{ServiceView, choose_node};
 use crate::runner::assignment::QuorumHere;
@@ -39,8 +42,23 @@ impl Engine {
             nodes: self.explain_nodes(state, conf, service, record, now),
             target_moves: target_moves(conf, service, record, now),
             next_attempt_s: record.next_attempt().map(|at| at.since_ms(now).div_ceil(1000)),
-            waits_for: None,
+            waits_for: match self.next_step(now, service) {
+                Some(Next::Wait(wait)) if self.is_quorate() => wait.sentence(conf),
+                _ => None,
+            },
         })
+    }
+
+    /// What the policy would do with each service. For the simulator.
+    pub fn next_steps(&self, now: Time) -> BTreeMap<ServiceName, Next> {
+        let names = self.replicated().into_iter().flat_map(|state| state.services.keys());
+        names.filter_map(|name| Some((name.clone(), self.next_step(now, name)?))).collect()
+    }
+
+    fn next_step(&self, now: Time, name: &ServiceName) -> Option<Next> {
+        let (state, conf) = (self.replicated()?, self.conf()?);
+        let load = Load::of(state, conf).with_reachability(&self.connectivity.members);
+        Some(ServiceView::new(state, conf, name, state.services.get(name)?, &eligible_nodes(state)).decide(&load, now))
     }
 
     fn quorum_test(&self) -> Test {

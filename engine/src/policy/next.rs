@@ -1,0 +1,117 @@
+//! The answer of the policy for one service. A wait names its cause, so that `clustat --why` can show it and the
+//! simulator can look for waits that never end.
+
+use shared::conf::model::Conf;
+use shared::ids::{NodeId, ServiceName};
+use shared::sentence;
+use shared::sentence::Sentence;
+use shared::status::Reason;
+
+use crate::message::Decision;
+use crate::state::replicated::node_name;
+
+/// The next step of a service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Next {
+    /// It is as it should be.
+    Rest,
+    Do(Decision, Reason),
+    Wait(Wait),
+}
+
+/// What a step waits for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Wait {
+    /// Fencing, a lock, a dependency and the like.
+    Obstacle(Reason),
+    /// A node that can run it.
+    Node,
+    NextAttempt,
+    /// Another node with the data or the images.
+    Successor,
+    /// The upgrade of an older member.
+    Upgrade,
+    /// The report of the node.
+    Agents(NodeId),
+    Preparation(NodeId),
+    /// The next daemon of the requested node.
+    Reload(NodeId),
+    /// The copy of its database on the preferred node.
+    CatchUp(NodeId),
+    OwnCopies,
+    PromotionScore,
+    /// The copies of a service that it needs.
+    Copies(ServiceName),
+    /// The start of a service that comes first.
+    Start(ServiceName),
+    /// A partner, or a service that gives way.
+    Move(ServiceName),
+}
+
+/// A rule that demands nothing leaves the service at rest.
+impl From<Option<(Decision, Reason)>> for Next {
+    fn from(decided: Option<(Decision, Reason)>) -> Self {
+        decided.map_or(Self::Rest, |(decision, reason)| Self::Do(decision, reason))
+    }
+}
+
+impl Wait {
+    pub(crate) fn unless(self, decided: Option<(Decision, Reason)>) -> Next {
+        Next::Wait(self).or_do(|| decided)
+    }
+
+    /// `None`: a check of the explanation says it.
+    pub(crate) fn sentence(&self, conf: &Conf) -> Option<Sentence> {
+        let name = |node: &NodeId| node_name(conf, *node);
+        Some(match self {
+            Self::Obstacle(_) | Self::Node | Self::NextAttempt => return None,
+            Self::Successor => sentence!("waiting for another node to have the data and images of the service"),
+            Self::Upgrade => sentence!("a member runs an older release that does not support this; upgrade it first"),
+            Self::Agents(node) => sentence!("waiting for the resource agents on {node}", node = name(node)),
+            Self::Preparation(node) => sentence!("waiting for {node} to prepare the move", node = name(node)),
+            Self::Reload(node) => sentence!("waiting for rgmanager on {node} to restart", node = name(node)),
+            Self::CatchUp(node) => sentence!("waiting for the copy on {node} to catch up", node = name(node)),
+            Self::OwnCopies => sentence!("waiting for the nodes to start or stop their copies"),
+            Self::PromotionScore => sentence!("waiting for the agent to give a copy a promotion score"),
+            Self::Copies(service) => sentence!("waiting for the copies of {service} to start", service),
+            Self::Start(service) => sentence!("waiting for {service}, which starts first", service),
+            Self::Move(service) => sentence!("waiting for {service} to move or stop", service),
+        })
+    }
+}
+
+impl Next {
+    pub(crate) fn decision(self) -> Option<(Decision, Reason)> {
+        match self {
+            Self::Do(decision, reason) => Some((decision, reason)),
+            Self::Rest | Self::Wait(_) => None,
+        }
+    }
+
+    /// Another decision, unless this is one.
+    pub(crate) fn or_do(self, other: impl FnOnce() -> Option<(Decision, Reason)>) -> Self {
+        match self {
+            Self::Do(..) => self,
+            Self::Rest | Self::Wait(_) => other().map_or(self, |(decision, reason)| Self::Do(decision, reason)),
+        }
+    }
+
+    pub fn is_rest(&self) -> bool {
+        *self == Self::Rest
+    }
+
+    /// Whether it waits for something that the cluster does by itself.
+    pub fn is_brief_wait(&self) -> bool {
+        let Self::Wait(wait) = self else { return false };
+        !matches!(wait, Wait::Obstacle(_) | Wait::Node | Wait::NextAttempt | Wait::Successor | Wait::Upgrade)
+    }
+
+    /// The other service that it waits for.
+    pub fn awaited(&self) -> Option<&ServiceName> {
+        match self {
+            Self::Wait(Wait::Copies(service) | Wait::Start(service) | Wait::Move(service)) => Some(service),
+            Self::Wait(Wait::Obstacle(Reason::DependencyMissing { service })) => Some(service),
+            _ => None,
+        }
+    }
+}
