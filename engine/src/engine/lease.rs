@@ -119,6 +119,7 @@ impl Engine {
     fn is_restart_seen(&self) -> bool {
         let Some(state) = self.replicated() else { return false };
         !self.joining.histories_open
+            && self.cut_off().next().is_none()
             && state.watchdogs.get(&self.me).is_some_and(|promise| promise.restarting)
             && state.members_with_state().all(|node| node == self.me || self.lease.restart_seen_by.contains(&node))
     }

@@ -73,7 +73,7 @@ impl Engine {
     /// Restarts: informs the group, waits for running agents, then exits and leaves the services running.
     pub(crate) fn restart_by_steps(&mut self, now: Time, out: &mut Out) {
         let Departure::Restarting { announced } = self.departure else { return };
-        if !matches!(self.stage, Stage::Probing | Stage::InGroup) {
+        if !matches!(self.stage, Stage::Probing | Stage::InGroup) || self.defers_restart() {
             return;
         }
         if let Some(joined) = &self.joined

@@ -1,8 +1,14 @@
 //! A lease that is longer than cluster.conf says, because corosync runs with longer timeouts. The other members know
 //! its length only from the promise, so the node uses it when all of them have confirmed it.
+//!
+//! No lease grows while a node is cut off, not for a reload and not by a new configuration. That node can regain quorum
+//! with a rebooted one, and then counts down with the times that it knows.
 
+use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::NodeId;
+use shared::sentence;
+use shared::sentence::Sentence;
 
 use crate::engine::timers::LongLease;
 use crate::engine::{Engine, Out};
@@ -21,6 +27,33 @@ impl LongLease {
 }
 
 impl Engine {
+    /// The lost nodes whose daemon may continue with an earlier state.
+    pub(super) fn cut_off(&self) -> impl Iterator<Item = NodeId> {
+        let lost = self.replicated().into_iter().flat_map(|state| &state.lost).filter(|(_, it)| it.boot.is_some());
+        lost.map(|(&node, _)| node).filter(|node| {
+            !self.ring.members.contains(node) || self.joining.hellos.get(node).is_some_and(|it| it.state.is_some())
+        })
+    }
+
+    /// Whether a reload waits for the longer lease. Until then, this daemon works as usual.
+    pub(super) fn defers_restart(&self) -> bool {
+        !self.lease_allows_restart() && self.cut_off().next().is_some()
+    }
+
+    /// If a node that is cut off would wait too briefly under a new configuration: the reason, and what to do.
+    pub(super) fn outlasts_wait(&self, next: &Conf) -> Option<(Sentence, Sentence)> {
+        let (state, conf, node) = (self.replicated()?, self.conf()?, self.cut_off().next()?);
+        let is_longer = |id: &NodeId| {
+            let wait_ms = |conf| state.armed_wait_ms(conf, *id).unwrap_or(u64::MAX);
+            wait_ms(next) > wait_ms(conf)
+        };
+        let node = state.members.keys().any(is_longer).then(|| self.name_of(node))?;
+        Some((
+            sentence!("{node} is not fenced yet, and relies on the present watchdogs and timeouts", node),
+            sentence!("wait until {node} is fenced, then try again", node),
+        ))
+    }
+
     /// Called after the beat with the promise. `length_ms`: the lease that is in use.
     pub(super) fn request_long_lease(&self, length_ms: u64, out: &mut Out) {
         let long = &self.lease.long;

@@ -41,7 +41,7 @@ impl Engine {
             // Members of older releases could not decode the request.
             out.actions
                 .push(no(ResultCode::InvalidOperation, sentence!("{service} has no replicated database", service)));
-        } else if matches!(self.departure, Departure::Restarting { .. }) {
+        } else if matches!(self.departure, Departure::Restarting { .. }) && !self.defers_restart() {
             out.actions
                 .push(no(ResultCode::TryAgain, sentence!("rgmanager of this node is being restarted; try again")));
         } else if self.departure.is_leaving()
@@ -81,6 +81,7 @@ impl Engine {
         if let Some(next) = &loaded.conf {
             let refusals = [
                 ("release-too-old", joined.state.too_old_member(next)),
+                ("fencing-pending", self.outlasts_wait(next)),
                 ("quorum-lost", self.costs_quorum(next)),
                 ("name-in-use", joined.state.blocked_rename(next, &joined.conf)),
             ];
@@ -112,6 +113,10 @@ impl Engine {
     pub(crate) fn handle_conf_offer(&mut self, at: Time, from: NodeId, conf: ConfText, origin: String, out: &mut Out) {
         let (mut taken, mut lacking) = (false, None);
         let compiled = shared::conf::load_view(&conf.text).filter(|_| shared::conf::digest(&conf.text) == conf.digest);
+        // A node may have been cut off since the request. Only a new version may be dropped for that: one that a member
+        // brings along may be in use on that node.
+        let is_new = from == self.me && self.offers.values().any(|own| own.digest == conf.digest);
+        let too_long = compiled.as_ref().filter(|_| is_new).and_then(|next| self.outlasts_wait(next));
         self.fold(out, |state, now, folded| {
             let Some(compiled) = compiled.filter(|_| state.members.contains_key(&from)) else { return };
             lacking = state.too_old_member(&compiled);
@@ -122,7 +127,7 @@ impl Engine {
             }
         });
         if taken {
-            self.store_offer(lacking, conf, out);
+            self.store_offer(lacking.or(too_long), conf, out);
         }
     }
 
