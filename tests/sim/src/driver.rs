@@ -11,7 +11,7 @@ use shared::ids::{NodeId, NodeName, Time};
 use shared::status::{AlarmKind, Answer, Command, Fact, FactKind, FenceDeviceRun};
 
 use crate::meter::processor_time;
-use crate::sim::{Node, Sim, Task, summary};
+use crate::sim::{Held, Node, Sim, Task, summary};
 
 /// How long a slow agent takes: longer than a ring takes to form.
 const SLOW_MS: u64 = 5000;
@@ -22,6 +22,7 @@ impl Sim {
         let now = self.time_on(id);
         let (before, inherited) = (self.history_of(id), self.inherited(&event));
         let twin = self.daemon(id).filter(|_| self.compares).map(|daemon| (daemon.engine.afresh(), event.clone()));
+        let (owners, convalesced) = (self.owners_at_requests(id), crate::outcomes::convalesced(&event));
         let begun = self.meter.is_some().then(processor_time);
         let Some(daemon) = self.daemon_mut(id) else { return };
         let actions = daemon.engine.handle(now, event);
@@ -34,6 +35,11 @@ impl Sim {
         }
         if self.history_of(id) != before {
             self.enter_history(id, inherited);
+        }
+        self.note_attempts(id, &actions);
+        // With a snapshot, a node applies many messages at once.
+        if before.is_some() {
+            self.check_outcomes(id, &actions, &owners, convalesced.as_ref());
         }
         let has_switched = actions.iter().any(|action| matches!(action, Action::SwitchConf { .. }));
         for action in actions {
@@ -171,6 +177,14 @@ impl Sim {
 
     /// A multicast by the daemon of a node, or one forged in its name.
     pub fn multicast(&mut self, id: NodeId, message: Message) {
+        match self.held.get_mut(&id) {
+            Some(Held::Messages(held)) => return held.push(message),
+            Some(held) if matches!(message, Message::Ready { .. }) => return *held = Held::Messages(vec![message]),
+            _ => {}
+        }
+        if !matches!(message, Message::Beat { .. } | Message::Progress { .. }) {
+            (self.messages_sent, self.last_message_at) = (self.messages_sent + 1, self.now);
+        }
         self.note(|| format!("  n{id} sends {}", summary(&message)));
         let second = self.now / 1000;
         let (known, count) = self.messages_second;
@@ -186,6 +200,12 @@ impl Sim {
         }
         self.cpg.multicast(id, Arc::new(message));
         self.wake_token(id);
+    }
+
+    pub(crate) fn resume(&mut self, id: NodeId) {
+        if let Some(Held::Messages(held)) = self.held.remove(&id) {
+            held.into_iter().for_each(|message| self.multicast(id, message));
+        }
     }
 
     fn wake_token(&mut self, id: NodeId) {

@@ -61,6 +61,9 @@ impl Sim {
             }
         }
         self.unmet_requests(&state, &mut unmet);
+        if unmet.is_empty() {
+            unmet.extend(all.iter().find_map(|id| self.unrest(*id)));
+        }
         unmet
     }
 

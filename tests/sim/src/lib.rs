@@ -6,13 +6,15 @@
 //! (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario` (scenarios and
 //! transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input),
 //! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer), `replicas`
-//! (promotable agents), `rules` (placement rules), `swarm` (the table of all features and faults).
+//! (promotable agents), `rules` (placement rules), `swarm` (the table of all features and faults), `outcomes` and
+//! `progress` (checks of results and waits), `crossings` (every request in every state).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod any_conf;
 pub mod conf;
 mod copies;
 pub mod cpg;
+pub mod crossings;
 pub mod databases;
 mod driver;
 pub mod faults;
@@ -22,8 +24,10 @@ pub mod laws;
 pub mod meter;
 pub mod nonsense;
 mod operator;
+mod outcomes;
 pub mod params;
 pub mod pieces;
+mod progress;
 pub mod quorum;
 pub mod random;
 mod replicas;

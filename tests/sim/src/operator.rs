@@ -31,7 +31,18 @@ impl Sim {
             _ => {}
         }
         self.tell(|| format!("operator on n{node}: {id}: {}", describe(&command)));
-        self.asked.insert(id.clone(), Asked { node, pid, command: command.clone(), accepted: None, finished: false });
+        let instance = command.service().map(|service| self.instance_of(node, service));
+        let asked = Asked {
+            node,
+            pid,
+            command: command.clone(),
+            accepted: None,
+            finished: false,
+            instance,
+            was_attempted: false,
+            may_fall_back: false,
+        };
+        self.asked.insert(id.clone(), asked);
         let request = Request { id: id.clone(), command, origin: "root".to_owned() };
         self.happen(node, Event::RequestReceived { request });
         Some(id)

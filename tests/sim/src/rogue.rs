@@ -108,6 +108,10 @@ fn pick_target(
 }
 
 fn start(sim: &mut Sim, node: NodeId, state: &Replicated, what: (ServiceName, engine::Record), on: NodeId) -> Message {
+    // The law does not make a start follow a request.
+    if let Some(asked) = what.1.order.as_ref().and_then(|order| sim.asked.get_mut(&order.request.id)) {
+        (asked.was_attempted, asked.may_fall_back) = (true, true);
+    }
     let (service, record) = what;
     decide(sim, node, state.branch, Decision::Start { service, epoch: record.epoch, on })
 }

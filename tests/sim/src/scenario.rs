@@ -27,7 +27,7 @@ use crate::faults::{Ambush, Blow, Moment, Struck};
 use crate::params::Params;
 use crate::random::seconds;
 use crate::rng::Rng;
-use crate::sim::{Behaviour, Sim, Task, Trace};
+use crate::sim::{Behaviour, Held, Sim, Task, Trace};
 
 /// `settle` ends after this long without a new transcript line.
 const QUIET_MS: u64 = 30_000;
@@ -55,7 +55,7 @@ impl Story {
     /// Runs the commands and returns the transcript. `confs`: directory of configurations; `detailed`: include every
     /// message and agent run.
     pub fn run(&self, confs: &Path, detailed: bool) -> Result<String> {
-        let mut stage = Stage { confs, text: String::new(), sim: None, detailed };
+        let mut stage = Stage::new(confs, detailed);
         for (number, line) in self.head.lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
@@ -67,7 +67,8 @@ impl Story {
     }
 }
 
-struct Stage<'a> {
+#[derive(Clone)]
+pub(crate) struct Stage<'a> {
     confs: &'a Path,
     /// The newest cluster.conf.
     text: String,
@@ -75,8 +76,12 @@ struct Stage<'a> {
     detailed: bool,
 }
 
-impl Stage<'_> {
-    fn perform(&mut self, line: &str) -> Result<()> {
+impl<'a> Stage<'a> {
+    pub(crate) fn new(confs: &'a Path, detailed: bool) -> Self {
+        Self { confs, text: String::new(), sim: None, detailed }
+    }
+
+    pub(crate) fn perform(&mut self, line: &str) -> Result<()> {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
             ["cluster", file] => {
@@ -430,13 +435,25 @@ impl Stage<'_> {
                 let until = sim.now + Duration::try_from_secs_f64(time.parse()?)?.as_millis() as u64;
                 run_until(sim, until);
             }
+            ["messages", count] => {
+                ensure!((0..count.parse::<u32>()?).all(|_| sim.await_message()), "no message follows")
+            }
+            ["hold", node] => drop(sim.held.insert(parse_node(node)?, Held::FromReady)),
+            ["resume", node] => sim.resume(parse_node(node)?),
+            ["resume", node, "slowly"] => {
+                let id = parse_node(node)?;
+                sim.resume(id);
+                sim.held.insert(id, Held::Messages(Vec::new()));
+                sim.later(1000, Task::Resume(id));
+            }
+            ["rest"] => sim.come_to_rest(),
             ["settle"] => settle(sim),
             _ => bail!("unknown verb"),
         }
         Ok(())
     }
 
-    fn sim(&mut self) -> Result<&mut Sim> {
+    pub(crate) fn sim(&mut self) -> Result<&mut Sim> {
         self.sim.as_mut().context("there is no cluster yet")
     }
 
@@ -473,7 +490,7 @@ impl Stage<'_> {
     }
 }
 
-fn run_until(sim: &mut Sim, until: u64) {
+pub(crate) fn run_until(sim: &mut Sim, until: u64) {
     while sim.now < until && sim.violation.is_none() {
         if sim.tasks.keys().next().is_none_or(|(at, _)| *at > until) {
             sim.now = until;

@@ -102,6 +102,8 @@ pub enum Task {
         resource: ResourceName,
     },
     Thaw(NodeId),
+    /// The node passes its held messages to corosync.
+    Resume(NodeId),
     /// The watchdog is fed or expires, if this is still the time for it.
     Watchdog(NodeId, u64),
     /// The driver of a daemon reports which connectivity targets it reaches.
@@ -210,6 +212,20 @@ pub struct Asked {
     /// `None`: not answered.
     pub accepted: Option<bool>,
     pub finished: bool,
+    /// The name that its service keeps through renames.
+    pub instance: Option<ServiceName>,
+    /// A start was decided while it was in progress.
+    pub was_attempted: bool,
+    /// Its node could not run the service at such a decision.
+    pub may_fall_back: bool,
+}
+
+/// Why the messages of a node are late.
+#[derive(Debug, Clone)]
+pub(crate) enum Held {
+    /// They will be held from its next `Message::Ready` on.
+    FromReady,
+    Messages(Vec<Message>),
 }
 
 /// What an agent will do.
@@ -287,6 +303,11 @@ pub struct Sim {
     /// In the end, every service must pass the checks of `rules`.
     pub(crate) checks_rules: bool,
     pub messages_second: (u64, u64),
+    /// Without beats and the progress of resources.
+    pub(crate) messages_sent: u64,
+    pub(crate) last_message_at: u64,
+    /// The messages that a node has not passed to corosync yet.
+    pub(crate) held: BTreeMap<NodeId, Held>,
     /// More messages than this within one second are a violation.
     pub messages_max: u64,
     /// After every event, compare the engine with one that does a full evaluation.
@@ -372,6 +393,9 @@ impl Sim {
             checks_rules: false,
             messages_second: (0, 0),
             messages_max: 2000,
+            messages_sent: 0,
+            last_message_at: 0,
+            held: BTreeMap::new(),
             compares: true,
             meter: None,
             heard: None,
@@ -496,6 +520,7 @@ impl Sim {
                 }
             }
             Task::Thaw(node) => self.thaw(node),
+            Task::Resume(node) => self.resume(node),
             Task::DatabaseStep(node) => self.database_step(node),
             Task::RosterSaved(node, pid) => self.roster_saved(node, pid),
             Task::Write => self.write_to_databases(),
@@ -984,6 +1009,7 @@ impl Task {
             | Self::TellCorosyncLost(node, _)
             | Self::Notice { node, .. }
             | Self::Thaw(node)
+            | Self::Resume(node)
             | Self::DatabaseStep(node)
             | Self::RosterSaved(node, _)
             | Self::LookAtTargets(node, _)

@@ -49,7 +49,7 @@ impl Sim {
                 Some(_) => wrong_about(&status, service),
             }
         });
-        if let Some(wrong) = wrong {
+        if let Some(wrong) = wrong.or_else(|| crate::progress::wrong_wait(engine, self.time_on(id))) {
             self.violate(|| wrong);
         }
     }

@@ -90,6 +90,9 @@ struct Arguments {
     /// Run a scenario from tests/scenarios and print its transcript; `--trace` for every message.
     #[arg(long)]
     story: Vec<std::path::PathBuf>,
+    /// Enumerate requests and what can cross them. With a number, take only one in so many of the longest cases.
+    #[arg(long, value_name = "EVERY", num_args = 0..=1, default_missing_value = "1")]
+    crossings: Option<usize>,
     /// With `--story`: print nothing, and fail at the first scenario that differs from its transcript.
     #[arg(long)]
     check: bool,
@@ -138,6 +141,9 @@ fn main() -> anyhow::Result<ExitCode> {
     if !arguments.story.is_empty() {
         return tell_stories(&arguments);
     }
+    if let Some(every) = arguments.crossings {
+        return cross(every, arguments.all);
+    }
     if let Some(seed) = arguments.seed {
         return show(seed, &options, arguments.trace);
     }
@@ -162,6 +168,21 @@ fn main() -> anyhow::Result<ExitCode> {
         writeln!(out, "to reproduce, add: --seed {first} --trace")?;
     }
     Ok(if found.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn cross(every: usize, continues: bool) -> anyhow::Result<ExitCode> {
+    let confs = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/conf");
+    let (mut out, begun, mut cases, mut violations) = (std::io::stdout(), Instant::now(), 0, 0);
+    for situation in sim::crossings::situations() {
+        let found = situation.search(&confs, every)?;
+        (cases, violations) = (cases + found.cases, violations + found.failures.len());
+        found.failures.iter().try_for_each(|scenario| writeln!(out, "{scenario}"))?;
+        if violations > 0 && !continues {
+            break;
+        }
+    }
+    writeln!(out, "{cases} cases in {:.1} s; {violations} violations", begun.elapsed().as_secs_f64())?;
+    Ok(if violations == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn tell_stories(arguments: &Arguments) -> anyhow::Result<ExitCode> {

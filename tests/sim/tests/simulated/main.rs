@@ -3,10 +3,13 @@
 mod adoption;
 mod any_conf;
 mod cpg_traces;
+mod crossings;
 mod exhaustive;
 mod nonsense;
 mod predictions;
 mod renames;
+#[path = "../../../sample.rs"]
+mod sample;
 mod scenarios;
 mod seeds;
 mod sharing;

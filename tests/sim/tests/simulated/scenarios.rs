@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use sim::scenario::Story;
 
-#[path = "../../../sample.rs"]
-mod sample;
+use crate::sample;
 
 fn stories() -> Vec<PathBuf> {
     let list = |folder: PathBuf| {
