@@ -9,7 +9,7 @@ use shared::status::{FactKind, FactSeverity, Failure, Outcome, Reason};
 use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::step::{Folded, Step};
-use crate::state::copies::CopyState;
+use crate::state::copies::{CopyState, is_in_domain};
 use crate::state::record::{Pause, Record, Round};
 use crate::state::replicated::Replicated;
 
@@ -80,10 +80,21 @@ impl Replicated {
     pub(crate) fn finish_copy_requests(&mut self, conf: &Conf, folded: &mut Folded) {
         for name in conf.services_with_copies() {
             let Some((code, text)) = self.copy_result(conf, name) else { continue };
-            if let Some(order) = self.services.get_mut(name).and_then(|mut record| record.order.take()) {
-                self.finish(&order.request.id, Outcome { code, owner: None, text }, folded);
-            }
+            let keeps_goal = self.supports(Feature::RequestGoals);
+            let Some(mut record) = self.services.get_mut(name) else { continue };
+            // A change of the members or the configuration during the stop does not start the service again.
+            record.pause.parked |= keeps_goal && record.is_ordered_down();
+            let Some(order) = record.order.take() else { continue };
+            drop(record);
+            self.finish(&order.request.id, Outcome { code, owner: None, text }, folded);
         }
+    }
+
+    /// The state has no copy of a node that is lost or joining, but the copy may run.
+    pub(super) fn has_unknown_copy(&self, conf: &Conf, name: &ServiceName) -> bool {
+        let lost = self.lost.iter().filter(|(_, lost)| lost.boot.is_some()).map(|(node, _)| node);
+        let joining = self.members.iter().filter(|(_, member)| !member.has_state).map(|(node, _)| node);
+        self.supports(Feature::RequestGoals) && lost.chain(joining).any(|node| is_in_domain(conf, name, *node))
     }
 
     fn copy_result(&self, conf: &Conf, name: &ServiceName) -> Option<(ResultCode, String)> {
@@ -97,7 +108,7 @@ impl Replicated {
         match record.state {
             ServiceState::Stopped | ServiceState::Disabled if order.wants_down() => {
                 let has_ended = |copy: &CopyState| matches!(copy, CopyState::Failed(it) if is_of_stop(it));
-                copies.nodes.values().all(has_ended).then_some((done, text))
+                (copies.nodes.values().all(has_ended) && !self.has_unknown_copy(conf, name)).then_some((done, text))
             }
             ServiceState::Started if !self.members.keys().any(|node| self.is_copy_pending(conf, name, *node)) => {
                 Some(match self.members.keys().any(|node| copies.runs_on(*node)) {

@@ -108,16 +108,19 @@ impl Replicated {
         let holds = |to: &NodeName| conf.node(to).is_some_and(|node| record.owner == Some(node.id));
         let is_there =
             record.state == ServiceState::Started && matches!(command, Command::Migrate { to, .. } if holds(to));
-        // Copies are still stopping for an earlier request.
-        let is_unfinished = record.order.is_some() && self.supports(Feature::RequestGoals);
+        let has_copies = conf.services_with_copies().contains(service);
+        // Copies may still be stopping after an earlier request, or may have failed to.
+        let may_run = has_copies
+            && self.supports(Feature::RequestGoals)
+            && (!record.copies.nodes.is_empty() || self.has_unknown_copy(conf, service));
         let standing = Standing {
             state: record.state,
             is_frozen: record.frozen,
             is_partial: !record.stopped_parts.is_empty(),
             // A stop request cancels the next attempt.
-            is_parked: record.pause.parked && record.next_attempt().is_none() && !is_unfinished,
-            has_copies: conf.services_with_copies().contains(service),
-            is_stuck: record.is_stuck(),
+            is_parked: record.pause.parked && record.next_attempt().is_none() && !may_run,
+            has_copies,
+            is_stuck: record.is_stuck() || may_run,
             is_held: record.owner.is_some(),
             can_migrate: conf.service(service).is_some_and(can_migrate),
             failure: record.failure.as_ref(),
