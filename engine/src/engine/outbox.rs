@@ -112,7 +112,9 @@ fn topic(message: &Message) -> Option<Topic> {
         Message::Copy { service, .. } => Topic::Service(service.clone(), Aspect::Copy),
         Message::Cleared { service, .. } => Topic::Service(service.clone(), Aspect::Leftovers),
         Message::Report(report) => match report.outcome {
-            ReportOutcome::Started => Topic::Service(report.service.clone(), Aspect::Preparation),
+            ReportOutcome::Started | ReportOutcome::StartFailed { .. } => {
+                Topic::Service(report.service.clone(), Aspect::Preparation)
+            }
             ReportOutcome::PartsStopped { .. } => Topic::Service(report.service.clone(), Aspect::Parts),
             _ => return None,
         },

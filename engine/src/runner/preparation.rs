@@ -42,11 +42,17 @@ impl LocalService {
     }
 
     pub(crate) fn report_preparation(&self, ask: Ask<'_>) -> Option<LocalReport> {
-        let (Assignment::Prepare(epoch), Work::Preparing { sequence, .. }) = (ask.assignment, &self.work) else {
-            return None;
+        let Assignment::Prepare(epoch) = ask.assignment else { return None };
+        let outcome = match &self.work {
+            _ if ask.record?.copies.has_prepared() => return None,
+            Work::Preparing { sequence, .. } if sequence.current.is_none() && sequence.todo.is_empty() => {
+                ReportOutcome::Started
+            }
+            // An earlier copy must stop first, and may never do so.
+            Work::StopFailed { .. } => ReportOutcome::StartFailed { failure: self.local.stop_failure.clone()? },
+            _ => return None,
         };
-        let is_lacking = sequence.current.is_none() && sequence.todo.is_empty() && !ask.record?.copies.has_prepared();
-        is_lacking.then(|| self.local.lacking(epoch, ReportOutcome::Started))
+        Some(self.local.lacking(epoch, outcome))
     }
 
     /// Starts the rest of the service. Prepared resources keep running.

@@ -487,7 +487,9 @@ impl LocalService {
             Work::Stopped { purpose } => purpose.epoch() != Some(epoch),
             Work::StartFailed { epoch: failed } | Work::StopFailed { epoch: failed, .. } => *failed != epoch,
             Work::Preparing { .. } | Work::Ready(_) => true,
-            Work::Starting { .. } | Work::Stopping { .. } | Work::Running(_) | Work::Moving { .. } => false,
+            // It failed to stop under an earlier daemon, and was found running.
+            Work::Running(running) => running.checks.is_empty() && running.change.is_none(),
+            Work::Starting { .. } | Work::Stopping { .. } | Work::Moving { .. } => false,
         };
         let configured = ask.service(&self.local.service.name).filter(|_| may_start && ask.quorum == QuorumHere::Yes);
         if let Some(service) = configured {
