@@ -334,6 +334,7 @@ impl<'a> Stage<'a> {
             ["database", "cut", "on", node, time] => {
                 sim.cut_replication(parse_node(node)?, time.parse::<u64>()? * 1000)
             }
+            ["database", "locales", version, "on", node] => sim.set_database_locales(parse_node(node)?, version),
             ["database", word @ ("old" | "upgraded"), "on", node] => {
                 sim.set_database_version(parse_node(node)?, if word == "old" { 1 } else { 2 })
             }

@@ -295,6 +295,15 @@ impl Sim {
         }
     }
 
+    /// The copy of `DATABASE` on a node reports this version of its locales.
+    pub fn set_database_locales(&mut self, id: NodeId, version: &str) {
+        self.tell(|| format!("world: the database on n{id} has the locales {version}"));
+        if let Some(server) = self.databases.models.get_mut(DATABASE).and_then(|model| model.servers.get_mut(&id)) {
+            server.locales = Some(version.to_owned());
+        }
+        self.plan_database_steps();
+    }
+
     /// The server of `DATABASE` on a node reports this major version. It still follows any primary.
     pub fn set_database_version(&mut self, id: NodeId, version: u32) {
         self.tell(|| format!("world: the database on n{id} has version {version}"));

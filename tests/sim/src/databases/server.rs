@@ -93,6 +93,8 @@ pub(super) struct Server {
     /// Its disk is full: it keeps running, but does not write, receive or start.
     pub(super) is_full: bool,
     pub(super) version: Option<u32>,
+    /// `None`: not surveyed.
+    pub(super) locales: Option<String>,
     settings: BTreeMap<String, String>,
 }
 
@@ -504,6 +506,8 @@ impl Model {
             figures: Box::new(CopyFigures {
                 write_error: server.is_full.then(|| "the disk is full".to_owned()),
                 server_version: server.version.map(|it| shared::status::ServerVersion(vec![it])),
+                locale_versions: Vec::from_iter(server.locales.clone()),
+                uses: server.locales.as_ref().map(|_| [].into()),
                 ..CopyFigures::default()
             }),
             ..condition.into()
