@@ -25,7 +25,7 @@ const HARMFUL: [(&str, &str, &str); 12] = [
     ("vhost", "web", "blog"),
     ("release", "shop", "shop.py"),
     ("fence", "web", "No: bmc-node1 does not answer"),
-    ("forgotten", "web", "No: No other node"),
+    ("forgotten", "web", "No: The remaining nodes have no quorum"),
 ];
 /// No client check can see these.
 const INVISIBLE: [&str; 4] = ["vhost", "release", "fence", "forgotten"];
