@@ -11,6 +11,7 @@ use management::wire::service_files::{
     CompareFiles, FileDifferences, FileHistory, FilesAction, FilesStep, Programs, file_list,
 };
 use rgmanager::service_files::rules::Likeness;
+use rgmanager::service_files::version::changed;
 use rgmanager::service_files::{Result, proposal};
 use shared::conf::service_files::FileSet;
 use shared::ids::{NodeName, ServiceName};
@@ -52,7 +53,7 @@ pub(in crate::agent) async fn compare(
 }
 
 async fn differences(app: &Arc<App>, query: CompareFiles) -> Result<FileDifferences> {
-    let CompareFiles { service, files, with, review, is_repeated } = query;
+    let CompareFiles { service, files, with, version, review, is_repeated } = query;
     let ctx = &Context::new(app, &service, Duration::ZERO).await?;
     // A standby has other files while it tests them.
     let _no_look = ctx.kept.memory.lock().await;
@@ -65,9 +66,17 @@ async fn differences(app: &Arc<App>, query: CompareFiles) -> Result<FileDifferen
     let missing = files.paths.iter().filter(|path| files.covers(path) && !tree.contains_key(*path)).cloned().collect();
     let Some(node) = with else {
         *lock(&ctx.kept.reviewed) = Some((files.clone(), Instant::now()));
+        let mut replaced = match version {
+            Some(id) => {
+                let kept = ctx.replica(move |replica, _| replica.version(&id)).await?;
+                changed(&tree, &kept.tree)
+            }
+            None => Vec::new(),
+        };
+        replaced.retain(|path| files.covers(path));
         let is_allowed = ctx.allows();
         let linked = Vec::from_iter(node::files::off_loop(move || proposal::linked(&files, &tree, is_allowed)).await);
-        return Ok(FileDifferences { missing, linked, edited, is_review_lost, ..FileDifferences::default() });
+        return Ok(FileDifferences { missing, linked, replaced, edited, is_review_lost, ..FileDifferences::default() });
     };
     require_member(ctx, &node)?;
     let found = &comparison::with(ctx, &node, Some(files), true).await?.0;

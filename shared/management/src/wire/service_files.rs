@@ -53,6 +53,8 @@ pub struct CompareFiles {
     pub files: FileSet,
     /// A node that has just got the same request without this field.
     pub with: Option<NodeName>,
+    /// Without `with`: the ID of a version that this node keeps, to compare with.
+    pub version: Option<String>,
     /// A random number, under which the node remembers its files.
     pub review: u32,
     /// The task of that review asks what was edited since.

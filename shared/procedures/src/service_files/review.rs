@@ -166,14 +166,6 @@ impl SyncFiles {
             review.changes.push(sentence!("Stop copying {files}", files = file_list(&dropped)).into());
         }
         plan.add_differences(cluster, &mut review, !chosen.is_empty()).await?;
-        if let Some(KeptVersion { version, .. }) = version {
-            let all = versions(cluster, conf, service).await.versions.into_iter().map(|kept| kept.version);
-            let later = all.filter(|other| !other.was_replaced && number(other) > number(&version).max(Some(1)));
-            let paths: Vec<String> =
-                later.flat_map(|other| other.changed).collect::<BTreeSet<_>>().into_iter().collect();
-            let undo = sentence!("Undo the later changes to {files}", files = file_list(&paths));
-            review.changes.extend((!paths.is_empty()).then(|| undo.into()));
-        }
         review.findings.extend(off.iter().map(|node| {
             warning(
                 sentence!("{node} is not a member", node),
@@ -186,7 +178,7 @@ impl SyncFiles {
 
     fn query(&self, with: Option<&NodeName>, is_repeated: bool) -> CompareFiles {
         let (service, files) = (self.service.clone(), self.files.clone());
-        CompareFiles { service, files, with: with.cloned(), review: self.review, is_repeated }
+        CompareFiles { service, files, with: with.cloned(), version: None, review: self.review, is_repeated }
     }
 
     /// `with` must have been queried first.
@@ -210,7 +202,9 @@ impl SyncFiles {
 
     async fn add_differences(&self, cluster: &dyn Cluster, review: &mut Review, is_chosen: bool) -> Result<()> {
         let from = &self.from;
-        let FileDifferences { mut missing, linked, .. } = self.compare(cluster, from, None).await?;
+        let query = CompareFiles { version: self.version.clone(), ..self.query(None, false) };
+        let FileDifferences { mut missing, linked, replaced, .. } =
+            cluster.call(from, calls::COMPARE_FILES, &query).await?;
         if let Some(id) = &self.version {
             for node in &self.others {
                 self.compare(cluster, node, None).await?;
@@ -218,6 +212,9 @@ impl SyncFiles {
             review.changes.push(
                 sentence!("Bring back version {id} on all nodes, and keep their present files as a version", id).into(),
             );
+            let files = file_list(&replaced);
+            let text = sentence!("Undo the later changes to {files}", files);
+            review.changes.extend((!replaced.is_empty()).then(|| text.into()));
             return Ok(());
         }
         if !linked.is_empty() {

@@ -182,6 +182,19 @@ fn start_on_an_unfinished_copy(cluster: &Cluster) {
 }
 
 #[test]
+fn review_of_an_earlier_version_names_the_files_that_change() {
+    let cluster = &boot(&[]);
+    sh(cluster, 1, &site("first"));
+    sh(cluster, 2, &site("stale"));
+    sh(cluster, 1, &add_web("files=proposed files_from=node1"));
+    let restore = "ccs -h node1 --syncfiles web version=$(ccs -h node1 --lsfiles web | grep -o '^0-[0-9a-f]*')";
+    let told = sh(cluster, 1, restore);
+    assert!(told.contains(&format!("later changes to {SITE}\n")), "{told}");
+    sh(cluster, 1, "systemctl reload nginx");
+    serves(cluster, 1, "stale");
+}
+
+#[test]
 fn edits_follow_the_service_and_none_is_lost() {
     let cluster = &boot(&[]);
     declaration(cluster);
