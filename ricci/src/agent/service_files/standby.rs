@@ -134,7 +134,15 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
     memory.rejected.take_if(|(failed, _, at)| {
         *failed != tree || at.elapsed() > RETRY || occasion != Occasion::Routine || plan.take.is_empty()
     });
-    let taken = match upgrade.or(memory.rejected.clone().map(|(_, why, _)| why)) {
+    // A part of an edit can break the server, as when a site is renamed and only its new file names a node.
+    let base = ctx.replica(|replica, _| Ok(replica.current())).await?.filter(|_| !plan.take.is_empty());
+    let mut held_news = plan.held.clone();
+    held_news.retain(|path| base.as_ref().is_some_and(|base| base.tree.get(path) != tree.get(path)));
+    let (incomplete, remedy) = match of_held(ctx, owner, &held_news) {
+        Seen::Problem { cause, remedy } => (Some(cause), Some(remedy)),
+        _ => (None, None),
+    };
+    let taken = match incomplete.or(upgrade).or(memory.rejected.clone().map(|(_, why, _)| why)) {
         Some(why) => Err(why),
         None => {
             take(ctx, taking, true).await.inspect_err(|why| memory.rejected = Some((tree, why.clone(), Instant::now())))
@@ -158,7 +166,9 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
                 name,
                 why
             ),
-            remedy: sentence!("Remove the cause. The node retries by itself, or at once with: {command}", command),
+            remedy: remedy.unwrap_or_else(|| {
+                sentence!("Remove the cause. The node retries by itself, or at once with: {command}", command)
+            }),
         },
         Ok(()) => of_held(ctx, owner, &plan.held),
     })

@@ -182,7 +182,7 @@ fn start_on_an_unfinished_copy(cluster: &Cluster) {
 }
 
 #[test]
-fn review_of_an_earlier_version_names_the_files_that_change() {
+fn review_of_a_version_names_its_files_and_no_standby_takes_half_of_one() {
     let cluster = &boot(&[]);
     sh(cluster, 1, &site("first"));
     sh(cluster, 2, &site("stale"));
@@ -192,6 +192,11 @@ fn review_of_an_earlier_version_names_the_files_that_change() {
     assert!(told.contains(&format!("later changes to {SITE}\n")), "{told}");
     sh(cluster, 1, "systemctl reload nginx");
     serves(cluster, 1, "stale");
+
+    let renamed = "echo 'server { listen 81; allow 10.77.0.11; return 200 new; }' >/etc/nginx/conf.d/new.conf";
+    let told = sh(cluster, 1, &format!("rm {SITE}; {renamed}; clusvcadm -r web -m node2"));
+    assert!(told.contains("new.conf"), "{told}");
+    serves(cluster, 2, "stale");
 }
 
 #[test]
