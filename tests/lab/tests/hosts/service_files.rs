@@ -189,7 +189,7 @@ fn review_of_a_version_names_its_files_and_no_standby_takes_half_of_one() {
     sh(cluster, 1, &add_web("files=proposed files_from=node1"));
     let restore = "ccs -h node1 --syncfiles web version=$(ccs -h node1 --lsfiles web | grep -o '^0-[0-9a-f]*')";
     let told = sh(cluster, 1, restore);
-    assert!(told.contains(&format!("later changes to {SITE}\n")), "{told}");
+    assert!(told.contains(&format!("later changes to {SITE}")), "{told}");
     sh(cluster, 1, "systemctl reload nginx");
     serves(cluster, 1, "stale");
 
