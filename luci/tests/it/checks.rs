@@ -27,9 +27,13 @@ pub(crate) fn wear_out(health: &mut NodeHealth) {
 
 /// Two nodes with fence methods, and a channel that gets all messages.
 pub(crate) async fn cluster() -> Stage {
+    cluster_with("fence_test").await
+}
+
+pub(crate) async fn cluster_with(agent: &str) -> Stage {
     let fake = Fake::new();
     fake.change(|world| {
-        world.fence_agents.insert("fence_test".into(), METADATA.into());
+        world.fence_agents.insert(agent.into(), METADATA.replace("fence_test", agent));
         for name in ["node1", "node2"] {
             world.nodes.entry(name.into()).or_default().secrets = Some(BTreeMap::new());
         }
@@ -40,8 +44,8 @@ pub(crate) async fn cluster() -> Stage {
     let metrics = stage.browser.get("/metrics").await.body;
     assert!(metrics.contains("ha_check_problems{cluster=\"alpha\",check=\"disk\"} NaN"), "{metrics}");
     let page = "/clusters/alpha/add-fence-device";
-    let device = [("agent", "fence_test"), ("name", "pdu"), ("a-ip", "10.0.0.9"), ("a-password", "canary")];
-    stage.done(&format!("{page}?agent=fence_test"), page, &device).await;
+    let device = [("agent", agent), ("name", "pdu"), ("a-ip", "10.0.0.9"), ("a-password", "canary")];
+    stage.done(&format!("{page}?agent={agent}"), page, &device).await;
     for (node, plug) in [("node1", "1"), ("node2", "2")] {
         let page = format!("/clusters/alpha/nodes/{node}");
         let method = [("op", "add-method"), ("name", "power"), ("device", "pdu"), ("a-plug", plug)];

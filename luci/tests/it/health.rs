@@ -6,7 +6,7 @@ use backend::watcher::{Link, NodeSeen, Snapshot};
 use serde_json::{Value, json};
 use shared::status::{ClusterStatus, FencingStatus, FencingStep};
 
-use crate::checks::{check, cluster};
+use crate::checks::{check, cluster, cluster_with};
 use crate::fake::Fake;
 use crate::stage::Stage;
 
@@ -35,7 +35,10 @@ pub(crate) async fn problems(stage: &mut Stage, shown: &str) -> Vec<Value> {
 
 /// Two nodes whose only problem, untested fencing, is accepted.
 pub(crate) async fn healthy() -> Stage {
-    let mut stage = cluster().await;
+    made_healthy(cluster().await).await
+}
+
+async fn made_healthy(mut stage: Stage) -> Stage {
     // Nothing listens at the channel's address, so a message about a finding would add a problem.
     let errors_only = [("kind", "webhook"), ("name", "ops"), ("severity", "error")];
     stage.done("/notifications/1", "/notifications/1", &errors_only).await;
@@ -102,7 +105,8 @@ async fn refused_login_is_not_repeated_and_a_new_password_is_tried_at_once() {
 
 #[tokio::test]
 async fn device_that_a_member_watches_is_not_queried_again() {
-    let mut stage = healthy().await;
+    // Members watch only the agents that are known to switch the power.
+    let mut stage = made_healthy(cluster_with("fence_wti").await).await;
     let app = stage.luci.app.clone();
     let (cluster, now) = (app.cluster("alpha").await.expect("a cluster"), backend::clock::now_ms());
     let conf = app.known_conf(cluster.id).await.expect("read").expect("a configuration");
