@@ -194,7 +194,8 @@ fn review_of_a_version_names_its_files_and_no_standby_takes_half_of_one() {
     serves(cluster, 1, "stale");
 
     let renamed = "echo 'server { listen 81; allow 10.77.0.11; return 200 new; }' >/etc/nginx/conf.d/new.conf";
-    sh(cluster, 1, &format!("rm {SITE}; {renamed}; clusvcadm -r web -m node2"));
+    let told = sh(cluster, 1, &format!("rm {SITE}; {renamed}; clusvcadm -r web -m node2"));
+    assert!(told.contains("Warning: ") && told.contains("/etc/nginx/conf.d/"), "{told}");
     serves(cluster, 2, "stale");
 }
 
