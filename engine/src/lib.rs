@@ -39,7 +39,7 @@ pub use message::{
     PartRemedy, ReplicaNews, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
 };
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
-pub use policy::next::{Next, Wait};
+pub use policy::next::{Hindrance, Next, Wait};
 pub use report::adoption::forecast_adoption;
 pub use report::survival::Outlook;
 pub use report::why;

@@ -10,7 +10,7 @@ use shared::text::ServiceState;
 
 use crate::database::{Condition, Roster};
 use crate::message::{Decision, RosterChange};
-use crate::policy::next::{Next, Wait};
+use crate::policy::next::{Hindrance, Next, Wait};
 use crate::policy::obstacles::obstacle;
 use crate::policy::services::ServiceView;
 use crate::state::database_view::DatabaseView;
@@ -32,15 +32,22 @@ fn because(why: DatabaseReason) -> Reason {
 }
 
 /// While nodes are upgraded one by one, the primary does not return to one of them just because it is preferred.
-fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, decision: &Decision, reason: &Reason) -> bool {
-    let Decision::Stop { after: AfterStop::Relocate { to: Some(to) }, .. } = decision else { return false };
+fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, to: NodeId, reason: &Reason) -> Option<Hindrance> {
+    if !matches!(reason, Reason::HomeAgain { .. } | Reason::BetterNode { targets: None, .. }) {
+        return None;
+    }
     let serves = |node| view.replication.figures_pass(node, |figures| figures.lacks.is_empty());
     // `lacks` is too late for this: it depends on how far the copy had replayed at its last survey.
     let sorts_alike = view
         .replication
-        .figures_pass(owner, |primary| view.replication.figures_pass(*to, |next| !next.may_sort_unlike(primary)));
-    matches!(reason, Reason::HomeAgain { .. } | Reason::BetterNode { targets: None, .. })
-        && (view.strands_a_copy(*to) || !sorts_alike || (serves(owner) && !serves(*to)))
+        .figures_pass(owner, |primary| view.replication.figures_pass(to, |next| !next.may_sort_unlike(primary)));
+    if view.strands_a_copy(to) {
+        Some(Hindrance::NewerServer)
+    } else if !sorts_alike {
+        Some(Hindrance::OtherLocales)
+    } else {
+        (serves(owner) && !serves(to)).then_some(Hindrance::Lacks)
+    }
 }
 
 impl ServiceView<'_> {
@@ -59,16 +66,16 @@ impl ServiceView<'_> {
                 && view.copy_nodes().into_iter().any(|node| view.wants_copy(node))
                 && !has_successor()
         };
-        let lacks_room = |decision: &Decision| match decision {
-            Decision::Stop { after: AfterStop::Relocate { to: Some(to) }, .. } => {
-                self.record.order.is_none() && !view.replication.figures_pass(*to, CopyFigures::has_room)
-            }
-            _ => false,
+        let hindrance = |to: NodeId, reason: &Reason| {
+            let lacks_room = self.record.order.is_none() && !view.replication.figures_pass(to, CopyFigures::has_room);
+            if lacks_room { Some(Hindrance::NoRoom) } else { awaits_upgrade(view, owner, to, reason) }
         };
         let decided = match decided {
             Next::Do(_, reason) if awaits_standby(&reason) => Next::Wait(Wait::Successor),
-            Next::Do(decision, reason) if lacks_room(&decision) || awaits_upgrade(view, owner, &decision, &reason) => {
-                Next::Rest
+            Next::Do(Decision::Stop { after: AfterStop::Relocate { to: Some(to) }, .. }, ref reason)
+                if let Some(why) = hindrance(to, reason) =>
+            {
+                Next::Wait(Wait::FitCopy(to, why))
             }
             decided => decided,
         };

@@ -2,7 +2,7 @@
 //! simulator can look for waits that never end.
 
 use shared::conf::model::Conf;
-use shared::ids::{NodeId, ServiceName};
+use shared::ids::{NodeId, NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::Reason;
@@ -38,6 +38,8 @@ pub enum Wait {
     Reload(NodeId),
     /// The copy of its database on the preferred node.
     CatchUp(NodeId),
+    /// The repair or upgrade that lets the primary move to this node by itself.
+    FitCopy(NodeId, Hindrance),
     OwnCopies,
     PromotionScore,
     /// The copies of a service that it needs.
@@ -46,6 +48,34 @@ pub enum Wait {
     Start(ServiceName),
     /// A partner, or a service that gives way.
     Move(ServiceName),
+}
+
+/// Why the primary of a database stays away from a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Hindrance {
+    NoRoom,
+    NewerServer,
+    OtherLocales,
+    Lacks,
+}
+
+impl Hindrance {
+    fn sentence(self, node: &NodeName) -> Sentence {
+        match self {
+            Self::NoRoom => {
+                sentence!("the primary does not move to {node}, whose disk is full or has failed recently", node)
+            }
+            Self::NewerServer => {
+                sentence!("the primary does not return to {node} until the older copies are upgraded", node)
+            }
+            Self::OtherLocales => {
+                sentence!("the primary does not return to {node} until it reports the same locale versions", node)
+            }
+            Self::Lacks => {
+                sentence!("the primary does not return to {node}, which lacks what the database needs", node)
+            }
+        }
+    }
 }
 
 /// A rule that demands nothing leaves the service at rest.
@@ -71,6 +101,7 @@ impl Wait {
             Self::Preparation(node) => sentence!("waiting for {node} to prepare the move", node = name(node)),
             Self::Reload(node) => sentence!("waiting for rgmanager on {node} to restart", node = name(node)),
             Self::CatchUp(node) => sentence!("waiting for the copy on {node} to catch up", node = name(node)),
+            Self::FitCopy(node, why) => why.sentence(&name(node)),
             Self::OwnCopies => sentence!("waiting for the nodes to start or stop their copies"),
             Self::PromotionScore => sentence!("waiting for the agent to give a copy a promotion score"),
             Self::Copies(service) => sentence!("waiting for the copies of {service} to start", service),
@@ -103,7 +134,10 @@ impl Next {
     /// Whether it waits for something that the cluster does by itself.
     pub fn is_brief_wait(&self) -> bool {
         let Self::Wait(wait) = self else { return false };
-        !matches!(wait, Wait::Obstacle(_) | Wait::Node | Wait::NextAttempt | Wait::Successor | Wait::Upgrade)
+        !matches!(
+            wait,
+            Wait::Obstacle(_) | Wait::Node | Wait::NextAttempt | Wait::Successor | Wait::Upgrade | Wait::FitCopy(..)
+        )
     }
 
     /// The other service that it waits for.
