@@ -156,10 +156,10 @@ pub fn read_log(text: &str) {
 
 /// Lines without a timestamp belong to the previous line.
 fn parse_file(program: &str, lines: &[String]) -> Vec<LogLine> {
-    let year = OffsetDateTime::now_utc().year();
+    let today = OffsetDateTime::now_utc().date();
     let mut at_ms = 0;
     let stamped = lines.iter().map(|line| {
-        let (stamp, text) = split_stamp(line, year).unwrap_or((at_ms, line));
+        let (stamp, text) = split_stamp(line, today).unwrap_or((at_ms, line));
         at_ms = stamp;
         // rgmanager prefixes each line with its name, for the system log.
         let text = text.trim().trim_start_matches(program).trim_start_matches(": ").trim();
@@ -169,7 +169,7 @@ fn parse_file(program: &str, lines: &[String]) -> Vec<LogLine> {
 }
 
 /// rgmanager uses RFC 3339 timestamps. corosync uses `Nov 21 02:00:00.123`, in UTC because ricci starts it that way.
-fn split_stamp(line: &str, year: i32) -> Option<(u64, &str)> {
+fn split_stamp(line: &str, today: Date) -> Option<(u64, &str)> {
     let millis = |at: OffsetDateTime| u64::try_from(at.unix_timestamp_nanos() / 1_000_000).ok();
     if let Some((stamp, text)) = line.trim_start().split_once(' ')
         && let Ok(at) = OffsetDateTime::parse(stamp, &Rfc3339)
@@ -197,6 +197,8 @@ fn split_stamp(line: &str, year: i32) -> Option<(u64, &str)> {
     let mut parts = seconds.split(':').map(str::parse::<u8>);
     let time =
         Time::from_hms_milli(parts.next()?.ok()?, parts.next()?.ok()?, parts.next()?.ok()?, fraction.parse().ok()?);
+    // In January, a line of December is from the previous year.
+    let year = today.year() - i32::from(u8::from(month) > u8::from(today.month()));
     let date = Date::from_calendar_date(year, month, day.parse().ok()?).ok()?;
     let text = words.next().unwrap_or_default();
     Some((millis(PrimitiveDateTime::new(date, time.ok()?).assume_utc())?, text))
@@ -207,12 +209,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_timestamp_formats_are_parsed() {
-        let corosync = split_stamp("Nov 21 02:00:00.250 notice  [TOTEM ] ready", 2026).unwrap();
-        let ours = split_stamp("2026-11-21T02:00:00.250Z  INFO joined", 2026).unwrap();
+    fn both_timestamp_formats_agree_across_the_new_year() {
+        let today = Date::from_calendar_date(2027, Month::January, 1).unwrap();
+        let corosync = split_stamp("Nov 21 02:00:00.250 notice  [TOTEM ] ready", today).unwrap();
+        let ours = split_stamp("2026-11-21T02:00:00.250Z  INFO joined", today).unwrap();
         assert_eq!(corosync.0, ours.0);
         assert_eq!(corosync.1.trim(), "notice  [TOTEM ] ready");
-        assert_eq!(split_stamp("no stamp at all", 2026), None);
+        assert_eq!(split_stamp("no stamp at all", today), None);
     }
 
     #[test]

@@ -221,8 +221,8 @@ async fn the_log_has_the_last_lines_of_all_programs_in_the_order_of_time() {
     let manager = node.paired().await;
     std::fs::create_dir_all(node.path("log")).unwrap();
     let year = time::OffsetDateTime::now_utc().year();
-    std::fs::write(node.path("log/corosync-stderr.log"), "Jan 02 03:04:05.100 notice  [TOTEM ] three\n").unwrap();
-    let rgmanager = format!("{year}-01-02T03:04:05.000Z rgmanager: one\n{year}-01-02T03:04:05.050Z rgmanager: two\n");
+    std::fs::write(node.path("log/corosync-stderr.log"), "Jan 01 00:00:00.100 notice  [TOTEM ] three\n").unwrap();
+    let rgmanager = format!("{year}-01-01T00:00:00.000Z rgmanager: one\n{year}-01-01T00:00:00.050Z rgmanager: two\n");
     std::fs::write(node.path("log/rgmanager.log"), rgmanager).unwrap();
     let lines = manager.json(&node, "/v1/log").await;
     let lines: Vec<(&str, &str)> = lines
