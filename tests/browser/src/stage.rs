@@ -143,6 +143,14 @@ impl Stage {
         window.go("[data-test=tab-fence-devices]").await?;
         window.go("[data-test=add-fence-device]").await?;
         window.go("[data-test=agent-fence_ipmilan]").await?;
+        // The form has only the common fields until a node has reported the agent's parameters.
+        until("the parameters of fence_ipmilan", Duration::from_secs(180), async || {
+            if window.has("#a-ip").await {
+                return Some(());
+            }
+            window.driver.refresh().await.ok().and(None)
+        })
+        .await?;
         window.fill("#name", &format!("bmc{host}")).await?;
         window.fill("#a-ip", &bmc_address(host).to_string()).await?;
         window.fill("#a-username", BMC_USER).await?;
