@@ -69,6 +69,7 @@ fn one_round(cluster: &Cluster, round: usize) {
     });
     let died: Vec<usize> = (1..=2).filter(|&host| after[host - 1] != before[host - 1]).collect();
     assert_eq!(died.len(), 1, "round {round}, owner node{owner}: boots {before:?} -> {after:?}");
-    assert_ne!(died[0], owner, "the side that serves has a head start");
+    let logs = || format!("{}\nnode1:\n{}\nnode2:\n{}", cluster.lab.events().unwrap(), cluster.log(1), cluster.log(2));
+    assert_ne!(died[0], owner, "round {round}: the side that serves has a head start\n{}", logs());
     cluster.lab.heal().unwrap();
 }
