@@ -62,6 +62,15 @@ pub struct Plan {
     pub conflict: Option<Conflict>,
 }
 
+impl Plan {
+    /// Whether a standby may take the version unasked. A part of it can break the server, as when a site is renamed and
+    /// only its new file names a node. The node also keeps its former version then, so that its own later edits cannot
+    /// replace a file that it has never had.
+    pub fn is_whole(&self) -> bool {
+        self.conflict.is_none() && self.held.is_empty()
+    }
+}
+
 /// `base`: the version that the node has. `likeness` compares a path on its disk with an entry of a version.
 pub fn plan<E>(
     disk: &Tree,
@@ -90,8 +99,9 @@ pub fn plan<E>(
         }
     }
     plan.conflict = match base.filter(|base| !offered.includes(base)) {
-        _ if plan.take.is_empty() => None,
+        _ if plan.take.is_empty() && plan.held.is_empty() => None,
         Some(base) if base.includes(offered) => Some(Conflict::Newer),
+        _ if plan.take.is_empty() => None,
         Some(_) => Some(Conflict::Forked),
         None => is_edited.then_some(if has_news { Conflict::Forked } else { Conflict::Edited }),
     };

@@ -78,10 +78,13 @@ impl Node {
         self.replica.prune(Some(&version));
         let digests = version.tree.values().filter_map(Entry::digest);
         self.store.add(&digests.map(|digest| from.store.content(digest).unwrap()).collect::<Vec<_>>())?;
-        let taking = self.replica.plan(&declared(), version, &names(), is_forced.then(FileSet::default).as_ref())?;
+        let taking = self.replica.plan(&declared(), version, &names(), is_forced.then(declared).as_ref())?;
+        if !taking.plan.is_whole() {
+            return Ok(taking.plan);
+        }
         if taking.plan.take.is_empty() {
             self.replica.adopt(&taking)?;
-        } else if taking.plan.conflict.is_none() {
+        } else {
             let lives = &countdown(steps);
             let change = self.replica.apply(&taking, NOW, lives)?;
             self.replica.complete(Some(&taking), &change, lives)?;
@@ -158,7 +161,7 @@ impl World {
             node.store.forget_intent().unwrap();
             node.reboot();
         }
-        let (after, is_taken) = (node.files(), result.is_ok_and(|plan| plan.conflict.is_none()));
+        let (after, is_taken) = (node.files(), result.is_ok_and(|plan| plan.is_whole()));
         let plain =
             |tree: &Tree| -> Tree { tree.clone().into_iter().filter(|(_, entry)| !entry.is_folder()).collect() };
         match is_taken {
@@ -212,7 +215,8 @@ fn no_edit_is_lost_and_no_service_starts_on_half_a_version() {
             for step in 0..80 {
                 let (node, steps, text) = (world.dice.below(3), world.dice.below(6), &format!("edit {step}"));
                 match world.dice.below(32) {
-                    0..7 => world.edit(&[world.owner], text),
+                    0..6 => world.edit(&[world.owner], text),
+                    6 => world.edit(&[world.owner], &format!("listen node2\n{text}")),
                     7 => world.edit(&[node], text),
                     8 => world.edit(&[0, 1, 2], text),
                     9..14 => world.nodes[world.owner].record(),
@@ -261,6 +265,21 @@ fn file_that_names_a_node_is_copied_only_if_both_had_it() {
         let plan = standby.follow(&owner, false, usize::MAX).unwrap();
         assert_eq!((standby.files() == owner.files(), plan.held.is_empty()), (is_copied, is_copied), "{after}");
     }
+}
+
+#[test]
+fn later_deletion_waits_for_a_file_that_names_a_node() {
+    let [mut owner, mut standby] = pair("site a");
+    let before = standby.files();
+    for (name, text) in [("y", Some("site a on node2")), ("x", None)] {
+        owner.edit(name, text);
+        owner.record();
+        assert_eq!(standby.follow(&owner, false, usize::MAX).unwrap().held, ["/etc/a/y"]);
+        assert_eq!(standby.files(), before);
+    }
+    standby.edit("y", Some("site a on node1"));
+    assert!(standby.follow(&owner, false, usize::MAX).unwrap().is_whole());
+    assert!(!standby.path("x").exists());
 }
 
 #[test]

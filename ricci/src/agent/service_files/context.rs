@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use node::addresses::Addresses;
 use node::files::{FileIdentity, off_loop};
 use rgmanager::service_files::Result;
 use rgmanager::service_files::edits::Edits;
@@ -22,6 +23,7 @@ use shared::status::{ClusterStatus, ServiceStatus};
 
 use super::reviews::Reviews;
 use crate::agent::app::App;
+use crate::agent::diagnosis::places;
 
 const STATUS_WAIT: Duration = Duration::from_secs(10);
 /// Routine looks at many services share one status.
@@ -171,7 +173,11 @@ impl Context {
 
     /// `theirs`: the `own_names` of another node. An address that both have, as that of Docker's bridge, names neither.
     pub(super) fn node_names(&self, theirs: &BTreeSet<String>) -> NodeNames {
-        NodeNames::new(self.conf.nodes.iter().map(|node| node.name.to_string()).chain(&self.own_names() ^ theirs))
+        let names = self.conf.nodes.iter().map(|node| node.name.to_string());
+        // With the addresses of third nodes, all standbys judge a file alike.
+        let known = Addresses::read(&places(&self.app).corosync_dir);
+        let addresses = names.clone().filter_map(|name| known.of(&name)).filter(|address| !address.is_loopback());
+        NodeNames::new(names.chain(addresses.map(|address| address.to_string())).chain(&self.own_names() ^ theirs))
     }
 
     pub(super) async fn replica<T: Send + 'static>(

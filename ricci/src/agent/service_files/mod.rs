@@ -4,6 +4,7 @@
 //! `comparison` serves files that are not declared, and `steps` the calls of luci and `ccs`. `context` is what they share.
 
 mod comparison;
+mod conflicts;
 mod context;
 mod giving;
 mod looks;

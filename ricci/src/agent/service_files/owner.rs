@@ -18,9 +18,9 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::text::shell_word;
 
+use super::conflicts::{of_conflict, of_held};
 use super::context::{Context, Memory, lock};
 use super::peer::Question;
-use super::standby;
 
 const RETEST: Duration = Duration::from_secs(30);
 /// The ricci of a node that has just joined may still be starting.
@@ -51,9 +51,9 @@ fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(Seen, bool)> {
     let plan = replica.plan(&ctx.files, Arc::clone(&version), &ctx.node_names(&names), None)?.plan;
     let (name, owner, node) = (ctx.name.bare(), &ctx.me, &version.about.node);
     if is_missed && plan.conflict == Some(Conflict::Forked) {
-        return Ok((standby::of_conflict(ctx, [node, owner, owner], Conflict::Forked, &plan.take), has_conflict));
+        return Ok((of_conflict(ctx, [node, owner, owner], Conflict::Forked, &plan.take), has_conflict));
     }
-    if is_missed && !plan.take.is_empty() {
+    if is_missed && !plan.take.is_empty() && plan.held.is_empty() {
         let cause = sentence!(
             "{name} runs on {owner} with older files than {node} has: {files}",
             name,
@@ -71,7 +71,7 @@ fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(Seen, bool)> {
     if !has_conflict && (plan.held.is_empty() || is_compared) {
         return replica.settle().map(|()| (Seen::Fine, false));
     }
-    Ok((standby::of_held(ctx, node, &plan.held), has_conflict))
+    Ok((of_held(ctx, [owner, node], &plan, &version), has_conflict))
 }
 
 async fn look_at_edits(ctx: &Context, memory: &mut Memory, occasion: Occasion, has_conflict: bool) -> Result<Seen> {

@@ -10,15 +10,16 @@ use node::files::off_loop;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::change::interrupted;
 use rgmanager::service_files::packages::Packages;
-use rgmanager::service_files::replica::Taking;
+use rgmanager::service_files::replica::{Replica, Taking};
 use rgmanager::service_files::rules::Conflict;
 use rgmanager::service_files::version::Version;
 use rgmanager::service_files::watch::{Occasion, Seen};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::text::{ServiceState, shell_word};
+use shared::text::ServiceState;
 
+use super::conflicts::{of_conflict, of_held};
 use super::context::{Context, Memory, lock};
 use super::peer::{Offer, Question};
 
@@ -119,36 +120,20 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
     let (plan, tree) = (taking.plan.clone(), Arc::clone(&version.tree));
     // What an upgrade has changed on one node is no edit.
     let upgrade = upgrade(owner, &offer, &plan.take).await;
-    if let Some(conflict) = plan.conflict.filter(|conflict| upgrade.is_none() || *conflict == Conflict::Newer) {
-        let is_ahead = ctx.replica(move |replica, _| {
-            if conflict == Conflict::Newer {
-                replica.settle()
-            } else {
-                replica.leave_unsettled(&version, offer.names, true)
-            }?;
-            Ok(replica.current().is_some_and(|own| own.number() > version.number()))
-        });
-        let from = if is_ahead.await? || conflict != Conflict::Forked { &ctx.me } else { owner };
-        return Ok(of_conflict(ctx, [&ctx.me, owner, from], conflict, &plan.take));
+    if !plan.is_whole() && (upgrade.is_none() || plan.conflict == Some(Conflict::Newer)) {
+        let owner = owner.clone();
+        return ctx.replica(move |replica, ctx| decline(replica, ctx, &owner, &taking, offer)).await;
     }
     memory.rejected.take_if(|(failed, _, at)| {
         *failed != tree || at.elapsed() > RETRY || occasion != Occasion::Routine || plan.take.is_empty()
     });
-    // A part of an edit can break the server, as when a site is renamed and only its new file names a node.
-    let base = ctx.replica(|replica, _| Ok(replica.current())).await?.filter(|_| !plan.take.is_empty());
-    let mut held_news = plan.held.clone();
-    held_news.retain(|path| base.as_ref().is_some_and(|base| base.tree.get(path) != tree.get(path)));
-    let (incomplete, remedy) = match of_held(ctx, owner, &held_news) {
-        Seen::Problem { cause, remedy } => (Some(cause), Some(remedy)),
-        _ => (None, None),
-    };
-    let taken = match incomplete.or(upgrade).or(memory.rejected.clone().map(|(_, why, _)| why)) {
+    let taken = match upgrade.or(memory.rejected.clone().map(|(_, why, _)| why)) {
         Some(why) => Err(why),
         None => {
             take(ctx, taking, true).await.inspect_err(|why| memory.rejected = Some((tree, why.clone(), Instant::now())))
         }
     };
-    let is_settled = taken.is_ok() && plan.held.is_empty();
+    let is_settled = taken.is_ok();
     ctx.replica(
         move |replica, _| {
             if is_settled { replica.settle() } else { replica.leave_unsettled(&version, offer.names, false) }
@@ -166,11 +151,28 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
                 name,
                 why
             ),
-            remedy: remedy.unwrap_or_else(|| {
-                sentence!("Remove the cause. The node retries by itself, or at once with: {command}", command)
-            }),
+            remedy: sentence!("Remove the cause. The node retries by itself, or at once with: {command}", command),
         },
-        Ok(()) => of_held(ctx, owner, &plan.held),
+        Ok(()) => Seen::Fine,
+    })
+}
+
+/// Notes that the node does not take a version, and says what an administrator can do.
+fn decline(replica: &mut Replica, ctx: &Context, owner: &NodeName, taking: &Taking, offer: Offer) -> Result<Seen> {
+    let (Taking { version, plan, .. }, own) = (taking, replica.current());
+    if plan.conflict == Some(Conflict::Newer) {
+        replica.settle()?;
+    } else {
+        replica.leave_unsettled(version, offer.names, plan.conflict.is_some())?;
+    }
+    Ok(match (plan.conflict, own) {
+        (None, _) => of_held(ctx, [&ctx.me, owner], plan, version),
+        (Some(Conflict::Newer), Some(own)) if !plan.held.is_empty() => of_held(ctx, [owner, &ctx.me], plan, &own),
+        (Some(conflict), own) => {
+            let is_ahead = own.is_some_and(|own| own.number() > version.number());
+            let from = if is_ahead || conflict != Conflict::Forked { &ctx.me } else { owner };
+            of_conflict(ctx, [&ctx.me, owner, from], conflict, &plan.take)
+        }
     })
 }
 
@@ -185,51 +187,4 @@ async fn upgrade(owner: &NodeName, offer: &Offer, paths: &[String]) -> Option<Se
     let packages = off_loop(Packages::read).await;
     let package = packages.unlike(paths, &offer.packages)?;
     Some(sentence!("{node} has another version of the package {package}", node = owner, package))
-}
-
-/// `owner`: the present or the former one.
-pub(super) fn of_held(ctx: &Context, owner: &NodeName, paths: &[String]) -> Seen {
-    let Some(path) = paths.first() else { return Seen::Fine };
-    let (name, node, files) = (ctx.name.bare(), &ctx.me, file_list(paths));
-    Seen::Problem {
-        cause: sentence!(
-            "{node} has other settings for {name} than {owner} in files that name a node, and are not copied: {files}",
-            node,
-            name,
-            owner,
-            files
-        ),
-        remedy: sentence!(
-            "Make the change on both nodes, or add the comment node-specific. To copy such a file as it is, run: {command}",
-            command = format!("{} also={}", sync_command(&ctx.name, owner), shell_word(path))
-        ),
-    }
-}
-
-/// `from`: the node whose files the advice proposes.
-pub(super) fn of_conflict(
-    ctx: &Context,
-    [node, owner, from]: [&NodeName; 3],
-    conflict: Conflict,
-    paths: &[String],
-) -> Seen {
-    let (name, files) = (ctx.name.bare(), file_list(paths));
-    let cause = match conflict {
-        Conflict::Edited => {
-            sentence!("{node} has changes to the files of {name} that {owner} lacks: {files}", node, name, owner, files)
-        }
-        Conflict::Newer => {
-            sentence!("{name} runs on {owner} with older files than {node} has: {files}", name, owner, node, files)
-        }
-        Conflict::Forked => {
-            sentence!("The files of {name} were changed on both {owner} and {node}: {files}", name, owner, node, files)
-        }
-    };
-    let remedy = sentence!(
-        "{node} gets no files until you choose whose count; the others are kept as a version. For those of {from}, run: {command}",
-        node,
-        from,
-        command = sync_command(&ctx.name, from)
-    );
-    Seen::Problem { cause, remedy }
 }

@@ -130,8 +130,8 @@ async fn perform(app: Arc<App>, FilesStep { service, files, action, review }: Fi
             memory.expected = Some((files.clone(), Instant::now()));
             record(&Context { files, ..ctx }, Vec::new()).await
         }
-        FilesAction::Choose { version } => {
-            let result = Box::pin(choose(&ctx, version)).await?;
+        FilesAction::Choose { version, also } => {
+            let result = Box::pin(choose(&ctx, version, also)).await?;
             memory.chosen = ctx.replica(|replica, _| Ok(replica.current())).await?.map(|it| (it, Instant::now()));
             Ok(result)
         }
@@ -150,7 +150,7 @@ async fn record(ctx: &Context, offers: Vec<Offer>) -> Result<Sentence> {
     Ok(sentence!("{node} has version {id}", node = ctx.me, id = version.id()))
 }
 
-async fn choose(ctx: &Context, version: Option<String>) -> Result<Sentence> {
+async fn choose(ctx: &Context, version: Option<String>, also: BTreeSet<String>) -> Result<Sentence> {
     let (mut offers, mut written) = (Vec::<Offer>::new(), Vec::new());
     for node in ctx.others() {
         offers.push(ctx.ask(node, Question::Offer { known: None }).await?);
@@ -160,10 +160,20 @@ async fn choose(ctx: &Context, version: Option<String>) -> Result<Sentence> {
         let taking = ctx.replica(move |replica, ctx| {
             let version = replica.version(&id)?;
             // The node's own name is right in the files that it had itself.
-            let also = if version.about.node == ctx.me { ctx.files.clone() } else { FileSet::default() };
+            let also = if version.about.node == ctx.me {
+                ctx.files.clone()
+            } else {
+                FileSet { paths: also, ..FileSet::default() }
+            };
             replica.plan(&ctx.files, Arc::new(version), &names, Some(&also))
         });
         let taking = taking.await?;
+        if !taking.plan.is_whole() {
+            return Err(sentence!(
+                "the version has other settings in files that name a node: {files}. Change them by hand, or have them copied with also=",
+                files = file_list(&taking.plan.held)
+            ));
+        }
         written.clone_from(&taking.plan.take);
         standby::take(ctx, taking, false).await?;
     }

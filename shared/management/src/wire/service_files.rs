@@ -121,7 +121,7 @@ pub enum FilesAction {
     /// Records this node's files before they are declared, so that the owner's do not replace them.
     Keep,
     /// Makes this node's files, or one of its versions, the successor of the versions on all members.
-    Choose { version: Option<String> },
+    Choose { version: Option<String>, also: BTreeSet<String> },
     /// Replaces this node's files. `also`: even these, although they name a node.
     Take { from: NodeName, also: BTreeSet<String> },
 }

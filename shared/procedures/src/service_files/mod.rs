@@ -104,7 +104,7 @@ impl Procedure for SyncFiles {
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         let action = match step {
             Step::Declare => return self.declare(ctx).await,
-            Step::Choose => FilesAction::Choose { version: self.version.clone() },
+            Step::Choose => FilesAction::Choose { version: self.version.clone(), also: self.also.clone() },
             Step::Take => FilesAction::Take { from: self.from.clone(), also: self.also.clone() },
         };
         self.act(ctx, ctx.node()?, action).await

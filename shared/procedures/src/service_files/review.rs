@@ -169,7 +169,7 @@ impl SyncFiles {
         review.findings.extend(off.iter().map(|node| {
             warning(
                 sentence!("{node} is not a member", node),
-                sentence!("It gets the files when it joins, and keeps its own as a version."),
+                sentence!("It gets the files when it joins, and keeps its own as a version. If it has edits that the others lack, you choose again."),
             )
         }));
         let plan = (!review.has_errors()).then_some(plan);

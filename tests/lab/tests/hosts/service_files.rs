@@ -195,8 +195,37 @@ fn review_of_a_version_names_its_files_and_no_standby_takes_half_of_one() {
 
     let renamed = "echo 'server { listen 81; allow 10.77.0.11; return 200 new; }' >/etc/nginx/conf.d/new.conf";
     let told = sh(cluster, 1, &format!("rm {SITE}; {renamed}; clusvcadm -r web -m node2"));
-    assert!(told.contains("Warning: ") && told.contains("/etc/nginx/conf.d/"), "{told}");
+    assert!(told.contains("Warning: ") && told.contains("/etc/nginx/conf.d/new.conf"), "{told}");
     serves(cluster, 2, "stale");
+}
+
+#[test]
+fn late_node_catches_up_and_all_standbys_wait_for_a_file_that_names_one() {
+    let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(3) };
+    let cluster = &Cluster::boot(options).unwrap();
+    cluster.wait_members(1, &[1, 2, 3], SOON).unwrap();
+    (1..=3).for_each(|host| drop(sh(cluster, host, "echo ricci:westos | chpasswd")));
+    sh(cluster, 1, &add_web(""));
+    sh(cluster, 3, "systemctl stop rgmanager corosync");
+    sh(cluster, 1, &format!("{}; ccs -h node1 --syncfiles web from=node1", site("first")));
+    sh(cluster, 3, "systemctl start rgmanager");
+    shows(cluster, 3, &format!("cat {SITE}"), "first");
+
+    let (own, new) = ("/etc/nginx/conf.d/own.conf", "/etc/nginx/conf.d/new.conf");
+    sh(cluster, 2, &format!("echo 'allow 10.77.0.12;' >{own}"));
+    shows(cluster, 1, PROBLEMS, &format!("node1 does not have {own}"));
+    sh(cluster, 2, &format!("! clustat --problems | grep also= && rm {own}"));
+
+    sh(cluster, 1, &format!("echo 'server {{ listen 81; allow 10.77.0.12; return 200 new; }}' >{new}"));
+    shows(cluster, 1, PROBLEMS, "node3 has other settings for web than node1 in files that name a node");
+    sh(cluster, 1, &format!("rm {SITE}; clusvcadm -r web -m node3; systemctl stop rgmanager corosync"));
+    serves(cluster, 3, "first");
+    shows(cluster, 3, PROBLEMS, "version=");
+    println!("{}", sh(cluster, 3, "$(clustat --problems | grep -o 'ccs -h .*version=.*') -p westos"));
+    sh(cluster, 3, "clusvcadm -r web -m node2");
+    serves(cluster, 2, "new");
+    sh(cluster, 1, "systemctl start rgmanager");
+    shows(cluster, 2, PROBLEMS, "No problems.");
 }
 
 #[test]
