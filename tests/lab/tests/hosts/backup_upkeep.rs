@@ -140,6 +140,10 @@ fn old_backup_that_stays_in_the_repository_is_a_problem() -> Result<()> {
     ccs(&db, 1, "--runbackup db")?;
     wait_problem(&db, 1, "Old backups of db cannot be deleted", true)?;
     wait_problem(&db, 1, "Permission denied", true)?;
+    let primary = 3 - primary;
+    db.switch_over(primary)?;
+    db.healthy()?;
+    wait_backup(&db, primary, "the failure on the next primary", |it| it.expiry_failure.is_some())?;
 
     // pgBackRest no longer lists that backup, and now succeeds without deleting it.
     let idle = "#!/bin/sh\ncase \"$*\" in *' expire '*) exit 0;; esac\nexec /usr/bin/pgbackrest \"$@\"\n";

@@ -68,16 +68,23 @@ fn attributes(database: &Database) -> BTreeMap<String, String> {
 }
 
 impl Archivist {
-    pub(super) fn start(ctx: &Context, files: &Files) -> Self {
+    pub(super) fn start(ctx: &Context, files: &Files, is_new_primary: bool) -> Self {
         let (database, secrets) = (ctx.job.database.clone(), ctx.surroundings.secrets.clone());
         let (files, reporter) = (files.clone(), ctx.reporter.clone());
         let standbys = ctx.job.copies.len().saturating_sub(1) as u64;
-        reporter.note(|figures| figures.backup = Some(Box::default()));
+        let mut doubts_expiry = is_new_primary;
+        reporter.note(|figures| {
+            doubts_expiry |= figures.backup.replace(Box::default()).is_some_and(|it| it.expiry_failure.is_some());
+        });
         let task = tokio::spawn(async move {
             let begun = now();
             loop {
                 match Pgbackrest::new(&files, &database, &secrets, CONFIG) {
-                    Ok(program) => return Duty { program, name: database.name, reporter, begun, standbys }.run().await,
+                    Ok(program) => {
+                        return Duty { program, name: database.name, reporter, begun, standbys, doubts_expiry }
+                            .run()
+                            .await;
+                    }
                     Err(why) => {
                         let status = BackupStatus {
                             archive_failure: Some(BackupFailure { at: begun, why }),
@@ -182,6 +189,8 @@ struct Duty {
     reporter: Reporter,
     begun: Time,
     standbys: u64,
+    /// The last expiry may have failed. Only another attempt shows that.
+    doubts_expiry: bool,
 }
 
 impl Duty {
@@ -314,7 +323,7 @@ impl Duty {
     async fn keep_schedule(&self, faults: tokio::sync::watch::Sender<Option<String>>) {
         let (mut session, mut due, mut surveyed) = (None, None::<Due>, None::<Instant>);
         let (mut attempted, mut retry) = (Time(0), None::<(Instant, Duration)>);
-        let mut polled = Instant::now();
+        let (mut polled, mut doubts_expiry) = (Instant::now(), self.doubts_expiry);
         loop {
             let has_waited =
                 attempted > Time(0) || surveyed.is_some() || now().since_ms(self.begun) >= HANDOVER_WAIT_MS;
@@ -330,11 +339,15 @@ impl Duty {
             {
                 // The repository may be full.
                 if archiver.is_true(1) || self.expiry_failed_at().is_some() {
-                    self.expire(&archiver).await;
+                    self.expire(&archiver, false).await;
                 }
                 let result = self.survey(&archiver).await;
                 (due, surveyed) = (result.clone().ok(), Some(Instant::now()));
                 faults.send_replace(result.err());
+                if due.as_ref().is_some_and(|due| std::mem::take(&mut doubts_expiry) && due.may_expire) {
+                    self.expire(&archiver, true).await;
+                    due = Box::pin(self.survey(&archiver)).await.ok();
+                }
             }
             let is_met =
                 due.as_ref().and_then(|due| due.started).is_some_and(|started| started.0 / 1000 >= requested.0 / 1000);
@@ -349,7 +362,7 @@ impl Duty {
                 let full =
                     due.as_ref().and_then(|due| due.full).filter(|full| attempted.since_ms(*full) < FULL_EVERY_MS);
                 if due.as_ref().is_none_or(|due| due.may_expire) {
-                    self.expire(&archiver).await;
+                    self.expire(&archiver, false).await;
                 }
                 let fault = faults.borrow().clone();
                 let has_failed = tokio::select! {
@@ -372,14 +385,14 @@ impl Duty {
     }
 
     /// A failure must not prevent the backup. The survey reports a repository that cannot be read.
-    async fn expire(&self, archiver: &Row) {
+    async fn expire(&self, archiver: &Row, is_retry: bool) {
         let read = async {
             self.program.configure()?;
             read_own(&self.program, archiver).await
         };
         let Ok(archive) = Box::pin(read).await else { return };
         let since = self.expiry_failed_at();
-        let why = Box::pin(self.program.expire(archive, since.is_some())).await.err();
+        let why = Box::pin(self.program.expire(archive, is_retry || since.is_some())).await.err();
         if let Some(why) = &why {
             tracing::warn!("database {}: cannot delete old backups: {why}", self.name);
         }

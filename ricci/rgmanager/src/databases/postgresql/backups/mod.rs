@@ -136,14 +136,14 @@ impl Postgresql {
     pub(super) fn tend_backups(&mut self, ctx: &Context, files: &Files) {
         let (database, has_backups) = (&ctx.job.database, ctx.job.database.backup().is_some());
         let is_wanted = has_backups && matches!(ctx.job.role, Role::Primary { .. });
-        self.archivist.take_if(|archivist| !is_wanted || !archivist.is_for(database));
+        let previous = self.archivist.take_if(|archivist| !is_wanted || !archivist.is_for(database)).map(drop);
         self.deputy.take_if(|(job, _)| is_wanted || (&job.database, job.term) != (database, ctx.job.term));
         self.renewals.take_if(|(job, _)| !is_wanted || job.database != *database);
         if is_wanted && self.renewals.is_none() {
             self.renewals = Some((ctx.job.clone(), records::start_renewals(ctx, files)));
         }
         if is_wanted && self.archivist.is_none() {
-            self.archivist = Some(Archivist::start(ctx, files));
+            self.archivist = Some(Archivist::start(ctx, files, previous.is_none()));
         }
         if !is_wanted && self.deputy.is_none() {
             ctx.reporter.note(|figures| figures.backup = None);
