@@ -1,7 +1,7 @@
 //! Routine work on a replicated database: access rules, a rolling restart after an upgrade, and the recipes for backups
 //! in `docs/operating`.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, SERVICE_ADDRESS};
@@ -13,7 +13,9 @@ use crate::redis::REDIS;
 const CCS: &str = "HOME=/root ccs -h node1 -p westos";
 
 fn boot(dialect: Dialect, hosts: usize) -> Result<Replicated> {
-    let db = Replicated::new(Cluster::boot(dialect.options(hosts))?, dialect);
+    // On a busy machine, the first copy of MariaDB alone takes a minute.
+    let cluster = Cluster::boot(dialect.options(hosts))?;
+    let db = Replicated { limit: Duration::from_secs(240), ..Replicated::new(cluster, dialect) };
     for host in 1..=hosts {
         db.sh(host, "echo ricci:westos | chpasswd")?;
     }
