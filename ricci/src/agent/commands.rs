@@ -132,21 +132,27 @@ pub async fn reindex(options: Options, name: &str) -> anyhow::Result<()> {
     let database = database
         .filter(|it| it.kind == DatabaseKind::Postgresql)
         .with_context(|| format!("{name} is not a replicated PostgreSQL"))?;
-    let Reply::Status { status } = app.rgmanager.ask(&Ask::Status, Duration::from_secs(10)).await? else {
-        anyhow::bail!("rgmanager did not report its status")
-    };
-    let primary = status.service(&service).and_then(|it| it.database.as_ref()?.primary.as_ref());
-    let primary = primary.with_context(|| format!("{name} is not running; start it first"))?;
-    anyhow::ensure!(
-        status.node(primary).is_some_and(|it| it.local),
-        "the primary of {name} is on {primary}; run the command there"
-    );
-    // As the primary, such a copy would damage the new indexes, and its upgrade would then hide the problem.
-    let copies = status.service(&service).and_then(|it| it.database.as_deref()).map_or(&[][..], |it| &it.copies);
-    let own = copies.iter().find(|copy| copy.node == *primary);
-    let mut standbys = copies.iter().filter(|copy| copy.role == CopyRole::Streaming);
-    if let Some(other) = standbys.find(|copy| own.is_some_and(|own| copy.figures.may_sort_unlike(&own.figures))) {
-        let node = &other.node;
+    // A copy that has just started reports its locales within a minute.
+    for seconds_left in (0..60).rev() {
+        let Reply::Status { status } = app.rgmanager.ask(&Ask::Status, Duration::from_secs(10)).await? else {
+            anyhow::bail!("rgmanager did not report its status")
+        };
+        let state = status.service(&service).and_then(|it| it.database.as_deref());
+        let found = state.and_then(|it| Some((it.copy(it.primary.as_ref()?)?, &it.copies)));
+        let (own, copies) = found.with_context(|| format!("{name} is not running; start it first"))?;
+        let primary = &own.node;
+        anyhow::ensure!(
+            status.node(primary).is_some_and(|it| it.local),
+            "the primary of {name} is on {primary}; run the command there"
+        );
+        let mut running = copies.iter().filter(|it| !matches!(it.role, CopyRole::Stopped | CopyRole::Offline));
+        if seconds_left > 0 && running.clone().any(|copy| copy.figures.uses.is_none()) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            continue;
+        }
+        // As the primary, such a copy would damage the new indexes.
+        let other = running.find(|copy| copy.node != *primary && copy.figures.may_sort_unlike(&own.figures));
+        let Some(node) = other.map(|copy| &copy.node) else { break };
         anyhow::bail!(
             "{node} has not reported the same locales; keep it in standby until it is upgraded: clusvcadm --standby {node}"
         );

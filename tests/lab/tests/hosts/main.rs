@@ -8,6 +8,7 @@ mod backup_upkeep;
 mod backups;
 mod chaos;
 mod client_checks;
+mod collations;
 mod commands;
 mod compose;
 mod copies;

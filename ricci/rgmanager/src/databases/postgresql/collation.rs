@@ -8,6 +8,7 @@ use shared::conf::database::Database;
 
 use super::files::Files;
 use super::needs::ask;
+use super::writers;
 use crate::databases::unit::COMMAND_WAIT;
 
 /// For all indexes of one database.
@@ -19,10 +20,12 @@ const DATABASES: &str = "select datname from pg_database where datallowconn orde
 pub async fn reindex(database: &Database, mut say: impl FnMut(&str)) -> Result<(), String> {
     let layout = Layout::of(database).ok_or("PostgreSQL is not installed on this node, or not in this version")?;
     let files = Files::new(layout, database).await?;
+    let obsolete = ask(&files, database.port, "postgres", &writers::others(), COMMAND_WAIT).await?;
+    let script = [writers::TABLES, include_str!("collation.sql")].concat();
     for name in ask(&files, database.port, "postgres", DATABASES, COMMAND_WAIT).await?.lines() {
-        let done = ask(&files, database.port, name, include_str!("collation.sql"), REINDEX_WAIT).await;
+        let done = ask(&files, database.port, name, &script, REINDEX_WAIT).await;
         let count = done.map_err(|why| format!("cannot rebuild the indexes of {name}: {why}"))?;
         say(&format!("{name}: indexes rebuilt: {}", count.trim()));
     }
-    Ok(())
+    ask(&files, database.port, "postgres", &writers::update_script(obsolete.trim()), COMMAND_WAIT).await.map(drop)
 }

@@ -1,4 +1,5 @@
--- For psql, in one database. Prints the number of rebuilt indexes.
+-- For psql, in one database, after writers.sql. Prints the number of rebuilt indexes.
+select array(select provider from others) as mixed \gset
 set client_min_messages = error;
 set default_transaction_read_only = off;
 select count(set_config(name, '0', false)) from pg_settings
@@ -8,9 +9,10 @@ do $$ begin assert pg_try_advisory_lock(hashtext('ricci reindex')), 'another ric
 select array(
     select oid from pg_collation
     where case when collencoding in (-1, pg_char_to_encoding(getdatabaseencoding())) and collversion is not null
-        then collversion <> pg_collation_actual_version(oid) end
+        then collversion <> pg_collation_actual_version(oid) or collprovider = any (:'mixed') end
     union select 'default'::regcollation::oid from pg_database
-    where case when datname = current_database() then datcollversion <> pg_database_collation_actual_version(oid) end
+    where case when datname = current_database() and datcollversion is not null
+        then datcollversion <> pg_database_collation_actual_version(oid) or datlocprovider = any (:'mixed') end
 ) as changed \gset
 
 -- A rebuild that has failed leaves these.

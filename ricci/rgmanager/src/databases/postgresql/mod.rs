@@ -15,6 +15,7 @@ mod session;
 mod settings;
 mod shutdown;
 mod source;
+mod writers;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -345,6 +346,14 @@ impl Postgresql {
         }
         self.accounts = Some(wanted);
         Ok(())
+    }
+
+    /// Before the first write of a client, so that no copy has that write without this record.
+    async fn record_locales(&mut self, files: &Files) -> Outcome<()> {
+        match self.ask(files, &writers::update("")).await?.text(0) {
+            "" => Ok(()),
+            statement => self.ask(files, statement).await.map(drop),
+        }
     }
 
     /// The history of a standby, which is frozen for it.
@@ -724,6 +733,10 @@ impl Server for Postgresql {
         let mut promotions: Vec<&str> = row.text(1).split_whitespace().chain([new.as_str()]).collect();
         promotions.drain(..promotions.len().saturating_sub(PROMOTIONS_KEPT * 2));
         self.ask(&files, &format!("comment on role {REPLICATOR} is {}", escape_literal(&promotions.join(" ")))).await?;
+        // The survey repeats this, so a failure must not keep the database down.
+        if let Err(why) = self.record_locales(&files).await {
+            tracing::warn!("database {}: cannot record the versions of its locales: {why}", ctx.job.database.name);
+        }
         let (names, waits) = acknowledgers(&ctx.job);
         let value = settings::synchronous(&names, waits);
         // Only a server that starts as the primary can lower these settings.

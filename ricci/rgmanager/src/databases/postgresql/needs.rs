@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::files::{Files, word};
+use super::writers;
 use crate::databases::reporter::Reporter;
 use crate::databases::server::Outcome;
 use crate::databases::unit::COMMAND_WAIT;
@@ -31,6 +32,13 @@ const DATABASE: &str = "select distinct 'library ' || probin from pg_proc where 
         select pg_collation_actual_version(refobjid) from pg_depend where refclassid = 'pg_collation'::regclass \
     ) as found (version) where version is not null;";
 
+/// Follows `writers::TABLES`: the other versions under which this database was written.
+const WRITTEN: &str = "select format('version %s of the locale of %s', version, datname) from others \
+        join pg_database on datlocprovider = provider where datname = current_database() and datcollversion is not null \
+    union select format('version %s of the collation %s', version, collname) from others \
+        join pg_collation on collprovider = provider where collversion is not null \
+        and oid in (select refobjid from pg_depend where refclassid = 'pg_collation'::regclass);";
+
 /// Updates the figures of the copy, then waits until the next survey is due.
 pub(super) async fn survey(files: Files, port: u16, reporter: Reporter) {
     let databases = match compare(&files, port, &reporter).await {
@@ -55,13 +63,18 @@ pub(super) fn doubt_locales(reporter: &Reporter) -> bool {
 
 /// Returns the number of databases.
 async fn compare(files: &Files, port: u16, reporter: &Reporter) -> Outcome<u32> {
-    let server = ask(files, port, "postgres", SERVER, COMMAND_WAIT).await?;
+    let server = ask(files, port, "postgres", &(writers::others() + SERVER), COMMAND_WAIT).await?;
     let mut lines = server.lines();
+    let mut obsolete = lines.next().filter(|others| !others.is_empty());
+    // A collation of glibc may exist in only one database, where the promotion has not seen its version.
+    let script = [&writers::update_script(""), DATABASE, writers::TABLES, WRITTEN].concat();
     let (libraries, certificate) = (Path::new(lines.next().unwrap_or_default()), lines.next().unwrap_or_default());
     let (mut lacks, mut versions, mut count) = (BTreeSet::new(), BTreeSet::new(), 0);
     for database in lines {
         count += 1;
-        match ask(files, port, database, DATABASE, COMMAND_WAIT).await {
+        let answer = ask(files, port, database, &script, COMMAND_WAIT).await;
+        obsolete.take_if(|_| answer.is_err());
+        match answer {
             Ok(found) => found.lines().for_each(|line| match line.split_once(' ') {
                 Some(("installed", version)) => versions.extend([version.to_owned()]),
                 Some(("library", name)) => lacks.extend((!has_library(libraries, name)).then(|| format!("the {line}"))),
@@ -78,12 +91,17 @@ async fn compare(files: &Files, port: u16, reporter: &Reporter) -> Outcome<u32> 
         (!Path::new(certificate).starts_with(&files.run)).then(|| format!("the certificate {certificate}")),
         files.layout.data.join("pg_wal").is_symlink().then(|| "a folder for pg_wal outside of the data".to_owned()),
     ];
+    let has_other_collation = lacks.iter().any(|it| it.starts_with("version "));
     reporter.note(|figures| {
-        figures.has_other_collation = lacks.iter().any(|it| it.starts_with("version "));
+        figures.has_other_collation = has_other_collation;
         figures.locale_versions = versions.into_iter().take(LACKS_MAX).collect();
         figures.lacks = lacks.into_iter().take(LACKS_MAX).collect();
         figures.uses = Some(uses.into_iter().flatten().collect());
     });
+    // No data depends on these versions, and a collation that is used later must not inherit them.
+    if let Some(obsolete) = obsolete.filter(|_| !has_other_collation) {
+        ask(files, port, "postgres", &writers::update_script(obsolete), COMMAND_WAIT).await?;
+    }
     Ok(count)
 }
 

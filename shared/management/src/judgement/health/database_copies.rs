@@ -94,7 +94,12 @@ impl Subject<'_> {
             false => sentence!("Install and configure the server in the same way on all nodes."),
         };
         let summary = sentence!("{node} lacks what {name} needs as the primary", node, name);
-        (!missing.is_empty()).then(|| self.problem("needs", summary).cause(missing.join("; ")).advice(advice))
+        let mut problem = self.problem("needs", summary).cause(missing.join("; ")).advice(advice);
+        if figures.has_other_collation && self.database.primary.as_ref() == Some(node) {
+            problem =
+                problem.next(sentence!("The indexes were written with another sort order, so queries can miss rows."));
+        }
+        (!missing.is_empty()).then_some(problem)
     }
 
     fn settings(self) -> Option<Problem> {
