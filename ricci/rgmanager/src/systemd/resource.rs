@@ -173,11 +173,23 @@ impl<'a> Resource<'a> {
             }
             tries += 1;
             if tries == TRIES || now.main().invocation != before.invocation || now.main().load != "loaded" {
-                // systemctl reports only that it failed; the status has the exit code and the last lines of the log.
-                let failed = now.units.iter().find(|unit| unit.is_failed()).unwrap_or(now.main());
-                let output = [ended.output, self.status(failed, ANSWER_WAIT).await].join("\n");
+                let output = [ended.output, self.after_failed_start(before, &now).await].join("\n");
                 return Err(Finished { output, ..ended });
             }
+        }
+    }
+
+    /// systemctl reports only that a start failed; the status has the exit code and the last lines of the log. If
+    /// nothing has run, these are of an earlier start.
+    async fn after_failed_start(&self, before: &Unit, now: &Server) -> String {
+        let unit = now.units.iter().find(|unit| unit.is_failed()).unwrap_or(now.main());
+        let has_run = unit.is_failed() || (!unit.invocation.is_empty() && unit.invocation != before.invocation);
+        match unit.load.as_str() {
+            "masked" | "not-found" => String::new(),
+            "loaded" if has_run => self.status(unit, ANSWER_WAIT).await,
+            "loaded" => self.status_with("--lines=0", unit, ANSWER_WAIT).await,
+            // systemd has logged why it refuses the file.
+            _ => self.status_with("--lines=2", unit, ANSWER_WAIT).await,
         }
     }
 
@@ -339,7 +351,11 @@ impl<'a> Resource<'a> {
 
     /// As `systemctl status` prints it, with the last lines that the unit has logged since its last start.
     async fn status(&self, unit: &Unit, wait: Duration) -> String {
-        let status = ["status", "--lines=30", "--output=cat", "--no-pager", "--full", "--", &unit.id];
+        self.status_with("--lines=30", unit, wait).await
+    }
+
+    async fn status_with(&self, lines: &str, unit: &Unit, wait: Duration) -> String {
+        let status = ["status", lines, "--output=cat", "--no-pager", "--full", "--", &unit.id];
         self.call(&status, Some(wait)).await.output
     }
 
