@@ -22,6 +22,7 @@ use super::address;
 use super::cgroup::Cgroups;
 use super::clock::millis;
 use super::file_system_check;
+use super::known_passwords::KnownPasswords;
 use super::leftover;
 use super::leftover_processes::{self, Ending};
 use super::links;
@@ -32,7 +33,7 @@ pub(crate) use super::run::{
     OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OCF_SUCCESS, SEARCH_PATH, essentials, lock,
 };
 pub use super::run::{RunFinished, RunSpec, Runner};
-use super::settings::{self, Settings};
+use super::settings::Settings;
 use super::withheld::withhold_quotes;
 use super::{address_probe, mounts, ports, systemd};
 use node::guests::choose_definition;
@@ -73,6 +74,7 @@ struct Inner {
     checks: Semaphore,
     changes: Semaphore,
     servers: systemd::Servers,
+    passwords: KnownPasswords,
 }
 
 impl Places {
@@ -95,6 +97,7 @@ impl Runs {
                 checks: Semaphore::new(CHECKS_MAX),
                 changes: Semaphore::new(CHANGES_MAX),
                 servers: systemd::Servers::default(),
+                passwords: KnownPasswords::default(),
             }),
         }
     }
@@ -127,11 +130,15 @@ impl Runs {
             let finished = if is_probe || finished.code == Some(0) {
                 finished
             } else {
-                Box::pin(inner.explain(finished, settings)).await
+                Box::pin(inner.explain(finished, &settings)).await
             };
+            let is_well = !is_probe && finished.operation == Operation::Monitor && finished.code == Some(0);
             lock(&inner.aborts).remove(&id);
             // If there is no receiver, the driver has stopped, and the result is not needed.
             let _ = inner.results.send(finished).await;
+            if is_well && inner.passwords.is_due(&settings) {
+                inner.passwords.read(&settings).await;
+            }
         });
     }
 
@@ -156,6 +163,10 @@ impl Runs {
         if let Some(abort) = lock(&self.inner.aborts).get(&id) {
             abort.cancel();
         }
+    }
+
+    pub(crate) fn passwords(&self) -> &KnownPasswords {
+        &self.inner.passwords
     }
 
     pub(crate) fn servers(&self) -> &systemd::Servers {
@@ -282,7 +293,7 @@ impl Inner {
     }
 
     /// Prepares the output of a failure for other members and for people.
-    async fn explain(&self, failed: RunFinished, settings: Settings) -> RunFinished {
+    async fn explain(&self, failed: RunFinished, settings: &Settings) -> RunFinished {
         let secrets = &self.places.secrets;
         let of_node: Vec<String> = secrets.names().iter().filter_map(|name| secrets.read(name).ok()).collect();
         let mut output = mask_log(&failed.output, &of_node);
@@ -292,8 +303,8 @@ impl Inner {
             output = format!("{}\n{finding}", output.trim_end());
         }
         let file = self.places.output_file(&failed.service, &failed.resource, failed.operation.name());
-        let passwords = settings.passwords(settings::WAIT).await;
-        RunFinished { output: withhold_quotes(&output, &passwords, &file), ..failed }
+        let passwords = self.passwords.for_failure(settings).await;
+        RunFinished { output: withhold_quotes(&output, passwords.as_ref(), &file), ..failed }
     }
 
     /// VirtualDomain reports every failed migration in the same way. Whether the virtual machine still runs here

@@ -178,7 +178,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("output/web");
         let log = "AH00526: Syntax error on line 4 of /etc/a.conf:\nIllegal option Zq7\nAction 'start' failed.";
-        let output = crate::withheld::withhold_quotes(&unit(log), &Passwords::default(), &file);
+        let output = crate::withheld::withhold_quotes(&unit(log), Some(&Passwords::default()), &file);
         let place = "AH00526: Syntax error on line 4 of /etc/a.conf: Illegal option (hidden)";
         for operation in [Operation::Start, Operation::Monitor] {
             assert_eq!(cause(&output, operation), format!("{place}; {FULL_OUTPUT}cat {}", file.display()));

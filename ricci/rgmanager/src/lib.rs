@@ -42,6 +42,7 @@ pub mod hazards;
 pub mod hypervisor;
 mod identity;
 pub mod kernel_events;
+mod known_passwords;
 mod last_served;
 mod leaving;
 pub mod leftover;

@@ -9,8 +9,6 @@ use management::formats::passwords::Passwords;
 use crate::run::{RunSpec, Runner};
 use crate::systemd::{self, Bus, Launch};
 
-/// The longest delay of a recovery.
-pub(crate) const WAIT: Duration = Duration::from_secs(2);
 /// Arguments: paths. Prints the small text files, without comments and programs. Only folders of /etc are searched.
 const READ: &str = r#"for path; do
     case $path in /etc/?*) [ -e "$path" ];; *) [ -f "$path" ];; esac && set -- "$@" "$path"; shift
@@ -19,7 +17,7 @@ done
     ! -name '*.log' ! -path '*bin/*' -exec grep -IhvE '^\s*([#;]|//|$)' {} +"#;
 
 /// Where the settings of some servers are.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Settings {
     units: Vec<String>,
     /// Of servers.
@@ -63,8 +61,14 @@ impl Settings {
     }
 
     /// Those that can be read within `limit`.
-    pub async fn passwords(mut self, limit: Duration) -> Passwords {
-        let (end, mut bus) = (Instant::now() + limit / 2, Bus::default());
+    pub async fn passwords(self, limit: Duration) -> Passwords {
+        Box::pin(self.search(limit)).await.unwrap_or_else(|some| some)
+    }
+
+    /// `Err`: without those in files, which cannot be read in time.
+    pub(crate) async fn search(mut self, limit: Duration) -> Result<Passwords, Passwords> {
+        let begun = Instant::now();
+        let (end, mut bus) = (begun + limit / 2, Bus::default());
         for unit in if systemd::is_running() { std::mem::take(&mut self.units) } else { Vec::new() } {
             match tokio::time::timeout_at(end.into(), Box::pin(bus.launch(&unit))).await {
                 Ok(launch) => self.add(launch.unwrap_or_default()),
@@ -80,11 +84,14 @@ impl Settings {
         let paths: BTreeSet<&str> = named.filter(|path| path.starts_with('/')).collect();
         if !paths.is_empty() {
             let arguments: Vec<&str> = ["-c", READ, "sh"].into_iter().chain(paths).collect();
-            match node::process::capture("sh", &arguments, limit / 2).await {
+            match node::process::capture("sh", &arguments, limit.saturating_sub(begun.elapsed())).await {
                 Ok(ended) => text = format!("{text}\n{}", ended.stdout),
-                Err(error) => tracing::warn!("cannot search settings for passwords: {}", shared::chain(&error)),
+                Err(error) => {
+                    tracing::warn!("cannot search settings for passwords: {}", shared::chain(&error));
+                    return Err(Passwords::in_settings(&text));
+                }
             }
         }
-        node::files::off_loop(move || Passwords::in_settings(&text)).await
+        Ok(node::files::off_loop(move || Passwords::in_settings(&text)).await)
     }
 }

@@ -13,8 +13,12 @@ use management::formats::quotes;
 pub(crate) const FULL_OUTPUT: &str = "for the full message, run on that node: ";
 
 /// Returns the output that may leave the node. If that lacks something, `file` gets the whole output.
-pub(crate) fn withhold_quotes(output: &str, passwords: &Passwords, file: &Path) -> String {
-    let public = passwords.hide(&quotes::hide(output));
+/// If the passwords are unknown, any line may have one.
+pub(crate) fn withhold_quotes(output: &str, passwords: Option<&Passwords>, file: &Path) -> String {
+    let public = match passwords {
+        Some(passwords) => passwords.hide(&quotes::hide(output)),
+        None => quotes::hide(output).lines().map(quotes::reduce).collect::<Vec<_>>().join("\n"),
+    };
     if !public.contains(quotes::HIDDEN) {
         return public;
     }

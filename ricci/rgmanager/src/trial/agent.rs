@@ -16,7 +16,6 @@ use super::{LIMIT, Step, fails};
 use crate::agents::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, RunSpec};
 use crate::cause::cause;
 use crate::masking::mask;
-use crate::settings::Settings;
 use crate::withheld::withhold_quotes;
 
 /// Agents whose validation needs nothing from the resources before them, and writes nothing.
@@ -85,8 +84,10 @@ impl Step<'_> {
         let code = if writes { CheckCode::Condition } else { CheckCode::Agent };
         let parameters = spec.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let output = self.without_secrets(&mask(output, parameters, &[]));
-        let passwords = Settings::of_run(spec).passwords(LIMIT).await;
-        let cause = cause(&withhold_quotes(&output, &passwords, &self.output_file("validate-all")), Operation::Start);
+        let cause = cause(
+            &withhold_quotes(&output, self.passwords.as_ref(), &self.output_file("validate-all")),
+            Operation::Start,
+        );
         self.find_regardless(code, sentence!("the agent rejects {resource}: {cause}", resource = spec.resource, cause));
     }
 

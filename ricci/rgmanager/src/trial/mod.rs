@@ -28,6 +28,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use engine::{Operation, RunId};
+use management::formats::passwords::Passwords;
 use node::process::Ended;
 use shared::agents::footprint::{Thing, things};
 use shared::conf::model::{Conf, Resource, Service};
@@ -44,6 +45,7 @@ use crate::agents::{Places, RunSpec, Runner, Runs};
 use crate::cgroup::Cgroups;
 use crate::masking::mask_log;
 use crate::plan::plan;
+use crate::settings::Settings;
 use crate::times::Times;
 
 /// A trial that takes longer has no result.
@@ -90,6 +92,7 @@ struct Step<'a> {
     /// The unit sees other files at these paths.
     covered: Vec<String>,
     started: Option<SystemTime>,
+    passwords: Option<Passwords>,
     checks: Vec<Found>,
 }
 
@@ -140,6 +143,7 @@ impl Trial {
                 is_preceded: is_preceded && !self.is_owner(),
                 covered: Vec::new(),
                 started: self.started.map(system_time),
+                passwords: None,
                 checks: Vec::new(),
             };
             // Copies already run on the standbys.
@@ -192,6 +196,11 @@ impl Step<'_> {
         mask_log(output, &of_node)
     }
 
+    /// For a path that may not exist, and so may be a password.
+    fn shown(&self, path: &str) -> String {
+        self.passwords.as_ref().map_or_else(|| path.to_owned(), |passwords| passwords.hide_in_path(path))
+    }
+
     async fn resource(&mut self, resource: &Resource) {
         let Trial { service, times, .. } = self.trial;
         let start = engine::Run {
@@ -209,6 +218,7 @@ impl Step<'_> {
             Ok(spec) => RunSpec { action: Some("validate-all"), ..spec },
             Err(refused) => return self.find(CheckCode::Installation, refused.output),
         };
+        self.passwords = self.trial.runs.passwords().read(&Settings::of_run(&spec)).await;
         match &spec.runner {
             Runner::Systemd { unit } => self.server(unit).await,
             Runner::Script { path } => self.script(&path.to_string_lossy()).await,

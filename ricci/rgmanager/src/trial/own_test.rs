@@ -116,6 +116,7 @@ impl Step<'_> {
             None => output.lines().filter(|line| !line.starts_with("AH00558")).map(quotes::reduce).collect(),
         };
         let passwords = Settings::of_units(vec![unit.to_owned()]).passwords(LIMIT).await;
+        let passwords = passwords.with_earlier(self.passwords.clone().unwrap_or_default());
         let (cause, command) = (
             cause(&passwords.hide(&lines.join("\n")), Operation::Start),
             commands::line(["cat", &file.to_string_lossy()]),

@@ -47,12 +47,13 @@ impl Step<'_> {
     /// Whether the file exists. A missing one is a finding, unless the start may provide it.
     pub(super) async fn file(&mut self, path: &str, code: CheckCode) -> bool {
         if self.covered.iter().any(|folder| Path::new(path).starts_with(folder)) {
-            self.skip_provided(code, path);
+            self.skip_provided(code, &self.shown(path));
         } else if !fails("test", &["-e", path]).await {
             return true;
         } else if self.may_be_provided(path).await {
-            self.skip_provided(code, path);
+            self.skip_provided(code, &self.shown(path));
         } else {
+            let path = self.shown(path);
             self.find(code, sentence!("{path} does not exist", path));
         }
         false

@@ -7,7 +7,11 @@ use std::fmt;
 use super::quotes::{HIDDEN, is_file};
 
 /// Endings of the names of settings with a password.
-const LABELS: &str = "auth credentials key pass passphrase passwd password psk pw pwd secret token";
+const LABELS: &str = "pass passphrase passwd password psk pw pwd secret token";
+/// The same for settings that may as well name a file.
+const LABELS_OF_FILES: &str = "auth credentials key password_file";
+/// Beyond this, earlier passwords are dropped.
+const PARTS_MAX: usize = 4096;
 const SWITCHES: [&str; 7] = ["false", "none", "null", "off", "required", "true", "yes"];
 /// Shorter parts of a password would hide numbers and common words.
 const PART_MIN: usize = 3;
@@ -38,7 +42,11 @@ fn looks_random(part: &&str) -> bool {
 /// The value at the beginning of `rest`, if `name` is that of a password.
 fn value<'a>(name: &str, rest: &'a str) -> Option<&'a str> {
     let name = name.to_lowercase();
-    LABELS.split(' ').find(|label| name.ends_with(label))?;
+    let is_among = |labels: &str| labels.split(' ').any(|label| name.ends_with(label));
+    let may_be_file = is_among(LABELS_OF_FILES);
+    if !may_be_file && !is_among(LABELS) {
+        return None;
+    }
     let value = rest.trim_start_matches(QUOTES).trim_start_matches([' ', '\t', '=', ':', '>', ',']);
     let is_assigned = rest[..rest.len() - value.len()].contains(['=', ':']);
     let (value, after) = match value.strip_prefix(QUOTES) {
@@ -47,7 +55,14 @@ fn value<'a>(name: &str, rest: &'a str) -> Option<&'a str> {
     };
     // As in `proxy_pass backend` and `unix password sync = yes`.
     let is_other = !is_assigned && (name.ends_with("_pass") || after.starts_with('='));
-    (!is_other && !is_file(value) && !SWITCHES.contains(&value.trim_end_matches([';', ',']))).then_some(value)
+    if is_other || SWITCHES.contains(&value.trim_end_matches([';', ','])) {
+        return None;
+    }
+    if !is_file(value) {
+        return Some(value);
+    }
+    // A password can look like a path, or stand in the place of one.
+    value.rsplit('/').next().filter(|name| !may_be_file || parts(name).all(|part| looks_random(&part)))
 }
 
 impl Passwords {
@@ -71,14 +86,38 @@ impl Passwords {
         Self(found.into_iter().map(str::to_owned).collect())
     }
 
-    /// Replaces each word that has a part of a password. Paths stay: a password may be the name of its server.
+    pub fn with_earlier(mut self, earlier: Self) -> Self {
+        let room = PARTS_MAX.saturating_sub(self.0.len());
+        self.0.extend(earlier.0.into_iter().take(room));
+        self
+    }
+
+    /// Replaces the end of a path if that is a password, as when a server takes one for the name of a file. The folders
+    /// stay: a password may be the name of its server.
+    pub fn hide_in_path(&self, path: &str) -> String {
+        let is_secret = |name: &&str| parts(name).next().is_some() && parts(name).all(|part| self.0.contains(part));
+        let bare = path.trim_end_matches(|letter: char| !letter.is_alphanumeric());
+        // A file with a line number exists.
+        let names = bare.rsplit('/').take_while(|name| !name.contains(':')).take_while(is_secret);
+        match names.map(|name| name.len() + 1).sum::<usize>() {
+            0 => path.to_owned(),
+            length => format!("{}{HIDDEN}{}", &bare[..bare.len() + 1 - length], &path[bare.len()..]),
+        }
+    }
+
+    /// Replaces each word that has a part of a password.
     pub fn hide(&self, text: &str) -> String {
-        let shown = text.split_inclusive(char::is_whitespace).flat_map(|piece| {
+        let mut shown = String::with_capacity(text.len());
+        for piece in text.split_inclusive(char::is_whitespace) {
             let (word, space) = piece.split_at(piece.trim_end().len());
-            let is_secret = parts(word).any(|part| self.0.contains(part)) && !is_file(word);
-            [if is_secret { HIDDEN } else { word }, space]
-        });
-        shown.collect()
+            match parts(word).any(|part| self.0.contains(part)) {
+                true if is_file(word) => shown.push_str(&self.hide_in_path(word)),
+                true => shown.push_str(HIDDEN),
+                false => shown.push_str(word),
+            }
+            shown.push_str(space);
+        }
+        shown
     }
 }
 
@@ -101,6 +140,21 @@ mod tests {
         ] {
             let hidden = Passwords::in_settings(setting).hide(&format!("shop gave up at {printed}\n port 80"));
             assert_eq!(hidden, "shop gave up at (hidden)\n port 80", "{setting}");
+        }
+    }
+
+    #[test]
+    fn password_is_hidden_in_a_path() {
+        for (setting, printed, shown) in [
+            ("ssl_password_file denied;", "\"/etc/nginx/denied\"", "\"/etc/nginx/(hidden)\""),
+            ("ssl_certificate_key /etc/Zq7planted;", "/etc/Zq7planted:", "/etc/(hidden):"),
+            ("include Zq7planted/Zq8planted;", "/etc/a/Zq7planted/Zq8planted", "/etc/a/(hidden)"),
+            ("DB_PASS=/var/open.sesame", "/var/open.sesame", "/var/(hidden)"),
+            ("password sesame.ini", "sesame.ini", "(hidden)"),
+            ("password shop", "/etc/sites/shop:3", "/etc/sites/shop:3"),
+            ("key /etc/privkey1.pem", "/etc/privkey1.pem", "/etc/privkey1.pem"),
+        ] {
+            assert_eq!(Passwords::in_settings(setting).hide(printed), shown, "{setting}");
         }
     }
 
