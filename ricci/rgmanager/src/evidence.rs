@@ -10,18 +10,18 @@ use serde::{Deserialize, Serialize};
 use shared::agents::sbd;
 use shared::attributes::Values;
 use shared::conf::model::{Conf, FenceMethod, Service};
-use shared::ids::{ConfVersion, NodeName, ResourceName, ServiceName, Time};
+use shared::ids::{ConfVersion, NodeName, ServiceName, Time};
 use shared::risks::AcceptedRisk;
-use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{
-    CheckCode, CheckState, ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceEvidence, FenceState,
+    CheckCode, CheckResult, CheckState, ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceEvidence, FenceState,
     FenceVerdict, Hazard, LastServed, Membership, NodeStatus, NodeTrial, Prober, ServiceEvidence, ServiceStatus,
     UNSERVED_LIMIT_MS,
 };
 use shared::task_marks::TaskMark;
 use shared::text::ServiceState;
 
+use crate::failed_runs::FailedRuns;
 use crate::trial::{Needs, Outcome, Role};
 
 /// Only the best standbys of a service try it unasked.
@@ -56,6 +56,7 @@ pub(crate) struct Report {
 pub(crate) struct Member {
     /// Each with the time of its arrival.
     pub(crate) trials: BTreeMap<ServiceName, (Report, Time)>,
+    pub(crate) failed_runs: BTreeMap<ServiceName, Text>,
     pub(crate) fencing: Vec<FenceEvidence>,
     /// From `hazards::gather`.
     pub(crate) facts: Box<NodeFacts>,
@@ -69,17 +70,11 @@ struct Tracked {
     changed_in: ConfVersion,
     /// The last trial on this node.
     tried: Option<(Role, Time)>,
-    /// The resource whose last real start on this node has failed.
-    failed_start: Option<ResourceName>,
-    /// Its client checks have passed since it last came to this node.
-    has_served: bool,
-    is_owner: bool,
-    /// It came here during a task that still runs, such as a drill.
-    is_on_trial: bool,
-    /// Since it came here. An open port between two crashes proves nothing.
-    has_crashed: bool,
-    /// Why it served no client while it last ran on this node.
-    failed_check: Option<Text>,
+    /// The owner and the standbys of the last prediction.
+    nodes: Vec<NodeName>,
+    /// The last problems of each node, as the owner (`true`) and as a standby. They bridge the time from a move or a
+    /// restart to the next trials.
+    standing: BTreeMap<(NodeName, bool), (Vec<CheckResult>, Time)>,
     unserved_since: Option<Time>,
     incomplete_since: Option<Time>,
 }
@@ -88,6 +83,8 @@ struct Tracked {
 pub(crate) struct Ledger {
     pub(crate) members: BTreeMap<NodeName, Member>,
     pub(crate) outlooks: BTreeMap<ServiceName, Outlook>,
+    /// Of this node.
+    pub(crate) failed_runs: FailedRuns,
     services: BTreeMap<ServiceName, Tracked>,
     /// A status with services has been completed before.
     has_begun: bool,
@@ -99,11 +96,13 @@ impl Ledger {
     pub(crate) fn follow(&mut self, before: Option<&Conf>, conf: &Conf) {
         self.services.retain(|name, _| conf.service(name).is_some());
         self.members.values_mut().for_each(|member| member.trials.retain(|name, _| conf.service(name).is_some()));
+        self.failed_runs.retain(|name| conf.service(name).is_some());
         for service in &conf.services {
             let tracked = self.services.entry(service.name.clone()).or_default();
             if before.is_some_and(|before| before.service(&service.name) != Some(service)) {
-                (tracked.changed_in, tracked.tried, tracked.failed_start) = (conf.version, None, None);
-                tracked.failed_check = None;
+                (tracked.changed_in, tracked.tried) = (conf.version, None);
+                tracked.standing.clear();
+                self.failed_runs.all.remove(&service.name);
             }
             tracked.tried.take_if(|_| conf.services.len() <= RETRY_ALL_MAX);
         }
@@ -150,9 +149,41 @@ impl Ledger {
     }
 
     /// The trial on a node, compared with that on the owner.
-    pub(crate) fn judge(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> NodeTrial {
+    fn results(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Vec<CheckResult> {
         let report = self.report(service, node, now);
-        let checks = report.map(|it| it.outcome.results(node, self.of_owner(service, now))).unwrap_or_default();
+        let mut all = report.map(|it| it.outcome.results(node, self.of_owner(service, now))).unwrap_or_default();
+        // A report has it only for members of d291225a.
+        all.retain(|check| check.code != CheckCode::LastStart);
+        all
+    }
+
+    /// The report of a node, if it and that of the owner are complete.
+    fn compared(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Option<&Report> {
+        let owner = self.of_owner(service, now)?;
+        self.report(service, node, now).filter(|report| report.outcome.is_complete() && owner.is_complete())
+    }
+
+    /// What speaks against a standby beside its trial. It never refuses a move.
+    fn remembered(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Vec<CheckResult> {
+        let tracked = self.services.get(&service.name).filter(|_| self.compared(service, node, now).is_none());
+        let standing = tracked.into_iter().flat_map(|tracked| &tracked.standing).filter(|((of, _), _)| of == node);
+        let earlier = standing.flat_map(|(_, (problems, _))| problems.clone());
+        let run = self.members.get(node).and_then(|member| member.failed_runs.get(&service.name));
+        let run = run.map(|text| CheckResult::new(CheckCode::LastStart, node, text));
+        earlier.map(|check| CheckResult { is_certain: false, ..check }).chain(run).collect()
+    }
+
+    /// All that is known about a start on a node.
+    pub(crate) fn judge(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> NodeTrial {
+        let (report, mut checks) = (self.report(service, node, now), self.results(service, node, now));
+        if service.owner.as_ref() != Some(node) {
+            for check in self.remembered(service, node, now) {
+                if checks.iter().all(|known| known.subject != check.subject) {
+                    checks.push(check);
+                }
+            }
+            checks.sort_by_key(|check| check.state);
+        }
         let failed = checks.iter().find(|check| check.state == CheckState::Failed);
         NodeTrial {
             node: node.clone(),
@@ -181,6 +212,11 @@ impl Ledger {
         if service.frozen || service.request.is_some() || !(is_owner || self.standbys(service).any(|node| node == me)) {
             return None;
         }
+        // Without the ports and files that the owner uses, a standby would pass too easily.
+        let owner_reports = service.owner.as_ref().is_some_and(|owner| self.members.contains_key(owner));
+        if !is_owner && owner_reports && self.of_owner(service, now).is_none() {
+            return None;
+        }
         let tried = self.services.get(&service.name)?.tried.as_ref();
         let Some((_, at)) = tried.filter(|(role, _)| *role == self.role(service, me, now)) else {
             return Some(Time(0));
@@ -194,81 +230,74 @@ impl Ledger {
     }
 
     pub(crate) fn note_attempt(&mut self, service: &ServiceName, role: Role, now: Time) {
+        if matches!(role, Role::Owner(_)) {
+            self.failed_runs.note_trial_as_owner(service);
+        }
         if let Some(tracked) = self.services.get_mut(service) {
             tracked.tried = Some((role, now));
         }
     }
 
-    pub(crate) fn note_start(&mut self, service: &ServiceName, resource: &ResourceName, has_failed: bool) {
-        let Some(tracked) = self.services.get_mut(service) else { return };
-        if has_failed {
-            (tracked.failed_start, tracked.tried) = (Some(resource.clone()), None);
-        } else {
-            tracked.failed_start.take_if(|failed| failed == resource);
+    pub(crate) fn try_again(&mut self, service: &ServiceName) {
+        if let Some(tracked) = self.services.get_mut(service) {
+            tracked.tried = None;
         }
     }
 
-    /// A real start that has failed on this standby outweighs a trial that finds nothing. Once a trial has found a cause,
-    /// trials also show its repair.
-    pub(crate) fn failed_start(&mut self, service: &ServiceStatus, me: &NodeName, now: Time) -> Option<Text> {
-        let is_explained = self
-            .judge(service, me, now)
-            .problems()
-            .any(|it| it.state == CheckState::Failed && it.code != CheckCode::LastStart);
-        let failed = &mut self.services.get_mut(&service.name)?.failed_start;
-        let resource = failed.as_ref()?;
-        let text =
-            Text::from(sentence!("the last start of {resource} there failed; a relocation tries it again", resource));
-        failed.take_if(|_| service.owner.as_ref() == Some(me) || is_explained);
-        failed.is_some().then_some(text)
-    }
-
-    /// The same for a start after which clients got no good answer, as in a drill.
-    pub(crate) fn failed_run(
-        &mut self,
-        status: &ClusterStatus,
-        service: &ServiceStatus,
-        me: &NodeName,
-        now: Time,
-    ) -> Option<Text> {
-        if service.owner.as_ref() == Some(me) {
-            return None;
-        }
-        let is_open = |key: String| status.evidence.iter().flat_map(|it| &it.accepted).all(|risk| risk.key != key);
-        let is_explained = self
-            .judge(service, me, now)
-            .problems()
-            .any(|it| it.code != CheckCode::LastStart && is_open(it.key(&service.name)));
-        let failed = &mut self.services.get_mut(&service.name)?.failed_check;
-        failed.take_if(|_| is_explained);
-        failed.clone()
-    }
-
-    /// A server can start, and crash before a client check has a result.
-    pub(crate) fn note_crash(&mut self, service: &ServiceName, resource: &ResourceName) {
-        if let Some(tracked) =
-            self.services.get_mut(service).filter(|it| it.is_on_trial || (it.is_owner && !it.has_served))
-        {
-            tracked.has_crashed = true;
-            let text = sentence!("{resource} failed right after its last start there", resource);
-            tracked.failed_check = Some(text.into());
+    /// Takes note of what a status and the present reports say about each service.
+    pub(crate) fn note(&mut self, status: &ClusterStatus, me: &NodeName, attributes: &Values) {
+        let (now, accepted) = (status.at, AcceptedRisk::all(attributes, status.at));
+        self.has_task = TaskMark::all(attributes, now).iter().any(|task| task.is_running);
+        for service in &status.services {
+            let is_owner = service.owner.as_ref() == Some(me);
+            self.failed_runs.note_status(service, is_owner, self.has_task, now);
+            if !is_owner
+                && self.failed_runs.all.contains_key(&service.name)
+                && let Some((begun, problems)) = self.problems(service, me, now)
+            {
+                let is_open = |check: &CheckResult| accepted.iter().all(|risk| risk.key != check.key(&service.name));
+                self.failed_runs.note_trial(&service.name, begun, &problems, is_open);
+            }
+            self.note_problems(service, now);
         }
     }
 
-    fn note_run(&mut self, service: &ServiceStatus, is_owner: bool) {
+    /// Those of a complete trial, and its beginning.
+    fn problems(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Option<(Time, Vec<CheckResult>)> {
+        let report = self.compared(service, node, now)?;
+        let has_any = report.outcome.may_have_problems();
+        let results = if has_any { self.results(service, node, now) } else { Vec::new() };
+        Some((report.at, results.into_iter().filter(|check| check.state.is_problem()).collect()))
+    }
+
+    fn note_problems(&mut self, service: &ServiceStatus, now: Time) {
+        let nodes: Vec<NodeName> = self.standbys(service).chain(&service.owner).cloned().collect();
+        let found: Vec<_> =
+            nodes.iter().filter_map(|node| Some((node.clone(), self.problems(service, node, now)?.1))).collect();
+        let (life_ms, is_predicted) = (LIFE_PERIODS * self.period_ms(), self.is_predicted(service));
         let Some(tracked) = self.services.get_mut(&service.name) else { return };
-        tracked.is_on_trial = is_owner && self.has_task && (tracked.is_on_trial || !tracked.is_owner);
-        (tracked.is_owner, tracked.has_crashed) = (is_owner, tracked.has_crashed && tracked.is_on_trial);
-        tracked.has_served = is_owner && !tracked.has_crashed && (tracked.has_served || service.is_served());
-        let failed = service.checks.iter().find(|check| check.state.is_failed());
-        if tracked.has_served || !service.is_enabled() || service.database.is_some() {
-            tracked.failed_check = None;
-        } else if let Some(check) =
-            failed.filter(|_| is_owner && service.state == ServiceState::Started && !service.frozen)
-        {
-            let text = sentence!("the client check {name} never passed when it last ran there", name = check.name);
-            tracked.failed_check = Some(text.into());
+        tracked.standing.retain(|_, (_, at)| now.since_ms(*at) <= life_ms);
+        for (node, problems) in found {
+            let is_owner = service.owner.as_ref() == Some(&node);
+            tracked.standing.remove(&(node.clone(), true));
+            tracked.standing.insert((node, is_owner), (problems, now));
         }
+        if is_predicted {
+            tracked.nodes = nodes;
+        }
+    }
+
+    /// From a move to the next prediction, the nodes of the last one keep their problems.
+    fn judge_standbys(&self, service: &ServiceStatus, now: Time) -> Vec<NodeTrial> {
+        if self.is_predicted(service) {
+            return self.standbys(service).map(|node| self.judge(service, node, now)).collect();
+        }
+        let Some((owner, tracked)) = service.owner.as_ref().zip(self.services.get(&service.name)) else {
+            return Vec::new();
+        };
+        let others = tracked.nodes.iter().filter(|node| *node != owner && self.members.contains_key(*node));
+        let all: Vec<NodeTrial> = others.map(|node| self.judge(service, node, now)).collect();
+        if all.iter().any(|trial| trial.problems().next().is_some()) { all } else { Vec::new() }
     }
 
     /// Whether the mere passing of time can change the health.
@@ -279,7 +308,6 @@ impl Ledger {
     /// Adds the evidence to a status that has the results of its client checks.
     pub(crate) fn complete(&mut self, status: &mut ClusterStatus, conf: &Conf, attributes: &Values) {
         let (accepted, tasks) = (AcceptedRisk::all(attributes, status.at), TaskMark::all(attributes, status.at));
-        self.has_task = tasks.iter().any(|task| task.is_running);
         let unprotected = conf.nodes.iter().filter(|node| conf.nodes.len() > 1 && node.methods.is_empty());
         let unprotected = unprotected.map(|node| node.name.clone()).collect();
         let mut cluster =
@@ -288,9 +316,7 @@ impl Ledger {
             let methods = conf.node(&node.name).into_iter().flat_map(|node| &node.methods);
             cluster.fencing.extend(methods.filter_map(|method| self.of_method(node, method, status.at)));
         }
-        let me = conf.node_by_id(status.local).map(|node| &node.name);
         for service in &mut status.services {
-            self.note_run(service, service.owner.as_ref() == me);
             let evidence = conf.service(&service.name).and_then(|it| self.of_service(service, it, &cluster, status.at));
             service.evidence = evidence.filter(|_| service.is_enabled()).map(Box::new);
         }
@@ -344,7 +370,7 @@ impl Ledger {
             is_predicted: outlook.is_some(),
             weak_point: outlook.and_then(|outlook| outlook.weak_point.clone()),
             exceptions: outlook.map(|outlook| outlook.exceptions.clone()).unwrap_or_default(),
-            standbys: self.standbys(service).map(|node| self.judge(service, node, now)).collect(),
+            standbys: self.judge_standbys(service, now),
             owner: outlook.and(service.owner.as_ref()).map(|node| self.judge(service, node, now)),
             ..ServiceEvidence::default()
         };
@@ -361,9 +387,6 @@ impl Ledger {
             || (evidence.is_predicted && service.owner.as_ref().is_none_or(has_all));
         let grace_ms = GRACE_MS + 1000 * self.services.len() as u64;
         let tracked = self.services.get_mut(&service.name)?;
-        // A service that starts nowhere says nothing about this node, and copies have their own evidence.
-        let is_down = matches!(service.state, ServiceState::Stopped | ServiceState::Failed | ServiceState::Disabled);
-        tracked.failed_start.take_if(|_| (is_down && service.request.is_none()) || service.database.is_some());
         let is_incomplete = service.state == ServiceState::Started && !is_answered;
         tracked.incomplete_since = tracked.incomplete_since.or(Some(now)).filter(|_| is_incomplete);
         evidence.is_overdue = tracked.incomplete_since.is_some_and(|since| {

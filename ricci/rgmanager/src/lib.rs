@@ -31,6 +31,7 @@ mod databases;
 mod disk;
 mod driver;
 mod evidence;
+mod failed_runs;
 mod fast_detection;
 pub mod fence;
 mod fence_attempt;

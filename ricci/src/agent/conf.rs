@@ -305,6 +305,8 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
     let all = [
         of_rgmanager.join("conf"),
         of_rgmanager.join("intents.json"),
+        of_rgmanager.join("failed-runs.json"),
+        of_rgmanager.join("served.json"),
         corosync_key::path(app),
         app.options.state_dir.join("take-over"),
         app.options.state_dir.join(super::pins::REVOKED),

@@ -92,13 +92,17 @@ impl Driver {
     }
 
     pub(super) fn take_run(&mut self, finished: RunFinished) {
+        let (runs, now) = (&mut self.evidence.ledger.failed_runs, self.clock.now());
         if finished.operation == engine::Operation::Start && (finished.code.is_some() || finished.timed_out) {
-            self.evidence.ledger.note_start(&finished.service, &finished.resource, finished.code != Some(OCF_SUCCESS));
+            runs.note_start(&finished.service, &finished.resource, finished.code != Some(OCF_SUCCESS), now);
         }
         if finished.operation == engine::Operation::Monitor
             && matches!(finished.code, Some(1..=crate::run::OCF_NOT_RUNNING))
         {
-            self.evidence.ledger.note_crash(&finished.service, &finished.resource);
+            runs.note_crash(&finished.service, &finished.resource, now);
+        }
+        if finished.code != Some(OCF_SUCCESS) {
+            self.share_failed_runs();
         }
         let RunFinished { id, code, duration_ms, .. } = finished;
         let mut output = telling(&finished.output, OUTPUT_TOLD_BYTES);

@@ -11,15 +11,17 @@ use node::corosync::{Corosync, Event, Handle};
 use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName, Time};
+use shared::sentence::Text;
 use shared::status::{CheckCode, ClusterStatus, FenceEvidence, Hazard, Phase, Prober};
 use shared::task_marks::TaskMark;
 use shared::text::ServiceState;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::planned_moves::Held;
 use super::{Beside, Driver};
 use crate::evidence::{Ledger, Report};
+use crate::failed_runs;
 use crate::last_served::{self, Served};
 use crate::trial::{Found, Trial};
 
@@ -53,6 +55,8 @@ pub(super) enum Message {
         at: Time,
         answers: Vec<String>,
     },
+    /// `None`: it no longer counts.
+    FailedRun(ServiceName, Option<Text>),
     Fencing(Vec<FenceEvidence>),
     Facts(Box<NodeFacts>),
     Unheard(Vec<NodeName>),
@@ -83,6 +87,8 @@ pub(super) struct Evidence {
     pub(super) is_stale: bool,
     pub(super) held: Vec<Held>,
     served: Served,
+    /// The content of the file with the failed runs.
+    saved_runs: watch::Sender<Vec<u8>>,
     conf: Option<Arc<Conf>>,
     group: Option<Handle>,
     /// `None` while a prediction runs.
@@ -135,10 +141,44 @@ impl Driver {
     pub(super) fn start_evidence(&mut self) {
         (self.evidence.due, self.evidence.predict_after) = (Some(Instant::now()), Some(Instant::now()));
         self.evidence.served = Served::load(&self.options.paths.intents.with_file_name(last_served::FILE));
+        self.keep_failed_runs();
         let driver = self.beside.clone();
         self.tasks.spawn(async move {
             listen(driver).await;
         });
+    }
+
+    /// Loads them, and saves each change.
+    fn keep_failed_runs(&mut self) {
+        let path = self.options.paths.intents.with_file_name(failed_runs::FILE);
+        let Evidence { ledger: Ledger { failed_runs: runs, .. }, conf, saved_runs, .. } = &mut self.evidence;
+        runs.all = serde_json::from_slice(&std::fs::read(&path).unwrap_or_default()).unwrap_or_default();
+        saved_runs.send_replace(serde_json::to_vec(&runs.all).unwrap_or_default());
+        runs.retain(|name| conf.as_ref().is_none_or(|conf| conf.service(name).is_some()));
+        let mut unsaved = saved_runs.subscribe();
+        self.tasks.spawn(async move {
+            while unsaved.changed().await.is_ok() {
+                let (path, bytes) = (path.clone(), unsaved.borrow_and_update().clone());
+                if let Err(error) = node::files::off_loop(move || node::files::write_atomic(&path, &bytes, 0o600)).await
+                {
+                    tracing::warn!("{}", shared::chain(&error));
+                }
+            }
+        });
+    }
+
+    /// The members learn of a failure before the service is back on another node.
+    pub(super) fn share_failed_runs(&mut self) {
+        let me = self.own_name();
+        let Ledger { members, failed_runs: runs, .. } = &mut self.evidence.ledger;
+        let shared = &members.entry(me).or_default().failed_runs;
+        let ended = shared.keys().filter(|name| !runs.all.contains_key(*name)).map(|name| (name.clone(), None));
+        let new = runs.all.iter().filter(|(name, run)| shared.get(*name) != Some(&run.text));
+        let changes: Vec<_> = new.map(|(name, run)| (name.clone(), Some(run.text.clone()))).chain(ended).collect();
+        for (service, text) in changes {
+            self.evidence.ledger.try_again(&service);
+            self.share(Message::FailedRun(service, text));
+        }
     }
 
     fn own_name(&self) -> NodeName {
@@ -146,6 +186,13 @@ impl Driver {
     }
 
     pub(super) fn add_evidence(&mut self, status: &mut ClusterStatus) {
+        let me = self.own_name();
+        if let Some(state) = self.engine.replicated() {
+            self.evidence.ledger.note(status, &me, &state.attributes.kept.cluster);
+            self.share_failed_runs();
+            let bytes = serde_json::to_vec(&self.evidence.ledger.failed_runs.all).unwrap_or_default();
+            self.evidence.saved_runs.send_if_modified(|saved| std::mem::replace(saved, bytes) != *saved);
+        }
         if let Some((conf, state)) = self.evidence.conf.as_ref().zip(self.engine.replicated()) {
             self.evidence.ledger.complete(status, conf, &state.attributes.kept.cluster);
             self.evidence.served.note(status, conf);
@@ -250,11 +297,11 @@ impl Driver {
             (due <= at).then(|| (name.clone(), Vec::new()))
         })?;
         let (conf, shown) = (conf.clone()?, status.service(&name)?);
-        let failed_start = ledger.failed_start(shown, &me, at).or_else(|| ledger.failed_run(&status, shown, &me, at));
         let last =
             ledger.members.get(&me).and_then(|own| own.trials.get(&name)).map(|(it, _)| Report { at, ..it.clone() });
         let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner.as_ref() == Some(&me));
         ledger.note_attempt(&name, role.clone(), at);
+        let failed_run = ledger.failed_runs.all.get(&name).filter(|_| !is_owner).map(|run| run.text.clone());
         let trial = Trial {
             is_of_edit: false,
             service: conf.service(&name)?.clone(),
@@ -275,7 +322,7 @@ impl Driver {
         self.tasks.spawn(async move {
             files.await;
             let report = abort.run_until_cancelled(Box::pin(trial.run_after_earlier())).await.map(|mut outcome| {
-                outcome.add(failed_start.map(|text| Found::new(CheckCode::LastStart, text)));
+                outcome.add(failed_run.map(|text| Found::new(CheckCode::LastStart, text)));
                 outcome.omit_for_older(&me, |check| accepted.contains(&check.key(&name)));
                 Report { at, version, is_owner, outcome, served }
             });
@@ -325,6 +372,7 @@ impl Driver {
             }
             News::Canceled(service, answers) => {
                 self.evidence.running = None;
+                self.evidence.ledger.try_again(&service);
                 for id in answers {
                     self.evidence.asked.entry(service.clone()).or_default().push(id);
                 }
@@ -345,6 +393,8 @@ impl Driver {
             Message::Facts(own.facts.clone()),
             Message::Unheard(own.unheard.clone()),
         ];
+        let runs = own.failed_runs.clone().into_iter().map(|(name, text)| Message::FailedRun(name, Some(text)));
+        runs.for_each(|message| self.evidence.multicast(&message));
         rest.iter().for_each(|message| self.evidence.multicast(message));
         for some in reports.chunks(TRIALS_PER_MESSAGE) {
             self.evidence.multicast(&Message::Trials { reports: some.to_vec(), answers: Vec::new() });
@@ -365,6 +415,11 @@ impl Driver {
             Message::Fencing(fencing) => {
                 member.fencing = fencing;
                 self.release_held();
+            }
+            Message::FailedRun(service, text) => {
+                member.failed_runs.remove(&service);
+                member.failed_runs.extend(text.map(|text| (service, text)));
+                self.status_changes();
             }
             Message::Facts(facts) => member.facts = facts,
             Message::Unheard(nodes) => member.unheard = nodes,

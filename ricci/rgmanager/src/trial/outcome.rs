@@ -137,6 +137,10 @@ impl Outcome {
         self.checks.iter().flatten().any(|found| found.is_compared() && found.text == *text)
     }
 
+    pub(crate) fn may_have_problems(&self) -> bool {
+        self.checks.as_ref().is_none_or(|all| all.iter().any(|found| found.state.is_problem()))
+    }
+
     pub(crate) fn is_complete(&self) -> bool {
         self.checks.iter().flatten().all(|found| found.code != CheckCode::Whole)
     }

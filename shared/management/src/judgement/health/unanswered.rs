@@ -40,7 +40,7 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     let degraded = known.iter().filter(|it| matches!(it.kind, Kind::Replication | Kind::ServiceDegraded));
     let degraded: BTreeSet<&ServiceName> = degraded.flat_map(|problem| &problem.services).collect();
     let (mut weak, mut unknown) = (BTreeMap::<String, WeakPoint>::new(), BTreeMap::<String, Problem>::new());
-    for service in status.services.iter().filter(|service| service.is_served() || passes_a_check(service)) {
+    for service in status.services.iter().filter(|service| !has_failed(service) || passes_a_check(service)) {
         let Some(evidence) = &service.evidence else { continue };
         let is_accepted = |key: &str| records.acceptances.get(key).is_some_and(|one| one.until > now);
         found.extend(evidence.standbys.iter().chain(&evidence.owner).flat_map(|it| of_trial(service, it, is_accepted)));
@@ -68,6 +68,10 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     found
 }
 
+fn has_failed(service: &ServiceStatus) -> bool {
+    !service.is_served() && (is_down(service) || service.checks.iter().any(|check| check.state.is_failed()))
+}
+
 /// One failed client check of several must not hide what is wrong on the standbys.
 fn passes_a_check(service: &ServiceStatus) -> bool {
     service.checks.iter().any(|check| check.state == ClientCheckState::Passed)
@@ -75,8 +79,7 @@ fn passes_a_check(service: &ServiceStatus) -> bool {
 
 /// A service that has not failed, and has been unavailable for too long.
 fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
-    let has_failed = is_down(service) || service.checks.iter().any(|check| check.state.is_failed());
-    if !service.is_enabled() || service.is_served() || has_failed {
+    if !service.is_enabled() || service.is_served() || has_failed(service) {
         return None;
     }
     let (since, limit_ms) = match &service.evidence {
@@ -201,7 +204,9 @@ fn of_trial(service: &ServiceStatus, trial: &NodeTrial, is_accepted: impl Fn(&st
             ..of_check(&check, summary(service, &check)).cause(check.text).advice(advice)
         }
     };
-    accepted.into_iter().chain(open.into_iter().take(1)).map(problem).collect()
+    // A failed run does not name its cause.
+    let count = if open.first().is_some_and(|check| check.code == CheckCode::LastStart) { 2 } else { 1 };
+    accepted.into_iter().chain(open.into_iter().take(count)).map(problem).collect()
 }
 
 /// Services with the same subject share a problem, and its acceptance.
