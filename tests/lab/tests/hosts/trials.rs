@@ -46,6 +46,7 @@ fn passwords_in_broken_settings_stay_on_their_node() {
     let proxy = "server { location / { proxy_pass http://shop:SECRET@10.77.0.80; } }";
     for (service, file, line, place) in [
         ("web", "nginx/conf.d/a.conf", proxy, "invalid port in upstream (hidden) in /etc/nginx/conf.d/a.conf:1"),
+        ("web", "nginx/conf.d/a.conf", "ssl_password_file SECRET;", "in /etc/nginx/conf.d/a.conf:1"),
         ("site", "apache2/conf-enabled/a.conf", "Options SECRET", "line 1 of /etc/apache2/conf-enabled/a.conf"),
         ("cache", "redis/redis.conf", "requirepass two SECRET", "at line 1 >>> (hidden) wrong number of arguments"),
     ] {
@@ -80,6 +81,46 @@ fn password_of_usual_words_in_an_unknown_message_stays_on_its_node() {
     sh(cluster, 2, "grep -r parenthesis /run/cluster/output");
     sh(cluster, 1, "mkdir /root/b; cd /root/b; clustat --bundle && tar xf *.tar.gz && grep -r 'login failed' .");
     assert_eq!(sh(cluster, 1, "grep -rs parenthesis /root/b /var/log/cluster || true"), "");
+
+    // The search for passwords hangs, as on a failed disk.
+    sh(cluster, 2, "printf '#!/bin/sh\\nsleep 99' >/usr/sbin/find; chmod +x /usr/sbin/find");
+    let said = sh(cluster, 1, "clusvcadm -r app -m node2 2>&1 || true");
+    assert!(said.contains("login failed as (hidden) today"), "{said}");
+}
+
+#[test]
+fn start_that_systemd_refuses_quotes_no_earlier_start() {
+    let setup = r#"printf '%s\n' [Unit] AssertPathExists=!/run/off [Service] Type=oneshot RemainAfterExit=1 \
+        'ExecStart=/bin/sh -c "echo error of yesterday; sleep 1"' >/usr/lib/systemd/system/app.service
+        systemctl start app; systemctl stop app"#;
+    let cluster = &cluster_with(ClusterOptions::web(2), setup, &[("app", "<systemd name='app' unit='app.service'/>")]);
+    for (damage, cause) in [("systemctl mask app", "is masked"), ("systemctl unmask app; touch /run/off", "Assertion")]
+    {
+        sh(cluster, 2, damage);
+        let said = sh(cluster, 1, "clusvcadm -d app; clusvcadm -e app -m node2 2>&1");
+        assert!(said.contains(cause) && !said.contains("yesterday"), "{said}");
+    }
+}
+
+#[test]
+fn standby_keeps_its_problem_through_a_move() {
+    let cluster = &cluster(&[("web", NGINX)]);
+    sh(cluster, 2, "chmod 700 /var/www/html");
+    shows(cluster, 1, "clustat --problems --try", "cannot read /var/www/html");
+    sh(cluster, 1, "clusvcadm -r web -m node2 && { clustat --problems --try; clusvcadm -r web -m node1; }");
+    assert_lasts(cluster, "cannot read /var/www/html");
+    sh(cluster, 2, "chmod 755 /var/www/html");
+    shows(cluster, 1, "clustat --problems --try", "No problems.");
+}
+
+/// Each answer has this problem, from now until all checks have been repeated.
+fn assert_lasts(cluster: &Cluster, problem: &str) {
+    let ask = "clustat --problems | tr '\\n' ' '; echo";
+    let line = format!(
+        "{ask}; (clustat --problems --try >/dev/null; touch /run/tried) & until rm /run/tried; do {ask}; sleep 0.3; done; {ask}"
+    );
+    let said = cluster.lab.exec_within(2 * SOON, Place::Host(1), &["sh", "-c", &line]).unwrap().stdout;
+    assert!(!said.is_empty() && said.lines().all(|answer| answer.contains(problem)), "{said}");
 }
 
 #[test]
@@ -143,5 +184,12 @@ fn server_that_crashes_after_its_start_fails_its_drill_and_its_next_answer() {
     let drill = ["sh", "-c", "HOME=/root ccs -h node2 -p westos --rehearse app"];
     let done = cluster.lab.exec_within(2 * SOON, Place::Host(2), &drill).unwrap();
     assert!(!done.ok() && done.stderr.contains("app did not keep serving on node2"), "{done:?}");
-    shows(cluster, 1, "systemctl is-active app && clustat --ready --try", "No: a check on node2 failed");
+    assert_lasts(cluster, "failed right after its last start there");
+    shows(cluster, 1, "systemctl is-active app && clustat --ready", "No: a check on node2 failed");
+    sh(cluster, 2, "systemctl restart rgmanager");
+    (1..=2).for_each(|host| shows(cluster, host, "clustat --ready --try", "No: a check on node2 failed"));
+    let repair = "sed -i s/%H/node1/ /etc/systemd/system/app.service; systemctl daemon-reload";
+    (1..=2).for_each(|host| drop(sh(cluster, host, repair)));
+    sh(cluster, 1, "clusvcadm -r app -m node2 && clusvcadm -r app -m node1");
+    shows(cluster, 1, "clustat --ready --try", "Survives     : Yes");
 }
