@@ -65,6 +65,7 @@ fn shop_of_release_d291225a_gets_a_store_and_survives_a_deployment() -> anyhow::
         let files = "new=$(mktemp -d); cp compose.yaml $new; rsync -a --delete --exclude .env --exclude /data $new/ .";
         let image =
             shop.sh(1, &format!("cd {DIRECTORY}; {files}; docker compose up -d >&2; docker images -q localhost/shop"))?;
+        shop.shows(2, "grep -o ' images=.*' /etc/cluster/cluster.conf", image.trim())?;
         shop.shows(2, "docker images -q", image.trim())?;
         shop.shows(2, "clustat --problems", "No problems")?;
         customer.verify()?;
