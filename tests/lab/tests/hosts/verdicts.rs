@@ -93,7 +93,11 @@ impl Site {
     }
 
     fn move_to(&self, host: usize) -> String {
-        for name in ["web", "shop"] {
+        self.move_some(&["web", "shop"], host)
+    }
+
+    fn move_some(&self, names: &[&str], host: usize) -> String {
+        for name in names {
             let line = format!("clusvcadm -r {name} -m node{host} || clusvcadm -e {name} -m node{host}");
             if self.0.service(1, name).and_then(|it| it.owner).is_none_or(|it| it.as_str() != lab::host_name(host)) {
                 shows(&self.0, 1, &line, &format!("running on node{host}"));
@@ -124,7 +128,7 @@ impl Site {
             let is_remembered = self.verdict().contains(&format!("unable to take over {service}"));
             return if is_remembered { Ok(format!("found by the drill: {said}")) } else { Err(said) };
         }
-        let got = self.move_to(2);
+        let got = self.move_some(&[service], 2);
         self.move_to(1);
         if got == wanted { Ok("prevented".into()) } else { Err(format!("the standby answers {got}")) }
     }
@@ -142,8 +146,8 @@ impl Site {
         self.apply(&format!("repair_{name}"));
         // Only a start that works ends the problem of one that has failed.
         let Err(said) = self.run(Place::Host(1), "clustat --problems --try") else { return Ok("green".into()) };
-        if said.contains("/last-start-") {
-            self.move_to(2);
+        for service in ["web", "shop"].into_iter().filter(|it| said.contains(&format!("{it}/node2/last-start-"))) {
+            self.move_some(&[service], 2);
             self.move_to(1);
         }
         self.await_green().map(|()| "green".into())
@@ -156,8 +160,9 @@ fn harmful_changes_are_prevented_or_found_and_harmless_ones_never_give_no() {
     let (site, mut wrong, chosen) = (Site::new(), Vec::new(), std::env::var("CASES").ok());
     for (name, service, words) in HARMFUL.into_iter().filter(|it| chosen.as_ref().is_none_or(|all| all.contains(it.0)))
     {
+        let begun = std::time::Instant::now();
         let mut note = |result: Result<String, String>| {
-            println!("CASE {name}: {result:?}");
+            println!("CASE {name}, after {} s: {result:?}", begun.elapsed().as_secs());
             wrong.extend(result.err().map(|why| format!("{name}: {why}")));
         };
         site.apply(name);
