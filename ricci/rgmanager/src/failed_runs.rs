@@ -29,7 +29,7 @@ pub(crate) struct FailedRun {
 #[derive(Debug, Default)]
 struct Stay {
     has_served: bool,
-    /// It came during a task that still runs, such as a drill.
+    /// A task, such as a drill, has run since before it first served.
     is_in_task: bool,
     /// An open port between two crashes proves nothing.
     has_crashed: bool,
@@ -75,9 +75,11 @@ impl FailedRuns {
     }
 
     pub(crate) fn note_status(&mut self, service: &ServiceStatus, is_owner: bool, has_task: bool, now: Time) {
+        // A service has no owner for a moment of each restart.
+        let may_restart = has_task && service.owner.is_none();
         if is_owner {
             self.note_stay(service, has_task, now);
-        } else {
+        } else if !may_restart {
             self.stays.remove(&service.name);
         }
         let is_disabled = service.state == ServiceState::Disabled && service.reason != Reason::NoAutostart;
@@ -90,10 +92,11 @@ impl FailedRuns {
     }
 
     fn note_stay(&mut self, service: &ServiceStatus, has_task: bool, now: Time) {
-        let stay = self.stays.entry(service.name.clone()).or_insert(Stay { is_in_task: true, ..Stay::default() });
+        let stay = self.stays.entry(service.name.clone()).or_default();
         let runs = service.state == ServiceState::Started && !service.frozen;
         let failed = service.checks.iter().find(|check| runs && check.state.is_failed());
-        stay.is_in_task &= has_task;
+        // The mark of a task can arrive after its first request.
+        stay.is_in_task = has_task && (stay.is_in_task || !stay.has_served);
         stay.has_crashed &= stay.is_in_task;
         let has_relapsed = stay.has_crashed || (stay.is_in_task && failed.is_some());
         stay.has_served = !has_relapsed && (stay.has_served || service.is_served());
