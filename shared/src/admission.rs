@@ -104,6 +104,10 @@ impl Standing<'_> {
                 ServiceState::Failed => {
                     refused(ResultCode::Failure, sentence!("the service has failed; disable it instead"))
                 }
+                ServiceState::Disabled if self.request.is_none() && self.is_stuck => refused(
+                    ResultCode::Failure,
+                    sentence!("the service is disabled but may still run; disable it again instead"),
+                ),
                 ServiceState::Disabled if self.request.is_none() => Admission::Already(ResultCode::Success),
                 ServiceState::Stopped if self.is_parked => Admission::Already(ResultCode::Success),
                 _ => Admission::Accepted,
@@ -111,6 +115,7 @@ impl Standing<'_> {
             Command::Restart { .. } if !matches!(self.state, ServiceState::Started | ServiceState::Stopped) => {
                 self.not_started()
             }
+            Command::Restart { .. } => self.admit_unlocked(),
             Command::Relocate { .. } => self.admit_move(false),
             Command::Migrate { .. } if !self.can_migrate => {
                 let text = sentence!("only virtual machines can be migrated; relocate the service instead");

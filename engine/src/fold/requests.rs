@@ -113,6 +113,9 @@ impl Replicated {
         let may_run = has_copies
             && self.supports(Feature::RequestGoals)
             && (!record.copies.nodes.is_empty() || self.has_unknown_copy(conf, service));
+        // Older members accept these despite a failed stop or a lock, and all must have the same state.
+        let is_lenient =
+            matches!(command, Command::Stop { .. } | Command::Restart { .. }) && !self.supports(Feature::RequestGoals);
         let standing = Standing {
             state: record.state,
             is_frozen: record.frozen,
@@ -120,13 +123,13 @@ impl Replicated {
             // A stop request cancels the next attempt.
             is_parked: record.pause.parked && record.next_attempt().is_none() && !may_run,
             has_copies,
-            is_stuck: record.is_stuck() || may_run,
+            is_stuck: (record.is_stuck() || may_run) && !is_lenient,
             is_held: record.owner.is_some(),
             can_migrate: conf.service(service).is_some_and(can_migrate),
             failure: record.failure.as_ref(),
             request: record.order.as_ref().map(|order| (&order.request.command, order.request.origin.as_str())),
             // A virtual machine that already runs on the target node need not migrate.
-            is_locked: self.locked && !is_there,
+            is_locked: self.locked && !is_there && !is_lenient,
         };
         match standing.admit(command) {
             Admission::Accepted => {}

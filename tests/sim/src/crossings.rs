@@ -59,6 +59,7 @@ const STATES: &[(&str, &str)] = &[
     ("command n2 freeze SERVICE", ""),
     ("agent stop RESOURCE fails; command n2 stop SERVICE", ""),
     ("agent stop RESOURCE fails; command n2 stop SERVICE; wait 3; command n2 disable SERVICE", ""),
+    ("command n2 lock", ""),
 ];
 
 const REQUESTS: &[&str] = &[
@@ -209,14 +210,12 @@ impl Sim {
         self.violation.is_none()
     }
 
-    /// All requests must end by themselves, unless services are locked. After a repair, the cluster must be healthy.
+    /// All requests must end by themselves. After a repair, the cluster must be healthy.
     pub(crate) fn come_to_rest(&mut self) {
         self.wait_out(|sim| {
             let is_open = |it: &&crate::sim::Asked| it.accepted != Some(false) && !it.finished;
             let open = sim.asked.values().filter(is_open).find(|it| sim.lives(it.node, it.pid));
-            let is_locked = |node| sim.daemon(node).and_then(|it| it.engine.replicated()).is_some_and(|it| it.locked);
-            open.filter(|it| !is_locked(it.node))
-                .map(|it| format!("\"{}\" does not end", crate::operator::describe(&it.command)))
+            open.map(|it| format!("\"{}\" does not end", crate::operator::describe(&it.command)))
         });
         self.heal();
         self.wait_out(|sim| sim.unmet().into_iter().next().inspect(|_| sim.maintain()));

@@ -133,7 +133,7 @@ fn service_goal(engine: &Engine, asked: &Asked, before: Option<NodeId>) -> Optio
         Command::Disable { .. } => is_disabled && is_down,
         // RHEL 6: for a disabled service, it succeeds without effect.
         Command::Stop { .. } => {
-            is_disabled || (record.state == ServiceState::Stopped && record.pause.parked && is_down)
+            is_down && (is_disabled || (record.state == ServiceState::Stopped && record.pause.parked))
         }
         Command::Freeze { .. } => record.frozen,
         Command::Unfreeze { .. } => !record.frozen,
