@@ -255,6 +255,18 @@ fn a_node_is_put_in_standby_and_taken_out_of_it() {
 }
 
 #[test]
+fn standby_warns_that_locked_services_stay_down() {
+    let rgmanager = FakeRgmanager::start(|ask| match ask {
+        Ask::Status => status_reply(&ClusterStatus { locked: true, ..three_nodes() }),
+        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        _ => outcome(ResultCode::Success, None, ""),
+    });
+    let ran = rgmanager.run("clusvcadm", &["--standby", "node2"]);
+    assert_eq!(ran.code, 0);
+    assert!(ran.err.contains("those of node2 stay down until you run: clusvcadm -u"), "{}", ran.err);
+}
+
+#[test]
 fn no_wait_reports_accepted_without_querying_the_outcome() {
     let rgmanager = accepting(ResultCode::Failure, None);
     let ran = rgmanager.run("clusvcadm", &["-r", "web", "node2", "--no-wait"]);

@@ -339,6 +339,9 @@ fn run_standby(node: &str, standby: bool, output: Output) -> Result<u8, Failed> 
     if let Some(finished) = answer.finished.filter(|finished| finished.code.exit_status() != 0) {
         return Err(failed(&format!("{}. {}", finished.code.text(), finished.explanation)));
     }
+    if standby && status.locked {
+        complain(&format!("Warning: services are locked, so those of {node} stay down until you run: clusvcadm -u"));
+    }
     match output {
         Output::Text if standby => print(&format!("{node} is in standby\n")),
         Output::Text => print(&format!("{node} is online\n")),
