@@ -114,6 +114,12 @@ impl Run<'_> {
             Some(Effect::Changes(_) | Effect::ChangesAtConsole(_)) => {
                 self.observe(placed).is_some_and(|now| Some(now) != *before)
             }
+            Some(Effect::Agrees(line)) => {
+                let printed =
+                    |host| Some(self.site.run(placed, Place::Host(host), line).ok().filter(|it| it.ok())?.stdout);
+                let all: Option<BTreeSet<_>> = self.site.running().into_iter().map(printed).collect();
+                all.is_some_and(|all| all.len() == 1)
+            }
             Some(Effect::Struck(_) | Effect::Audited) | None => true,
         }
     }

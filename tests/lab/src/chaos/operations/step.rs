@@ -32,6 +32,8 @@ pub(super) enum Effect {
     Changes(&'static str),
     /// The same on the administrator's machine.
     ChangesAtConsole(&'static str),
+    /// The shell line prints the same on all nodes that run.
+    Agrees(&'static str),
     /// Of a fault: the state of the host.
     Struck(fn(&Lab, usize) -> bool),
     /// The audits of all steps show it: clients are served, and have the right data.

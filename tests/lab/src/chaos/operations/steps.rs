@@ -6,7 +6,7 @@
 use super::script::Part::{
     Application, Backups, Console, Database, Devices, Folder, Mariadb, Redis, Template, ThirdNode, Watchdogs,
 };
-use super::step::Effect::{Audited, ChangesAtConsole};
+use super::step::Effect::{Agrees, Audited, ChangesAtConsole};
 use super::step::Harm::{Intended, Latent, Nothing, Outage};
 use super::step::Role::{Owner, Standby};
 use super::step::{Act, Step, command, fault, on_node, on_owner, step};
@@ -19,6 +19,7 @@ const ADD_WEB: &str = "ccs --addfromtemplate web template=nginx address=$address
 /// The typo of `mistype-nginx` must stay on its node.
 const SYNC_FILES: &str = "ccs --syncfiles web paths=proposed except=new.conf from=$node";
 const EDIT_NGINX: &str = "echo \"add_header X-Edit $number;\" >/etc/nginx/conf.d/edit.conf";
+const SETTINGS: &str = "in_conf ' files='; grep -rh X-Edit /etc/nginx/conf.d --include=edit.conf || true";
 const ADD_FOLDER: &str = "ccs --addfolder files mountpoint=/srv/files size=64M nodes=$nodes";
 const ADD_SHOP: &str = "ccs --addapp shop directory=/srv/shop address=$address/24 data=shared store=/srv/shop.cluster";
 const SET_BACKUP: &str =
@@ -168,11 +169,7 @@ pub(super) const STEPS: &[Step] = &[
         .needs(Template)
         .until(Latent, "rm -f /etc/nginx/conf.d/new.conf")
         .effect("! nginx -t"),
-    command("sync-files", SYNC_FILES)
-        .needs(Template)
-        .followed_by("edit-settings")
-        .weight(2)
-        .effect("in_conf ' files='"),
+    command("sync-files", SYNC_FILES).needs(Template).followed_by("edit-settings").weight(2).shows(Agrees(SETTINGS)),
     on_owner("edit-settings", EDIT_NGINX)
         .needs(Template)
         .until(Latent, SYNC_FILES)
@@ -188,7 +185,7 @@ pub(super) const STEPS: &[Step] = &[
         "ccs --syncfiles web version=$(one_of $(ccs --lsfiles web | grep -o '^[0-9]*-[0-9a-f]*') 1)",
     )
     .needs(Template)
-    .effect("in_conf ' files='"),
+    .shows(Agrees(SETTINGS)),
     // A database
     command("set-parameter", "ccs --setparameter db work_mem=$((number + 2049))kB")
         .needs(Database)
@@ -249,7 +246,7 @@ pub(super) const STEPS: &[Step] = &[
     command("new-repository", SET_BACKUP).needs(Backups).weight(3).effect(HAS_REPOSITORY),
     command("change-keep", "ccs --setbackup db keep=$((number % 30 + 1))d")
         .needs(Backups)
-        .effect("in_conf \"keep=.$((number % 30 + 1))d\" || ! in_conf keep="),
+        .effect("in_conf \"keep=.$((number % 30 + 1))d\""),
     command("lose-repository", "chmod 0 /srv/backup")
         .needs(Backups)
         .until(Latent, "chmod 755 /srv/backup; ccs --runbackup db; ccs --testrestore db")
