@@ -5,7 +5,7 @@ use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName, Time};
 use shared::sentence;
-use shared::status::{FactKind, FactSeverity, Failure, Outcome, Reason};
+use shared::status::{FactKind, FactSeverity, Outcome, Reason};
 use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::step::{Folded, Step};
@@ -107,8 +107,8 @@ impl Replicated {
         let done = if failure.is_some() { ResultCode::Warning } else { ResultCode::Success };
         match record.state {
             ServiceState::Stopped | ServiceState::Disabled if order.wants_down() => {
-                let has_ended = |copy: &CopyState| matches!(copy, CopyState::Failed(it) if is_of_stop(it));
-                (copies.nodes.values().all(has_ended) && !self.has_unknown_copy(conf, name)).then_some((done, text))
+                (copies.nodes.values().all(CopyState::is_unstopped) && !self.has_unknown_copy(conf, name))
+                    .then_some((done, text))
             }
             ServiceState::Started if !self.members.keys().any(|node| self.is_copy_pending(conf, name, *node)) => {
                 Some(match self.members.keys().any(|node| copies.runs_on(*node)) {
@@ -124,10 +124,6 @@ impl Replicated {
             _ => None,
         }
     }
-}
-
-fn is_of_stop(failure: &Failure) -> bool {
-    failure.operation == "stop"
 }
 
 impl Record {

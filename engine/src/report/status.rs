@@ -269,7 +269,7 @@ impl Engine {
             partial: !record.stopped_parts.is_empty(),
             owner: node(record.owner.filter(|_| lost_owner.or(stuck_on).is_none())),
             last_owner: node(lost_owner.or(stuck_on).or(record.last_owner)),
-            unstopped_on: node(stuck_on),
+            unstopped_on: node(stuck_on.or_else(|| self.unstopped_copy(name, record, has_copies))),
             restarts: record.restarts.count,
             last_transition: record.last_transition,
             reason: match lost_owner {
@@ -295,6 +295,14 @@ impl Engine {
             resources: record.resources.clone(),
             ready: self.readiness(state, conf, name, record),
         }
+    }
+
+    /// A node whose copy has failed to stop. The state lacks that for ready resources, which also hold a leaving node.
+    fn unstopped_copy(&self, name: &ServiceName, record: &Record, has_copies: bool) -> Option<NodeId> {
+        if self.departure.is_leaving() && record.owner != Some(self.me) && self.runner.is_unstopped(name) {
+            return Some(self.me);
+        }
+        record.copies.nodes.iter().find_map(|(node, copy)| (has_copies && copy.is_unstopped()).then_some(*node))
     }
 
     /// On which other nodes resources of the service are ready, and why not on the others. Empty if the service does

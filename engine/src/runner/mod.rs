@@ -162,6 +162,13 @@ impl Runner {
             .collect()
     }
 
+    /// Whether the last stop of the service has failed, also while it is repeated.
+    pub(crate) fn is_unstopped(&self, name: &ServiceName) -> bool {
+        self.services.get(name).is_some_and(|entry| {
+            entry.local.stop_failure.is_some() && matches!(entry.work, Work::StopFailed { .. } | Work::Stopping { .. })
+        })
+    }
+
     /// Every stop has finished, successfully or not.
     pub(crate) fn is_settled(&self) -> bool {
         self.services.values().all(|entry| matches!(entry.work, Work::Stopped { .. } | Work::StopFailed { .. }))

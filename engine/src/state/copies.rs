@@ -42,6 +42,12 @@ pub enum CopyState {
     Stopped,
 }
 
+impl CopyState {
+    pub(crate) fn is_unstopped(&self) -> bool {
+        matches!(self, Self::Failed(failure) if failure.operation == "stop")
+    }
+}
+
 /// Resources that start on the next node of a service while the service runs on its owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Preparation {

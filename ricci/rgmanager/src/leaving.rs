@@ -64,12 +64,31 @@ pub(super) fn alarms(node: &str, status: &ClusterStatus) -> Vec<Alarm> {
     }
     let alarm = |service: &ServiceStatus| {
         let name = service.name.bare();
-        let cause = sentence!("{node} cannot leave the cluster or shut down while {name} is frozen", node, name);
-        let advice = sentence!("To let {name} move, run on any member:", name);
-        let remedy = Alarm::remedy_with(advice, format!("clusvcadm -U {}", shell_word(&service.name)));
+        let (cause, remedy) = if service.frozen
+            && (service.unstopped_on.is_none() || service.state == ServiceState::Disabled)
+        {
+            let advice = sentence!("To let {name} move, run on any member:", name);
+            (
+                sentence!("{node} cannot leave the cluster or shut down while {name} is frozen", node, name),
+                Alarm::remedy_with(advice, format!("clusvcadm -U {}", shell_word(&service.name))),
+            )
+        } else {
+            (
+                sentence!(
+                    "{node} cannot leave the cluster or shut down, because {name} does not stop there",
+                    node,
+                    name
+                ),
+                sentence!(
+                    "Stop {name} manually on {node}. A shutdown continues after one minute, and {node} is then fenced.",
+                    name,
+                    node
+                ),
+            )
+        };
         Alarm { service: Some(service.name.clone()), ..Alarm::new(AlarmKind::LeaveWaits, cause, remedy, status.at) }
     };
-    services_here(status).into_iter().filter(|service| service.frozen).map(alarm).collect()
+    services_here(status).into_iter().filter(|it| it.frozen || it.unstopped_on.is_some()).map(alarm).collect()
 }
 
 fn services_here(status: &ClusterStatus) -> Vec<&ServiceStatus> {
@@ -81,11 +100,14 @@ fn services_here(status: &ClusterStatus) -> Vec<&ServiceStatus> {
 /// Also true while the stop of a failed service is retried.
 fn has_not_stopped(service: &ServiceStatus) -> bool {
     let has_failed_to = |operation: &str| service.failure.as_ref().is_some_and(|it| it.operation == operation);
-    service.state == ServiceState::Failed || has_failed_to("stop")
+    service.state == ServiceState::Failed || has_failed_to("stop") || service.unstopped_on.is_some()
 }
 
 fn waits_for(service: &ServiceStatus, now: Time) -> String {
     let name = service.name.bare();
+    if service.unstopped_on.is_some() && service.state != ServiceState::Disabled {
+        return format!("the copy of {name} did not stop. Stop it manually");
+    }
     if service.state == ServiceState::Failed {
         let why = service.failure.as_ref().map(Failure::text).unwrap_or_default();
         return format!("{name} did not stop ({why}). Stop it manually, then run: clusvcadm -d {name}");

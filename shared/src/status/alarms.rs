@@ -58,7 +58,7 @@ pub enum AlarmKind {
     MembershipStuck,
     /// The node has stopped its corosync for a while, because it could not join the others and disturbed them.
     Withdrawn,
-    /// The node is leaving the cluster, and waits for a frozen service.
+    /// The node is leaving the cluster, and waits for a service that is frozen or does not stop.
     LeaveWaits,
     /// The files of a service differ between the node and another, or cannot be compared.
     Files,

@@ -19,7 +19,7 @@ pub struct ServiceStatus {
     /// The current owner.
     pub owner: Option<NodeName>,
     pub last_owner: Option<NodeName>,
-    /// The service is disabled but failed to stop on this node, and may still run there.
+    /// The disabled service, or a copy, failed to stop on this node, and may still run there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unstopped_on: Option<NodeName>,
     pub restarts: u32,

@@ -156,6 +156,29 @@ fn other_node_reports_a_reboot_that_waits_for_a_frozen_service() {
     shows(&cluster, 2, "clustat --problems | grep -q frozen || echo solved", "solved");
 }
 
+#[test]
+fn copies_that_do_not_stop_are_reported_and_do_not_hold_a_reboot() {
+    const SCRIPT: &str = "#!/bin/sh
+        on=/run/${0##*/}.on
+        case $1 in start) touch $on ;; stop) test ! -e /run/stuck && rm -f $on ;; *) test -e $on || exit 3 ;; esac";
+    let mut options = ClusterOptions::web(2);
+    options.rm += r#"<service name="all" copies="all"><script name="all" file="/opt/all"/></service>
+        <service name="warm"><script name="warm" file="/opt/warm" __overlap="always"/>
+        <ip address="10.77.0.102/24"/></service>"#;
+    options.files.extend(["/opt/all", "/opt/warm"].map(|path| (path.into(), SCRIPT.into(), 0o755)));
+    let cluster = Cluster::boot(options).unwrap();
+    cluster.formed().unwrap();
+    shows(&cluster, 2, "clustat -s warm", "started");
+    sh(&cluster, 2, "clusvcadm -r warm -m node2");
+    shows(&cluster, 1, "echo /run/*.on", "/run/all.on /run/warm.on");
+    sh(&cluster, 1, "touch /run/stuck; ! clusvcadm -d all && ! clusvcadm -s all && test -e /run/all.on");
+    shows(&cluster, 2, "clustat --problems", "all failed to stop on node1 and may still run there");
+    drop(cluster.lab.sh(Place::Host(1), "systemctl reboot"));
+    shows(&cluster, 2, "clustat --problems", "shut down, because warm does not stop there");
+    let has_booted = || cluster.lab.sh_ok(Place::Host(1), "test ! -e /run/stuck").ok();
+    wait_for("the reboot", SOON * 2, has_booted).unwrap();
+}
+
 fn relocation_completes_when_the_coordinator_is_killed(cluster: &Cluster) {
     let owner = cluster.formed().unwrap();
     // The lowest node id is the coordinator, which must be neither source nor target of the move.
