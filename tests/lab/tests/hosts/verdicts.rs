@@ -93,21 +93,24 @@ impl Site {
     }
 
     fn move_to(&self, host: usize) -> String {
-        self.move_some(&["web", "shop"], host)
+        self.move_some(&["web", "shop"], host);
+        self.served()
     }
 
-    fn move_some(&self, names: &[&str], host: usize) -> String {
+    fn move_some(&self, names: &[&str], host: usize) {
         for name in names {
             let line = format!("clusvcadm -r {name} -m node{host} || clusvcadm -e {name} -m node{host}");
             if self.0.service(1, name).and_then(|it| it.owner).is_none_or(|it| it.as_str() != lab::host_name(host)) {
                 shows(&self.0, 1, &line, &format!("running on node{host}"));
             }
         }
-        self.served()
+        self.await_checks();
     }
 
     fn verdict(&self) -> String {
-        let said = self.run(Place::Host(1), "clustat --ready --try").unwrap_or_else(|said| said);
+        // On a busy machine, the command says that it has no answer yet.
+        let ask = || self.run(Place::Host(1), "clustat --ready --try").unwrap_or_else(|said| said);
+        let said = wait_for("a verdict", 5 * SOON, || Some(ask()).filter(|it| !it.contains("not finished"))).unwrap();
         println!("{said}");
         said
     }
@@ -128,7 +131,8 @@ impl Site {
             let is_remembered = self.verdict().contains(&format!("unable to take over {service}"));
             return if is_remembered { Ok(format!("found by the drill: {said}")) } else { Err(said) };
         }
-        let got = self.move_some(&[service], 2);
+        self.move_some(&[service], 2);
+        let got = self.answers();
         self.move_to(1);
         if got == wanted { Ok("prevented".into()) } else { Err(format!("the standby answers {got}")) }
     }
@@ -145,7 +149,10 @@ impl Site {
         self.move_to(1);
         self.apply(&format!("repair_{name}"));
         // Only a start that works ends the problem of one that has failed.
-        let Err(said) = self.run(Place::Host(1), "clustat --problems --try") else { return Ok("green".into()) };
+        let said = self.verdict();
+        if said.starts_with("No problems.") {
+            return Ok("green".into());
+        }
         for service in ["web", "shop"].into_iter().filter(|it| said.contains(&format!("{it}/node2/last-start-"))) {
             self.move_some(&[service], 2);
             self.move_to(1);
