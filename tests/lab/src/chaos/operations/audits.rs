@@ -14,7 +14,9 @@ use super::step::{Act, Effect, Harm};
 use crate::{Place, host_name, wait_for};
 
 /// The warnings that are true of a new cluster in the lab, as the beginnings of their keys.
-const TRUE_WARNINGS: [&str; 1] = ["weak-point"];
+const TRUE_WARNINGS: [&str; 2] = ["weak-point", UNTESTED_RESTORE];
+/// True until a standby has tested the first backup, so it must be gone after a repair.
+const UNTESTED_RESTORE: &str = "no-evidence/service:db/restore";
 /// These kinds of problems concern every service.
 const OF_THE_CLUSTER: [&str; 3] = ["unknown", "stopped", "no-quorum"];
 /// These can say that a service is not served now. The others are about its future.
@@ -194,7 +196,7 @@ impl Run<'_> {
         if seen.is_err() {
             self.report(Audit::FalseAlarm, format!("the new cluster shows {}", json!(keys)));
         }
-        self.first_warnings.extend(keys);
+        self.first_warnings.extend(keys.into_iter().filter(|key| *key != UNTESTED_RESTORE));
     }
 
     pub(super) fn audit_daemons(&mut self, is_repaired: bool) {
