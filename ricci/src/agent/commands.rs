@@ -154,7 +154,8 @@ pub async fn reindex(options: Options, name: &str) -> anyhow::Result<()> {
         let other = running.find(|copy| copy.node != *primary && copy.figures.may_sort_unlike(&own.figures));
         let Some(node) = other.map(|copy| &copy.node) else { break };
         anyhow::bail!(
-            "{node} has not reported the same locales; keep it in standby until it is upgraded: clusvcadm --standby {node}"
+            "{node} has not reported the same locales. Put the older node in standby until it is upgraded; \
+            if that is {node}: clusvcadm --standby {node}"
         );
     }
     rgmanager::reindex(&database, |line| drop(writeln!(io::stdout(), "{line}"))).await.map_err(anyhow::Error::msg)
