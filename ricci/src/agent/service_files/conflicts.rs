@@ -36,7 +36,7 @@ pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan,
         };
         sentence!(
             "Make the change on both nodes, or add the comment node-specific. To copy such a file as it is, run: {command}",
-            command = format!("{source} also={}", shell_word(&plan.held.join(",")))
+            command = format!("{source} also={}", shell_word(plan.held.join(",")))
         )
     } else {
         sentence!(
