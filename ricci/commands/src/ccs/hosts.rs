@@ -21,6 +21,8 @@ use node::catalogue::here;
 /// Services are moved away before a node stops; a start waits for corosync.
 const OPERATION_LIMIT: Duration = Duration::from_secs(600);
 const OPERATION_POLL: Duration = Duration::from_millis(250);
+/// How often a node that has not stopped yet is asked for the reason.
+const REASON_POLL: Duration = Duration::from_secs(3);
 
 /// Hosts and their credentials.
 pub(super) struct Hosts<'a> {
@@ -221,6 +223,8 @@ fn wait_for_end(remote: &Remote, kind: HostOperationKind) -> Result<(), Fault> {
         HostOperationKind::Start => ("start", ", possibly due to lack of quorum, try --startall"),
         HostOperationKind::Stop | HostOperationKind::Reboot => ("stop", ""),
     };
+    let mut asked = begun;
+    let mut shown = String::new();
     while begun.elapsed() < OPERATION_LIMIT {
         let report: NodeReport = remote.fetch(calls::NODE, &())?;
         if let Some(operation) =
@@ -230,6 +234,13 @@ fn wait_for_end(remote: &Remote, kind: HostOperationKind) -> Result<(), Fault> {
                 None => Ok(()),
                 Some(failure) => Err(Fault::new(format!("Unable to {verb} {}{hint}\nError: {failure}", remote.host))),
             };
+        }
+        if kind != HostOperationKind::Start && asked.elapsed() >= REASON_POLL {
+            if let Some(reason) = remote.awaited_services().filter(|reason| *reason != shown) {
+                crate::console::complain(&reason);
+                shown = reason;
+            }
+            asked = Instant::now();
         }
         std::thread::sleep(OPERATION_POLL);
     }

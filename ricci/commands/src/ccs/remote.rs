@@ -11,6 +11,7 @@ use management::wire::api::{PORT, PairRequest, ProblemCode};
 use pinning::Trust;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use shared::status::ClusterStatus;
 use tokio::runtime::Runtime;
 
 use super::fault::Fault;
@@ -131,9 +132,18 @@ impl Remote {
     }
 
     async fn awaited_members(&self) -> Option<String> {
+        crate::clustat::waiting::of_change(&self.status_for_notice().await?)
+    }
+
+    /// What keeps members from leaving, if the node reports it promptly.
+    pub(super) fn awaited_services(&self) -> Option<String> {
+        crate::clustat::waiting::of_leaving(&runtime().ok()?.block_on(self.status_for_notice())?)
+    }
+
+    async fn status_for_notice(&self) -> Option<ClusterStatus> {
         let query = Box::pin(self.exchange(calls::STATUS.encode(&())));
         let body = tokio::time::timeout(NOTICE_QUERY_LIMIT, query).await.ok()?.ok()?;
-        crate::clustat::waiting::of_change(&calls::STATUS.decode(self.ricci.node(), &body).ok()?)
+        calls::STATUS.decode(self.ricci.node(), &body).ok()
     }
 
     pub(super) async fn exchange(&self, exchange: Exchange) -> Result<Vec<u8>, RicciError> {

@@ -59,7 +59,16 @@ pub(crate) fn after(message: String) -> String {
 
 /// For which members a new configuration waits, and why.
 pub(crate) fn of_change(status: &ClusterStatus) -> Option<String> {
-    let alarms = status.nodes.iter().flat_map(|node| &node.alarms).filter(|it| it.kind == AlarmKind::ChangeWaits);
+    of_alarms(status, AlarmKind::ChangeWaits)
+}
+
+/// For which services the leaving members wait, and what helps.
+pub(crate) fn of_leaving(status: &ClusterStatus) -> Option<String> {
+    of_alarms(status, AlarmKind::LeaveWaits)
+}
+
+fn of_alarms(status: &ClusterStatus, kind: AlarmKind) -> Option<String> {
+    let alarms = status.nodes.iter().flat_map(|node| &node.alarms).filter(|it| it.kind == kind);
     let lines = Vec::from_iter(alarms.map(|alarm| format!("{}. {}", alarm.cause, alarm.remedy)));
     (!lines.is_empty()).then(|| lines.join("\n"))
 }

@@ -157,6 +157,23 @@ fn other_node_reports_a_reboot_that_waits_for_a_frozen_service() {
 }
 
 #[test]
+fn ccs_reports_a_stop_that_waits_for_a_frozen_service() {
+    const STOP: &str = "set -e
+        echo ricci:westos | chpasswd; systemctl start ricci; clusvcadm -Z web
+        ccs -h node1 -p westos --stop >/run/said 2>&1 &
+        timeout 40 sh -c 'until grep -q \"clusvcadm -U service:web\" /run/said; do sleep 0.3; done'
+        clusvcadm -U service:web; wait $!";
+    let cluster = Cluster::boot(ClusterOptions::web(2)).unwrap();
+    if cluster.formed().unwrap() != 1 {
+        sh(&cluster, 2, "clusvcadm -r web -m node1");
+    }
+    let poller = poll(&cluster);
+    sh(&cluster, 1, STOP);
+    poller.wait_page(SystemTime::UNIX_EPOCH, SOON, |page| page == "node2").unwrap();
+    assert_eq!(sh(&cluster, 1, "cat /run/said").matches("while web is frozen").count(), 1);
+}
+
+#[test]
 fn copies_that_do_not_stop_are_reported_and_do_not_hold_a_reboot() {
     const SCRIPT: &str = "#!/bin/sh
         on=/run/${0##*/}.on
