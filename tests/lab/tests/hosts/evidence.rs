@@ -1,9 +1,13 @@
 //! The verdict before a failure, compared with what the hosts do after it.
 
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::database::{POSTGRESQL, Replicated};
 use lab::{BmcMode, Place, wait_for};
 use serde_json::Value;
+use shared::ids::Time;
+use shared::status::ServiceStatus;
 use shared::text::ServiceState;
 
 use crate::advice::{SOON, no_problem, sh, shows};
@@ -133,6 +137,21 @@ fn troubles_of_web(cluster: &Cluster) {
     no_problem(cluster);
 }
 
+/// On a busy machine, the checks of 40 services outlast `--try`. It must say so, and they must continue.
+fn new_verdict(cluster: &Cluster) -> String {
+    let begun = Time(sh(cluster, 2, "date +%s%3N").trim().parse().unwrap());
+    let asked =
+        cluster.lab.exec_within(3 * SOON, Place::Host(1), &["clustat", "--ready", "--try", "-o", "json"]).unwrap();
+    if asked.stderr.is_empty() {
+        return asked.stdout;
+    }
+    assert!(asked.stderr.contains("some checks have not finished"), "{asked:?}");
+    let tried = |service: &ServiceStatus| service.evidence.as_ref()?.standbys.first()?.at;
+    let has_all = || cluster.status(1)?.services.iter().all(|service| tried(service) >= Some(begun)).then_some(());
+    wait_for("the remaining checks", 3 * SOON, has_all).unwrap();
+    sh(cluster, 1, "! clustat --ready -o json")
+}
+
 #[test]
 fn verdict_before_a_power_cut_is_what_happens_after_it() {
     let rm = format!(
@@ -163,10 +182,7 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
     }
     no_problem(&cluster);
     for_each_unit(&cluster, 2, |change| change);
-    let asked =
-        cluster.lab.exec_within(3 * SOON, Place::Host(1), &["clustat", "--ready", "--try", "-o", "json"]).unwrap();
-    assert_eq!(asked.stderr, "", "not all trials have ended");
-    let told: Value = serde_json::from_str(&asked.stdout).unwrap();
+    let told: Value = serde_json::from_str(&new_verdict(&cluster)).unwrap();
 
     // The node stays off, so that no service returns to it.
     cluster.lab.set_bmc(1, BmcMode::Silent).unwrap();
