@@ -122,7 +122,7 @@ fn ownerless_states_show_the_last_owner_in_parentheses() {
     for (state, expected) in [
         (Stopped, "(node2)"),
         (Disabled, "(node2)"),
-        (Failed, "(node2)"),
+        (Failed, "(node1)"),
         (Recoverable, "(node2)"),
         (Starting, "node1"),
         (Started, "node1"),

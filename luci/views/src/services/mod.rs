@@ -398,6 +398,7 @@ pub fn owner_text(service: &ServiceStatus) -> Named {
     }
     match (&service.owner, &service.last_owner) {
         (Some(owner), _) if !service.state.shows_last_owner() => Named::Name(owner.to_string()),
+        (Some(owner), Some(_)) if service.state == ServiceState::Failed => Named::Name(format!("({owner})")),
         (_, Some(last)) => Named::Name(format!("({last})")),
         (Some(owner), None) => Named::Name(owner.to_string()),
         (None, None) => Named::Word("(none)"),

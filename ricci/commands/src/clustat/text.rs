@@ -182,7 +182,10 @@ fn owner_text(service: &ServiceStatus, width: usize) -> String {
     if !service.state.shows_last_owner() {
         return owner_name(service.owner.as_ref()).to_owned();
     }
-    let last: String = owner_name(service.last_owner.as_ref()).chars().take(width.saturating_sub(2)).collect();
+    // A failed service keeps its owner, where it may still run.
+    let failed_on = service.owner.as_ref().filter(|_| service.state == ServiceState::Failed);
+    let node = failed_on.or(service.last_owner.as_ref());
+    let last: String = owner_name(node).chars().take(width.saturating_sub(2)).collect();
     format!("({last})")
 }
 
