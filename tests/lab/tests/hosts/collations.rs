@@ -39,6 +39,9 @@ fn writes_under_other_locales_stay_a_problem_until_the_reindex() -> Result<()> {
     set_glibc(&db, old, version.trim())?;
     wait_problem(&db, new, "version 2.19 of the collation us", true)?;
     wait_problem(&db, new, "can miss rows", true)?;
+    db.local(new, "create database closed allow_connections false;")?;
+    ensure!(run_long(&db, new, "ricci reindex db 2>&1", false)?.contains("the indexes of closed"));
+    db.local(new, "alter database closed allow_connections true;")?;
     let file = || client(&db, "select pg_relation_filenode('words_word_key');");
     let before = file()?;
     run_long(&db, new, "ricci reindex db", true)?;

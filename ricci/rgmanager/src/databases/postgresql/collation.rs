@@ -13,8 +13,9 @@ use crate::databases::unit::COMMAND_WAIT;
 
 /// For all indexes of one database.
 const REINDEX_WAIT: Duration = Duration::from_secs(7 * 24 * 3600);
-/// Templates come first, because no problem would show that they are left.
-const DATABASES: &str = "select datname from pg_database where datallowconn order by not datistemplate, 1;";
+/// Templates come first, because no problem would show that they are left. A closed database makes the run fail.
+const DATABASES: &str = "select datname from pg_database where datallowconn or not datistemplate \
+    order by not datallowconn, not datistemplate, 1;";
 
 /// On the node of the primary. `say` gets a line for each database.
 pub async fn reindex(database: &Database, mut say: impl FnMut(&str)) -> Result<(), String> {

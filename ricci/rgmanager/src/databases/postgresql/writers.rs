@@ -8,9 +8,13 @@ use super::settings::REPLICATOR;
 /// Defines the tables `own`, `writers` and `others` for the query that follows.
 pub(super) const TABLES: &str = include_str!("writers.sql");
 
-/// A query for the recorded versions of other nodes, in one line. It is empty on a standby.
+/// A query for the recorded versions of other nodes, in one line. It is empty on a standby, and while a database is
+/// closed, because its indexes may depend on them.
 pub(super) fn others() -> String {
-    format!("{TABLES} select string_agg(provider::text || version, ' ') from others where not pg_is_in_recovery();")
+    format!(
+        "{TABLES} select string_agg(provider::text || version, ' ') from others where not pg_is_in_recovery() \
+        and not exists (select from pg_database where not datallowconn and not datistemplate);"
+    )
 }
 
 /// A query for the statement that adds the versions of this primary and removes the `obsolete` result of `others`. It
