@@ -54,7 +54,11 @@ pub fn on_kernels(options: LabOptions) -> Result<LabOptions> {
         .with_kernels()?
         .local_disks(300)
         .file("/etc/udev/rules.d/90-docker.rules", rule, 0o644)
-        .file("/etc/fstab", "/dev/disk/docker /var/lib/docker ext4 x-systemd.makefs\n", 0o644);
+        .file(
+            "/etc/fstab",
+            "/dev/disk/docker /var/lib/docker ext4 x-systemd.makefs,x-systemd.device-timeout=600\n",
+            0o644,
+        );
     let disk = |host| DiskOptions { serial: format!("docker{host}"), size_mb: 200, host: Some(host) };
     options.disks.extend((1..=options.hosts).map(disk));
     Ok(options)
