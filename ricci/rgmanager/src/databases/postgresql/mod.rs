@@ -349,8 +349,10 @@ impl Postgresql {
     }
 
     /// Before the first write of a client, so that no copy has that write without this record.
-    async fn record_locales(&mut self, files: &Files) -> Outcome<()> {
-        match self.ask(files, &writers::update("")).await?.text(0) {
+    async fn record_locales(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+        let mut surveyed = Vec::new();
+        ctx.reporter.note(|figures| surveyed.extend(figures.locale_versions.iter().cloned()));
+        match self.ask(files, &writers::update("", &surveyed)).await?.text(0) {
             "" => Ok(()),
             statement => self.ask(files, statement).await.map(drop),
         }
@@ -734,7 +736,7 @@ impl Server for Postgresql {
         promotions.drain(..promotions.len().saturating_sub(PROMOTIONS_KEPT * 2));
         self.ask(&files, &format!("comment on role {REPLICATOR} is {}", escape_literal(&promotions.join(" ")))).await?;
         // The survey repeats this, so a failure must not keep the database down.
-        if let Err(why) = self.record_locales(&files).await {
+        if let Err(why) = self.record_locales(ctx, &files).await {
             tracing::warn!("database {}: cannot record the versions of its locales: {why}", ctx.job.database.name);
         }
         let (names, waits) = acknowledgers(&ctx.job);

@@ -18,11 +18,15 @@ pub(super) fn others() -> String {
 }
 
 /// A query for the statement that adds the versions of this primary and removes the `obsolete` result of `others`. It
-/// has no row if nothing changes.
-pub(super) fn update(obsolete: &str) -> String {
-    let obsolete = escape_literal(obsolete);
+/// has no row if nothing changes. `surveyed`: the versions that this node has found in all databases. A session sees
+/// that of glibc only if its own database has such a collation.
+pub(super) fn update(obsolete: &str, surveyed: &[String]) -> String {
+    // Those of ICU's collators are much higher.
+    let glibc = surveyed.iter().find(|version| version.starts_with("2.")).map(|version| format!("c{version}"));
+    let (obsolete, glibc) = (escape_literal(obsolete), escape_literal(&glibc.unwrap_or_default()));
     format!(
-        "{TABLES}, wanted as (table writers except select string_to_table({obsolete}, ' ') union table own) \
+        "{TABLES}, wanted as (table writers except select string_to_table({obsolete}, ' ') union table own \
+        union select string_to_table({glibc}, ' ')) \
         select format('alter role {REPLICATOR} set rgmanager.locales = %L', array_to_string(array(table wanted), ' ')) \
         where not pg_is_in_recovery() and array(table wanted order by 1) <> array(table writers order by 1)"
     )
@@ -30,5 +34,8 @@ pub(super) fn update(obsolete: &str) -> String {
 
 /// Runs the result of `update` in psql.
 pub(super) fn update_script(obsolete: &str) -> String {
-    format!("set synchronous_commit = local; set default_transaction_read_only = off; {} \\gexec\n", update(obsolete))
+    format!(
+        "set synchronous_commit = local; set default_transaction_read_only = off; {} \\gexec\n",
+        update(obsolete, &[])
+    )
 }
