@@ -72,7 +72,9 @@ impl Passwords {
             let line = &line[..line.floor_char_boundary(LINE_MAX)];
             let mut start = 0;
             for (end, mark) in line.match_indices(|letter: char| !letter.is_alphanumeric() && letter != '_') {
-                if " \t=:\"'".contains(mark) {
+                // The end of a path, as of /etc/shop.key, names no setting.
+                let ends_path = || line[..end].rsplit([' ', '\t', '=']).next().is_some_and(|it| it.starts_with('/'));
+                if "=:\"'".contains(mark) || (" \t".contains(mark) && !ends_path()) {
                     found.extend(value(&line[start..end], &line[end..]).into_iter().flat_map(parts));
                 }
                 start = end + mark.len();
@@ -161,7 +163,8 @@ mod tests {
     #[test]
     fn other_settings_hide_nothing() {
         let settings = "proxy_pass backend;\nkey=/etc/shop/private.key\nunix password sync = yes\nauth = true\n\
-                        ExecStart=/usr/sbin/apache2ctl\npassword=redis\npassword-file=login";
+                        ExecStart=/usr/sbin/apache2ctl\npassword=redis\npassword-file=login\n\
+                        key=/etc/a.key log=/var/log/backend";
         let message = "apache2ctl: backend private sync true login file /etc/redis/redis.conf:3 redis.service:";
         assert_eq!(Passwords::in_settings(settings).hide(message), message);
     }
