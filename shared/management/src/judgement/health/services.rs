@@ -57,7 +57,7 @@ pub fn why(service: &ServiceStatus) -> Text {
     if let Some(node) = &service.unstopped_on {
         return sentence!("{reason}; it failed to stop on {node} and may still run there", reason, node).into();
     }
-    match &service.waits_for {
+    match service.waits_for.as_ref().filter(|waits| **waits != service.reason) {
         Some(waits) => sentence!("{reason}; waiting: {waits}", reason, waits = waits.sentence()).into(),
         None => reason.into(),
     }
