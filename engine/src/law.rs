@@ -226,7 +226,7 @@ fn one_user(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(
     let Proposal::Decide(_, Decide { decision: Decision::Start { service, .. }, .. }) = proposal else { return Ok(()) };
     // Members of the first release would start the service.
     match rivals::precedes(state, conf, service).filter(|_| state.supports(Feature::SharedResources)) {
-        Some(rival) => unlawful(8, format!("{} uses the same address or disk", rival.service)),
+        Some(rival) => unlawful(8, format!("{} uses the same address, disk or server", rival.service)),
         None => Ok(()),
     }
 }

@@ -103,6 +103,12 @@ pub enum Feature {
     RequestGoals,
     /// A service fails back to a node that has joined while the service was between two nodes.
     LateFailback,
+    /// A server or script that a service has lost starts in no other service before it has stopped.
+    LeftoverServers,
+    /// Longer timeouts are dropped if a node is lost before it has saved them.
+    InterruptedOffers,
+    /// A failed start is tried again also while other services occupy the remaining nodes.
+    CrowdedRetry,
     /// `store` of `<compose>`.
     VolumeStore,
     /// `images` of `<compose>` can change to those that run, without a restart.
@@ -152,6 +158,9 @@ impl Feature {
             | Self::DelayedCopies
             | Self::RequestGoals
             | Self::LateFailback
+            | Self::LeftoverServers
+            | Self::InterruptedOffers
+            | Self::CrowdedRetry
             | Self::RisksOfResults
             | Self::StartGuards
             | Self::ServiceFiles

@@ -397,7 +397,7 @@ impl Test {
             Self::Exclusive { with, .. } if with.is_empty() => sentence!("no conflict with an exclusive service"),
             Self::Exclusive { rival: Some(rival), .. } if rival.anywhere => {
                 sentence!(
-                    "{service} uses the same address or disk ({resource})",
+                    "{service} uses the same address, disk or server ({resource})",
                     service = rival.service,
                     resource = rival.resource
                 )

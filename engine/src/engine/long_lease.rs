@@ -7,12 +7,12 @@
 use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::NodeId;
-use shared::sentence;
 use shared::sentence::Sentence;
 
 use crate::engine::timers::LongLease;
 use crate::engine::{Engine, Out};
 use crate::message::Message;
+use crate::state::watchdogs::relies_on_times;
 use crate::types::Incarnation;
 
 impl LongLease {
@@ -43,15 +43,7 @@ impl Engine {
     /// If a node that is cut off would wait too briefly under a new configuration: the reason, and what to do.
     pub(super) fn outlasts_wait(&self, next: &Conf) -> Option<(Sentence, Sentence)> {
         let (state, conf, node) = (self.replicated()?, self.conf()?, self.cut_off().next()?);
-        let is_longer = |id: &NodeId| {
-            let wait_ms = |conf| state.armed_wait_ms(conf, *id).unwrap_or(u64::MAX);
-            wait_ms(next) > wait_ms(conf)
-        };
-        let node = state.members.keys().any(is_longer).then(|| self.name_of(node))?;
-        Some((
-            sentence!("{node} is not fenced yet, and relies on the present watchdogs and timeouts", node),
-            sentence!("wait until {node} is fenced, then try again", node),
-        ))
+        state.lengthens_wait(conf, next).then(|| relies_on_times(&self.name_of(node)))
     }
 
     /// Called after the beat with the promise. `length_ms`: the lease that is in use.

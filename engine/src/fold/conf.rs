@@ -1,21 +1,24 @@
 //! A new configuration: sent to all members, saved by all, then activated.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
+use shared::agents::footprint::Thing;
 use shared::conf::model::Conf;
 use shared::conf::renames;
 use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
 use shared::sentence;
-use shared::status::{FactKind, FactSeverity, Subject};
-use shared::text::ResultCode;
+use shared::status::{FactKind, FactSeverity, Reason, Subject};
+use shared::text::{ResultCode, ServiceState};
+use shared::tree::start_order;
 
 use crate::fold::step::Folded;
-use crate::state::leftovers::{Leftover, left};
+use crate::state::leftovers::{Leftover, held, left, shared_things};
 use crate::state::record::Record;
 use crate::state::replicated::{Offer, Replicated};
 use crate::state::watchdogs::watchdog_method;
-use crate::types::ConfText;
+use crate::types::{AfterStop, ConfText};
 
 impl Replicated {
     /// A new configuration was sent. Law 7 is checked when it is activated; only obvious errors are refused here.
@@ -70,6 +73,7 @@ impl Replicated {
         self.note_instances(before, conf);
         self.note_leftovers(before, conf);
         self.end_copies(before, conf);
+        self.resume_returned(conf);
         for service in &conf.services {
             self.services.add(&service.name, Record::default());
         }
@@ -100,18 +104,46 @@ impl Replicated {
         if !self.supports(Feature::SharedResources) {
             return;
         }
+        self.forget_left_servers(|name, server| {
+            conf.service(name).into_iter().flat_map(start_order).flat_map(held).any(|thing| thing == *server)
+        });
+        let (knows_servers, shared) =
+            (self.supports(Feature::LeftoverServers), LazyCell::new(|| shared_things(before)));
         for service in &before.services {
             let now = conf.service(&service.name);
             let has_owner = self.services.get(&service.name).is_some_and(|record| record.owner.is_some());
             if !has_owner || now == Some(service) {
                 continue;
             }
-            let left = left(service, now, self.conf.version);
+            let mut left = left(service, now, self.conf.version);
+            left.retain(|left| left.thing.is_for_one_node() || (knows_servers && !shared.contains(&left.thing)));
             if !left.is_empty() {
                 let known = self.leftovers.entry(service.name.clone()).or_default();
                 known.retain(|known| left.iter().all(|left| left.thing != known.thing));
                 known.extend(left);
             }
+        }
+    }
+
+    /// For servers that their service has again, and for a joining member of an older release.
+    pub(crate) fn forget_left_servers(&mut self, concerns: impl Fn(&ServiceName, &Thing) -> bool) {
+        self.leftovers.retain(|service, known| {
+            known.retain(|left| left.thing.is_for_one_node() || !concerns(service, &left.thing));
+            !known.is_empty()
+        });
+    }
+
+    /// A service that is added again during the stop for its removal starts like a new one.
+    fn resume_returned(&mut self, conf: &Conf) {
+        let has_returned = |name: &ServiceName, record: &Record| {
+            (record.state, record.stop.after) == (ServiceState::Stopping, AfterStop::Removed)
+                && conf.service(name).is_some_and(|service| service.autostart)
+                && self.supports(Feature::RequestGoals)
+        };
+        for name in self.services.select(has_returned) {
+            let Some(mut record) = self.services.get_mut(&name) else { continue };
+            record.stop.after = AfterStop::Wait;
+            record.reason = Reason::ConfChanged { version: conf.version };
         }
     }
 

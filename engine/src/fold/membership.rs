@@ -167,6 +167,7 @@ impl Replicated {
             }
         }
         if !left.is_empty() {
+            self.interrupt_offer(conf, left, folded);
             self.note_database_losses(conf);
             self.unpark();
         }
@@ -300,6 +301,9 @@ impl Replicated {
         if !self.supports(Feature::SharedResources) {
             // The node's release does not support this, and all members must reach the same decision.
             self.leftovers.clear();
+        }
+        if !self.supports(Feature::LeftoverServers) {
+            self.forget_left_servers(|_, _| true);
         }
         if !self.supports(Feature::PreparedMove) {
             self.forget_all_preparations();

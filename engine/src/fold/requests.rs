@@ -19,6 +19,7 @@ use crate::state::migration::can_migrate;
 use crate::state::placement::{Load, eligible_nodes, unequipped};
 use crate::state::record::{Order, Pause, Record};
 use crate::state::replicated::{Replicated, RequestRecord, node_name};
+use crate::types::AfterStop;
 
 /// What to do with a request.
 enum Handling {
@@ -131,8 +132,14 @@ impl Replicated {
             // A virtual machine that already runs on the target node need not migrate.
             is_locked: self.locked && !is_there && !is_lenient,
         };
+        let ends_down = record.state == ServiceState::Stopping
+            && matches!(record.stop.after, AfterStop::Stopped | AfterStop::Disabled | AfterStop::Removed);
         match standing.admit(command) {
             Admission::Accepted => {}
+            Admission::Already(ResultCode::AlreadyRunning) if ends_down && self.supports(Feature::RequestGoals) => {
+                let text = sentence!("the service is {state}; wait until it finishes", state = record.state.name());
+                return refuse(ResultCode::TryAgain, text);
+            }
             Admission::Already(code) => return Handling::Already(code),
             Admission::Refused(obstacle) => return refuse(obstacle.code, obstacle.text),
         }

@@ -21,11 +21,16 @@ impl Record {
     pub(crate) fn plan_retry(&mut self, step: &mut Step<'_>) {
         let before = self.pause.retry.take().map_or(0, |retry| retry.failed_rounds);
         let has_failed = self.state == ServiceState::Stopped && matches!(self.reason, Reason::NoNodeLeft { .. });
-        if !has_failed || step.conf.rm.stay_stopped || !step.supports(Feature::StartRetry) {
+        let is_crowded_out = self.is_crowded_out() && step.supports(Feature::CrowdedRetry);
+        if !(has_failed || is_crowded_out) || step.conf.rm.stay_stopped || !step.supports(Feature::StartRetry) {
             return;
         }
         let pause_ms = (PAUSE_MS << before.min(16)).min(PAUSE_MAX_MS);
         self.pause.retry = Some(Retry { at: step.at.plus_ms(pause_ms), failed_rounds: before.saturating_add(1) });
+        if is_crowded_out {
+            // Another service may take the node first.
+            return;
+        }
         let (service, seconds) = (step.service, pause_ms / 1000);
         let text = sentence!("Next attempt to start {service} in {seconds} s", service, seconds);
         step.fact(FactSeverity::Info, FactKind::ServiceWaits, text, None);

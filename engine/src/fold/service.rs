@@ -81,6 +81,9 @@ impl Record {
     }
 
     pub(crate) fn start(&mut self, step: &mut Step<'_>, on: NodeId, reason: Reason) {
+        if self.is_crowded_out() && self.round.tried.contains(&on) && step.supports(Feature::CrowdedRetry) {
+            self.round.tried.clear();
+        }
         let recovering = self.state == ServiceState::Recovering;
         self.restarts.count = if recovering { self.restarts.count + 1 } else { 0 };
         if self.round.check_failed && self.last_owner == Some(on) {

@@ -11,7 +11,7 @@ use crate::message::{FenceReport, GuestReport};
 use crate::state::guests::{GuestAnswers, may_be_paused};
 use crate::state::losses::Lost;
 use crate::state::replicated::{Replicated, node_name};
-use crate::state::watchdogs::{Promise, watchdog_method};
+use crate::state::watchdogs::{Promise, relies_on_times, watchdog_method};
 use crate::types::GuestPower;
 
 impl Replicated {
@@ -33,6 +33,20 @@ impl Replicated {
             (promise.lease_ms, promise.device.timeout_ms) = promise.longest_times_ms(conf, *node);
             promise.stale_vote_ms = promise.longest_stale_vote_ms(conf).filter(|_| keeps_vote);
         }
+    }
+
+    /// Nodes have left during the distribution of a configuration. A lost one may have activated it, so its times count
+    /// for that node. It may also never have seen it, so no lease may grow by it.
+    pub(crate) fn interrupt_offer(&mut self, conf: &Conf, left: &[NodeId], folded: &mut Folded) {
+        let applies = !self.watchdogs.is_empty() && self.supports(Feature::InterruptedOffers);
+        let Some(offer) = self.offer.as_ref().filter(|_| applies) else { return };
+        let Some(next) = shared::conf::load_view(&offer.conf.text) else { return };
+        let unaware = left.iter().find(|node| self.lost.contains_key(node) && !offer.stored_by.contains(node));
+        if let Some(&node) = unaware.filter(|_| self.lengthens_wait(conf, &next)) {
+            let (why, remedy) = relies_on_times(&node_name(conf, node));
+            folded.offer_dropped = self.offer.take().map(|offer| (offer.conf, format!("{why}; {remedy}")));
+        }
+        self.keep_configured_times(&next);
     }
 
     /// For a joining member of an older release.

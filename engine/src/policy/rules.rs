@@ -134,6 +134,15 @@ impl ServiceView<'_> {
         self.state.straggler(self.conf, self.name, node).or_else(undelivered).cloned().map(Wait::Move)
     }
 
+    /// Whether a partner is following the requested move of this service, and has not failed to start.
+    pub(super) fn is_followed_by(&self, other: &ServiceName, load: &Load<'_>) -> bool {
+        self.record.order.is_some()
+            && self.record.state == ServiceState::Recovering
+            && self.conf.partners(self.name).any(|partner| partner.name == *other)
+            && self.state.services.get(other).is_some_and(|record| record.round.tried.is_empty())
+            && self.queue(load).waits_for(self.name, other)
+    }
+
     /// The service has failed to start beside its partners: moves the first of them to a node that is left to try. The
     /// others follow.
     pub(super) fn bring_partners(&self, service: &Service, load: &Load<'_>) -> Decided {

@@ -420,6 +420,9 @@ impl ServiceView<'_> {
         }
         match obstacle(self.state, self.conf, self.name, self.record) {
             None => self.place(service, load, now),
+            Some(Reason::DependencyMissing { service }) if self.is_followed_by(&service, load) => {
+                Next::Wait(Wait::Start(service))
+            }
             // The request gets a result, and a recovering service is stopped; it starts when its dependency has
             // started (rhel6.md#service-attributes).
             Some(reason @ (Reason::DependencyMissing { .. } | Reason::ExclusiveConflict { .. }))
@@ -484,7 +487,7 @@ impl ServiceView<'_> {
                 return next;
             }
             if waits_quietly {
-                return Next::Wait(Wait::Node);
+                return Wait::Node.unless(self.retry_beside_others(service, load, now));
             }
             let reason = if let Some(reason) = blocked_by(service, self.record, self.eligible_nodes, load) {
                 reason
@@ -520,6 +523,28 @@ impl ServiceView<'_> {
         let reason = Reason::Placed { node: name, because, placement, ready, targets };
         let decision = Decision::Start { service: self.name.clone(), epoch: self.record.epoch, on: node };
         Next::Do(decision, reason)
+    }
+
+    /// It has failed to start on the free nodes. While it waits for the others, it tries those again.
+    fn retry_beside_others(&self, service: &Service, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
+        if !self.record.is_crowded_out() || self.conf.rm.stay_stopped || !self.state.supports(Feature::CrowdedRetry) {
+            return None;
+        }
+        if let Some(retry) = self.record.pause.retry.filter(|retry| retry.at > now) {
+            self.look_again(Some(retry.at));
+            return None;
+        }
+        let mut record = self.record.clone();
+        let tried = std::mem::take(&mut record.round.tried).into_iter().map(|id| node_name(self.conf, id)).collect();
+        let view = ServiceView::new(self.state, self.conf, self.name, &record, self.eligible_nodes);
+        let next = view.place(service, load, now);
+        self.look_again(view.due.get());
+        // A retry displaces nothing.
+        let (start, mut reason) = next.decision().filter(|(decision, _)| matches!(decision, Decision::Start { .. }))?;
+        if let Reason::Placed { because, .. } = &mut reason {
+            **because = Reason::NoNodeLeft { tried };
+        }
+        Some((start, reason))
     }
 
     /// The nodes that can run it now, best first.

@@ -275,7 +275,13 @@ impl Engine {
             reason: match lost_owner {
                 Some(owner) => Reason::NodeLost { node: node_name(conf, owner) },
                 None if has_copies => copies_reason(record, shown),
-                None => record.reason.clone(),
+                None => match (record.state, &record.reason) {
+                    // The cause of a failed enable may be gone.
+                    (ServiceState::Disabled, Reason::DependencyMissing { .. } | Reason::ExclusiveConflict { .. }) => {
+                        Reason::KeptDisabled
+                    }
+                    (_, reason) => reason.clone(),
+                },
             },
             waits_for: self.waits_for(state, conf, name, record),
             request: record.order.as_ref().map(|order| RequestStatus {

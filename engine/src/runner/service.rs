@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::Thing;
 use shared::agents::mapping;
 use shared::conf::model::{Resource, Service};
 use shared::conf::overlap::{is_only_ready, overlapping};
@@ -20,7 +20,7 @@ use crate::runner::isolation::Parts;
 use crate::runner::local::Local;
 use crate::runner::ready::Ready;
 use crate::runner::sequence::{Agents, Sequence};
-use crate::state::leftovers::Leftover;
+use crate::state::leftovers::{Leftover, held};
 use crate::state::record::{Record, StopAttempt};
 
 /// Retry interval for a failed stop that blocks this node.
@@ -380,7 +380,7 @@ impl LocalService {
     /// Reports resources of earlier configurations that the state still expects on this node, but that have stopped.
     pub(crate) fn report_cleared(&self, leftovers: &[Leftover], reports: &mut Vec<LocalReport>) {
         let trees = self.trees();
-        let has: Vec<Thing> = trees.iter().flat_map(|tree| start_order(tree)).flat_map(things).collect();
+        let has: Vec<Thing> = trees.iter().flat_map(|tree| start_order(tree)).flat_map(held).collect();
         let gone = leftovers.iter().filter(|left| !has.contains(&left.thing));
         let gone: Vec<Leftover> = gone.cloned().collect();
         if !gone.is_empty() {

@@ -1,10 +1,11 @@
-//! Addresses, disks and volumes that a new configuration has removed from a running service. Its node uses them until
+//! Addresses, disks and servers that a new configuration has removed from a running service. Its node uses them until
 //! they are stopped, and longer if the service is frozen. No other service gets them until then.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use shared::agents::footprint::{Rival, Thing, things};
+use shared::agents::mapping::{self, Mapped, Runner};
 use shared::conf::model::{Conf, Resource, Service};
 use shared::ids::{ConfVersion, ResourceName, ServiceName};
 use shared::tree::start_order;
@@ -19,14 +20,47 @@ pub struct Leftover {
     pub since: ConfVersion,
 }
 
+impl Leftover {
+    fn blocks(&self, needed: &Thing) -> bool {
+        if needed.is_for_one_node() { needed.collides(&self.thing) } else { *needed == self.thing }
+    }
+}
+
 /// Keyed by the service that had the resources.
 pub(crate) type Leftovers = BTreeMap<ServiceName, Vec<Leftover>>;
 
+/// What only the owner of the resource may have. A script is known by its path, and an unknown agent by its parameters.
+pub(crate) fn held(resource: &Resource) -> Vec<Thing> {
+    let mut things = things(resource);
+    if things.is_empty()
+        && let Ok(Mapped { runner, parameters }) = mapping::map(resource)
+    {
+        let values: String = parameters.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
+        let own = match runner {
+            Runner::Builtin => return things,
+            // The parameters may contain a password.
+            Runner::Ocf { .. } => vec![shared::conf::digest(&values).0],
+            Runner::Lsb { .. } | Runner::Systemd { .. } => Vec::new(),
+        };
+        things.push(Thing::Server { agent: runner.name(), own, config: String::new() });
+    }
+    let has_one_owner = !resource.isolation.overlaps;
+    things.retain(|thing| thing.is_for_one_node() || (has_one_owner && matches!(thing, Thing::Server { .. })));
+    things
+}
+
+/// What several services have. Such a server may run on several nodes.
+pub(crate) fn shared_things(conf: &Conf) -> BTreeSet<Thing> {
+    let of_service = |service| start_order(service).into_iter().flat_map(held).collect::<BTreeSet<Thing>>();
+    let mut seen = BTreeSet::new();
+    conf.services.iter().flat_map(of_service).filter(|thing| !seen.insert(thing.clone())).collect()
+}
+
 /// Resources that a service no longer has.
 pub(crate) fn left(before: &Service, now: Option<&Service>, since: ConfVersion) -> Vec<Leftover> {
-    let kept: Vec<Thing> = now.into_iter().flat_map(start_order).flat_map(things).collect();
+    let kept: Vec<Thing> = now.into_iter().flat_map(start_order).flat_map(held).collect();
     let had = start_order(before).into_iter().flat_map(|resource| {
-        let gone = things(resource).into_iter().filter(|thing| thing.is_for_one_node() && !kept.contains(thing));
+        let gone = held(resource).into_iter().filter(|thing| !kept.contains(thing));
         gone.map(|thing| Leftover { resource: resource.name.clone(), thing, since })
     });
     had.collect()
@@ -41,10 +75,10 @@ pub(crate) fn user<'a>(
     if leftovers.is_empty() {
         return None;
     }
-    let needed = things(resource);
+    let needed = held(resource);
     let others = leftovers.iter().filter(|(other, _)| *other != service);
     let mut left = others.flat_map(|(other, left)| left.iter().map(move |left| (other, left)));
-    let found = left.find(|(_, left)| needed.iter().any(|thing| thing.collides(&left.thing)))?;
+    let found = left.find(|(_, left)| needed.iter().any(|thing| left.blocks(thing)))?;
     Some((found.0, &found.1.resource))
 }
 
@@ -52,8 +86,8 @@ pub(crate) fn user<'a>(
 pub(crate) fn is_wanted(leftovers: &Leftovers, conf: &Conf, service: &ServiceName) -> bool {
     let Some(left) = leftovers.get(service) else { return false };
     let others = conf.services.iter().filter(|other| other.name != *service);
-    let wanted: Vec<Thing> = others.flat_map(start_order).flat_map(things).collect();
-    left.iter().any(|left| wanted.iter().any(|thing| thing.collides(&left.thing)))
+    let wanted: Vec<Thing> = others.flat_map(start_order).flat_map(held).collect();
+    left.iter().any(|left| wanted.iter().any(|thing| left.blocks(thing)))
 }
 
 /// The first service that may still use something that this one needs.

@@ -266,6 +266,12 @@ impl Record {
         self.pause.retry.filter(|_| self.state == ServiceState::Stopped && self.pause.parked).map(|retry| retry.at)
     }
 
+    /// It has failed to start on some nodes, and other services occupy the rest.
+    pub(crate) fn is_crowded_out(&self) -> bool {
+        let is_crowded = matches!(self.reason, Reason::ExclusiveConflict { .. });
+        self.state == ServiceState::Stopped && is_crowded && !self.round.tried.is_empty()
+    }
+
     /// Whether an operator has stopped or disabled it.
     pub(crate) fn is_ordered_down(&self) -> bool {
         self.order.as_ref().is_some_and(Order::wants_down)

@@ -253,6 +253,12 @@ impl Replicated {
         self.lost.get(&node).is_some_and(lacks)
     }
 
+    /// Whether a member resets later under the next configuration, or never.
+    pub(crate) fn lengthens_wait(&self, conf: &Conf, next: &Conf) -> bool {
+        let wait_ms = |conf, node| self.armed_wait_ms(conf, node).unwrap_or(u64::MAX);
+        self.members.keys().any(|&node| wait_ms(next, node) > wait_ms(conf, node))
+    }
+
     /// Like `watchdog_wait_ms`, also for a watchdog that is in doubt.
     pub(crate) fn armed_wait_ms(&self, conf: &Conf, node: NodeId) -> Option<u64> {
         let promise = self.watchdogs.get(&node)?;

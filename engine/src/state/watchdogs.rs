@@ -4,7 +4,9 @@
 use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
 use shared::conf::watchdog::{self, CorosyncTimes};
-use shared::ids::NodeId;
+use shared::ids::{NodeId, NodeName};
+use shared::sentence;
+use shared::sentence::Sentence;
 
 use crate::types::WatchdogDevice;
 
@@ -53,4 +55,12 @@ impl Promise {
 pub(crate) fn watchdog_method(conf: &Conf, node: NodeId) -> Option<&str> {
     let method = conf.node_by_id(node)?.watchdog_method()?;
     (!watchdog::allows_two_quorums(conf) && !watchdog::keeps_lost_vote(conf)).then_some(method.name.as_str())
+}
+
+/// Why longer times must wait for a lost node, and what to do.
+pub(crate) fn relies_on_times(node: &NodeName) -> (Sentence, Sentence) {
+    (
+        sentence!("{node} is not fenced yet, and relies on the present watchdogs and timeouts", node),
+        sentence!("wait until {node} is fenced, then try again", node),
+    )
 }

@@ -349,7 +349,7 @@ impl Reason {
             Self::NoNodeLeft { tried } => sentence!("it failed to start on {nodes}", nodes = join(tried)),
             Self::ExclusiveConflict { rival: Some(rival) } if rival.anywhere => {
                 sentence!(
-                    "{service} uses the same address or disk ({resource})",
+                    "{service} uses the same address, disk or server ({resource})",
                     service = rival.service,
                     resource = rival.resource
                 )

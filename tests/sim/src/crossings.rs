@@ -36,6 +36,7 @@ const KINDS: &[(&str, &str, &str)] = &[
     ("depend.conf", "db", "script:db"),
     ("rules-three.conf; set service web after=db", "web", "script:web"),
     (r#"rules-three.conf; rule <together services="db web"/>"#, "web", "script:web"),
+    (r#"depend.conf; rule <together services="db web"/>"#, "web", "script:web"),
     (APART, "web", "script:web"),
     (APART, "mail", "script:web"),
     (EVICTION, "web", "script:web"),
