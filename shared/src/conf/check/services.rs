@@ -358,6 +358,7 @@ mod tests {
             let expected = format!("autostart=\"{value}\" is treated as on: the service starts automatically");
             assert_eq!(said(&format!("autostart='{value}'")), [expected]);
         }
+        assert_eq!((said("exclusive='2'").len(), said("exclusive='two'").len()), (0, 1));
         assert_eq!(said("max_restarts='three'"), ["max_restarts=\"three\" is treated as 0"]);
         assert_eq!(said("depend_mode='sfot'"), ["unknown value depend_mode=\"sfot\"; using hard"]);
         assert_eq!(said("__independent_subtree='true'").len(), 2, "of the service and of the script");

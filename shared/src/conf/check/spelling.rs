@@ -136,7 +136,9 @@ fn check_other(ctx: &mut Context<'_>, element: ElementId, row: &Element, name: &
 fn check_value(ctx: &mut Context<'_>, element: ElementId, row: &Attribute, value: &str, told: &Told) {
     // An empty value is equivalent to a missing attribute, but RHEL 6 rejected it for numbers and keywords.
     let counts = !value.trim().is_empty() || matches!(row.values, Values::Number { .. } | Values::Words(_));
-    let is_invalid = counts && !row.values.fit(value);
+    // With central_processing, this switch is a priority.
+    let is_priority = row.name == "exclusive" && value.trim().parse::<u32>().is_ok();
+    let is_invalid = counts && !is_priority && !row.values.fit(value);
     // Most attributes have no finding, and a place is expensive.
     if !is_invalid && row.unused.is_none() {
         return;
