@@ -17,6 +17,11 @@ pub fn default_path() -> PathBuf {
     std::env::var_os(CONF_VARIABLE).map_or_else(|| PathBuf::from(CONF_PATH), PathBuf::from)
 }
 
+/// Whether this machine certainly has no cluster.conf.
+pub(crate) fn is_missing() -> bool {
+    matches!(default_path().try_exists(), Ok(false))
+}
+
 /// Why a file cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfFileError {

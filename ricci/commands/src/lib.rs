@@ -33,6 +33,7 @@ mod prediction;
 mod request;
 pub mod rg_test;
 mod rgmanager_status;
+pub mod root_ticket;
 pub mod stored_conf;
 pub mod validate;
 

@@ -38,7 +38,7 @@ impl PeerClient {
 
     /// The proof to send with the request.
     pub fn proof(&self, key: &[u8]) -> String {
-        proof(key, &format!("{} question", self.topic), &self.certificate).unwrap_or_default()
+        question(key, self.topic, &self.certificate)
     }
 
     pub fn post(&self, path: &str) -> reqwest::RequestBuilder {
@@ -47,7 +47,7 @@ impl PeerClient {
 
     /// Whether the proof in a response shows that the other node has this key.
     pub fn has_key(&self, key: &[u8], given: &str) -> bool {
-        is_proof(given, key, &format!("{} answer", self.topic), &self.certificate)
+        is_answer(key, self.topic, &self.certificate, given)
     }
 }
 
@@ -59,6 +59,15 @@ pub async fn address_of(corosync_dir: &std::path::Path, node: &shared::ids::Node
             tokio::time::timeout(LOOKUP_WAIT, tokio::net::lookup_host((node.as_str(), port))).await.ok()?.ok()?.next()
         }
     }
+}
+
+/// The proof for a request to the ricci that has `certificate`.
+pub fn question(key: &[u8], topic: &str, certificate: &Fingerprint) -> String {
+    proof(key, &format!("{topic} question"), certificate).unwrap_or_default()
+}
+
+pub(crate) fn is_answer(key: &[u8], topic: &str, certificate: &Fingerprint, given: &str) -> bool {
+    is_proof(given, key, &format!("{topic} answer"), certificate)
 }
 
 /// The proof for the response of the ricci that has `certificate`. `None` if the proof of the request is invalid.

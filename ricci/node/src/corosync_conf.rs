@@ -139,7 +139,7 @@ fn prepare_log(file: &Path) -> io::Result<()> {
 }
 
 /// The node that is this machine: by the host name, or else by its address.
-fn own_node<'a>(conf: &'a Conf, hostname: &str, addresses: &Addresses) -> Option<&'a Node> {
+pub fn own_node<'a>(conf: &'a Conf, hostname: &str, addresses: &Addresses) -> Option<&'a Node> {
     let is_here = |node: &&Node| addresses.of(node.name.as_str()).is_some_and(|ip| source_towards(ip) == Some(ip));
     let exact = conf.nodes.iter().find(|node| node.name.as_str() == hostname);
     exact.or_else(|| conf.nodes.iter().find(is_here)).or_else(|| conf.nodes.iter().find(|node| is_host(node, hostname)))

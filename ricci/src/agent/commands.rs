@@ -45,6 +45,7 @@ pub async fn serve(options: Options, own: OwnLines) -> anyhow::Result<()> {
     tokio::spawn(super::applications::keep_images(Arc::clone(&app)));
     tokio::spawn(super::service_files::listen(Arc::clone(&app)));
     tokio::spawn(super::revocations::follow(Arc::clone(&app)));
+    tokio::spawn(super::root_login::follow(Arc::clone(&app)));
     let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
     let serving = server::serve(Arc::clone(&app), listener, tls, stopping);

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, broadcast};
 
 use super::clock::now_ms;
+use super::sessions::Sessions;
 use node::files::{self, FileError};
 use node::fingerprint::Fingerprint;
 
@@ -52,6 +53,7 @@ pub(super) struct Pins {
     /// Held while the file is replaced.
     changing: Mutex<()>,
     revoked: broadcast::Sender<Fingerprint>,
+    pub(super) sessions: Sessions,
 }
 
 impl Pins {
@@ -69,12 +71,16 @@ impl Pins {
             known: RwLock::new(Arc::new(known)),
             changing: Mutex::new(()),
             revoked: broadcast::Sender::new(PINS_MAX),
+            sessions: Sessions::default(),
         })
     }
 
-    /// The manager with this certificate.
+    /// The manager with this certificate, which is paired or has a session.
     pub(super) fn find(&self, fingerprint: &Fingerprint) -> Option<Pin> {
-        self.snapshot().get(fingerprint).cloned()
+        self.snapshot().get(fingerprint).cloned().or_else(|| {
+            let label = format!("root on {}", self.sessions.find(fingerprint)?);
+            Some(Pin { fingerprint: fingerprint.clone(), label, paired_at_ms: now_ms() })
+        })
     }
 
     /// All pins, for `ricci status`.

@@ -26,8 +26,8 @@ use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{accept_risk, fail_service, survival};
 use super::{
-    applications, diagnosis, fence_test, folders, handlers, packages, repair, servers, service_files, support,
-    take_over, tasks, usage, witness,
+    applications, diagnosis, fence_test, folders, handlers, packages, repair, root_login, servers, service_files,
+    support, take_over, tasks, usage, witness,
 };
 use node::fingerprint::Fingerprint;
 
@@ -152,6 +152,8 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::MANAGERS, "The managers that are paired with this node.", super::revocations::list),
         route(calls::REVOKE, "End the pairings of another manager in the whole cluster.", super::revocations::revoke)
             .status(204),
+        route(calls::ROOT_LOGIN, "Begin a session for root on a node of this cluster.", root_login::log_in).open(),
+        route(calls::PEER_ROOT, "Confirm a login of root, for a node with the same key.", root_login::confirm).open(),
         route(calls::NODE, "Status of this node.", handlers::node),
         route(calls::HEALTH, "Disk space, clock, certificates and links of this node.", handlers::node_health),
         route(calls::DIAGNOSIS, "Why a node has not joined or `service` does not run.", diagnosis::diagnosis),

@@ -268,6 +268,8 @@ async fn the_openapi_document_has_every_path() {
         path::CONTAINERS,
         path::MANAGERS,
         path::REVOCATIONS,
+        calls::ROOT_LOGIN.spec.path,
+        calls::PEER_ROOT.spec.path,
         calls::PROPOSE_FILES.spec.path,
         calls::COMPARE_FILES.spec.path,
         calls::FILES_STEP.spec.path,

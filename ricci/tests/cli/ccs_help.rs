@@ -41,6 +41,7 @@ fn typed(line: &str) -> Ran {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("ccs() {{ \"$0\" \"$@\"; }}\n{line}"), env!("CARGO_BIN_EXE_ccs")]);
     shell.envs([("HOME", "."), ("CLUSTER_CONF", "./cluster.conf"), ("RGMANAGER_SOCKET", "none")]);
+    shell.env("RICCI_COROSYNC_DIR", ".");
     let done = shell.current_dir(folder.path()).stdin(Stdio::null()).output().unwrap();
     let [out, err] = [done.stdout, done.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     Ran { out, err, code: done.status.code().unwrap() }
@@ -82,8 +83,15 @@ fn every_command_has_an_example_and_every_example_is_understood() {
     let wrong = all.iter().filter_map(|line| {
         let here =
             line.replace("-h node1", "-h 127.0.0.1:1").replace("nodes=node1,node2", "nodes=127.0.0.91,127.0.0.92");
-        let ran = typed(&here);
-        let is_excused = ran.code == 1 && cannot_succeed.iter().any(|part| line.contains(part));
+        let (here, ran) = match typed(&here) {
+            ran if ran.err.contains("requires -h HOST") && ran.err.contains("has no corosync key") => {
+                let elsewhere = format!("{here} -h 127.0.0.1:1");
+                let ran = typed(&elsewhere);
+                (elsewhere, ran)
+            }
+            ran => (here, ran),
+        };
+        let is_excused = ran.code == 1 && cannot_succeed.iter().any(|part| here.contains(part));
         (ran.code != 0 && !is_excused).then(|| format!("{line}: {}", ran.err))
     });
     assert_eq!(wrong.collect::<String>(), "");

@@ -151,6 +151,7 @@ pub(crate) fn run(program: &str, arguments: &[&str], socket: &std::path::Path, t
         .env("CLUSTER_CONF", socket.with_file_name("cluster.conf"))
         .env("HOME", socket.with_file_name("."))
         .env("COROSYNC_STATE_DIR", socket.with_file_name("."))
+        .env("RICCI_COROSYNC_DIR", socket.with_file_name("."))
         .env("TZ", "UTC")
         .env("SUDO_USER", "alice")
         .stdin(Stdio::piped())

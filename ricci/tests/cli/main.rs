@@ -5,6 +5,7 @@ mod bad_input;
 mod ccs;
 mod ccs_help;
 mod ccs_host;
+mod ccs_root;
 mod clustat;
 mod clustat_layout;
 mod clusvcadm;

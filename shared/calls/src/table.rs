@@ -20,7 +20,7 @@ use management::setup::witness::{ProbeWitness, WitnessCertificate, WitnessProbe,
 use management::wire::api::{self, StepDone, path};
 use management::wire::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, PeerBundleQuestion};
 use management::wire::logs::{LogQuery, NodeLog};
-use management::wire::managers::{PairedManagers, Revocation};
+use management::wire::managers::{KeyProof, PairedManagers, Revocation, RootLogin, RootQuestion};
 use management::wire::packages::{NodePackages, UpdatePackages};
 use management::wire::servers::{InspectServer, ServerFacts, ServerStep};
 use management::wire::service_files::{CompareFiles, FileDifferences, FileHistory, FilesStep, Programs};
@@ -50,6 +50,8 @@ pub const PAIR: Call<api::PairRequest, api::Paired> =
 pub const UNPAIR: Call<(), ()> = Call::new(Delete, path::PAIR);
 pub const MANAGERS: Call<(), PairedManagers> = Call::new(Get, path::MANAGERS).ability("list or revoke managers");
 pub const REVOKE: Call<Revocation, ()> = Call::new(Post, path::REVOCATIONS).ability("list or revoke managers");
+pub const ROOT_LOGIN: Call<RootLogin, KeyProof> = Call::new(Post, "/v1/root/login").server_timeout_s(30);
+pub const PEER_ROOT: Call<RootQuestion, KeyProof> = Call::new(Post, "/v1/root/peer");
 pub const NODE: Call<(), api::NodeReport> =
     Call::new(Get, path::NODE).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls();
 pub const HEALTH: Call<(), api::NodeHealth> =

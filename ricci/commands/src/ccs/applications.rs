@@ -123,12 +123,8 @@ pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<S
     let (review, plan) = block_on(AddApplication::plan(&nodes, &entries))?;
     plan.iter().try_for_each(|plan| super::plans::refuse_used_addresses(options, &nodes, |text| plan.edits(text)))?;
     let done = carry_out(options, &nodes, (review, plan))?;
-    let host = options.host.as_deref().unwrap_or_default();
-    Ok(if options.dry_run {
-        done
-    } else {
-        format!("{done}To try it on each node, run: ccs -h {host} --rehearse {name}\n")
-    })
+    let ccs = nodes.host.ccs();
+    Ok(if options.dry_run { done } else { format!("{done}To try it on each node, run: {ccs} --rehearse {name}\n") })
 }
 
 pub(super) fn update(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {

@@ -29,7 +29,7 @@ const REOPEN_PAUSE: Duration = Duration::from_secs(5);
 /// How long a task waits for the nodes to save its copy.
 const COPY_WAIT: Duration = Duration::from_secs(3);
 
-/// The nodes of the cluster of `-h`.
+/// The nodes of the selected cluster.
 pub(super) struct Nodes {
     pub(super) host: Remote,
     /// Its name.
@@ -146,7 +146,7 @@ impl Nodes {
             let Some(remote) = node.remote.try_lock().ok().and_then(|known| known.0.clone().ok()) else { continue };
             let (copy, is_prompt) = (copy.clone(), Arc::clone(&node.is_prompt));
             let sent = tokio::spawn(async move {
-                let kept = remote.ricci.call(calls::KEEP_TASK, &copy).await.ok();
+                let kept = remote.ask(calls::KEEP_TASK, &copy).await.ok();
                 is_prompt.store(kept.is_some(), Ordering::Relaxed);
                 kept
             });
@@ -172,7 +172,7 @@ impl Nodes {
         let mut asked = JoinSet::new();
         for node in &self.all {
             let (Ok(remote), call) = (node.remote.lock().await.0.clone(), call.clone()) else { continue };
-            asked.spawn(async move { remote.ricci.call(call, &()).await.ok() });
+            asked.spawn(async move { remote.ask(call, &()).await.ok() });
         }
         latest(asked.join_all().await.into_iter().flatten().flatten())
     }
@@ -199,8 +199,7 @@ impl Nodes {
     async fn read_events(&self) -> Vec<Event> {
         let mut known = self.events.lock().await;
         for name in self.reporter_first() {
-            let first =
-                async { Ok::<_, Failure>(self.remote(&name).await?.ricci.status_stream(None).await?.next().await?) };
+            let first = async { Ok::<_, Failure>(self.remote(&name).await?.first_of_stream().await?) };
             let Ok(StreamItem::Whole { facts, .. }) = first.await else { continue };
             for fact in facts {
                 let subject = match &fact.subject {
@@ -260,7 +259,7 @@ impl Cluster for Nodes {
                 return Ok(unblocked(move || target.read()).await?.text);
             }
             // The host may be the node that a procedure has taken down.
-            let mut last = match self.host.ricci.call(calls::CONF, &()).await {
+            let mut last = match self.host.ask(calls::CONF, &()).await {
                 Ok(conf) => return Ok(conf.text),
                 Err(error) => describe(&self.host.host, &error).into(),
             };

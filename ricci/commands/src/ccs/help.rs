@@ -19,22 +19,22 @@ Create a cluster with fencing, after 'passwd ricci' on each node:
 Prove the fencing of each node, from another machine; the node reboots:
   ccs -h node1 --runfencetest node2 powercycle
 Protect a web server, or another installed server:
-  ccs -h node1 --addfromtemplate web template=nginx address=192.0.2.80/24
+  ccs --addfromtemplate web template=nginx address=192.0.2.80/24
 Protect a project of Docker Compose:
-  ccs -h node1 --addapp shop directory=/srv/shop address=192.0.2.82/24 size=20G
+  ccs --addapp shop directory=/srv/shop address=192.0.2.82/24 size=20G
 Replicate a database:
-  ccs -h node1 --adddatabase db type=postgresql address=192.0.2.81/24
+  ccs --adddatabase db type=postgresql address=192.0.2.81/24
 Back it up to a folder that all nodes share:
-  ccs -h node1 --setbackup db repository=/mnt/backup
+  ccs --setbackup db repository=/mnt/backup
 Read its data of ten minutes ago:
-  ccs -h node1 --testrestore db time=10m stay=2h
-Let a node fail, and measure the outage:
-  ccs -h node1 --rundrill node=node2
+  ccs --testrestore db time=10m stay=2h
+Let another node fail, and measure the outage:
+  ccs --rundrill node=node2
 Update and reboot one node after the other, from another machine:
   ccs -h node1 --rollingmaintenance update reboot
 Continue a task that has failed; --lstasks shows its ID:
-  ccs -h node1 --retry 3f9c2a71b0de
-
+  ccs --retry 3f9c2a71b0de
+Root on a node needs no password. On another machine, add -h node1.
 More: 'ccs COMMAND --help', 'ccs help' (topics), 'ccs help all'. State: clustat
 ";
 
@@ -116,7 +116,7 @@ pub(super) fn of_option(option: &OptionDefinition, words: &[String]) -> String {
 
 /// Whether the command requires `-h`.
 pub fn needs_host(option: &OptionDefinition) -> bool {
-    option.long.is_some_and(super::needs_host)
+    option.long.is_some_and(plans::needs_host)
 }
 
 /// The summary as a sentence, and the details.

@@ -26,6 +26,18 @@ pub(super) struct Identity {
     pub(super) key: PrivateKeyDer<'static>,
 }
 
+impl Identity {
+    /// One that is never saved.
+    pub(super) fn temporary() -> Result<Self, Fault> {
+        let failed = |error: &dyn std::error::Error| Fault::new(format!("cannot create a certificate: {error}"));
+        let (certificate, key) = make().map_err(|error| failed(&error))?;
+        Ok(Self {
+            certificate: CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|error| failed(&error))?,
+            key: PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|error| failed(&error))?,
+        })
+    }
+}
+
 /// A configuration that is being built step by step and has not been sent to the cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Draft {

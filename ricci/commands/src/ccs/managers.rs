@@ -15,10 +15,13 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
     let [] = words else { return Err(options.misused()) };
     let Pairings { managers, gaps } = block_on(Pairings::read(&Nodes::of_host(options, host)?))?;
     gaps.iter().for_each(|gap| complain(&format!("ccs: {gap}")));
-    if managers.is_empty() {
+    if managers.is_empty() && !gaps.is_empty() {
         return Err(Fault::new("no node has reported its managers"));
     }
     json::extend("items", &managers);
+    if managers.is_empty() {
+        return Ok("No manager is paired.\n".to_owned());
+    }
     let lines = managers.iter().map(|it| {
         let own = if it.manager.is_caller { " (this ccs)" } else { "" };
         let paired = Zone::local().date_and_time(it.manager.paired_at);

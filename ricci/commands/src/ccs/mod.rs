@@ -32,6 +32,7 @@ mod progress;
 #[cfg(test)]
 mod released_tasks;
 mod remote;
+mod root;
 mod run;
 mod section;
 mod servers;
@@ -124,10 +125,10 @@ fn run(options: &Options) -> Result<String, Fault> {
 
 /// Whether a command changes more than the configuration, so that it cannot be deferred.
 fn is_immediate(command: &str) -> bool {
-    needs_host(command) || command == "setup" || import::format_of(command).is_some()
+    needs_ricci(command) || command == "setup" || import::format_of(command).is_some()
 }
 
-fn needs_host(command: &str) -> bool {
+fn needs_ricci(command: &str) -> bool {
     plans::is_known(command) || ["movesecrets", "start", "stop", "startall", "stopall"].contains(&command)
 }
 
@@ -176,11 +177,7 @@ fn move_secrets(options: &Options) -> Result<String, Fault> {
     }
     let home = Home::open()?;
     let credentials = options.credentials();
-    let host = options
-        .host
-        .as_deref()
-        .ok_or_else(|| Fault::usage("--movesecrets requires -h HOST: ricci stores the secrets"))?;
-    let from = Remote::open(&home, host, &credentials)?;
+    let from = Remote::selected(options, Fault::usage("--movesecrets requires -h HOST: ricci stores the secrets"))?;
     let moved = Hosts::new(options, &home, &credentials).move_secrets(&from)?;
     Ok(match moved {
         0 => "The configuration contains no secrets.\n".to_owned(),
@@ -293,15 +290,10 @@ fn compare_members() -> Result<String, Fault> {
 }
 
 fn operate(command: &str, options: &Options) -> Result<String, Fault> {
-    let Some(host) = &options.host else {
-        return Err(Fault::new(format!(
-            "--{command} requires -h HOST; on this node, use systemctl start or stop with corosync and rgmanager"
-        )));
-    };
+    let remote = Remote::selected(options, Fault::new(format!("--{command} requires -h HOST")))?;
     let kind = if command.starts_with("start") { HostOperationKind::Start } else { HostOperationKind::Stop };
     let (home, credentials) = (Home::open()?, options.credentials());
     let hosts = Hosts::new(options, &home, &credentials);
-    let remote = Remote::open(&home, host, &credentials)?;
     if kind == HostOperationKind::Stop {
         tasks::warn_of_claims(&remote);
     }
@@ -310,7 +302,7 @@ fn operate(command: &str, options: &Options) -> Result<String, Fault> {
         return Ok(String::new());
     }
     let conf = target::host_conf(&remote)?
-        .ok_or_else(|| Fault::new(format!("{host} has no cluster.conf; create one with --createcluster")))?;
+        .ok_or_else(|| Fault::new(format!("{} has no cluster.conf; create one with --createcluster", remote.host)))?;
     hosts.operate_all(&conf.text, &remote.address, kind, options.keep_boot)
 }
 
@@ -321,9 +313,25 @@ fn sync(options: &Options) -> Result<(), Fault> {
         (Some(host), _) => hosts.sync(&Remote::open(&home, host, &credentials)?),
         (None, Some(file)) => hosts.sync_text(&Target::File(file.clone()).read()?.text),
         (None, None) => match Target::local()? {
-            Target::Local(_) => Ok(()),
-            _ => Err(Fault::new("--sync requires -h HOST or -f FILE: no cluster is running on this node")),
+            Target::Local(_) => {
+                name_absent_nodes();
+                Ok(())
+            }
+            _ => hosts.sync(&Remote::selected(options, Fault::new("--sync requires -h HOST or -f FILE"))?),
         },
+    }
+}
+
+/// Scripts add `--sync` to every change. On a member, it must not fail for a node that is off, or restart one.
+fn name_absent_nodes() {
+    let nodes = rgmanager_status::ask(QUICK).map(|status| status.nodes).unwrap_or_default();
+    let absent = Vec::from_iter(nodes.iter().filter(|node| !node.online).map(|node| &node.name));
+    if let Some(own) = nodes.iter().find(|node| node.local && !absent.is_empty()) {
+        complain(&format!(
+            "ccs: note: only members have the configuration; to copy it to {}, run: ccs -h {} --sync",
+            wording::list(absent),
+            own.name
+        ));
     }
 }
 

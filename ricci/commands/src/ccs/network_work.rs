@@ -23,6 +23,6 @@ pub(super) fn run(options: &Options, host: Remote, words: &[String]) -> Result<S
     if options.dry_run {
         return Ok(format!("With this change: {effect}\nNothing was changed.\n"));
     }
-    let next = plan.work.map(|_| format!("When the work is done, run: ccs -h {} --networkwork end\n", nodes.host.host));
+    let next = plan.work.map(|_| format!("When the work is done, run: {} --networkwork end\n", nodes.host.ccs()));
     Ok(format!("{}{effect}\n{}", start(options, &nodes, plan, None)?, next.unwrap_or_default()))
 }

@@ -72,17 +72,25 @@ pub(super) fn is_known(command: &str) -> bool {
     storage::COMMANDS.contains(&command) || COMMANDS.iter().any(|(name, ..)| *name == command)
 }
 
+/// Whether even root needs `-h`, because the nodes have no cluster of ours yet.
+pub(super) fn needs_host(command: &str) -> bool {
+    command == "take-over"
+}
+
 pub(super) fn has_dry_run(command: &str) -> bool {
     (storage::COMMANDS.contains(&command) && command != "lsstorage")
         || COMMANDS.iter().any(|(name, _, has_dry_run)| *name == command && *has_dry_run)
 }
 
 pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
-    if command == "destroycluster" && (options.host.is_none() || options.words.len() != 1) {
-        return Err(Fault::usage("--destroycluster requires -h HOST and the name of the cluster"));
+    let missing = Fault::usage(format!("--{command} requires -h HOST"));
+    if command == "destroycluster" && options.words.len() != 1 {
+        return Err(Fault::usage("--destroycluster requires the name of the cluster"));
     }
-    let host = options.host.as_deref().ok_or_else(|| Fault::usage(format!("--{command} requires -h HOST")))?;
-    let host = Remote::of(options, host)?;
+    if needs_host(command) && options.host.is_none() {
+        return Err(missing);
+    }
+    let host = Remote::selected(options, missing)?;
     match COMMANDS.iter().find(|(name, ..)| *name == command) {
         Some((_, command, _)) => command(options, host, &options.words),
         None => storage::run(command, options, host),
@@ -221,8 +229,8 @@ fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Resul
     })?;
     if !review.proposed_files.is_empty() {
         print(&format!(
-            "To have those files follow the service: ccs -h {} --syncfiles {}\n",
-            nodes.host.host,
+            "To have those files follow the service: {} --syncfiles {}\n",
+            nodes.host.ccs(),
             shared::text::shell_word(name)
         ));
     }

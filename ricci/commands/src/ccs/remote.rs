@@ -1,5 +1,5 @@
-//! The ricci of one node, for `ccs -h`. Pins the node's certificate on first use. If this user is not paired yet, pairs
-//! with the password of the user `ricci` or a one-time token. Errors say what to do next.
+//! The ricci of one node, for `ccs`. Root on a node of the same cluster logs in. Any other user pairs once, with the
+//! password of the user `ricci` or a one-time token, and pins the node's certificate. Errors say what to do next.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::sync::{Arc, OnceLock};
@@ -8,15 +8,17 @@ use std::time::{Duration, Instant};
 use calls::{Call, Exchange, RicciError};
 use client::{Pool, Ricci, Timeouts};
 use management::wire::api::{PORT, PairRequest, ProblemCode};
+use node::fingerprint::Fingerprint;
 use pinning::Trust;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared::status::ClusterStatus;
+use shared::status::{ClusterStatus, StreamItem};
 use tokio::runtime::Runtime;
 
 use super::fault::Fault;
 use super::home::{Home, Identity};
 use super::options::{Credentials, Options};
+use super::root::{LoginError, Root};
 use crate::client::{NOTICE_AFTER, NOTICE_QUERY_LIMIT};
 use crate::console::{complain, read_line};
 
@@ -32,7 +34,11 @@ pub(super) struct Remote {
     pub(super) host: String,
     /// The address, including the port.
     pub(super) address: String,
-    pub(super) ricci: Ricci,
+    /// It is this node, and the command has no `-h`.
+    pub(super) is_implied: bool,
+    ricci: Ricci,
+    /// The certificate of the node, if root has logged in.
+    session_with: Option<Fingerprint>,
     debug: bool,
 }
 
@@ -48,43 +54,91 @@ impl Remote {
         Self::open(&Home::open()?, host, &options.credentials())
     }
 
-    /// Connects to the node, and pairs if necessary.
-    pub(super) fn open(home: &Home, host: &str, credentials: &Credentials) -> Result<Self, Fault> {
-        let address = address(host);
-        let identity = home.identity()?;
-        let known = home.fingerprint(&address)?;
-        let trust = match &known {
-            Some(fingerprint) => Trust::Pinned(fingerprint.clone()),
-            None => Trust::Any(Arc::default()),
-        };
-        let ricci = pool(&identity, trust.clone())?.ricci(host.into(), address.clone());
-        let mut remote = Self { host: host.to_owned(), address, ricci, debug: credentials.debug };
-        let mut fingerprint = known.clone();
-        if let Trust::Any(seen) = &trust {
-            let alive = remote.fetch(calls::ALIVE, &())?;
-            let seen = seen.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
-            let Some(seen) = seen.filter(|_| alive.program == "ricci") else {
-                return Err(Fault::new(format!("{} is not a ricci server", remote.address)));
-            };
-            // From here on only this certificate is accepted; nothing secret was sent before.
-            remote.ricci = pool(&identity, Trust::Pinned(seen.clone()))?.ricci(host.into(), remote.address.clone());
-            fingerprint = Some(seen);
+    /// The node of `-h`, or else this one for its root. `missing`: the error if there is neither.
+    pub(super) fn selected(options: &Options, missing: Fault) -> Result<Self, Fault> {
+        match (&options.host, &options.file) {
+            (Some(host), _) => Self::of(options, host),
+            (None, Some(_)) => Err(missing),
+            (None, None) => match Root::here() {
+                Ok(root) => Ok(Self { is_implied: true, ..Self::of(options, &root.host())? }),
+                Err(why) => Err(Fault { text: format!("{} ({why})", missing.text), ..missing }),
+            },
         }
-        remote.pair_if_needed(credentials)?;
-        if known.is_none()
-            && let Some(fingerprint) = fingerprint
+    }
+
+    /// The beginning of another command for the same cluster.
+    pub(super) fn ccs(&self) -> String {
+        if self.is_implied { "ccs".to_owned() } else { management::formats::commands::line(["ccs", "-h", &self.host]) }
+    }
+
+    /// Connects to the node, and logs in or pairs if necessary.
+    pub(super) fn open(home: &Home, host: &str, credentials: &Credentials) -> Result<Self, Fault> {
+        let known = home.fingerprint(&address(host))?;
+        let connect = |identity: &Identity, trust| -> Result<Self, Fault> {
+            let ricci = pool(identity, trust)?.ricci(host.into(), address(host));
+            let (host, address, debug) = (host.to_owned(), address(host), credentials.debug);
+            Ok(Self { host, address, ricci, is_implied: false, session_with: None, debug })
+        };
+        let root = || Root::here().ok().filter(|_| credentials.password.is_none() && credentials.token.is_none());
+        let server = match known.clone() {
+            Some(fingerprint) => fingerprint,
+            None => {
+                let seen = Arc::default();
+                let alive =
+                    connect(&Identity::temporary()?, Trust::Any(Arc::clone(&seen)))?.fetch(calls::ALIVE, &())?;
+                let seen = seen.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
+                let strange = || Fault::new(format!("{} is not a ricci server", address(host)));
+                seen.filter(|_| alive.program == "ricci").ok_or_else(strange)?
+            }
+        };
+        // From here on only this certificate is accepted; nothing secret was sent before.
+        let as_user = || connect(&home.identity()?, Trust::Pinned(server.clone()));
+        if known.is_some()
+            && let remote = as_user()?
+            && remote.is_paired()?
         {
-            home.remember(&remote.address, &fingerprint)?;
+            return Ok(remote);
+        }
+        if let Some(root) = root()
+            && let remote = connect(&root.identity, Trust::Pinned(server.clone()))?
+            && remote.accepts(root, &server)?
+        {
+            return Ok(Self { session_with: Some(server), ..remote });
+        }
+        let remote = as_user()?;
+        if known.is_some() || !remote.is_paired()? {
+            remote.pair(credentials)?;
+        }
+        if known.is_none() {
+            home.remember(&remote.address, &server)?;
         }
         Ok(remote)
     }
 
-    fn pair_if_needed(&self, credentials: &Credentials) -> Result<(), Fault> {
-        match self.call(calls::NODE, &()) {
-            Ok(_) => return Ok(()),
-            Err(error) if error.code() == Some(ProblemCode::NotPaired) => {}
-            Err(error) => return Err(self.fault(&error)),
+    /// Logs in. Only the refusal by a node of the own cluster needs an explanation.
+    fn accepts(&self, root: &Root, server: &Fingerprint) -> Result<bool, Fault> {
+        match runtime()?.block_on(Box::pin(root.log_in(&self.ricci, server))) {
+            Ok(()) => Ok(true),
+            Err(LoginError::Silent(error)) => Err(self.fault(&error)),
+            Err(LoginError::Refused(why)) => {
+                let name = self.address.rsplit_once(':').map_or("", |(name, _)| name.trim_matches(['[', ']']));
+                if root.nodes.iter().any(|node| node.as_str() == name) {
+                    complain(&format!("ccs: note: {name} needs a pairing: {why}"));
+                }
+                Ok(false)
+            }
         }
+    }
+
+    fn is_paired(&self) -> Result<bool, Fault> {
+        match self.call(calls::NODE, &()) {
+            Ok(_) => Ok(true),
+            Err(error) if error.code() == Some(ProblemCode::NotPaired) => Ok(false),
+            Err(error) => Err(self.fault(&error)),
+        }
+    }
+
+    fn pair(&self, credentials: &Credentials) -> Result<(), Fault> {
         let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let label = format!("ccs of {} on {hostname}", crate::operator());
         let request = match (&credentials.token, &credentials.password) {
@@ -146,9 +200,52 @@ impl Remote {
         calls::STATUS.decode(self.ricci.node(), &body).ok()
     }
 
+    /// Makes one call.
+    pub(super) async fn ask<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        call: Call<Q, A>,
+        request: &Q,
+    ) -> Result<A, RicciError> {
+        let body = Box::pin(self.exchange(call.encode(request))).await?;
+        call.decode(self.ricci.node(), &body)
+    }
+
+    /// The status with the recent events.
+    pub(super) async fn first_of_stream(&self) -> Result<StreamItem, RicciError> {
+        let mut stream = match self.ricci.status_stream(None).await {
+            Ok(stream) => stream,
+            Err(error) => {
+                self.renew_session(error).await?;
+                self.ricci.status_stream(None).await?
+            }
+        };
+        stream.next().await
+    }
+
     pub(super) async fn exchange(&self, exchange: Exchange) -> Result<Vec<u8>, RicciError> {
+        match self.send(&exchange).await {
+            Ok(body) => return Ok(body),
+            Err(error) => self.renew_session(error).await?,
+        }
+        self.send(&exchange).await
+    }
+
+    /// A session expires, and ends with its ricci. Any other error is returned.
+    async fn renew_session(&self, error: RicciError) -> Result<(), RicciError> {
+        let server = self.session_with.as_ref().filter(|_| error.code() == Some(ProblemCode::NotPaired));
+        let Some((server, Ok(root))) = server.map(|server| (server, Root::here())) else { return Err(error) };
+        Box::pin(root.log_in(&self.ricci, server)).await.map_err(|error| match error {
+            LoginError::Silent(error) => error,
+            // The ricci of this node may be restarting, so a task treats it as an outage.
+            LoginError::Refused(why) => {
+                RicciError::silent(self.ricci.node(), &format!("{} refused the login of root: {why}", self.host))
+            }
+        })
+    }
+
+    async fn send(&self, exchange: &Exchange) -> Result<Vec<u8>, RicciError> {
         let begun = Instant::now();
-        let response = self.ricci.send(&exchange).await?;
+        let response = self.ricci.send(exchange).await?;
         if self.debug {
             // Bodies may hold passwords and are never shown.
             complain(&format!(
@@ -161,7 +258,7 @@ impl Remote {
                 begun.elapsed().as_millis()
             ));
         }
-        self.ricci.accept(&exchange, response)
+        self.ricci.accept(exchange, response)
     }
 
     /// The message for an error of this node.

@@ -199,7 +199,7 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
         lines.push("Nothing was changed.".to_owned());
     } else if procedure.can_retry() {
         lines.extend(aftermath(plan, journal)?.map(str::to_owned));
-        let command = management::formats::commands::line(["ccs", "-h", &nodes.host.host, "--retry", journal.id()]);
+        let command = format!("{} --retry {}", nodes.host.ccs(), journal.id());
         lines.push(format!("The steps above are done. To continue, run: {command}"));
         return Err(Fault::new(lines.join("\n")));
     } else {

@@ -17,7 +17,8 @@ use super::run::block_on;
 use crate::console::complain;
 
 pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
-    let ([], Some(name)) = (words, &options.host) else { return Err(options.misused()) };
+    let [] = words else { return Err(options.misused()) };
+    let ccs = host.ccs();
     let nodes = Nodes::of_host(options, host)?;
     let found = block_on(async { running_servers(&nodes, &nodes.conf().await?).await })?;
     found.gaps.iter().for_each(|gap| complain(&format!("ccs: {gap}")));
@@ -40,9 +41,7 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
         }
     }
     Ok(text
-        + &format!(
-            "To protect one: ccs -h {name} --addfromtemplate NAME template=systemd unit=UNIT address=ADDRESS/PREFIX\n"
-        ))
+        + &format!("To protect one: {ccs} --addfromtemplate NAME template=systemd unit=UNIT address=ADDRESS/PREFIX\n"))
 }
 
 pub(super) fn guard_first_server(name: &str, before: &Document, after: &mut Document) -> Result<(), Fault> {

@@ -40,8 +40,8 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
         Some(paths) => format!("Paths: {paths}\n"),
         None => {
             format!(
-                "No files follow {name}. To see the proposal: ccs -h {} --syncfiles {} --dry-run\n",
-                nodes.host.host,
+                "No files follow {name}. To see the proposal: {} --syncfiles {} --dry-run\n",
+                nodes.host.ccs(),
                 shell_word(name)
             )
         }

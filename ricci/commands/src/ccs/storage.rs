@@ -1,4 +1,4 @@
-//! The storage commands of `ccs -h`: lists the storage, and starts the plans that change it.
+//! The storage commands of `ccs`: lists the storage, and starts the plans that change it.
 
 use std::fmt::Write as _;
 

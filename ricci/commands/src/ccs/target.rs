@@ -138,7 +138,7 @@ impl Target {
         match self {
             Self::File(_) => None,
             Self::Local(_) => Some(LOCAL_DRAFT),
-            Self::Host(remote) => Some(&remote.address),
+            Self::Host(remote) => Some(if remote.is_implied { LOCAL_DRAFT } else { remote.address.as_str() }),
         }
     }
 

@@ -82,9 +82,9 @@ pub(super) fn aftermath(plan: &Plan, step: &StepRecord) -> Option<&'static str> 
         Plan::Application(adoption) if !adoption.creates_folder() => {
             (step.name != folder::add::Step::Start.name()).then_some("No data is deleted.")
         }
-        Plan::AddFolder(_) | Plan::Application(_) if step.name != folder::add::Step::Start.name() => Some(
-            "No data is deleted. If you do not retry, free the space of a new folder with: ccs -h HOST --rmfolder NAME",
-        ),
+        Plan::AddFolder(_) | Plan::Application(_) if step.name != folder::add::Step::Start.name() => {
+            Some("No data is deleted. If you do not retry, free the space of a new folder with: ccs --rmfolder NAME")
+        }
         Plan::Template(creation) if creation.has_stopped_server(step) => {
             Some("The task has stopped the server, and disabled it at boot. No data is deleted.")
         }

@@ -176,6 +176,7 @@ impl Stage {
             .env("CLUSTER_CONF", "cluster.conf")
             .env("HOME", &self.folder)
             .env("COROSYNC_STATE_DIR", &self.folder)
+            .env("RICCI_COROSYNC_DIR", &self.folder)
             .env("TZ", "UTC")
             .env("SUDO_USER", "alice")
             .env("RICCI_FENCE_DIR", self.folder.join("fence"))

@@ -1,8 +1,8 @@
-//! The managers that are paired with a node: each luci, and each user of `ccs`.
+//! The managers that are paired with a node: each luci, and each user of `ccs`. Root on a node logs in instead.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::Time;
+use shared::ids::{NodeName, Time};
 
 /// Hexadecimal digits of a SHA-256.
 pub const FINGERPRINT_DIGITS: usize = 64;
@@ -28,4 +28,31 @@ pub struct PairedManager {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Revocation {
     pub fingerprint: String,
+}
+
+/// Root on a node asks for a session for its client certificate.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct RootLogin {
+    /// Of the corosync key.
+    pub proof: String,
+    /// Its ricci must confirm the login.
+    pub node: NodeName,
+    /// Random; it distinguishes the logins of one certificate.
+    pub nonce: String,
+}
+
+/// Asks a node whether its root has announced a login.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct RootQuestion {
+    /// Of the corosync key.
+    pub proof: String,
+    /// Of the client certificate.
+    pub fingerprint: String,
+    pub nonce: String,
+}
+
+/// The request has succeeded on a node with the same corosync key.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct KeyProof {
+    pub proof: String,
 }

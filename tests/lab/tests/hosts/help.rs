@@ -21,7 +21,9 @@ fn examples_of_the_help_lead_to_a_web_server_and_a_database_that_survive_a_drill
     let example =
         |command: &str| help.lines().find(|line| line.starts_with("  ccs") && line.contains(command)).unwrap();
     let run = |line: &str, succeeds: bool| -> Result<Value> {
-        let line = format!("HOME=/root {line} -p westos -o json");
+        // As the help says for a machine that is no node.
+        let host = if line.contains("--setup") || line.contains(" -h ") { "" } else { "-h node1" };
+        let line = format!("HOME=/root {line} {host} -p westos -o json");
         let done = lab.exec_within(10 * SOON, Place::Host(3), &["sh", "-c", &line])?;
         ensure!(done.ok() == succeeds, "{line}: {}{}", done.stdout, done.stderr);
         serde_json::from_str(&done.stdout).with_context(|| done.stdout.clone())

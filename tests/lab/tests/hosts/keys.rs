@@ -46,6 +46,46 @@ fn revoked_manager_loses_its_connections_and_a_node_that_was_off() -> anyhow::Re
 }
 
 #[test]
+fn root_of_a_node_needs_no_password_unlike_other_users_and_a_deleted_node() -> anyhow::Result<()> {
+    let cluster = &Cluster::boot(ClusterOptions { token_ms: 10_000, ..ClusterOptions::web(3) })?;
+    cluster.formed()?;
+    let refused = |host, line: &str, why: &str| {
+        let said = sh(cluster, host, &format!("! {line} 2>&1 </dev/null"));
+        assert!(said.contains(why), "{line}: {said}");
+    };
+    assert_eq!(sh(cluster, 3, "ccs --lstasks 2>&1"), "No task is unfinished.\n");
+    // The reboot ends the session with node2 in the middle of the task.
+    sh(cluster, 2, "touch /run/before");
+    let task = ["sh", "-c", "HOME=/root ccs --runfencetest node2 powercycle"];
+    let done = cluster.lab.exec_within(5 * SOON, lab::Place::Host(1), &task)?;
+    assert!(done.ok(), "{}{}", done.stdout, done.stderr);
+    assert_eq!(sh(cluster, 2, "test ! -e /run/before && ccs --lsmanagers 2>&1"), "No manager is paired.\n");
+
+    sh(cluster, 1, "useradd -m alice");
+    let alice = "runuser -u alice -- env HOME=/home/alice";
+    refused(1, &format!("{alice} ccs --lstasks"), "only root");
+    refused(1, &format!("{alice} ccs -h localhost --getconf"), "Not yet authenticated");
+    // A revoked manager can have these files.
+    sh(cluster, 1, "install -o alice /etc/corosync/authkey /etc/cluster/cluster.conf /home/alice");
+    let copies = "RICCI_COROSYNC_DIR=/home/alice CLUSTER_CONF=/home/alice/cluster.conf";
+    refused(1, &format!("{alice} {copies} ccs --lstasks"), "Permission denied");
+    refused(1, &format!("{alice} {copies} RICCI_RUN_DIR=/home/alice ccs -h node2 --getconf"), "has not confirmed");
+
+    sh(cluster, 3, "ccs --stop");
+    cluster.wait_members(1, &[1, 2], SOON)?;
+    sh(cluster, 1, "ccs --rmnode node3");
+    shows(cluster, 1, "grep -q 'clusternode name=.node3' /etc/cluster/cluster.conf || echo deleted", "deleted");
+    refused(3, "ccs -h node1 --getconf", "node3 is not in its cluster.conf");
+
+    sh(cluster, 1, "ccs --stopall");
+    sh(cluster, 2, "ccs --sync && ccs --startall");
+    cluster.wait_members(1, &[1, 2], SOON)?;
+    sh(cluster, 1, r#"ccs --destroycluster "$(cman_tool status | sed -n 's/^Cluster Name: //p')""#);
+    refused(2, "ccs --lstasks", "belongs to no cluster");
+    Ok(())
+}
+
+#[test]
 fn key_of_corosync_is_replaced_as_documented_and_a_cloned_key_is_named() -> anyhow::Result<()> {
     let cluster = &boot(2)?;
     let key = |host| sh(cluster, host, "sha256sum /etc/corosync/authkey");

@@ -6,14 +6,14 @@ use crate::definition::{Completes, Keys, long, long_value, value};
 pub(super) const OPTIONS: Topic = Topic {
     name: "options",
     title: "Options of all commands",
-    about: "Without -h and -f, ccs edits the configuration of this node's cluster. Long options can be abbreviated, \
-            and an abbreviation keeps its meaning when a later release adds options.",
+    about: "Without -h and -f, ccs manages this node's cluster; that needs root, but no password. Long options \
+            can be abbreviated, and an abbreviation keeps its meaning when a later release adds options.",
     options: &[
         long_value("host", "HOST", NODE, "edit the cluster of this node through ricci")
             .or('h')
             .about(
                 "HOST:PORT selects another port than 11111. The first connection asks for the password of the user \
-                 ricci on that host. Set it there with: passwd ricci",
+                 ricci on that host. Root on a node of the same cluster needs none. Set it with: passwd ricci",
             )
             .examples(&["ccs -h node1 --lsnodes"]),
         long_value("file", "FILE", Completes::File, "edit a file").or('f').examples(&["ccs -f cluster.conf --lsnodes"]),
@@ -81,7 +81,7 @@ pub(super) const CONFIGURATION: Topic = Topic {
                 "It also copies the key and the passwords, whatever the files of the nodes hold. A node without \
                  quorum is restarted for this. A node that has quorum in another cluster is left alone, and only a \
                  quorate cluster replaces a higher version. Replaced files that were not just an earlier version \
-                 are kept with the suffix .before-sync.",
+                 are kept with the suffix .before-sync. On a running node, it needs -h to reach more than the members.",
             )
             .examples(&["ccs -h node1 --sync"]),
         long("defer", "collect this change and the following ones in a draft")
