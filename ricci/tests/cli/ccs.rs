@@ -202,7 +202,7 @@ fn storage_fence_agent_gets_a_mirrored_unfence_device() {
     let ran = desk.ccs("--rmfenceinst scsi host1 disk");
     assert_eq!(
         (ran.code, ran.err.as_str()),
-        (0, "ccs: host1 still uses scsi for unfencing; remove that with --rmunfenceinst scsi host1\n")
+        (0, "ccs: warning: host1 still uses scsi for unfencing; remove that with --rmunfenceinst scsi host1\n")
     );
     desk.silent("--rmunfenceinst scsi host1");
     assert!(!desk.text().contains("unfence"), "{}", desk.text());

@@ -7,10 +7,9 @@ use shared::conf::{Document, Edit, apply, declared, diff, load_view, sealed};
 use shared::ids::ConfVersion;
 
 use super::edit;
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::options::Options;
 use super::target::{Target, Terms, refuse_new_errors};
-use crate::console::complain;
 
 /// Scripts compare the output with this.
 const NO_CHANGE: &str = "No change.\n";
@@ -100,7 +99,7 @@ pub(super) fn export(options: &Options) -> Result<String, Fault> {
     let document = super::fence_secrets::masked(target.host(), &document);
     let script = management::formats::commands::of_cluster(&document, "cluster.conf")?.join("\n");
     if script.contains(MASK) {
-        complain(&format!("ccs: passwords are shown as {MASK}; replace them before you run the commands"));
+        warn(format!("passwords are shown as {MASK}; replace them before you run the commands"));
     }
     Ok(script + "\n")
 }

@@ -1,8 +1,18 @@
-//! Errors of `ccs`: a message for stderr and the exit code of RHEL 6 (1, or 2 for an invalid command line).
+//! Warnings and errors of `ccs`. An error is a message for stderr and the exit code of RHEL 6 (1, or 2 for an
+//! invalid command line).
+
+use std::fmt::Display;
 
 use shared::conf::EditError;
 
+use crate::console::complain;
+
 const USAGE: u8 = 2;
+
+/// The command continues, but something needs attention.
+pub(super) fn warn(text: impl Display) {
+    complain(&format!("ccs: warning: {text}"));
+}
 
 /// An error.
 #[derive(Debug, Clone, PartialEq, Eq)]

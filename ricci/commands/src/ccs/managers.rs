@@ -3,18 +3,17 @@
 use procedures::pairings::{self, Pairings};
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::json;
 use super::options::Options;
 use super::remote::Remote;
 use super::run::block_on;
 use crate::clock::Zone;
-use crate::console::complain;
 
 pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
     let [] = words else { return Err(options.misused()) };
     let Pairings { managers, gaps } = block_on(Pairings::read(&Nodes::of_host(options, host)?))?;
-    gaps.iter().for_each(|gap| complain(&format!("ccs: {gap}")));
+    gaps.iter().for_each(warn);
     if managers.is_empty() && !gaps.is_empty() {
         return Err(Fault::new("no node has reported its managers"));
     }
@@ -33,7 +32,7 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
 pub(super) fn revoke(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
     let [fingerprint] = words else { return Err(options.misused()) };
     let revoked = block_on(pairings::revoke(&Nodes::of_host(options, host)?, fingerprint))?;
-    revoked.gaps.iter().for_each(|gap| complain(&format!("ccs: {gap}")));
+    revoked.gaps.iter().for_each(warn);
     json::extend("items", &revoked.to_replace);
     let secrets = Vec::from_iter(revoked.to_replace.iter().map(|it| format!("  {it}\n"))).concat();
     Ok(format!("{}\nIf someone else may have used it, replace these secrets:\n{secrets}", revoked.summary))

@@ -54,7 +54,7 @@ use shared::conf::{Document, Severity, load};
 use shared::status::{Membership, NodeStatus};
 
 pub use self::definition::{DEFINITION, TOPICS, Topic};
-use self::fault::Fault;
+use self::fault::{Fault, warn};
 use self::home::Home;
 use self::hosts::Hosts;
 pub use self::keys::keys_of;
@@ -233,7 +233,7 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
     }
     target.write(&source, &edited.document.print(), Terms::of(options))?;
     if let Some(note) = edited.note {
-        complain(&format!("ccs: {note}"));
+        warn(note);
     }
     Ok(if options.dry_run { String::new() } else { edited.said })
 }

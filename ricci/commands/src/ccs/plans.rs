@@ -18,13 +18,13 @@ use shared::conf::edit::{Edit, apply_all};
 use shared::ids::{NodeName, ServiceName};
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::options::{Options, attributes, take};
 use super::remote::Remote;
 use super::run::{admit, block_on, predict, retry, start, warn_of_trials};
 use super::target::{Target, host_conf, refuse_errors};
 use super::{applications, backups, storage, take_over, tasks, witness, wording};
-use crate::console::{complain, print};
+use crate::console::print;
 
 /// Returns the last lines of the output.
 type Command = fn(&Options, Remote, &[String]) -> Result<String, Fault>;
@@ -247,7 +247,7 @@ fn rehearse(options: &Options, host: Remote, words: &[String]) -> Result<String,
     let [name] = words else { return Err(options.misused()) };
     let nodes = Nodes::of_host(options, host)?;
     let (rehearsal, absent) = block_on(Rehearsal::plan(&nodes, &ServiceName::parse(name)))?;
-    absent.iter().for_each(|node| complain(&format!("ccs: {node} is offline or in standby, and is left out")));
+    absent.iter().for_each(|node| warn(format!("{node} is offline or in standby, and is left out")));
     start(options, &nodes, rehearsal, None)
 }
 

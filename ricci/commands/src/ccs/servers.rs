@@ -9,19 +9,18 @@ use shared::conf::edit::{Edit, ServiceSpec, apply};
 use shared::ids::{NodeName, ServiceName};
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::json;
 use super::options::Options;
 use super::remote::Remote;
 use super::run::block_on;
-use crate::console::complain;
 
 pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
     let [] = words else { return Err(options.misused()) };
     let ccs = host.ccs();
     let nodes = Nodes::of_host(options, host)?;
     let found = block_on(async { running_servers(&nodes, &nodes.conf().await?).await })?;
-    found.gaps.iter().for_each(|gap| complain(&format!("ccs: {gap}")));
+    found.gaps.iter().for_each(warn);
     json::extend("items", found.servers.iter().map(|(server, nodes)| json!({"server": server, "nodes": nodes})));
     if found.servers.is_empty() {
         return Ok("No node reports a server that belongs to no service.\n".to_owned());

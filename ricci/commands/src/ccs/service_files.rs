@@ -8,14 +8,13 @@ use shared::ids::{NodeName, ServiceName};
 use shared::text::shell_word;
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::json;
 use super::options::{Options, take};
 use super::plans::announce;
 use super::remote::Remote;
 use super::run::{block_on, start};
 use crate::clock::Zone;
-use crate::console::complain;
 
 pub(super) fn sync(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
@@ -34,7 +33,7 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
     let conf = shared::conf::load_view(&block_on(nodes.conf())?).filter(|conf| conf.service(&service).is_some());
     let conf = conf.ok_or_else(|| Fault::new(format!("there is no service {name}")))?;
     let found = block_on(async { Ok(versions(&nodes, &conf, &service).await) })?;
-    found.gaps.iter().for_each(|gap| complain(&format!("ccs: {gap}")));
+    found.gaps.iter().for_each(warn);
     json::extend("items", found.versions.iter().map(|kept| json!(kept)));
     let mut text = match write_paths(&found.files.paths) {
         Some(paths) => format!("Paths: {paths}\n"),

@@ -7,14 +7,13 @@ use shared::conf::load_view;
 use shared::ids::NodeName;
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::json;
 use super::options::Options;
 use super::remote::Remote;
 use super::run::block_on;
 use super::target::origin;
 use crate::clustat::LIMIT;
-use crate::console::complain;
 use crate::rgmanager_status;
 
 pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
@@ -117,7 +116,7 @@ pub(super) fn warn_of_claims(host: &Remote) {
     let leases = host.call(calls::CLAIM, &claims::inquiry()).unwrap_or_default();
     for Lease { title, origin, claim, .. } in leases {
         let node = if let Claim::Node(node) = claim { format!("; it takes {node} down") } else { String::new() };
-        complain(&format!("ccs: warning: a task is in progress: {title}, started by {origin}{node}"));
+        warn(format!("a task is in progress: {title}, started by {origin}{node}"));
     }
 }
 

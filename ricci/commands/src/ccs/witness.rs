@@ -11,11 +11,10 @@ use procedures::witness::Witness;
 use shared::conf::qdevice::PORT;
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::options::Options;
 use super::remote::Remote;
 use super::run::{block_on, start};
-use crate::console::complain;
 
 const PROGRAM: &str = "/usr/sbin/cluster-witness";
 
@@ -37,7 +36,7 @@ pub(super) fn set(options: &Options, near: Remote, words: &[String]) -> Result<S
         None => request_certificate(witness.host.as_deref().unwrap_or_default(), &conf.name)?,
     };
     if let Some(warning) = checked(witness.probe(&nodes, &conf, &certificate))? {
-        complain(&format!("ccs: warning: {warning}"));
+        warn(warning);
     }
     start(options, &nodes, witness, Some(certificate.text))
 }

@@ -12,11 +12,10 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::json;
 use super::remote::describe;
 use crate::conf_file::render_findings;
-use crate::console::complain;
 
 pub(super) fn label(step: &StepRecord) -> &'static str {
     Plan::all_steps().find(|(name, _)| *name == step.name).map_or("", |(_, label)| label)
@@ -138,7 +137,7 @@ pub(super) fn findings<'a>(all: impl Iterator<Item = (Severity, &'a Text, &'a Te
     for (severity, text, remedy) in all {
         match severity {
             Severity::Error => errors.push(format!("{text}. {remedy}")),
-            _ => complain(&format!("ccs: {text}. {remedy}")),
+            _ => warn(format!("{text}. {remedy}")),
         }
     }
     if errors.is_empty() { Ok(()) } else { Err(Fault::new(errors.join("\n"))) }

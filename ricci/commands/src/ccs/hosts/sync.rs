@@ -7,10 +7,9 @@ use shared::conf::{Document, digest, sealed};
 use shared::status::ClusterStatus;
 
 use super::{Hosts, each, wait_for_end};
-use crate::ccs::fault::Fault;
+use crate::ccs::fault::{Fault, warn};
 use crate::ccs::remote::Remote;
 use crate::ccs::target::{complain_of, host_conf};
-use crate::console::complain;
 
 /// What the nodes get.
 struct Source<'a> {
@@ -109,7 +108,7 @@ impl Hosts<'_> {
         };
         complain_of(&format!("{}: cluster.conf", to.host), &repaired.findings);
         if !repaired.backups.is_empty() {
-            complain(&format!("ccs: {} had other files; they are kept as {}", to.host, repaired.backups.join(", ")));
+            warn(format!("{} had other files; they are kept as {}", to.host, repaired.backups.join(", ")));
         }
         if repaired.restarting { wait_for_end(to, HostOperationKind::Start) } else { Ok(()) }
     }

@@ -13,14 +13,14 @@ use shared::ids::ConfVersion;
 
 use self::review::{Review, with_fencing};
 use self::wanted::Wanted;
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::hosts::{extract_secrets, store_secrets};
 use super::options::Options;
 use super::remote::{Remote, ask_password};
 use super::run::{block_on, start};
 use super::target::{Target, Terms, put_to_host};
 use super::{edit, witness, wording};
-use crate::console::{complain, print};
+use crate::console::print;
 
 pub(super) fn run(options: &Options) -> Result<String, Fault> {
     if options.host.is_some() || options.file.is_some() || options.sync || options.activate || options.backup {
@@ -44,7 +44,7 @@ pub(super) fn run(options: &Options) -> Result<String, Fault> {
     let review = Review::of(options, &wanted)?;
     let changes = review.changes(&wanted);
     print(if changes.is_empty() { "No change.\n" } else { &changes });
-    review.warning.iter().for_each(|warning| complain(&format!("Warning: {warning}")));
+    review.warning.iter().for_each(warn);
     if options.dry_run {
         if !wanted.devices.is_empty() {
             print("Only a power cycle (--runfencetest) proves that each address and plug belongs to its node.\n");
