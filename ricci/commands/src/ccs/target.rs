@@ -3,6 +3,7 @@
 //! as it is; for a cluster it is kept as a draft in `~/.ccs` until it is complete. `--defer` keeps any
 //! version there until `--activate`.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -11,13 +12,14 @@ use node::secrets::Secrets;
 use shared::conf::check::data::{GENERATION, check_data};
 use shared::conf::check::is_unfinished;
 use shared::conf::diff::line_diff;
-use shared::conf::{Document, Finding, Severity, digest, drop_known_errors, load};
+use shared::conf::model::Service;
+use shared::conf::{Document, Finding, Severity, digest, drop_known_errors, load, load_view};
 use shared::ids::ConfVersion;
 use shared::socket::{Ask, CHECK_LIMIT, PutConf, Reply};
 use shared::why::{Assumption, Prediction};
 
 use super::declared::in_words;
-use super::fault::Fault;
+use super::fault::{Fault, warn};
 use super::home::{Draft, Home, write};
 use super::json;
 use super::options::Options;
@@ -262,6 +264,7 @@ impl Target {
             return self.keep_draft(name, source, text, &incomplete);
         }
         announce_data(present, text, terms)?;
+        self.warn_of_frozen(present, text);
         let told = self.put(text, terms.despite_agents)?;
         let mut news = news_of(text, present, &told);
         news.retain(|finding| !terms.takes_over || finding.rule != "address-in-use");
@@ -269,6 +272,24 @@ impl Target {
         match draft_name {
             Some(name) => Home::open()?.drop_draft(&name),
             None => Ok(()),
+        }
+    }
+
+    /// Users freeze a service in the hope that it outlives its removal.
+    fn warn_of_frozen(&self, present: &str, text: &str) {
+        let Some((old, new)) = load_view(present).zip(load_view(text)) else { return };
+        let instance = |service: &Service| service.instance.clone().unwrap_or_else(|| service.name.clone());
+        let kept = BTreeSet::from_iter(new.services.iter().flat_map(|it| [instance(it), it.name.clone()]));
+        let removed = Vec::from_iter(old.services.iter().filter(|it| !kept.contains(&instance(it))));
+        let status = match self {
+            Self::Local(_) if !removed.is_empty() => crate::rgmanager_status::ask(QUICK).ok(),
+            Self::Host(remote) if !removed.is_empty() => remote.call(calls::STATUS, &()).ok(),
+            _ => None,
+        };
+        let frozen = removed.iter().filter_map(|it| status.as_ref()?.service(&it.name)).filter(|it| it.frozen);
+        for service in frozen.filter(|it| !it.running_on().is_empty()) {
+            let nodes = super::wording::list(service.running_on());
+            warn(format!("{} is frozen, but its removal stops it on {nodes}", service.name));
         }
     }
 
@@ -283,6 +304,7 @@ impl Target {
         let objections = self.objections(text, terms.despite_agents)?;
         refuse_errors(&objections)?;
         complain_of("cluster.conf", &news_of(text, present, &objections));
+        self.warn_of_frozen(present, text);
         print(&in_words(present, text));
         line_diff(present, text).iter().for_each(|hunk| print(&hunk.to_string()));
         let assumption = Assumption::Conf { text: text.to_owned() };
