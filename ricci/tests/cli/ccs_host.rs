@@ -155,6 +155,24 @@ fn unpaired_user_is_rejected_and_pins_nothing() {
 }
 
 #[test]
+fn echo_is_off_before_the_password_prompt_appears() {
+    let (node, user) = (Node::start(), User::new());
+    // A full pipe holds the prompt back.
+    let script = format!(
+        "mkfifo errors; exec 3<>errors; dd if=/dev/zero of=errors oflag=nonblock bs=4096 2>/dev/null
+        {} -h {} --lsnodes </dev/tty 2>errors &
+        timeout --foreground 120 sh -c 'until stty -a | grep -qw -- -echo; do sleep 0.1; done'
+        result=$?; kill $!; exit $result",
+        env!("CARGO_BIN_EXE_ccs"),
+        host(&node)
+    );
+    let mut terminal = Command::new("script");
+    terminal.args(["-qec", &script, "/dev/null"]).current_dir(user.home.path()).stdin(Stdio::null());
+    let done = terminal.envs([("HOME", "."), ("CLUSTER_CONF", "none"), ("SHELL", "/bin/sh")]).output().unwrap();
+    assert!(done.status.success(), "{done:?}");
+}
+
+#[test]
 fn certificate_mismatch_aborts_the_connection() {
     let node = Node::start();
     let user = User::paired(&node);

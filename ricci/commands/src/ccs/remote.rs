@@ -316,14 +316,14 @@ pub(super) fn ask_password(host: &str) -> Result<String, Fault> {
 fn ask_password_of(user: &str, host: &str) -> Result<String, Fault> {
     let stdin = std::io::stdin();
     let answer = if stdin.is_terminal() {
-        // Without stderr there is no prompt, and an empty line does not count as a password.
-        let _ = write!(std::io::stderr(), "{user}{host} password: ");
         let shown = rustix::termios::tcgetattr(&stdin).ok();
         if let Some(mut hidden) = shown.clone() {
             hidden.local_modes.remove(rustix::termios::LocalModes::ECHO);
             // Read the password even if echo cannot be disabled.
             let _ = rustix::termios::tcsetattr(&stdin, rustix::termios::OptionalActions::Flush, &hidden);
         }
+        // Only now, because a program answers the prompt at once. Without stderr there is no prompt.
+        let _ = write!(std::io::stderr(), "{user}{host} password: ");
         let answer = read_line();
         if let Some(shown) = shown {
             let _ = rustix::termios::tcsetattr(&stdin, rustix::termios::OptionalActions::Flush, &shown);
