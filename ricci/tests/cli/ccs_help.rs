@@ -113,6 +113,18 @@ fn help_after_a_command_explains_it_and_runs_nothing() {
 }
 
 #[test]
+fn help_finds_whole_words_keys_and_requests() {
+    let moves = help("help move");
+    assert!(
+        moves.contains("clusvcadm -r") && moves.contains("--movevolumes") && !moves.contains("--rmnode"),
+        "{moves}"
+    );
+    assert!(help("help freeze").contains("clusvcadm -Z"));
+    assert!(help("help token").contains("--settotem token=MILLISECONDS"));
+    assert!(help("--setbackup --help").contains("SSH"));
+}
+
+#[test]
 fn mistyped_words_get_a_suggestion_before_any_node_is_contacted() {
     for (words, meant) in [
         ("--addservcie web", "'--addservice'"),

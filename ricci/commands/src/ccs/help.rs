@@ -50,10 +50,37 @@ pub(super) fn about(words: &[String]) -> Result<String, Fault> {
     } else if let Some(topic) = TOPICS.iter().find(is_topic) {
         Ok(of_topic(topic))
     } else if let Some(option) = find(&name).or_else(by_letter) {
-        Ok(of_option(option, arguments))
+        let same_name = if typed.starts_with('-') { String::new() } else { keys_named(&name) };
+        Ok(of_option(option, arguments) + &same_name)
     } else {
         search(&name)
     }
+}
+
+/// An option can share its name with a `key=` of other commands.
+fn keys_named(name: &str) -> String {
+    let rows = TOPICS.iter().flat_map(listed).filter_map(|option| {
+        let key = keys_of(option, &[]).into_iter().find(|key| key.name == name)?;
+        Some(row(&format!("--{} {}", option.long?, key.form()), &key.description()))
+    });
+    let rows: String = rows.collect();
+    if rows.is_empty() { rows } else { format!("\nWith the same name:\n{rows}") }
+}
+
+fn has_word(text: &str, beginning: &str) -> bool {
+    let text = text.to_lowercase();
+    text.match_indices(beginning).any(|(at, _)| !text[..at].ends_with(char::is_alphanumeric))
+}
+
+/// Requests for services are no commands of `ccs`, but users look for them here.
+fn requests(stem: &str) -> String {
+    let words = if stem == "move" { vec![stem, "relocate", "migrate"] } else { vec![stem] };
+    let mentions = |option: &&OptionDefinition| {
+        !option.hidden
+            && words.iter().any(|word| has_word(&format!("{} {}", option.long.unwrap_or_default(), option.help), word))
+    };
+    let found = crate::clusvcadm::DEFINITION.options.iter().filter(mentions);
+    found.map(|option| row(&format!("clusvcadm {}", head(option)), option.help)).collect()
 }
 
 /// The commands whose name or summary has this word.
@@ -61,15 +88,16 @@ fn search(word: &str) -> Result<String, Fault> {
     let stem = word.strip_suffix('s').filter(|stem| stem.len() > 2).unwrap_or(word);
     let mentions = |option: &&OptionDefinition| {
         let keys: String = keys_of(option, &[]).iter().map(|key| format!("{} {} ", key.name, key.values())).collect();
-        format!("{} {} {keys}", head(option), option.help).to_lowercase().contains(stem)
+        head(option).to_lowercase().contains(stem) || has_word(&format!("{} {keys}", option.help), stem)
     };
+    let requests = requests(stem);
     match Vec::from_iter(TOPICS.iter().flat_map(listed).filter(mentions))[..] {
-        [] => {
+        [] if requests.is_empty() => {
             let advice = suggestion(word, subjects()).map(|name| format!("; did you mean '{name}'?"));
             Err(Fault::usage(format!("there is no help on '{word}'{}", advice.unwrap_or_default())))
         }
-        [only] => Ok(of_option(only, &[])),
-        ref several => Ok(several.iter().map(|option| row(&head(option), option.help)).collect()),
+        [only] if requests.is_empty() => Ok(of_option(only, &[])),
+        ref several => Ok(requests + &String::from_iter(several.iter().map(|option| row(&head(option), option.help)))),
     }
 }
 

@@ -60,7 +60,9 @@ pub(super) const BACKUPS: Topic = Topic {
             .about(
                 "Install pgbackrest on every node first. A folder must be writable for the user postgres. The first \
                  command needs repository, and makes the first backup. Later ones change only the options that they \
-                 name.",
+                 name. For ssh://, the host needs the same version of pgbackrest. The user postgres of each node \
+                 must log in there with an SSH key, and USER from there as postgres on each node. Accept the host \
+                 keys in both directions.",
             )
             .keys(Keys::Only(&[REPOSITORY]))
             .examples(&["db repository=/mnt/backup", "db keep=30d"]),
