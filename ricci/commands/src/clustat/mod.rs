@@ -55,6 +55,7 @@ usage: clustat [options]
     -l           show services in the long format
     -x           XML output; cannot follow -i
     -o FORMAT    output format: text, xml or json
+    --json       the same as -o json
     --problems   list the problems with their causes and what to do;
                  exit code 0 if there are none, 1 for warnings, 2 for errors
     --ready      like --problems, with the answers for each service: is it

@@ -16,6 +16,7 @@ pub const DEFINITION: Definition = Definition {
         value('s', "SERVICE", Completes::Live(Live::Services), "show only this service"),
         flag('x', "print XML"),
         value('o', "FORMAT", Completes::Words(&["text", "xml", "json"]), "output format"),
+        long("json", "the same as -o json"),
         long_value("why", "SERVICE", Completes::Live(Live::Services), "explain the state and placement of SERVICE")
             .then("[NODE]"),
         long_value("what-if-lost", "MEMBER", Completes::Live(Live::Nodes), "predict what happens if MEMBER fails"),
@@ -123,6 +124,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
                 return Parsed::Refused("Error: Options '-i' and '-x' are mutually exclusive".into());
             }
             Item::Flag('x') => options.format = Format::Xml,
+            Item::Long("json", _) => options.format = Format::Json,
             Item::Flag('Q') => options.quorum_only = true,
             Item::Flag('l') => options.long = true,
             Item::Flag('f') => {}
