@@ -12,6 +12,9 @@ const CONF_PATH: &str = "/etc/cluster/cluster.conf";
 /// Overrides the path of cluster.conf.
 const CONF_VARIABLE: &str = "CLUSTER_CONF";
 
+pub(crate) const NO_CLUSTER: &str = "This node has no cluster.conf. To create a cluster, see: ccs --setup --help\n\
+    If it belongs to one, run: clustat --diagnose";
+
 /// The path of the local cluster.conf.
 pub fn default_path() -> PathBuf {
     std::env::var_os(CONF_VARIABLE).map_or_else(|| PathBuf::from(CONF_PATH), PathBuf::from)
@@ -20,6 +23,15 @@ pub fn default_path() -> PathBuf {
 /// Whether this machine certainly has no cluster.conf.
 pub(crate) fn is_missing() -> bool {
     matches!(default_path().try_exists(), Ok(false))
+}
+
+/// The message for a node without the daemons.
+pub(crate) fn not_running() -> &'static str {
+    if is_missing() {
+        NO_CLUSTER
+    } else {
+        "The cluster is not running on this node. Start it with: systemctl start rgmanager"
+    }
 }
 
 /// Why a file cannot be read.

@@ -11,7 +11,7 @@ use shared::text::{ResultCode, ServiceState};
 
 use super::client::{ACCEPT_LIMIT, AskError, Client, socket_path};
 use super::clustat::waiting;
-use super::members;
+use super::{conf_file, members};
 
 /// Time limit for queries.
 pub(super) const QUICK: Duration = Duration::from_secs(2);
@@ -61,11 +61,8 @@ pub(super) enum Unreachable {
 pub(super) fn connect() -> Result<Client, Unreachable> {
     Client::connect(&socket_path(), QUICK).map_err(|error| match error {
         AskError::NoPermission { .. } => Unreachable::Forbidden,
-        AskError::NotRunning { .. } if !members::corosync_runs(Duration::from_secs(2)) => {
-            Unreachable::Other(Failed(
-                "Could not connect to cluster service\nThe cluster is not running on this node. Start it with: systemctl start rgmanager"
-                    .into(),
-            ))
+        AskError::NotRunning { .. } if conf_file::is_missing() || !members::corosync_runs(QUICK) => {
+            Unreachable::Other(Failed(format!("Could not connect to cluster service\n{}", conf_file::not_running())))
         }
         error => Unreachable::Other(Failed(format!(
             "Could not connect to resource group manager\n{}",

@@ -324,7 +324,7 @@ fn without_a_cluster_every_form_says_so_and_fails() {
         assert_eq!((ran.code, ran.out.as_str()), (1, ""), "{arguments:?}");
         assert_eq!(
             ran.err,
-            "Could not connect to CMAN: Connection refused\nThe cluster is not running on this node. Start it with: systemctl start rgmanager\n",
+            "Could not connect to CMAN: Connection refused\nThis node has no cluster.conf. To create a cluster, see: ccs --setup --help\nIf it belongs to one, run: clustat --diagnose\n",
             "{arguments:?}"
         );
     }

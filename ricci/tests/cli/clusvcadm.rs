@@ -385,7 +385,7 @@ fn missing_cluster_is_reported() {
     assert_eq!((ran.code, ran.out.as_str()), (1, ""));
     assert_eq!(
         ran.err,
-        "Could not connect to cluster service\nThe cluster is not running on this node. Start it with: systemctl start rgmanager\n"
+        "Could not connect to cluster service\nThis node has no cluster.conf. To create a cluster, see: ccs --setup --help\nIf it belongs to one, run: clustat --diagnose\n"
     );
     assert!(without_daemon(&["-S"]).err.starts_with("Query operation failed: Could not connect to cluster service\n"));
 }

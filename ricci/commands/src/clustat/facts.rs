@@ -10,6 +10,7 @@ use shared::status::{Alarm, AlarmKind, ClusterStatus, Membership, NodeStatus, Ph
 use super::LIMIT;
 use crate::client::{AskError, ask_once, socket_path};
 use crate::clustat::waiting;
+use crate::conf_file::{self, NO_CLUSTER};
 use crate::members::{self, NoMembers};
 
 /// With a hung rgmanager, the command still ends within [`LIMIT`], unless corosync is slow too.
@@ -53,6 +54,7 @@ pub(super) fn gather() -> Result<Facts, NoFacts> {
         Ok(Reply::Error { text }) => format!("Service states unavailable: {text}"),
         Ok(_) => "Service states unavailable: unexpected response from rgmanager".to_owned(),
         Err(AskError::Late { .. }) => "Timed out waiting for a response from Resource Group Manager".to_owned(),
+        Err(AskError::NotRunning { .. }) if conf_file::is_missing() => return without_conf(),
         Err(AskError::NotRunning { .. }) => {
             "Service states unavailable: rgmanager is not running on this node (systemctl start rgmanager)".to_owned()
         }
@@ -70,6 +72,23 @@ pub(super) fn gather() -> Result<Facts, NoFacts> {
     }
 }
 
+/// corosync can run for another cluster manager, or with the example that Debian's package starts.
+fn without_conf() -> Result<Facts, NoFacts> {
+    let is_example =
+        |members: &members::Members| members.cluster.as_deref() == Some("debian") && members.nodes.len() < 2;
+    let errno_text = match members::of_corosync(LIMIT) {
+        Ok(members) if is_example(&members) => "Connection refused",
+        Ok(members) => {
+            return Ok(Facts {
+                status: status_of(members),
+                gap: Some(format!("Service states unavailable: {NO_CLUSTER}")),
+            });
+        }
+        Err(problem) => problem.errno_text,
+    };
+    Err(NoFacts { errno_text, text: NO_CLUSTER.into() })
+}
+
 /// The list of services is not valid until the daemon has received the cluster state.
 pub(super) fn phase_gap(phase: Phase) -> Option<&'static str> {
     match phase {
@@ -83,7 +102,7 @@ fn no_facts(problem: NoMembers, gap: String) -> NoFacts {
     let text = match problem.errno_text {
         "Connection refused" => match node::refusal::read(&socket_path()) {
             Some(Alarm { kind: AlarmKind::Withdrawn, cause, remedy, .. }) => format!("{cause}. {remedy}"),
-            _ => "The cluster is not running on this node. Start it with: systemctl start rgmanager".into(),
+            _ => conf_file::not_running().into(),
         },
         _ => problem.text,
     };

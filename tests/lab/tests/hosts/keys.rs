@@ -82,6 +82,14 @@ fn root_of_a_node_needs_no_password_unlike_other_users_and_a_deleted_node() -> a
     cluster.wait_members(1, &[1, 2], SOON)?;
     sh(cluster, 1, r#"ccs --destroycluster "$(cman_tool status | sed -n 's/^Cluster Name: //p')""#);
     refused(2, "ccs --lstasks", "belongs to no cluster");
+
+    // As after the installation on Debian.
+    let example = "totem {\nversion: 2\ncluster_name: debian\n}\nquorum {\nprovider: corosync_votequorum\n}\n\
+        nodelist {\nnode {\nname: node1\nnodeid: 1\nring0_addr: 127.0.0.1\n}\n}\n";
+    cluster.lab.put(2, "/etc/corosync/corosync.conf", example, 0o644)?;
+    sh(cluster, 2, "systemctl start corosync");
+    shows(cluster, 2, "corosync-quorumtool", "Yes");
+    refused(2, "clustat", "ccs --setup");
     Ok(())
 }
 
