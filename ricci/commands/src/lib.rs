@@ -24,6 +24,7 @@ pub mod fence_tool;
 mod fencing_proof;
 pub mod getopt;
 pub mod heartbeat;
+mod interruption;
 pub mod likeness;
 mod live;
 pub mod logs;

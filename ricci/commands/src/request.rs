@@ -11,7 +11,7 @@ use shared::text::{ResultCode, ServiceState};
 
 use super::client::{ACCEPT_LIMIT, AskError, Client, socket_path};
 use super::clustat::waiting;
-use super::{conf_file, members};
+use super::{conf_file, interruption, members};
 
 /// Time limit for queries.
 pub(super) const QUICK: Duration = Duration::from_secs(2);
@@ -28,6 +28,8 @@ const AGAIN_LIMIT: Duration = Duration::from_secs(2);
 /// After so many of these queries in a row to an idle cluster, no member has the request: all daemons have restarted.
 const IDLE_QUERIES_MAX: u32 = 5;
 
+const MAYBE_ACCEPTED: &str = "The request may have been accepted. Check with clustat before you retry.";
+const CONTINUES: &str = "The request continues in the cluster. To follow it, run: clustat -i 2";
 const RESULT_UNKNOWN: &str =
     "rgmanager restarted and has no result for the request. Check with clustat before you retry.";
 
@@ -93,7 +95,7 @@ pub(super) fn carry_out(program: &str, mut client: Client, request: Request, wai
     let id = request.id.clone();
     let refused =
         |code, explanation| Answered { accepted: false, finished: Some(Finished { code, owner: None, explanation }) };
-    match client.ask(&Ask::Request { request }, ACCEPT_LIMIT) {
+    match interruption::explained(MAYBE_ACCEPTED, || client.ask(&Ask::Request { request }, ACCEPT_LIMIT)) {
         Ok(Reply::Answer { answer: Answer::Accepted }) if !wait => {
             return Ok(Answered { accepted: true, finished: None });
         }
@@ -109,9 +111,7 @@ pub(super) fn carry_out(program: &str, mut client: Client, request: Request, wai
         Ok(other) => return Err(unexpected(other)),
         Err(error) => {
             let Failed(text) = no_reply(&error);
-            return Err(Failed(format!(
-                "{text}\nThe request may have been accepted. Check with clustat before you retry."
-            )));
+            return Err(Failed(format!("{text}\n{MAYBE_ACCEPTED}")));
         }
     }
     let finished = await_result(client, &id)?;
@@ -120,7 +120,7 @@ pub(super) fn carry_out(program: &str, mut client: Client, request: Request, wai
 
 /// Waits for the result of an accepted request.
 pub(super) fn await_result(client: Client, id: &RequestId) -> Result<Finished, Failed> {
-    match await_outcome(client, id) {
+    match interruption::explained(CONTINUES, || await_outcome(client, id)) {
         Ok(Reply::Outcome { outcome: Outcome { code, owner, text } }) => {
             Ok(Finished { code, owner, explanation: text })
         }

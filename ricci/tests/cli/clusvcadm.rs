@@ -450,6 +450,32 @@ fn request_that_is_lost_with_all_daemons_ends_the_wait() {
     assert!(ran.code == 1 && ran.err.contains("has no result for the request"), "{ran:?}");
 }
 
+#[test]
+fn interruption_says_that_the_request_continues_and_ends_by_the_signal() {
+    use rustix::process::{Pid, Signal, kill_process};
+    use std::os::unix::process::ExitStatusExt as _;
+    use std::process::{Command, Stdio};
+
+    let (waits, is_waiting) = std::sync::mpsc::channel();
+    let rgmanager = FakeRgmanager::start(move |ask| match ask {
+        Ask::Status => status_reply(&three_nodes()),
+        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        _ => waits.send(()).map_or(Say::HangUp, |()| Say::Nothing),
+    });
+    // The tests may run as a background job, which ignores the signal.
+    let child = Command::new("env")
+        .args(["--default-signal=INT", env!("CARGO_BIN_EXE_clusvcadm"), "-q", "-r", "web"])
+        .env("RGMANAGER_SOCKET", rgmanager.socket())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    is_waiting.recv_timeout(std::time::Duration::from_secs(120)).unwrap();
+    kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+    let done = child.wait_with_output().unwrap();
+    assert_eq!(done.status.signal(), Some(Signal::INT.as_raw()), "{done:?}");
+    assert!(String::from_utf8_lossy(&done.stderr).contains("The request continues"), "{done:?}");
+}
+
 fn acknowledging() -> FakeRgmanager {
     let status = with_victim("", "Make sure that node3 is off, then: fence_ack_manual node3");
     FakeRgmanager::start(move |ask| match ask {
