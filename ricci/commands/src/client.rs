@@ -17,6 +17,9 @@ use crate::console::complain;
 /// Overrides [`SOCKET_PATH`].
 pub const SOCKET_VARIABLE: &str = "RGMANAGER_SOCKET";
 
+/// Raises the time limits of queries to this many seconds, for an overloaded machine.
+pub const TIMEOUT_VARIABLE: &str = "CLUSTER_QUERY_TIMEOUT";
+
 /// Time limit for accepting a request. A request is accepted after it was delivered to all members. If a member
 /// fails, this takes until corosync has formed a new ring.
 pub const ACCEPT_LIMIT: Duration = Duration::from_secs(30);
@@ -64,6 +67,12 @@ pub fn socket_path() -> PathBuf {
     std::env::var_os(SOCKET_VARIABLE).map_or_else(|| PathBuf::from(SOCKET_PATH), PathBuf::from)
 }
 
+/// `usual`, or what [`TIMEOUT_VARIABLE`] asks for.
+pub(crate) fn query_limit(usual: Duration) -> Duration {
+    let seconds = std::env::var(TIMEOUT_VARIABLE).ok().and_then(|text| text.parse::<u32>().ok());
+    usual.max(Duration::from_secs(seconds.unwrap_or(0).into()))
+}
+
 /// A connection for any number of consecutive requests.
 #[derive(Debug)]
 pub struct Client {
@@ -76,7 +85,7 @@ impl Client {
     /// Connects within `limit`. Connecting can block if a hung daemon has a full queue.
     pub fn connect(path: &Path, limit: Duration) -> Result<Self, AskError> {
         let begun = Instant::now();
-        let connected = connect_within(path, limit);
+        let connected = connect_within(path, query_limit(limit));
         let stream = connected.map_err(|source| match source.kind() {
             io::ErrorKind::PermissionDenied => AskError::NoPermission { path: path.to_owned() },
             io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => AskError::Late { waited: begun.elapsed() },
@@ -88,6 +97,8 @@ impl Client {
     /// Sends a request and waits up to `limit` for the response.
     pub fn ask(&mut self, ask: &Ask, limit: Duration) -> Result<Reply, AskError> {
         let begun = Instant::now();
+        // The callers of these two continue after the limit.
+        let limit = if matches!(ask, Ask::Await { .. } | Ask::PutConf { .. }) { limit } else { query_limit(limit) };
         let mut line = serde_json::to_vec(ask).map_err(|source| AskError::Unreadable { source })?;
         line.push(b'\n');
         let failed = |source: io::Error| match source.kind() {

@@ -7,6 +7,8 @@ use shared::ids::{NodeId, NodeName};
 use node::corosync::Value;
 use node::corosync::query::{self, QueryError};
 
+use crate::client::query_limit;
+
 /// `CS_ERR_ACCESS`: only root and users in the uidgid files can access corosync.
 const COROSYNC_ERROR_ACCESS: i32 = 11;
 
@@ -48,6 +50,7 @@ pub(super) fn ring_number(local: NodeId) -> Option<u64> {
 
 /// Queries corosync within `limit`.
 pub(super) fn of_corosync(limit: Duration) -> Result<Members, NoMembers> {
+    let limit = query_limit(limit);
     block_on(async {
         // The three queries run in parallel and share the limit.
         let (votes, cluster, listed) =
@@ -85,6 +88,7 @@ pub(super) fn is_device_silent(limit: Duration) -> bool {
 
 /// Whether corosync is running, even if it is too busy to answer.
 pub(super) fn corosync_runs(limit: Duration) -> bool {
+    let limit = query_limit(limit);
     block_on(async { Ok(query::local_node(limit).await.err().is_none_or(|error| error.is_busy())) }).unwrap_or(false)
 }
 

@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::fake::{FakeRgmanager, Ran, Say, run, three_nodes};
+use crate::fake::{FakeRgmanager, Ran, Say, run, run_impatiently, three_nodes};
 use commands::ALL;
 use shared::socket::Ask;
 
@@ -116,7 +116,7 @@ fn every_command_reports_an_unresponsive_daemon() {
         ("cman_tool", &["services"]),
         ("cman_tool", &["version"]),
     ] {
-        let ran = fake.run(program, arguments);
+        let ran = run_impatiently(program, arguments, &fake.socket());
         assert_ne!(ran.code, 0, "{program} {arguments:?}");
         assert_eq!(ran.out, "", "{program} {arguments:?}");
         assert!(ran.err.contains("rgmanager did not respond within"), "{program} {arguments:?}: {}", ran.err);

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::fake::{FakeRgmanager, Ran, Say, run, three_nodes};
+use crate::fake::{FakeRgmanager, Ran, Say, run, run_impatiently, three_nodes};
 use shared::ids::{NodeId, NodeName, RequestId, ResourceName, Time};
 use shared::socket::{Ask, Reply};
 use shared::status::{
@@ -258,6 +258,7 @@ fn on_terminal(rgmanager: &FakeRgmanager, arguments: &str, environment: &[(&str,
     let output = Process::new("script")
         .args(["-qec", &format!("stty cols 80 -onlcr; {} {arguments}", env!("CARGO_BIN_EXE_clustat")), "/dev/null"])
         .env("RGMANAGER_SOCKET", rgmanager.socket())
+        .envs(crate::fake::PATIENT)
         .env("TERM", "xterm")
         .env_remove("NO_COLOR")
         .env_remove("COLUMNS")
@@ -342,10 +343,19 @@ fn assert_two_seconds(took: Duration) {
 fn hung_daemon_is_reported_after_two_seconds() {
     let hung = FakeRgmanager::start(|_| Say::Nothing);
     let begun = Instant::now();
-    let ran = hung.run("clustat", &["-s", "web"]);
+    let ran = run_impatiently("clustat", &["-s", "web"], &hung.socket());
     assert_two_seconds(begun.elapsed());
     assert_ne!(ran.code, 0);
     assert!(ran.err.contains("Timed out waiting for a response from Resource Group Manager\n"), "{}", ran.err);
+}
+
+#[test]
+fn slow_daemon_is_awaited_with_a_longer_timeout() {
+    let slow = FakeRgmanager::start(|_| {
+        std::thread::sleep(commands::clustat::LIMIT);
+        Say::Reply(Reply::Status { status: Box::new(three_nodes()) })
+    });
+    slow.run("clustat", &["-Q"]).expect(0, "");
 }
 
 #[test]
@@ -368,7 +378,7 @@ fn blocked_connect_has_the_same_timeout() {
         .collect();
     assert!(waiting.len() < 5000, "the queue never filled");
     let begun = Instant::now();
-    let ran = run("clustat", &[], &path, "");
+    let ran = run_impatiently("clustat", &[], &path);
     assert_two_seconds(begun.elapsed());
     assert!(ran.err.contains("Timed out waiting for a response from Resource Group Manager\n"), "{}", ran.err);
 }
@@ -414,6 +424,7 @@ fn interval_mode_refreshes_and_exits_cleanly_on_interrupt() {
         let mut child = Process::new(env!("CARGO_BIN_EXE_clustat"))
             .args(["-i", "1"])
             .env("RGMANAGER_SOCKET", rgmanager.socket())
+            .envs(crate::fake::PATIENT)
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
@@ -436,6 +447,7 @@ fn closed_pipe_is_not_an_error() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     let mut child = Process::new(env!("CARGO_BIN_EXE_clustat"))
         .env("RGMANAGER_SOCKET", rgmanager.socket())
+        .envs(crate::fake::PATIENT)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -450,6 +462,7 @@ fn full_disk_is_reported() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     let output = Process::new(env!("CARGO_BIN_EXE_clustat"))
         .env("RGMANAGER_SOCKET", rgmanager.socket())
+        .envs(crate::fake::PATIENT)
         .stdout(std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap())
         .output()
         .unwrap();

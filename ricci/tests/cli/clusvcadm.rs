@@ -327,6 +327,7 @@ fn a_terminal_sees_the_step_while_it_waits_and_only_the_result_afterwards() {
     let mut terminal = std::process::Command::new("script")
         .args(["-qec", &line, "/dev/null"])
         .env("RGMANAGER_SOCKET", rgmanager.socket())
+        .envs(crate::fake::PATIENT)
         .env_remove("COLUMNS")
         .stdin(std::process::Stdio::null())
         .stdout(std::process::Stdio::piped())
@@ -466,6 +467,7 @@ fn interruption_says_that_the_request_continues_and_ends_by_the_signal() {
     let child = Command::new("env")
         .args(["--default-signal=INT", env!("CARGO_BIN_EXE_clusvcadm"), "-q", "-r", "web"])
         .env("RGMANAGER_SOCKET", rgmanager.socket())
+        .envs(crate::fake::PATIENT)
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();

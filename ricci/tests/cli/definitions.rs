@@ -271,6 +271,7 @@ fn shell(fake: &FakeRgmanager, program: &str, script: &str) -> String {
         .env("HOME", home)
         .current_dir(root().join("packaging/completions"))
         .env("RGMANAGER_SOCKET", fake.socket())
+        .envs(crate::fake::PATIENT)
         .env("PATH", path)
         .stdin(Stdio::null())
         .output()

@@ -17,6 +17,9 @@ use shared::status::{
 };
 use shared::text::ServiceState;
 
+/// The environment in which no result depends on the speed of the machine.
+pub(crate) const PATIENT: [(&str, &str); 1] = [(commands::client::TIMEOUT_VARIABLE, "120")];
+
 /// How the fake handles a request.
 pub(crate) enum Say {
     Reply(Reply),
@@ -145,7 +148,16 @@ pub(crate) fn path_of(program: &str) -> &'static str {
 }
 
 pub(crate) fn run(program: &str, arguments: &[&str], socket: &std::path::Path, typed: &str) -> Ran {
-    let mut child = Process::new(path_of(program))
+    finish(Process::new(path_of(program)).envs(PATIENT), arguments, socket, typed)
+}
+
+/// With the usual time limits, for a daemon that does not respond.
+pub(crate) fn run_impatiently(program: &str, arguments: &[&str], socket: &std::path::Path) -> Ran {
+    finish(&mut Process::new(path_of(program)), arguments, socket, "")
+}
+
+fn finish(process: &mut Process, arguments: &[&str], socket: &std::path::Path, typed: &str) -> Ran {
+    let mut child = process
         .args(arguments)
         .env("RGMANAGER_SOCKET", socket)
         .env("CLUSTER_CONF", socket.with_file_name("cluster.conf"))

@@ -106,6 +106,7 @@ fn run(rgmanager: &FakeRgmanager, script: &str) {
         .args(["-ec", script])
         .env("PATH", programs)
         .env("RGMANAGER_SOCKET", rgmanager.socket())
+        .envs(crate::fake::PATIENT)
         .env("CLUSTER_CONF", rgmanager.socket().with_file_name("cluster.conf"))
         .env("HOME", rgmanager.socket().with_file_name("."))
         .stdin(Stdio::null())

@@ -122,6 +122,7 @@ fn on_terminal(columns: usize, rgmanager: &FakeRgmanager, words: &[&str]) -> Str
     let output = Command::new("script")
         .args(["-qec", &line, "/dev/null"])
         .env("RGMANAGER_SOCKET", rgmanager.socket())
+        .envs(crate::fake::PATIENT)
         .env("CLUSTER_CONF", rgmanager.socket().with_file_name("cluster.conf"))
         .env("HOME", rgmanager.socket().parent().unwrap())
         .env("TZ", "UTC")

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::fake::{FakeRgmanager, Ran, cluster, node, run};
+use crate::fake::{FakeRgmanager, Ran, cluster, node, run, run_impatiently};
 use crate::transcript::stage::Stage;
 use crate::transcript::{folder, play, read};
 use expect_test::expect_file;
@@ -141,6 +141,9 @@ fn command(program: &str, arguments: &[&str]) -> Ran {
 }
 
 fn corosync_alone_tells_the_members() {
+    // `run` expects it beside the socket.
+    std::fs::create_dir_all("/run/cluster").unwrap();
+    std::os::unix::fs::symlink(CONF, "/run/cluster/cluster.conf").unwrap();
     let begun = Instant::now();
     let ran = loop {
         let ran = command("clustat", &[]);
@@ -295,7 +298,7 @@ fn busy_corosync_is_not_reported_as_stopped(corosync: &Child) {
     let [cman_tool, clusvcadm, clustat] = while_paused(corosync, || {
         std::thread::scope(|scope| {
             [("cman_tool", "status"), ("clusvcadm", "-S"), ("clustat", "-l")]
-                .map(|(program, word)| scope.spawn(move || command(program, &[word])))
+                .map(|(program, word)| scope.spawn(move || run_impatiently(program, &[word], Path::new(SOCKET))))
                 .map(|thread| thread.join().unwrap())
         })
     });
@@ -323,7 +326,7 @@ fn while_paused<T>(daemon: &Child, work: impl FnOnce() -> T) -> T {
 }
 
 fn a_hung_daemon_is_named_and_the_members_still_shown(daemon: &Child) {
-    let ran = while_paused(daemon, || command("clustat", &[]));
+    let ran = while_paused(daemon, || run_impatiently("clustat", &[], Path::new(SOCKET)));
     assert_eq!((ran.code, ran.err.as_str()), (0, "Timed out waiting for a response from Resource Group Manager\n"));
     assert!(ran.out.contains("7 Online, Local\n") && !ran.out.contains("service:web"), "{}", ran.out);
 }

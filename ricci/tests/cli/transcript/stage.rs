@@ -24,7 +24,7 @@ use shared::text::{ResultCode, ServiceState};
 use shared::why::{Explanation, NodeExplanation, PredictedChange, Prediction, Test, Verdict};
 
 use super::{Command, difference, render};
-use crate::fake::{FakeRgmanager, Ran, Say, path_of, three_nodes, with_victim};
+use crate::fake::{FakeRgmanager, PATIENT, Ran, Say, path_of, three_nodes, with_victim};
 
 /// Files whose changes appear in the transcript.
 const WATCHED: [&str; 2] = ["cluster.conf", "in_force.conf"];
@@ -89,7 +89,10 @@ impl Stage {
                 playing(status)
             }
             "refused by agents" => Self::with(|in_force| judging(part(three_nodes(), in_force))),
-            "hung" => Self::with(|_| Box::new(|_| Say::Nothing)),
+            "hung" => Self {
+                environment: vec![(PATIENT[0].0.to_owned(), "0".to_owned())],
+                ..Self::with(|_| Box::new(|_| Say::Nothing))
+            },
             "refusing root" => Self::with(|_| Box::new(|_| Say::Reply(Reply::PermissionDenied))),
             "denied" => Self { is_denied: true, ..playing(three_nodes()) },
             other => panic!("there is no stage '{other}'"),
@@ -181,6 +184,7 @@ impl Stage {
             .env("SUDO_USER", "alice")
             .env("RICCI_FENCE_DIR", self.folder.join("fence"))
             .env_remove("COLUMNS")
+            .envs(PATIENT)
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
