@@ -2,7 +2,7 @@
 //! process, so nothing is paired, and nothing on the disk has to be revoked.
 
 use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
@@ -57,6 +57,8 @@ impl Root {
         let conf = shared::conf::load_view(&text).ok_or("the cluster.conf of this machine is invalid")?;
         let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let own = node::corosync_conf::own_node(&conf, &hostname, &Addresses::read(&corosync_dir));
+        let is_loopback = |name: &NodeName| name.as_str().parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
+        let own = own.or_else(|| conf.nodes.iter().find(|node| is_loopback(&node.name)));
         let node = own.ok_or("this machine is no node of its cluster.conf")?.name.clone();
         let identity = Identity::temporary().map_err(|fault| fault.text)?;
         Ok(Self { identity, nodes: conf.nodes.into_iter().map(|node| node.name).collect(), node, key })
