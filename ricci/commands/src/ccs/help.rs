@@ -18,7 +18,7 @@ Create a cluster with fencing, after 'passwd ricci' on each node:
   ccs --setup prod nodes=node1,node2 agent=ipmilan ip=bmc1,bmc2 username=admin
 Prove the fencing of each node, from another machine; the node reboots:
   ccs -h node1 --runfencetest node2 powercycle
-Protect a web server, or another installed server:
+Protect a web server or another server; size=20G also replicates its files:
   ccs --addfromtemplate web template=nginx address=192.0.2.80/24
 Protect a project of Docker Compose:
   ccs --addapp shop directory=/srv/shop address=192.0.2.82/24 size=20G

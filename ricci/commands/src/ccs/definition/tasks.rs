@@ -22,8 +22,8 @@ pub(super) const TASKS: Topic = Topic {
             .then("OPTIONS")
             .about(
                 "The failure is real, and the services are moved back afterwards. --dry-run only prints the \
-                 prediction. Test the fencing first with --runfencetest NODES powercycle, or add -i. Give one of \
-                 the two options.",
+                 prediction. First test the fencing of that node, or of the owner of the service, with \
+                 --runfencetest NODE powercycle, or add -i. Give one of the two options.",
             )
             .keys(Keys::Only(&[RUNDRILL]))
             .examples(&["service=web", "node=node2"]),
