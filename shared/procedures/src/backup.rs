@@ -21,6 +21,7 @@ use crate::cluster::{Cluster, View, check_edits, model};
 use crate::context::{Context, LOOK_EVERY, saved};
 use crate::database::require_in_service;
 use crate::failure::{Failure, Result};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::store_secrets;
 
@@ -162,7 +163,7 @@ impl BackUp {
         };
         let makes_backup = !setup.is_repository_of(database) || reports.iter().any(is_empty);
         let plan = Self { service: service.clone(), setup: Some(setup), nodes, makes_backup };
-        check_edits(&text, &plan.edits(&text))?;
+        check_edits(&text, &plan.edits(&text)?)?;
         Ok((review, Some(plan)))
     }
 
@@ -173,9 +174,10 @@ impl BackUp {
         Ok(Self { service: service.clone(), setup: None, nodes: Vec::new(), makes_backup: true })
     }
 
-    fn edits(&self, text: &str) -> Vec<Edit> {
-        let edit = |setup| backups::edit(&Document::parse(text).0, &self.service, setup);
-        self.setup.as_ref().map(edit).unwrap_or_default()
+    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        let Some(setup) = &self.setup else { return Ok(Vec::new()) };
+        backups::find(&model(text)?, &self.service)?;
+        Ok(backups::edit(&Document::parse(text).0, &self.service, setup))
     }
 
     /// A folder of the same name on each node would pass every other check.
@@ -272,6 +274,15 @@ impl Procedure for BackUp {
         Terms::of(if step == Step::BackUp { Claim::Nothing } else { Claim::Configuration })
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// The steps only add to a repository. Old backups are expired by the primary, as cluster.conf says.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         match (step, &self.setup) {
             (Step::BackUp, _) | (_, None) => self.back_up(ctx).await,
@@ -288,11 +299,7 @@ impl Procedure for BackUp {
             (Step::Reach, Some(setup)) => Self::reach(ctx, setup).await,
             (Step::Save, Some(_)) => {
                 let message = sentence!("backups of {name} set up", name = self.service.bare());
-                let edits = |text: &str| {
-                    backups::find(&model(text)?, &self.service)?;
-                    Ok(self.edits(text))
-                };
-                ctx.change_conf(message, &edits).await.map(saved)
+                ctx.change_conf(message, &|text| self.edits(text)).await.map(saved)
             }
         }
     }

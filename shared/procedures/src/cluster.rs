@@ -158,11 +158,15 @@ pub(crate) fn model(text: &str) -> Result<Conf> {
     loaded.conf.ok_or(Failure::Findings(loaded.findings))
 }
 
-/// The configuration after the edits; fails if they are impossible, or cause errors.
-pub fn check_edits(text: &str, edits: &[Edit]) -> Result<Conf> {
+pub(crate) fn edited(text: &str, edits: &[Edit]) -> Result<Document> {
     let mut document = Document::parse(text).0;
     edit::apply_all(&mut document, edits).map_err(|(_, error)| error)?;
-    Ok(load(&document.print()).accept_after(text).map_err(Failure::Findings)?.0)
+    Ok(document)
+}
+
+/// The configuration after the edits; fails if they are impossible, or cause errors.
+pub fn check_edits(text: &str, edits: &[Edit]) -> Result<Conf> {
+    Ok(load(&edited(text, edits)?.print()).accept_after(text).map_err(Failure::Findings)?.0)
 }
 
 /// A point in time at which a wait ends.

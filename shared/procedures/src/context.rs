@@ -6,14 +6,15 @@ use calls::Call;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use shared::conf::Document;
-use shared::conf::edit::{self, Edit};
+use shared::conf::edit::Edit;
 use shared::ids::{ConfVersion, NodeName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::Command;
 
-use crate::cluster::{Cluster, View, model};
+use crate::cluster::{Cluster, View, edited};
 use crate::failure::{Failure, Result};
+use crate::preview::next_version;
 use crate::task::{Note, RequestState, StepRecord, Task, Wish};
 
 /// Time limits and cancellation are tested at this interval while nothing changes.
@@ -108,12 +109,7 @@ impl Context<'_> {
         message: Sentence,
         make: &(dyn Fn(&str) -> Result<Vec<Edit>> + Sync),
     ) -> Result<Option<ConfVersion>> {
-        let change = |text: &str| {
-            let mut document = Document::parse(text).0;
-            edit::apply_all(&mut document, &make(text)?).map_err(|(_, error)| error)?;
-            Ok(document)
-        };
-        self.change_document(message, &change).await
+        self.change_document(message, &|text| edited(text, &make(text)?)).await
     }
 
     pub(crate) async fn change_document(
@@ -125,11 +121,7 @@ impl Context<'_> {
         if change(&present)?.print() == present {
             return Ok(None);
         }
-        let next = |text: &str| {
-            let mut document = change(text)?;
-            edit::apply(&mut document, &Edit::SetVersion { version: ConfVersion(model(text)?.version.0 + 1) })?;
-            Ok(document.print())
-        };
+        let next = |text: &str| next_version(text, change(text)?);
         self.task.save(message.into(), &next).await.map(Some)
     }
 }

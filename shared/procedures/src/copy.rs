@@ -14,6 +14,7 @@ use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, saved};
 use crate::database::{digest, follow, report, require_in_service, require_same};
 use crate::failure::{Failure, Result};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::copy_secrets;
 
@@ -107,6 +108,11 @@ impl Procedure for AddCopy {
         require_same(&Self::plan(cluster, &self.service, self.node.as_str(), replace).await?.0, &self.accepted)
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// The data that is set aside is no copy of a database.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         if step == Step::SetAside { self.require_no_copy(ctx).await } else { Ok(()) }
     }

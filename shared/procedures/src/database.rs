@@ -9,6 +9,7 @@ use management::setup::databases::progress::{Follower, Progress};
 use management::setup::databases::{self, CopyQuery, Creation, NewDatabase, Report, words};
 use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
+use shared::conf::Edit;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -17,6 +18,7 @@ use shared::status::{Protection, ServiceStatus};
 use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, LOOK_EVERY, saved};
 use crate::failure::{Failure, Result, outdated};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::{Start, generate_secrets, is_saved};
 use crate::storage::refuse_errors;
@@ -114,6 +116,11 @@ impl AddDatabase {
         let accepted = Some((entries.clone(), digest(&review)));
         Ok((review, Some(Self { creation, accepted })))
     }
+
+    /// None if the configuration has the service already.
+    fn edits(&self, text: &str) -> Vec<Edit> {
+        if is_saved(text, &self.creation.service) { Vec::new() } else { self.creation.edits.clone() }
+    }
 }
 
 impl Procedure for AddDatabase {
@@ -143,23 +150,27 @@ impl Procedure for AddDatabase {
         require_same(&Self::plan(cluster, entries).await?.0, accepted)
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| Ok(self.edits(text))).await
+    }
+
+    /// Data is set aside only while no other database has taken the node.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         if step == Step::SetAside {
-            // Another database may have taken the node.
             check_edits(&ctx.cluster.conf().await?, &self.creation.edits)?;
         }
         Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
-        let Creation { service, edits, nodes, query, secrets, .. } = &self.creation;
+        let Creation { service, nodes, query, secrets, .. } = &self.creation;
         match step {
             Step::Passwords => generate_secrets(ctx, secrets, nodes).await,
             Step::SetAside => Ok(ctx.call(calls::SET_COPY_ASIDE, query).await?.text),
-            Step::Save => {
-                let missing = |text: &str| Ok(if is_saved(text, service) { Vec::new() } else { edits.clone() });
-                ctx.change_conf(sentence!("{subject} added", subject = service.name), &missing).await.map(saved)
-            }
+            Step::Save => ctx
+                .change_conf(sentence!("{subject} added", subject = service.name), &|text| Ok(self.edits(text)))
+                .await
+                .map(saved),
             Step::Copy => follow(ctx, &service.name).await,
             Step::Start => answer(ctx, &service.name).await,
         }

@@ -61,7 +61,9 @@ impl Failure {
             Self::NoSuch { what, name } => sentence!("{what} {name} not found", what, name).into(),
             Self::Findings(findings) => {
                 let errors = findings.iter().filter(|finding| finding.severity == Severity::Error);
-                Text::clauses(errors.map(|finding| finding.text.clone()))
+                Text::clauses(
+                    errors.flat_map(|finding| [&finding.text, &finding.hint]).filter(|text| !text.is_empty()).cloned(),
+                )
             }
             Self::Edit(error) => error.sentence().into(),
             Self::Ricci(error) => error.text(),

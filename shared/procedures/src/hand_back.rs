@@ -12,6 +12,7 @@ use shared::sentence::{Sentence, Text};
 use crate::context::Context;
 use crate::failure::{Result, refuse};
 use crate::managers::{Nodes, accept, not_taken_over};
+use crate::preview::Preview;
 use crate::procedure::{Pause, Procedure, Stage, Terms, called};
 
 steps! {
@@ -42,7 +43,6 @@ async fn check(nodes: Nodes<'_>) -> Result<Text> {
 }
 
 async fn release(nodes: Nodes<'_>) -> Result<Text> {
-    check(nodes).await?;
     let released = nodes.on_all(TakeOverStep::ReleaseServices).await;
     if released.is_err() {
         // The daemons that are left would fence the other nodes. The first error is the one to report.
@@ -91,6 +91,18 @@ impl Procedure for HandBack {
             Step::Release => Terms::of(Claim::Cluster).pausing(Pause::Confirm),
             Step::StartPacemaker | Step::End => Terms::of(Claim::Cluster),
         }
+    }
+
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Pacemaker knows everything that runs when rgmanager lets go of it.
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if step == Step::Release {
+            check(Nodes { cluster: ctx.cluster, all: &self.nodes }).await?;
+        }
+        Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

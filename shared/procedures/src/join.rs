@@ -15,6 +15,7 @@ use crate::cluster::{Cluster, model};
 use crate::context::{Context, LOOK_EVERY, saved};
 use crate::failure::{Failure, Result};
 use crate::managers::Nodes;
+use crate::preview::Preview;
 use crate::procedure::{Pause, Procedure, Stage, Terms, called};
 use crate::service::copy_secrets;
 use crate::task::Registration;
@@ -93,6 +94,16 @@ impl Procedure for CreateCluster {
         unclaimed(step)
     }
 
+    /// It only distributes the first version, which was validated when it was stored.
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// No step touches data, and ricci refuses to replace the configuration of another cluster.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         on_node(step, ctx).await
     }
@@ -116,6 +127,15 @@ impl Procedure for ImportCluster {
         unclaimed(step)
     }
 
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Only the pairing changes on a node.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         on_node(step, ctx).await
     }
@@ -137,8 +157,24 @@ impl Procedure for PairNode {
         unclaimed(step)
     }
 
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Only the pairing changes on a node.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         on_node(step, ctx).await
+    }
+}
+
+impl AddNode {
+    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        let edit = Edit::AddNode { name: self.node.clone(), id: None, votes: None, altname: None };
+        Ok(Vec::from_iter(model(text)?.node(&self.node).is_none().then_some(edit)))
     }
 }
 
@@ -162,16 +198,21 @@ impl Procedure for AddNode {
         if step < Step::ClusterConf { unclaimed(step) } else { Terms::of(Claim::Cluster) }
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// No step touches data, and ricci refuses to replace the configuration of another cluster.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         if step != Step::ClusterConf {
             return on_node(step, ctx).await;
         }
         let name = &self.node;
-        let add = |text: &str| {
-            let edit = Edit::AddNode { name: name.clone(), id: None, votes: None, altname: None };
-            Ok(Vec::from_iter(model(text)?.node(name).is_none().then_some(edit)))
-        };
-        ctx.change_conf(sentence!("node {name} added", name), &add).await.map(saved)
+        ctx.change_conf(sentence!("node {name} added", name), &|text| self.edits(text)).await.map(saved)
     }
 }
 

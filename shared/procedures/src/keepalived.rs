@@ -20,6 +20,7 @@ use crate::cluster::Cluster;
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, refuse};
 use crate::managers::{Nodes, accept, not_formed, not_taken_over};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::task::Note;
 
@@ -84,27 +85,27 @@ impl TakeOverKeepalived {
     }
 
     /// The configuration with the services of the file; those in `held` do not start by themselves.
-    fn with_services(&self, present: &str, held: &Holders) -> Result<Document> {
+    fn with_services(&self, present: &str, held: &[ServiceName]) -> Result<Document> {
         let (wanted, before) = (Document::parse(&self.text).0, Document::parse(present).0);
         let mut next = before.clone();
         if let Some(rm) = wanted.select("/cluster/rm").into_iter().next() {
             declared::merge(&mut next, &wanted, rm)?;
         }
-        for name in held.keys() {
+        for name in held {
             let attributes = [("autostart".to_owned(), Some("0".to_owned()))].into();
             apply(&mut next, &Edit::SetService { name: name.clone(), attributes, resources: None })?;
         }
         Ok(if declared::is_same(&before, &next) { before } else { next })
     }
 
-    async fn save(&self, ctx: &Context<'_>, held: &Holders) -> Result<Text> {
+    async fn save(&self, ctx: &Context<'_>, held: &[ServiceName]) -> Result<Text> {
         let message = sentence!("services of keepalived added");
         ctx.change_document(message, &|present| self.with_services(present, held)).await.map(saved)
     }
 
     async fn check(&self, ctx: &Context<'_>) -> Result<Text> {
         let nodes = self.nodes(ctx.cluster);
-        let conf = accept(&self.with_services(&ctx.cluster.conf().await?, &Holders::new())?.print())?;
+        let conf = accept(&self.with_services(&ctx.cluster.conf().await?, &[])?.print())?;
         let has_fencing = |status: &ClusterStatus| {
             let mut with_watchdog = conf.nodes.iter().filter(|node| node.watchdog_method().is_some());
             with_watchdog.all(|node| status.node(&node.name).is_some_and(|it| it.watchdog.is_some()))
@@ -179,13 +180,26 @@ impl Procedure for TakeOverKeepalived {
         Terms::of(Claim::Cluster)
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        let services = accept(&self.text)?.services;
+        let held: Vec<_> =
+            services.iter().filter(|service| !service.copies).map(|service| service.name.clone()).collect();
+        preview.change_document(&|present| self.with_services(present, &held)).await?;
+        preview.change_document(&|present| self.with_services(present, &[])).await
+    }
+
+    /// Only addresses change hands. `end_keepalived` finds their nodes while keepalived is paused.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         match step {
             Step::Check => self.check(ctx).await,
-            Step::Save => self.save(ctx, &self.holders(ctx.cluster).await?).await,
+            Step::Save => self.save(ctx, &Vec::from_iter(self.holders(ctx.cluster).await?.into_keys())).await,
             Step::EndKeepalived => self.end_keepalived(ctx).await,
             Step::Start => self.start(ctx).await,
-            Step::Autostart => self.save(ctx, &Holders::new()).await,
+            Step::Autostart => self.save(ctx, &[]).await,
         }
     }
 

@@ -6,6 +6,8 @@ use calls::claims::Claim;
 use management::wire::api::{HostOperationKind, ProblemCode, StopCluster};
 use serde::{Deserialize, Serialize};
 use shared::conf::Edit;
+use shared::conf::model::Conf;
+use shared::conf::prerequisite::Prerequisite;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -13,8 +15,9 @@ use shared::status::Command;
 
 use crate::cluster::{Cluster, model};
 use crate::context::{Context, saved};
-use crate::failure::{Failure, Result};
+use crate::failure::{Failure, Result, outdated};
 use crate::handover::{self, Served};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Risk, Stage, Terms, called};
 use crate::task::{Note, Registration};
 
@@ -42,9 +45,51 @@ pub struct DestroyCluster {
     pub nodes: Vec<NodeName>,
 }
 
+/// The copies of databases and folders that the cluster loses with a node.
+pub fn lost_copies(conf: &Conf, node: &NodeName) -> Vec<Text> {
+    let mut lost = Vec::new();
+    for service in conf.services.iter().filter(|service| conf.copy_nodes(service).any(|own| own.name == *node)) {
+        if service.database.is_some() {
+            let name = service.name.bare();
+            lost.push(sentence!(
+                "The database {name} loses its copy on {node}. The files stay on that node.",
+                name,
+                node
+            ));
+        }
+        for prerequisite in &service.prerequisites {
+            if let Prerequisite::Folder { name, .. } = prerequisite {
+                lost.push(sentence!(
+                    "The folder {name} loses its copy on {node}. The files stay on that node.",
+                    name,
+                    node
+                ));
+            }
+        }
+    }
+    lost.into_iter().map(Text::from).collect()
+}
+
 impl DeleteNode {
     async fn has_begun_standby(&self, ctx: &Context<'_>) -> Result<bool> {
         Ok(ctx.recall::<Served>(Note::OfStep(Step::Leave.name(), Some(&self.node))).await?.is_some())
+    }
+
+    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        let edit = Edit::RemoveNode { name: self.node.clone(), from_domains: true };
+        Ok(Vec::from_iter(model(text)?.node(&self.node).is_some().then_some(edit)))
+    }
+
+    /// The usual advice for a watchdog is to add a third node.
+    fn explain(&self, mut failure: Failure) -> Failure {
+        let Failure::Findings(findings) = &mut failure else { return failure };
+        for finding in findings.iter_mut().filter(|finding| finding.rule == "watchdog-two-quorums") {
+            finding.hint = sentence!(
+                "remove the watchdog first, under Fence devices or with ccs --rmwatchdog. Two nodes need a fence device, or a witness for their watchdogs"
+            )
+            .into();
+        }
+        Failure::refused(sentence!("Cannot delete {node}: {why}", node = self.node, why = failure.text()))
     }
 }
 
@@ -87,12 +132,21 @@ impl Procedure for DeleteNode {
         vec![Command::Standby { node: self.node.clone() }]
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await.map_err(|failure| self.explain(failure))
+    }
+
+    /// The node stops only if it can be removed, and loses its key only while cluster.conf does not name it.
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        match step {
+            Step::Leave if !ctx.is_reviewed => crate::preview(self, ctx.cluster).await.map(drop),
+            Step::Forget if model(&ctx.cluster.conf().await?)?.node(&self.node).is_some() => Err(outdated()),
+            _ => Ok(()),
+        }
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         let name = &self.node;
-        let remove = |text: &str| {
-            let edit = Edit::RemoveNode { name: name.clone(), from_domains: true };
-            Ok(Vec::from_iter(model(text)?.node(name).is_some().then_some(edit)))
-        };
         match step {
             Step::Leave => {
                 let view = ctx.cluster.view().await;
@@ -103,7 +157,9 @@ impl Procedure for DeleteNode {
                 }
                 leave(ctx).await
             }
-            Step::ClusterConf => ctx.change_conf(sentence!("node {name} deleted", name), &remove).await.map(saved),
+            Step::ClusterConf => {
+                ctx.change_conf(sentence!("node {name} deleted", name), &|text| self.edits(text)).await.map(saved)
+            }
             Step::Forget => forget(ctx).await,
         }
     }
@@ -144,6 +200,15 @@ impl Procedure for DestroyCluster {
                 _ => {}
             }
         }
+        Ok(())
+    }
+
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// The data of services stays. ricci deletes its key and configuration only while the cluster is stopped there.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
         Ok(())
     }
 

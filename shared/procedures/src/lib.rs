@@ -16,6 +16,7 @@ mod failure;
 mod guard;
 mod handover;
 mod managers;
+mod preview;
 mod procedure;
 mod runner;
 mod saved;
@@ -47,6 +48,7 @@ pub mod witness;
 
 pub use cluster::{Boxed, Cluster, Event, View, check_edits};
 pub use failure::{Failure, Result, UnknownName};
+pub use preview::preview;
 pub use procedure::{AnyProcedure, Pause, Stage};
 pub use runner::{End, admit, cancel, run};
 pub use saved::{SavedTask, StepResult};

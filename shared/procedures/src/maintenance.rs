@@ -19,6 +19,7 @@ use crate::cluster::{Cluster, View, awaits_client_check, is_moving, unsolved};
 use crate::context::Context;
 use crate::failure::{Failure, Result, refuse};
 use crate::handover::{Handover, MOVE_WAIT, Patience, Served, has_given_up};
+use crate::preview::Preview;
 use crate::procedure::{Pause, Procedure, Risk, Stage, Terms, called};
 use crate::task::{Note, StepState};
 
@@ -129,6 +130,15 @@ impl Procedure for Maintenance {
 
     fn moves(&self) -> Vec<Command> {
         self.nodes.iter().map(|node| Command::Standby { node: node.clone() }).collect()
+    }
+
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// No step touches data. Its `terms` keep a node in service while another one cannot take over.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

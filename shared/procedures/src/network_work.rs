@@ -17,6 +17,7 @@ use shared::tree::start_order;
 use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, refuse};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 
 steps! {
@@ -101,6 +102,10 @@ impl NetworkWork {
         }))?;
         Ok((Self { nodes, work }, effect(&conf)))
     }
+
+    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        Ok(Vec::from_iter((model(text)?.totem.work != self.work).then(|| edit(self.work))))
+    }
 }
 
 fn edit(work: Option<Work>) -> Edit {
@@ -150,19 +155,24 @@ impl Procedure for NetworkWork {
         }
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// The timeouts change only while the review holds. No step touches data.
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if step == Step::Conf { Procedure::review(self, ctx.cluster).await } else { Ok(()) }
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         match step {
             Step::Conf => {
-                // A retry can come long after the review.
-                Procedure::review(self, ctx.cluster).await?;
                 let message = if self.work.is_some() {
                     sentence!("work on the network begun")
                 } else {
                     sentence!("work on the network ended")
                 };
-                let edits =
-                    |text: &str| Ok(Vec::from_iter((model(text)?.totem.work != self.work).then(|| edit(self.work))));
-                ctx.change_conf(message, &edits).await.map(saved)
+                ctx.change_conf(message, &|text| self.edits(text)).await.map(saved)
             }
             Step::Times => await_times(ctx).await,
         }

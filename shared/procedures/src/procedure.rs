@@ -12,6 +12,7 @@ use shared::status::Command;
 use crate::cluster::{Boxed, Cluster};
 use crate::context::Context;
 use crate::failure::{Failure, Result, UnknownName};
+use crate::preview::Preview;
 use crate::task::{StepRecord, StepState};
 
 /// Implemented by `steps!`.
@@ -43,6 +44,10 @@ pub(crate) trait Procedure: Sync {
         async { Ok(()) }
     }
 
+    /// Gives `preview` each change that its steps will save, from the functions that the steps use. It runs after
+    /// `review`. The tests compare the result with what the steps save.
+    fn preview(&self, preview: &mut Preview<'_>) -> impl Future<Output = Result<()>> + Send;
+
     /// Requests that move the same services as its steps. Its review shows the failed trials of their targets.
     fn moves(&self) -> Vec<Command> {
         Vec::new()
@@ -50,9 +55,8 @@ pub(crate) trait Procedure: Sync {
 
     /// Fails unless the premise of a step that deletes, overwrites or switches data holds now. It runs before every
     /// attempt, because a task can be retried long after its review. Changes nothing; `guard` has the usual premises.
-    fn guard(&self, _step: Self::Step, _ctx: &Context<'_>) -> impl Future<Output = Result<()>> + Send {
-        async { Ok(()) }
-    }
+    /// There is no default: a procedure without a premise says why it needs none.
+    fn guard(&self, step: Self::Step, ctx: &Context<'_>) -> impl Future<Output = Result<()>> + Send;
 
     /// Runs a step, which may have run before in part or whole. Returns a sentence about its result.
     fn perform(&self, step: Self::Step, ctx: &Context<'_>) -> impl Future<Output = Result<Text>> + Send;
@@ -150,6 +154,8 @@ pub trait AnyProcedure: Sync {
 
     fn review<'a>(&'a self, cluster: &'a dyn Cluster) -> Boxed<'a, Result<()>>;
 
+    fn preview<'a>(&'a self, preview: &'a mut Preview<'_>) -> Boxed<'a, Result<()>>;
+
     fn perform<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<Text>>;
 
     fn undo<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<()>>;
@@ -202,6 +208,10 @@ impl<P: Procedure> AnyProcedure for P {
 
     fn review<'a>(&'a self, cluster: &'a dyn Cluster) -> Boxed<'a, Result<()>> {
         Box::pin(Procedure::review(self, cluster))
+    }
+
+    fn preview<'a>(&'a self, preview: &'a mut Preview<'_>) -> Boxed<'a, Result<()>> {
+        Box::pin(Procedure::preview(self, preview))
     }
 
     fn perform<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<Text>> {

@@ -15,6 +15,7 @@ use crate::cluster::{Cluster, View, model};
 use crate::context::Context;
 use crate::failure::{Failure, Result, outdated};
 use crate::handover::CALM_MS;
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::Start;
 use crate::task::StepRecord;
@@ -104,6 +105,15 @@ impl Procedure for Rehearsal {
 
     fn moves(&self) -> Vec<Command> {
         vec![Command::Relocate { service: self.service.clone(), to: None }]
+    }
+
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// It only sends requests, and the engine moves no service to older data.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
     }
 
     async fn perform(&self, _: Step, ctx: &Context<'_>) -> Result<Text> {

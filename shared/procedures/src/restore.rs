@@ -27,6 +27,7 @@ use crate::cluster::{Cluster, View, check_edits, model};
 use crate::context::{Context, LOOK_EVERY, saved};
 use crate::database::{answer, follow, require_in_service};
 use crate::failure::{Failure, Result};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::Start;
 use crate::task::{Note, Wish};
@@ -292,9 +293,6 @@ impl Restore {
         let is_at_once =
             !ctx.step.has_begun && Duration::from_millis(ctx.cluster.now().since_ms(replaced)) < REQUEST_EVERY;
         let (cluster, service, text) = (ctx.cluster, &self.service, ctx.cluster.conf().await?);
-        if !self.is_saved(&text)? {
-            return Err(Failure::refused(sentence!("cluster.conf no longer has this restore; start a new one")));
-        }
         let (version, deadline) = (model(&text)?.version, cluster.deadline(limit));
         let (mut pause, mut patience) = (cluster.deadline(Duration::ZERO), cluster.deadline(FAILURE_WAIT));
         // Of the last request.
@@ -377,6 +375,26 @@ impl Procedure for Restore {
         require_in_service(cluster, std::slice::from_ref(&self.node)).await
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        if self.is_test {
+            return Ok(());
+        }
+        let is_new = database(&preview.cluster.view().await, &self.service).is_some_and(|database| database.term == 0);
+        preview.change_conf(&|text| self.edits(text, is_new)).await
+    }
+
+    /// No later restore has replaced the data, and only the data of this one is promoted.
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if !matches!(step, Step::Restore | Step::Replace | Step::Promote) {
+            return Ok(());
+        }
+        let is_saved = self.is_saved(&ctx.cluster.conf().await?)?;
+        if step == Step::Promote && !is_saved {
+            return Err(Failure::refused(sentence!("cluster.conf no longer has this restore; start a new one")));
+        }
+        Ok(())
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         let target_us = self.target_us;
         match step {
@@ -406,6 +424,7 @@ impl Procedure for Restore {
             let replaced: Option<(u64, Time)> = ctx.recall(REPLACED).await?;
             let term = database(&ctx.cluster.view().await, &self.service).map(|database| database.term);
             if replaced.is_some_and(|(earlier, _)| Some(earlier) == term) {
+                self.guard(Step::Promote, ctx).await?;
                 self.promote(ctx, FAILURE_WAIT).await?;
             }
             return Ok(());

@@ -17,6 +17,7 @@ use shared::text::ServiceState;
 use crate::cluster::{Cluster, model};
 use crate::context::{Context, LOOK_EVERY, saved};
 use crate::failure::{Failure, Result};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::Start;
 
@@ -114,6 +115,15 @@ impl Procedure for RollingRestart {
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
         Self::plan(cluster, &self.service).await.map(drop)
+    }
+
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// The engine restarts a copy only when no commit depends on it.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

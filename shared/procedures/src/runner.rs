@@ -11,6 +11,7 @@ use crate::claims::{Holder, ask, check_risk};
 use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::preview::preview;
 use crate::procedure::{AnyProcedure, Pause};
 use crate::task::{StepRecord, StepState, Task, Wish};
 
@@ -48,6 +49,12 @@ pub(crate) fn lease(claim: Claim, steps: &[StepRecord]) -> Lease {
     Lease { holder: String::new(), title: Text::default(), origin: String::new(), claim, needs, since: Time(u64::MAX) }
 }
 
+/// Everything that is checked before the first step.
+async fn review(procedure: &dyn AnyProcedure, cluster: &dyn Cluster) -> Result<()> {
+    procedure.review(cluster).await?;
+    preview(procedure, cluster).await.map(drop)
+}
+
 /// Decides whether a task with these steps may be started or retried, so that a refusal comes at once. Returns whether
 /// it will wait in line; it is then judged when its turn comes. Changes nothing.
 pub async fn admit(procedure: &dyn AnyProcedure, steps: &[StepRecord], cluster: &dyn Cluster) -> Result<bool> {
@@ -62,7 +69,7 @@ pub async fn admit(procedure: &dyn AnyProcedure, steps: &[StepRecord], cluster: 
         responding = answers.responding;
     }
     if !has_begun(steps) {
-        procedure.review(cluster).await?;
+        review(procedure, cluster).await?;
     }
     check_risk(cluster, &terms, responding).await.map(|()| false)
 }
@@ -163,7 +170,7 @@ impl<'a> Run<'a> {
                     .during(Box::pin(ctx.until(STATUS_WAIT, &|it| it.is_stopped || it.live().is_some())))
                     .await?;
             }
-            self.holder.during(procedure.review(cluster)).await?;
+            self.holder.during(Box::pin(review(procedure, cluster))).await?;
             self.is_reviewed = true;
         }
         // Hours can pass in line.

@@ -7,7 +7,7 @@ use management::judgement::checks::Severity;
 use management::setup::review::Finding;
 use management::setup::storage::{self, Inspect, Inspected, NodeFacts, Plan, StepRequest};
 use serde::{Deserialize, Serialize};
-use shared::conf::{Document, load};
+use shared::conf::{Document, Edit, load};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -15,6 +15,7 @@ use shared::sentence::{Sentence, Text};
 use crate::cluster::Cluster;
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, outdated};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 
 steps! {
@@ -109,11 +110,14 @@ impl Storage {
             Plan::SetUpSbd(_) => sentence!("SBD added as a fence method"),
             _ => sentence!("volume added to its service"),
         };
-        let edits = |text: &str| Ok(storage::edits(&self.plan, &Document::parse(text).0, &facts)?);
-        Ok(match ctx.change_conf(message, &edits).await? {
+        Ok(match ctx.change_conf(message, &|text| self.edits(text, &facts)).await? {
             None => "all nodes see the same storage".into(),
             version => saved(version),
         })
+    }
+
+    fn edits(&self, text: &str, facts: &[NodeFacts]) -> Result<Vec<Edit>> {
+        Ok(storage::edits(&self.plan, &Document::parse(text).0, facts)?)
     }
 }
 
@@ -140,6 +144,13 @@ impl Procedure for Storage {
         if now.as_ref() == Some(self) { Ok(()) } else { Err(outdated()) }
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        // Only the paths of SBD come from the nodes.
+        let facts = if matches!(self.plan, Plan::SetUpSbd(_)) { facts(preview.cluster).await? } else { Vec::new() };
+        preview.change_conf(&|text| self.edits(text, &facts)).await
+    }
+
+    /// Changes are discarded only right after the review. `prepare` erases disks on the same condition.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         if step == Step::Prepare && matches!(self.step_of(ctx)?, storage::Step::ConnectDrbd { discard: true, .. }) {
             crate::guard::require_consent(ctx)?;

@@ -20,6 +20,7 @@ use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::failure::{Failure, Result, refuse};
 use crate::managers::{Nodes, accept, not_formed, not_taken_over};
+use crate::preview::Preview;
 use crate::procedure::{Pause, Procedure, Stage, Terms, called};
 use crate::task::Registration;
 
@@ -194,6 +195,16 @@ impl Procedure for TakeOver {
     fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
         let terms = Terms::of(if step < Step::Recheck { Claim::Nothing } else { Claim::Cluster });
         if matches!(step, Step::Pair | Step::Recheck) { terms.pausing(Pause::Confirm) } else { terms }
+    }
+
+    /// The nodes can be read only after the pairing. `Step::Check` then validates the first version, before any change.
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// The services keep running on their data, and the CIB stays for the hand-back.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use management::setup::witness::{self, ProbeWitness, WitnessCertificate};
 use management::wire::api::ProblemCode;
 use serde::{Deserialize, Serialize};
+use shared::conf::Edit;
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
@@ -14,6 +15,7 @@ use shared::sentence::{Sentence, Text};
 use crate::cluster::{Cluster, model};
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, refuse};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 
 steps! {
@@ -77,6 +79,10 @@ impl Witness {
         ctx.call(calls::PUT_WITNESS_CERTIFICATE, &WitnessCertificate { text }).await?;
         Ok("certificate installed".into())
     }
+
+    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        Ok(Vec::from_iter(witness::edit(&model(text)?, self.host.as_deref())))
+    }
 }
 
 impl Procedure for Witness {
@@ -104,16 +110,22 @@ impl Procedure for Witness {
         if now.nodes.iter().all(|node| self.nodes.contains(node)) { Ok(()) } else { Err(crate::failure::outdated()) }
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// The votes change only while all nodes are online. No step touches data.
+    async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
+        if step == Step::Conf { read(ctx.cluster).await.map(drop) } else { Ok(()) }
+    }
+
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         match step {
             Step::Certificate => self.certificate(ctx).await,
             Step::Conf => {
-                // A retry can come long after the review.
-                read(ctx.cluster).await?;
                 let message =
                     if self.host.is_some() { sentence!("witness set up") } else { sentence!("witness removed") };
-                let edits = |text: &str| Ok(Vec::from_iter(witness::edit(&model(text)?, self.host.as_deref())));
-                ctx.change_conf(message, &edits).await.map(saved)
+                ctx.change_conf(message, &|text| self.edits(text)).await.map(saved)
             }
             Step::Vote => {
                 let vote = ctx.call(calls::WITNESS_VOTE, &()).await?;

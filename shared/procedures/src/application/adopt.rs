@@ -30,6 +30,7 @@ use crate::context::{Context, saved};
 use crate::database::{digest, require_in_service, require_same};
 use crate::entries::nodes_of;
 use crate::failure::{Failure, Result, outdated};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::Start;
 use crate::task::Note;
@@ -376,6 +377,11 @@ impl Procedure for AddApplication {
         if now.is_some_and(|now| now.projects() == self.projects()) { Ok(()) } else { Err(outdated()) }
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// No service has used the folder that is filled, and a service that is joined still runs where the project is.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         if step != Step::Move || self.is_saved(ctx).await? {
             return Ok(());

@@ -6,9 +6,9 @@ use std::path::Path;
 use management::setup::applications::edits::Configured;
 use management::setup::applications::{ApplicationStep, edits};
 use serde::{Deserialize, Serialize};
-use shared::conf::Document;
 use shared::conf::compose::{Application, NONE_NEEDED};
 use shared::conf::model::Service;
+use shared::conf::{Document, Edit};
 use shared::ids::{NodeName, ResourceName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -130,9 +130,8 @@ impl Leaving {
         self.copy(ctx, false).await?;
         run(ctx, ApplicationStep::PrepareReturn { application: self.application.clone(), addresses }).await?;
         self.require_owner(ctx).await?;
-        let leave = |text: &str| Ok(edits::leave(&Document::parse(text).0, &self.service, &self.resource)?);
         let message = sentence!("{name} handed back to Compose", name = self.application.project);
-        ctx.change_conf(message, &leave).await.map(saved)
+        ctx.change_conf(message, &|text| self.edits(text)).await.map(saved)
     }
 
     pub(super) async fn start(&self, ctx: &Context<'_>) -> Result<Text> {
@@ -140,5 +139,9 @@ impl Leaving {
         self.copy(ctx, true).await?;
         let directory = self.to.as_ref().unwrap_or(&self.application.directory).clone();
         run(ctx, ApplicationStep::Return { application: Application { directory, ..self.application.clone() } }).await
+    }
+
+    pub(super) fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        Ok(edits::leave(&Document::parse(text).0, &self.service, &self.resource)?)
     }
 }

@@ -5,9 +5,9 @@ use calls::claims::Claim;
 use management::setup::applications::{ApplicationStep, edits, store};
 use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
-use shared::conf::Document;
 use shared::conf::compose::{Application, NO_STORE};
 use shared::conf::model::Service;
+use shared::conf::{Document, Edit};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -21,6 +21,7 @@ use crate::database::require_in_service;
 use crate::entries::nodes_of;
 use crate::failure::{Failure, Result, outdated};
 use crate::folder;
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::Start;
 
@@ -132,13 +133,16 @@ impl MoveVolumes {
         run_each(ctx, &self.projects, &|application| ApplicationStep::PrepareStore { application }).await?;
         let stopped = async { Ok(sentence!("containers stopped").into()) };
         folder::while_paused(ctx, self.copy_name(), service, stopped).await?;
-        let set = |text: &str| Ok(edits::set_stores(Document::parse(text).0, &model(text)?, service, &self.projects)?);
-        let version = ctx.change_conf(sentence!("volumes of {name} moved", name), &set).await;
+        let version = ctx.change_conf(sentence!("volumes of {name} moved", name), &|text| self.edits(text)).await;
         version.map(saved).map_err(|error| folder::left_disabled(error, service))
     }
 
     fn copy_name(&self) -> &str {
         self.projects.first().map_or("", |it| &it.project)
+    }
+
+    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        Ok(edits::set_stores(Document::parse(text).0, &model(text)?, &self.service, &self.projects)?)
     }
 }
 
@@ -157,6 +161,14 @@ impl Procedure for MoveVolumes {
         Terms::of(Claim::Configuration)
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        if self.is_saved(preview.cluster).await? {
+            return Ok(());
+        }
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// The projects are where the review found them, and every member would look for the volumes in the store.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         match (step, self.is_saved(ctx.cluster).await?) {
             (Step::Start, false) => Err(outdated()),

@@ -25,6 +25,7 @@ use crate::context::{Context, saved};
 use crate::database::{digest, require_same};
 use crate::entries::nodes_of;
 use crate::failure::{Failure, Result, outdated};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::{folder, guard};
 
@@ -195,21 +196,28 @@ impl RemoveApplication {
         Ok(self.folder.as_ref().filter(|it| folders::find(&conf, &it.name).is_some()))
     }
 
+    fn folder_edits(&self, text: &str, name: &str) -> Result<Vec<Edit>> {
+        let mut all = folders::edits::remove(&Document::parse(text).0, &self.service, name, self.keeper()?)?;
+        all.extend(self.service_edits(text)?.into_iter().filter(|edit| matches!(edit, Edit::RemoveDomain { .. })));
+        Ok(all)
+    }
+
+    fn service_edits(&self, text: &str) -> Result<Vec<Edit>> {
+        Ok(edits::remove(&model(text)?, &self.service))
+    }
+
     /// The folder leaves in a version of its own, so that undoing the last one does not bring its older files back.
     async fn save(&self, ctx: &Context<'_>, mounted: Option<&Folder>) -> Result<Text> {
-        let (service, keeper) = (&self.service, ctx.node()?);
+        let service = &self.service;
         if let Some(Folder { name, .. }) = mounted {
-            let part = |text: &str| {
-                let mut all = folders::edits::remove(&Document::parse(text).0, service, name, keeper)?;
-                let own = edits::remove(&model(text)?, service).into_iter();
-                all.extend(own.filter(|it| matches!(it, Edit::RemoveDomain { .. })));
-                Ok(all)
-            };
             let message = sentence!("folder {name} removed from {service}", name, service = service.bare());
-            ctx.change_conf(message, &part).await?;
+            ctx.change_conf(message, &|text| self.folder_edits(text, name)).await?;
         }
-        let remove = |text: &str| Ok(edits::remove(&model(text)?, service));
-        ctx.change_conf(sentence!("{name} handed back to Compose", name = service.bare()), &remove).await.map(saved)
+        ctx.change_conf(sentence!("{name} handed back to Compose", name = service.bare()), &|text| {
+            self.service_edits(text)
+        })
+        .await
+        .map(saved)
     }
 
     async fn move_files(&self, ctx: &Context<'_>) -> Result<Text> {
@@ -287,6 +295,17 @@ impl Procedure for RemoveApplication {
         if now.as_ref() == Some(self) { Ok(()) } else { Err(outdated()) }
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        if let Some(leaving) = &self.leaving {
+            return preview.change_conf(&|text| leaving.edits(text)).await;
+        }
+        if let Some(Folder { name, .. }) = &self.folder {
+            preview.change_conf(&|text| self.folder_edits(text, name)).await?;
+        }
+        preview.change_conf(&|text| self.service_edits(text)).await
+    }
+
+    /// The reviewed data is copied. Plain Compose starts, and space is freed, only with that copy and without the service.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         let (is_configured, is_mounted) = (self.is_configured(ctx).await?, self.mounted(ctx).await?.is_some());
         match &self.folder {

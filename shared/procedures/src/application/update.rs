@@ -9,8 +9,8 @@ use management::setup::applications::edits::Configured;
 use management::setup::applications::{ApplicationDone, ApplicationStep, ImageSource, edits};
 use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
-use shared::conf::Document;
 use shared::conf::compose::{Application, Images, write_images};
+use shared::conf::{Document, Edit};
 use shared::ids::{NodeName, ResourceName, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -23,6 +23,7 @@ use crate::context::{Context, saved};
 use crate::database::require_in_service;
 use crate::entries::nodes_of;
 use crate::failure::{Failure, Result, outdated};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::Start;
 use crate::task::Note;
@@ -154,6 +155,11 @@ impl UpdateApplication {
         edits::find(&model(&ctx.cluster.conf().await?)?, &self.service, &self.application.project).ok_or_else(outdated)
     }
 
+    fn edits(&self, text: &str, images: &Images) -> Result<Vec<Edit>> {
+        let found = edits::find(&model(text)?, &self.service, &self.application.project).ok_or_else(outdated)?;
+        Ok(edits::update(&Document::parse(text).0, &self.service, &found.resource, images)?)
+    }
+
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
         let (images, service): (Images, _) = (self.chosen(ctx).await?.images, &self.service);
         let Configured { resource, application, .. } = self.configured(ctx).await?;
@@ -164,8 +170,9 @@ impl UpdateApplication {
         }
         let before = ctx.cluster.view().await.live().and_then(|status| started_at(status.service(service)?, &resource));
         ctx.keep(BEFORE, &before).await?;
-        let update = |text: &str| Ok(edits::update(&Document::parse(text).0, service, &resource, &images)?);
-        ctx.change_conf(sentence!("images of {name} updated", name = service.bare()), &update).await.map(saved)
+        ctx.change_conf(sentence!("images of {name} updated", name = service.bare()), &|text| self.edits(text, &images))
+            .await
+            .map(saved)
     }
 
     /// The status still has the answers of the former containers at first.
@@ -252,6 +259,14 @@ impl Procedure for UpdateApplication {
             now.application.images.clone_from(&self.application.images);
         }
         if now == *self { Ok(()) } else { Err(outdated()) }
+    }
+
+    /// The IDs of new images are known only after the first step, so the present ones stand in for them.
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        if self.source == ImageSource::Same {
+            return Ok(());
+        }
+        preview.change_conf(&|text| self.edits(text, &self.application.images)).await
     }
 
     /// The images of a later update may have migrated the data.

@@ -22,6 +22,7 @@ use self::observe::Course;
 use crate::cluster::{Cluster, View, is_changing};
 use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Risk, Stage, Terms, called};
 use crate::task::{Note, RequestState};
 
@@ -117,6 +118,15 @@ impl Procedure for Drill {
 
     fn moves(&self) -> Vec<Command> {
         self.accepted.moves()
+    }
+
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// The engine guards the data, as after any failure. `cause` never acts late or twice.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

@@ -18,6 +18,7 @@ use self::checks::target;
 use crate::cluster::{Cluster, model};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Risk, Stage, Terms, called};
 
 pub use checks::{Check, Rung, RungVerdict, fingerprint, rung_verdict};
@@ -127,6 +128,15 @@ impl Procedure for FenceTest {
 
     fn moves(&self) -> Vec<Command> {
         self.nodes.iter().filter(|_| self.power).map(|node| Command::Standby { node: node.clone() }).collect()
+    }
+
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// No step touches data, and a node is drained before it loses power.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

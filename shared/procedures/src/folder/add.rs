@@ -15,6 +15,7 @@ use crate::context::{Context, saved};
 use crate::database::{digest, require_in_service, require_same};
 use crate::failure::{Failure, Result, outdated};
 use crate::guard;
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 
 steps! {
@@ -193,6 +194,11 @@ impl Procedure for AddFolder {
         require_same(&Self::plan(cluster, &self.accepted.0).await?.0, &self.accepted.1)
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// The source has the newest files, and the folder is unused or has the reviewed data.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         let (text, folder) = (ctx.cluster.conf().await?, self.folder());
         match (step, self.is_saved(&text)?) {

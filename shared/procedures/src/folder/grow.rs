@@ -11,6 +11,7 @@ use shared::sentence::{Sentence, Text};
 use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::storage::refuse_errors;
 
@@ -67,6 +68,15 @@ impl Procedure for GrowFolder {
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
         refuse_errors(&check(cluster, &self.name, self.size_mb).await?.0.findings)
+    }
+
+    async fn preview(&self, _: &mut Preview<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// The copies and the file system only grow.
+    async fn guard(&self, _: Step, _: &Context<'_>) -> Result<()> {
+        Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {

@@ -4,7 +4,7 @@ use calls::claims::Claim;
 use management::setup::folders::{self, FolderQuery, FolderStep, edits};
 use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
-use shared::conf::Document;
+use shared::conf::{Document, Edit};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -14,6 +14,7 @@ use crate::context::{Context, saved};
 use crate::database::{digest, require_same};
 use crate::failure::{Failure, Result, outdated};
 use crate::guard;
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 
 steps! {
@@ -83,17 +84,24 @@ impl RemoveFolder {
     }
 
     async fn move_files(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (name, keeper) = (&self.name, ctx.node()?);
+        let name = &self.name;
         let Some(service) = &self.service else { return super::unpack_last(ctx, name, false).await };
         if self.user(ctx).await?.is_none() {
             return Ok(saved(None));
         }
         super::unpack_first(ctx, name).await?;
         let copied = super::while_paused(ctx, name, service, Box::pin(super::unpack_last(ctx, name, true))).await?;
-        let remove = |text: &str| Ok(edits::remove(&Document::parse(text).0, service, name, keeper)?);
         let message = sentence!("folder {name} removed from {service}", name, service = service.bare());
-        let version = ctx.change_conf(message, &remove).await.map_err(|error| super::left_disabled(error, service))?;
+        let version = ctx
+            .change_conf(message, &|text| self.edits(text))
+            .await
+            .map_err(|error| super::left_disabled(error, service))?;
         Ok(Text::clauses([copied, saved(version)]))
+    }
+
+    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        let Some(service) = &self.service else { return Ok(Vec::new()) };
+        Ok(edits::remove(&Document::parse(text).0, service, &self.name, self.keeper()?)?)
     }
 }
 
@@ -124,6 +132,11 @@ impl Procedure for RemoveFolder {
         if self.id.is_none() || now.is_some_and(|now| now.id == self.id) { Ok(()) } else { Err(outdated()) }
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// The reviewed data is copied. Space is freed only if no service uses it, and its files are copied or given up.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         let user = self.user(ctx).await?;
         let will_copy = step == Step::Move && user == self.service;

@@ -19,6 +19,7 @@ use shared::sentence::{Sentence, Text};
 use crate::cluster::model;
 use crate::context::{Context, saved};
 use crate::failure::Result;
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 
 pub use review::{FileChoice, NONE, PROPOSED, proposed};
@@ -58,18 +59,24 @@ impl SyncFiles {
     }
 
     async fn declare(&self, ctx: &Context<'_>) -> Result<Text> {
-        if model(&ctx.cluster.conf().await?)?.service(&self.service).is_some_and(|service| service.files == self.files)
-        {
+        if self.edits(&ctx.cluster.conf().await?)?.is_empty() {
             return Ok(saved(None));
         }
         if !self.files.is_empty() {
             self.keep_source(ctx).await?;
         }
+        let message = sentence!("{subject} changed", subject = self.service);
+        ctx.change_conf(message, &|text| self.edits(text)).await.map(saved)
+    }
+
+    /// None if the files are declared already.
+    fn edits(&self, text: &str) -> Result<Vec<Edit>> {
+        if model(text)?.service(&self.service).is_some_and(|service| service.files == self.files) {
+            return Ok(Vec::new());
+        }
         let attributes = [(FILES, &self.files.paths), (EXCEPT, &self.files.except)];
         let attributes = attributes.into_iter().map(|(name, paths)| (name.to_owned(), write_paths(paths))).collect();
-        let edit = Edit::SetService { name: self.service.clone(), attributes, resources: None };
-        let message = sentence!("{subject} changed", subject = self.service);
-        ctx.change_conf(message, &|_| Ok(vec![edit.clone()])).await.map(saved)
+        Ok(vec![Edit::SetService { name: self.service.clone(), attributes, resources: None }])
     }
 }
 
@@ -97,6 +104,11 @@ impl Procedure for SyncFiles {
         Terms::of(Claim::Configuration)
     }
 
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| self.edits(text)).await
+    }
+
+    /// Only files that the review has shown are replaced.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         self.require_reviewed(step, ctx).await
     }

@@ -28,6 +28,7 @@ use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, saved};
 use crate::entries::{FieldError, Sketch, nodes_of};
 use crate::failure::{Failure, Result, outdated};
+use crate::preview::Preview;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::{Start, generate_secrets, is_saved, is_settled};
 use crate::{folder, guard, service_files};
@@ -239,10 +240,14 @@ impl Creation {
         )))
     }
 
+    fn is_saved(&self, text: &str) -> bool {
+        let has_folder = |layout: &Layout| model(text).is_ok_and(|conf| folders::find(&conf, layout.name()).is_some());
+        is_saved(text, &self.service) || self.folder.as_ref().is_some_and(has_folder)
+    }
+
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
         let (service, text) = (&self.service, ctx.cluster.conf().await?);
-        let has_folder = |layout: &Layout| model(&text).is_ok_and(|conf| folders::find(&conf, layout.name()).is_some());
-        if is_saved(&text, service) || self.folder.as_ref().is_some_and(has_folder) {
+        if self.is_saved(&text) {
             return Ok(saved(None));
         }
         let conf = self.refuse_conflicts(&text)?;
@@ -287,6 +292,12 @@ impl Procedure for Creation {
         if now.corrections == *corrections { Ok(()) } else { Err(outdated()) }
     }
 
+    /// Without the client checks for further ports, which only the running service shows.
+    async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        preview.change_conf(&|text| Ok(if self.is_saved(text) { Vec::new() } else { self.edits(text) })).await
+    }
+
+    /// No other service has taken the server, and nothing uses the disk or folder that gets its data.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         if matches!(step, Step::Stop | Step::Data | Step::Configure) {
             self.refuse_conflicts(&ctx.cluster.conf().await?)?;

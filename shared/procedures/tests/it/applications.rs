@@ -21,10 +21,11 @@ use crate::sample::sample;
 use crate::world::World;
 
 const STORE: &str = ".cluster\"";
-const NEW_IMAGE: &str = "ba9876543210";
+pub(crate) const OLD_IMAGE: &str = "0123456789ab";
+pub(crate) const NEW_IMAGE: &str = "ba9876543210";
 
 pub(crate) fn project(node: &NodeName) -> ProjectFacts {
-    let given = json!({ "directory": DIRECTORY, "images": "web=0123456789ab" });
+    let given = json!({ "directory": DIRECTORY, "images": format!("web={OLD_IMAGE}") });
     let found = (node.as_str() == "n1").then(|| Found {
         application: Application::read(|name| given[name].as_str().map(Into::into)).expect("valid"),
         project: Project::read(
@@ -55,11 +56,11 @@ fn adopt(fake: &Fake) -> Plan {
     accepted(fake.get(AddApplication::plan(fake, &serde_json::from_value(entries).expect("entries"))))
 }
 
-fn update(fake: &Fake) -> Plan {
+pub(crate) fn update(fake: &Fake) -> Plan {
     fake.get(UpdateApplication::plan(fake, &shop(), ImageSource::Pull)).1.into()
 }
 
-fn adopted() -> World {
+pub(crate) fn adopted() -> World {
     after(by_hand(), adopt)
 }
 
@@ -127,7 +128,7 @@ fn old_update_does_not_replace_later_images() {
     let job = Job::new(&fake, "old", update(&fake));
     fake.script().fault = Some(("3 save".into(), Fault::Failure));
     drop(fake.block_on(job.run()));
-    let later = fake.world().text.replace("0123456789ab", "cccccccccccc");
+    let later = fake.world().text.replace(OLD_IMAGE, "cccccccccccc");
     assert!(crate::administrator::save(&mut fake.world(), &later, None));
     drop(fake.block_on(job.run()));
     assert!(!fake.world().text.contains(NEW_IMAGE));

@@ -197,6 +197,8 @@ pub(crate) struct Saved {
     /// Everything that its steps have said while they waited.
     pub(crate) said: Vec<String>,
     pub(crate) notes: BTreeMap<String, Value>,
+    /// The texts of cluster.conf that it has saved.
+    pub(crate) versions: Vec<String>,
     sent: Vec<String>,
 }
 
@@ -293,6 +295,7 @@ impl Task for Job<'_> {
         self.store("save".into(), move || {
             let mut world = self.fake.world();
             let text = edit(&world.text)?;
+            self.saved().versions.push(text.clone());
             world.install(text);
             Ok(world.conf.version)
         })

@@ -67,7 +67,7 @@ pub(crate) fn keeps_the_data(world: fn() -> World, plan: &Plan) {
     let first = world();
     let world = || first.clone();
     let clean = Fake::new(world());
-    assert!(carry_through(&clean, &Job::new(&clean, "task", plan.clone())));
+    crate::previews::saves_its_preview(&clean, plan);
     assert_eq!(clean.world().data.violation(), None);
     let mut operations = std::mem::take(&mut clean.script().operations);
     operations.retain(|operation| !operation.contains(calls::CLAIM.spec.path));
@@ -338,7 +338,7 @@ fn database_is_added() {
     withstands(three, |fake| new_database(fake).into(), is_right);
 }
 
-fn with_database() -> World {
+pub(crate) fn with_database() -> World {
     let fake = Fake::new(three());
     assert!(carry_through(&fake, &Job::new(&fake, "first", new_database(&fake))));
     std::mem::replace(&mut *fake.world(), three())

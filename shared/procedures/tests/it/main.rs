@@ -10,6 +10,7 @@ mod faults;
 mod folders;
 mod handover;
 mod network_work;
+mod previews;
 #[path = "../../../../tests/sample.rs"]
 mod sample;
 mod service_files;

@@ -115,6 +115,8 @@ pub(crate) struct World {
     pub(crate) most_down: usize,
     pub(crate) is_in_maintenance: bool,
     pub(crate) fencing_works: bool,
+    /// Of the oldest member.
+    pub(crate) protocol: u8,
     pub(crate) revision: u64,
     status: Option<Arc<ClusterStatus>>,
 }
@@ -167,6 +169,7 @@ impl World {
             most_down: 0,
             is_in_maintenance: false,
             fencing_works: true,
+            protocol: shared::feature::PROTOCOL,
             revision: 0,
             status: None,
         };
@@ -181,7 +184,8 @@ impl World {
     pub(crate) fn install(&mut self, text: String) {
         let before = self.restored();
         self.earlier.clone_from(&self.text);
-        (self.conf, self.text) = (load(&text).accept().expect("a valid configuration"), text);
+        let conf = load(&text).accept().or_else(|_| load(&text).accept_after(&self.text).map(|(conf, _)| conf));
+        (self.conf, self.text) = (conf.expect("no new errors"), text);
         self.nodes.iter_mut().for_each(|(name, node)| node.standby &= self.conf.node(name).is_some());
         self.owners.retain(|service, _| self.conf.service(service).is_some());
         if self.restored() != before && self.conf.services.iter().any(|service| service.database.is_some()) {
@@ -249,7 +253,7 @@ impl World {
                 "cluster": "alpha", "at": self.now, "local": 1, "phase": "member", "locked": false,
                 "conf": { "version": self.conf.version, "digest": digest(&self.text) },
                 "quorum": { "quorate": 2 * online > self.conf.nodes.len() }, "waits_for_fencing_of": [],
-                "protocol": (!self.data.is_old).then_some(shared::feature::PROTOCOL),
+                "protocol": (!self.data.is_old).then_some(self.protocol),
                 "nodes": Vec::from_iter(nodes), "services": Vec::from_iter(services),
             });
             self.status = Some(Arc::new(serde_json::from_value(status).expect("a status")));
