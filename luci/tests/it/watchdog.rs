@@ -46,6 +46,21 @@ async fn watchdog_is_given_to_all_nodes_shown_as_armed_and_tested() {
 }
 
 #[tokio::test]
+async fn third_node_is_deleted_only_after_the_watchdog() {
+    let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
+    stage.done(PAGE, PAGE, &[("timeout", "10")]).await;
+    let (delete, confirmed) = ("/clusters/alpha/nodes/node3/delete", [("confirmed", "yes"), ("type-name", "node3")]);
+    let page = stage.browser.get(delete).await;
+    assert!(page.text().contains("ccs --rmwatchdog") && !page.body.contains("type-name"), "{}", page.text());
+    assert_eq!(stage.browser.submit(PAGE, delete, &confirmed).await.status, StatusCode::CONFLICT);
+    assert!(stage.fake.change(|world| world.nodes["node3"].running));
+
+    stage.done(PAGE, "/clusters/alpha/fence-devices/watchdog/delete", &[("detach", "on")]).await;
+    let task = stage.done(delete, delete, &confirmed).await.location.expect("task");
+    stage.browser.wait_for(&task, "task-done").await;
+}
+
+#[tokio::test]
 async fn two_nodes_are_offered_a_quorum_device_or_sbd_instead() {
     let mut stage = stage(Fake::new(), &["node1", "node2"]).await;
     let page = stage.browser.get(PAGE).await;

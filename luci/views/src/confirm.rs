@@ -13,7 +13,7 @@ pub struct ConfirmPage {
     pub shell: Shell,
     pub heading: Text,
     pub paragraphs: Vec<Text>,
-    /// Path that the form is submitted to.
+    /// Path that the form is submitted to. Empty: there is no form.
     pub action: String,
     /// Label of the button: verb and object.
     pub button: Text,
@@ -28,4 +28,11 @@ pub struct ConfirmPage {
     pub commands: Vec<String>,
     pub back: String,
     pub error: Option<Text>,
+}
+
+impl ConfirmPage {
+    /// Only says why the action is impossible.
+    pub fn refused(self, why: Text) -> Self {
+        Self { paragraphs: Vec::new(), commands: Vec::new(), action: String::new(), error: Some(why), ..self }
+    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest};
 use management::wire::api::{StartCluster, StopCluster};
+use procedures::{join, leave};
 use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::sentence::Text;
@@ -170,15 +171,14 @@ impl App {
             return Err(AppError::Invalid { fields: wrong });
         }
         let NewNode { name, .. } = &node;
+        self.admit(cluster, &join::AddNode { node: name.clone() }.into()).await?;
         let row = self.add_entry(Some(cluster.id), &node).await?;
         let address = sentence!("address {host}", host = node.host);
         self.audit(who, Some(&cluster.name), "add-node", name.as_str(), &address, "begun").await?;
         self.begin(who, Some(cluster.id), Input::AddNode { node: row }, vec![(row, secret)]).await
     }
 
-    /// Starts removing a node from its cluster permanently; returns the task ID.
-    pub async fn delete_node(&self, who: &Who, cluster: &Cluster, name: &str) -> Result<String, AppError> {
-        let node = self.node(cluster, name).await?;
+    async fn refuse_last_node(&self, cluster: &Cluster, name: &str) -> Result<(), AppError> {
         if self.repo.nodes_of(cluster.id).await?.len() == 1 {
             return Err(AppError::Conflict(
                 sentence!(
@@ -189,6 +189,22 @@ impl App {
                 .into(),
             ));
         }
+        Ok(())
+    }
+
+    /// Fails if the configuration would be invalid without the node. Returns the copies that the cluster loses.
+    pub async fn review_node_deletion(&self, cluster: &Cluster, name: &str) -> Result<Vec<Text>, AppError> {
+        self.refuse_last_node(cluster, name).await?;
+        let deletion = leave::DeleteNode { node: name.into(), out_of_reach: false };
+        Box::pin(procedures::preview(&deletion, &self.reach(cluster))).await?;
+        let conf = self.known_conf(cluster.id).await?;
+        Ok(conf.map(|conf| leave::lost_copies(&conf, &deletion.node)).unwrap_or_default())
+    }
+
+    /// Starts removing a node from its cluster permanently; returns the task ID.
+    pub async fn delete_node(&self, who: &Who, cluster: &Cluster, name: &str) -> Result<String, AppError> {
+        let node = self.node(cluster, name).await?;
+        self.refuse_last_node(cluster, name).await?;
         let out_of_reach = self.is_out_of_reach(cluster, &node);
         let input = Input::DeleteNode { node: node.id, name: node.name, out_of_reach };
         self.admit(cluster, &input.clone().plan(&[])).await?;

@@ -18,6 +18,7 @@ use crate::http::consequences::{consequences, ends_quorum, of_joining};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, at, follow, form_shell, go, render, render_refused};
 use crate::http::parts::nodes::node_address;
+use crate::http::parts::predictions::spoken;
 use crate::http::session::Posted;
 
 /// Explains the effect of each action, for its confirmation.
@@ -179,13 +180,29 @@ pub(crate) async fn order(
     follow(&app, &who, &back, &request).await
 }
 
+/// A deletion that would be refused shows the reason instead of its button.
+async fn delete_page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    node: &str,
+    error: Option<Text>,
+) -> Result<ConfirmPage, PageError> {
+    let mut page = Box::pin(order_page(app, who, cluster, node, "delete", error)).await?;
+    match spoken(Box::pin(app.review_node_deletion(cluster, node)).await)? {
+        Ok(lost_copies) => page.paragraphs.extend(lost_copies),
+        Err(why) => return Ok(page.refused(why)),
+    }
+    Ok(page)
+}
+
 pub(crate) async fn delete_form(
     State(app): State<App>,
     who: Who,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
 ) -> Page {
-    render(&order_page(&app, who, &cluster, &node, "delete", None).await?)
+    render(&delete_page(&app, who, &cluster, &node, None).await?)
 }
 
 pub(crate) async fn delete(
@@ -195,7 +212,7 @@ pub(crate) async fn delete(
     Posted { who, fields }: Posted,
 ) -> Page {
     if let error @ Some(_) = fields.name_error(&node) {
-        return render_refused(&order_page(&app, who, &cluster, &node, "delete", error).await?);
+        return render_refused(&delete_page(&app, who, &cluster, &node, error).await?);
     }
     let task = app.delete_node(&who, &cluster, &node).await?;
     Ok(Redirect::to(&format!("/tasks/{task}")).into_response())
