@@ -101,6 +101,8 @@ async fn a_change_in_between_is_told_object_by_object_and_nothing_is_lost_unseen
     assert!(review.body.contains("data-test=\"conflict-service web\""), "{}", review.text());
     assert!(!review.body.contains("data-test=\"conflict-service mail\""), "only one side changed it");
     assert!(review.text().contains("bert"), "{}", review.text());
+    assert!(review.text().contains("Your draft conflicts with a later version"), "{}", review.text());
+    assert!(!review.body.contains("data-test=\"effects\""), "the effect depends on the choice");
     let refused = anna.submit(DRAFT, "/clusters/alpha/draft/apply", &[]).await;
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY, "{}", refused.text());
     assert!(!conf_of(&fake, "node1").contains("recovery=\"disable\""), "written over");
@@ -111,6 +113,43 @@ async fn a_change_in_between_is_told_object_by_object_and_nothing_is_lost_unseen
     let conf = conf_of(&fake, "node1");
     assert!(conf.contains("max_restarts=\"3\"") && !conf.contains("recovery=\"disable\""), "theirs is kept: {conf}");
     assert!(conf.contains("exclusive=\"1\""), "mine about something else is kept: {conf}");
+}
+
+/// `text` is version 3.
+async fn save_on_a_node(luci: &TestApp, fake: &Fake, text: String) {
+    let alpha = luci.app.cluster("alpha").await.expect("alpha").id;
+    let by_hand = StoredConf {
+        version: ConfVersion(3),
+        digest: shared::conf::digest(&text),
+        text,
+        author: None,
+        message: "changed outside luci".into(),
+        origin: Origin::Node,
+        at: 1,
+        accepted: true,
+    };
+    for node in ["node1", "node2"] {
+        fake.change(|world| world.nodes.get_mut(node).expect("node").conf = Some(by_hand.text.clone()));
+    }
+    luci.app.repo.store_conf(alpha, &by_hand).await.expect("stored");
+}
+
+#[tokio::test]
+async fn outdated_draft_is_predicted_as_after_its_update() {
+    let (luci, fake, _nodes, mut anna) = stage().await;
+    add_service(&mut anna, "web").await;
+    begin(&mut anna).await;
+    add_service(&mut anna, "mail").await;
+    let text = conf_of(&fake, "node1").replace("config_version=\"2\"", "config_version=\"3\"");
+    save_on_a_node(&luci, &fake, text.replace("</rm>", "<service name=\"db\"/></rm>")).await;
+
+    let review = anna.get(DRAFT).await.text();
+    assert!(review.contains("Version 3: changed outside luci") && !review.contains("draft removes"), "{review}");
+    let effect = review.split_once("After the update to version 3:").expect("a prediction").1;
+    assert!(effect.contains("mail") && !effect.contains("Removed"), "{effect}");
+    done(&mut anna, DRAFT, "/clusters/alpha/draft/move", &[]).await;
+    done(&mut anna, DRAFT, "/clusters/alpha/draft/apply", &[]).await;
+    assert!(["\"db\"", "\"mail\""].iter().all(|name| conf_of(&fake, "node1").contains(name)));
 }
 
 #[tokio::test]
@@ -149,21 +188,7 @@ async fn errors_that_were_there_before_keep_nobody_from_changing_something_else(
     let text = conf_of(&fake, "node1")
         .replace("config_version=\"2\"", "config_version=\"3\"")
         .replace("name=\"mail\"", "name=\"mail\" domain=\"gone\"");
-    let alpha = luci.app.cluster("alpha").await.expect("alpha").id;
-    let by_hand = StoredConf {
-        version: ConfVersion(3),
-        digest: shared::conf::digest(&text),
-        text,
-        author: None,
-        message: "changed outside luci".into(),
-        origin: Origin::Node,
-        at: 1,
-        accepted: true,
-    };
-    for node in ["node1", "node2"] {
-        fake.change(|world| world.nodes.get_mut(node).expect("node").conf = Some(by_hand.text.clone()));
-    }
-    luci.app.repo.store_conf(alpha, &by_hand).await.expect("stored");
+    save_on_a_node(&luci, &fake, text).await;
 
     let page = "/clusters/alpha/add-service";
     // Like the nodes, luci accepts changes that add no errors. It reports the remaining errors.

@@ -10,7 +10,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::why::{Assumption, Explanation, Prediction};
 
-use super::conf::{raise_version, refused};
+use super::conf::refused;
 use super::{App, AppError, Who};
 use crate::clock;
 use crate::repo::clusters::Cluster;
@@ -89,8 +89,8 @@ impl App {
 
     /// Predicts the result of applying the user's draft now.
     pub async fn predict_draft(&self, who: &Who, cluster: &Cluster) -> Result<Told<Prediction>, AppError> {
-        let text = self.draft_as_next(who, cluster).await?;
-        self.predict(cluster, &Assumption::Conf { text }).await
+        self.open_draft(who, cluster).await?;
+        self.predict_edits(who, cluster, &[]).await
     }
 
     /// Predicts the result of applying these edits now, together with the user's draft.
@@ -100,33 +100,20 @@ impl App {
         cluster: &Cluster,
         edits: &[Edit],
     ) -> Result<Told<Prediction>, AppError> {
-        let working = self.working_conf(who, cluster).await?;
-        let working = working
-            .ok_or_else(|| AppError::Conflict("the configuration of this cluster is not available yet".into()))?;
-        let newest = self.current_conf(cluster).await?.stored.version;
-        let mut document = Document::parse(&working.text).0;
+        let unresolved = || {
+            AppError::Conflict(sentence!("Your draft conflicts with a later version; update the draft first").into())
+        };
+        let mut document = Document::parse(&self.next_conf(who, cluster).await?.ok_or_else(unresolved)?).0;
         edit::apply_all(&mut document, edits).map_err(|(_, error)| refused(error))?;
-        self.predict(cluster, &Assumption::Conf { text: raise_version(&document.print(), newest)? }).await
+        self.predict(cluster, &Assumption::Conf { text: document.print() }).await
     }
 
     /// The resources that would stop and start if the user's draft were applied; `None` if the draft or the latest
-    /// version cannot be parsed.
+    /// version cannot be parsed, or if they conflict.
     pub async fn draft_delta(&self, who: &Who, cluster: &Cluster) -> Result<Option<Delta>, AppError> {
-        let next = conf::load_view(&self.draft_as_next(who, cluster).await?);
+        let next = self.next_conf(who, cluster).await?.and_then(|text| conf::load_view(&text));
         let now = self.current_conf(cluster).await?.loaded.conf;
         Ok(now.zip(next).map(|(now, next)| Delta::between(&now, &next)))
-    }
-
-    /// The draft with its future version number.
-    pub(super) async fn draft_as_next(&self, who: &Who, cluster: &Cluster) -> Result<String, AppError> {
-        if self.repo.draft(cluster.id, who.id).await?.is_none() {
-            return Err(AppError::Conflict("you have no draft for this cluster; start one under Configure".into()));
-        }
-        let newest = self.current_conf(cluster).await?.stored.version;
-        let draft = self.working_conf(who, cluster).await?;
-        let draft =
-            draft.ok_or_else(|| AppError::Conflict("the configuration of this cluster is not available yet".into()))?;
-        raise_version(&draft.text, newest)
     }
 
     /// Queries one member after another until one answers.

@@ -124,7 +124,7 @@ impl App {
 
     /// The weak points that the user's draft creates and removes; `None` without an answer of the cluster.
     pub async fn draft_weak_points(&self, who: &Who, cluster: &Cluster) -> Result<Option<WeakPointChanges>, AppError> {
-        let conf = Some(self.draft_as_next(who, cluster).await?);
+        let conf @ Some(_) = self.next_conf(who, cluster).await? else { return Ok(None) };
         let (now, next) = (SurvivalQuery::default(), SurvivalQuery { pairs: false, conf });
         let both = async { tokio::try_join!(self.survival(cluster, &now), self.survival(cluster, &next)) };
         let Ok(Ok((now, next))) = tokio::time::timeout(DRAFT_WAIT, Box::pin(both)).await else { return Ok(None) };

@@ -66,10 +66,12 @@ pub struct Choices {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moved {
     pub newest: ConfVersion,
-    /// Newer versions: number, author and message.
-    pub versions: Vec<(ConfVersion, String, Text)>,
+    /// Newer versions: number, author and message. A version that was saved on a node has no author.
+    pub versions: Vec<(ConfVersion, Option<String>, Text)>,
     pub words: Vec<Text>,
     pub conflicts: Vec<Conflict>,
+    /// The text after an update that keeps the changes of both sides; `None` if the user must choose.
+    pub updated: Option<String>,
 }
 
 /// A draft, prepared for review.
@@ -213,7 +215,7 @@ impl App {
         base.ok_or_else(|| AppError::NoSuch { what: "version", name: draft.base.to_string() })
     }
 
-    async fn open_draft(&self, who: &Who, cluster: &Cluster) -> Result<Draft, AppError> {
+    pub(super) async fn open_draft(&self, who: &Who, cluster: &Cluster) -> Result<Draft, AppError> {
         let draft = self.repo.draft(cluster.id, who.id).await?;
         draft.ok_or_else(|| AppError::Conflict("you have no draft for this cluster; start one under Configure".into()))
     }
@@ -513,24 +515,41 @@ impl App {
             .collect();
         // Both changes can be kept if the merged configuration shows all of them.
         let choices = Choices { both: both.iter().map(|&subject| subject.clone()).collect(), ..Choices::default() };
-        let merged = repeat_steps(&base.text, steps, newest, &choices).map(|(_, text)| changes(&base.text, &text));
-        let merged = merged.unwrap_or_default();
+        let updated = repeat_steps(&base.text, steps, newest, &choices).ok().map(|(_, text)| text);
+        let merged = updated.as_ref().map(|text| changes(&base.text, text)).unwrap_or_default();
+        let conflicts: Vec<Conflict> = both
+            .into_iter()
+            .map(|subject| {
+                let (mine, theirs) = (about(&mine, subject), about(&theirs, subject));
+                let both = mine.iter().chain(&theirs).all(|words| merged.iter().any(|(_, other)| other == words));
+                Conflict { subject: subject.clone(), mine, theirs, both }
+            })
+            .collect();
         let between = self.repo.confs(cluster.id).await?.into_iter().filter(|conf| conf.version > base.version);
         Ok(Moved {
             newest: newest.version,
-            versions: between
-                .map(|conf| (conf.version, conf.author.unwrap_or_else(|| "on a node".into()), conf.message))
-                .collect(),
+            versions: between.map(|conf| (conf.version, conf.author, conf.message)).collect(),
             words: theirs.iter().map(|(_, words)| words.clone()).collect(),
-            conflicts: both
-                .into_iter()
-                .map(|subject| {
-                    let (mine, theirs) = (about(&mine, subject), about(&theirs, subject));
-                    let both = mine.iter().chain(&theirs).all(|words| merged.iter().any(|(_, other)| other == words));
-                    Conflict { subject: subject.clone(), mine, theirs, both }
-                })
-                .collect(),
+            updated: updated.filter(|_| conflicts.iter().all(|conflict| conflict.both)),
+            conflicts,
         })
+    }
+
+    /// The next version, with the user's draft if there is one. An outdated draft counts as updated, because its own text
+    /// would undo the later versions. `None` while the user must resolve a conflict.
+    pub(super) async fn next_conf(&self, who: &Who, cluster: &Cluster) -> Result<Option<String>, AppError> {
+        let newest = self.current_conf(cluster).await?.stored;
+        let Some(draft) = self.repo.draft(cluster.id, who.id).await? else {
+            return raise_version(&newest.text, newest.version).map(Some);
+        };
+        let base = self.base_of(cluster, &draft).await?;
+        let after = after_steps(&base.text, &draft.steps)?;
+        let text = if newest.version == draft.base {
+            Some(after)
+        } else {
+            self.moved(cluster, (&base, &draft.steps), &after, &newest).await?.updated
+        };
+        text.map(|text| raise_version(&text, newest.version)).transpose()
     }
 
     /// Updates a draft to the latest version.
