@@ -49,7 +49,7 @@ async fn list_page(app: &App, who: Who, cluster: &Cluster, refusal: Option<Text>
     let nodes = snapshot.live().into_iter().flat_map(|status| &status.nodes).map(|node| node.name.to_string());
     let owned = snapshot.live().into_iter().flat_map(|status| &status.services).filter(|one| one.owner.is_some());
     let services = owned.map(|one| (one.name.to_string(), one.name.bare().to_owned())).collect();
-    let first = snapshot.health().problems.iter().map(|problem| problem.kind).find(|kind| !kind.is_forecast());
+    let first = app.drill_obstacle(cluster).await?.map(|problem| problem.kind);
     let (is_fencing_untested, is_risk) =
         (first == Some(Kind::FencingUntested), first.is_some_and(|kind| kind.can_be_accepted()));
     Ok(DrillsPage {

@@ -156,6 +156,21 @@ async fn drill_needs_a_cluster_without_problems_and_the_typed_name() {
 }
 
 #[tokio::test]
+async fn drill_needs_tested_fencing_only_for_its_own_node() {
+    let (luci, fake) = (TestApp::new().await, Fake::new());
+    let mut browser = crate::scene::cluster_with_db_disabled(&luci, &fake).await;
+    let mut script = Script::new(&luci, Role::Administrator).await;
+    fake.change(|world| world.proven = [("node1".into(), now())].into_iter().collect());
+    browser.wait_for("/clusters/alpha/drills", "drill-node").await;
+    browser.wait_for(&format!("{START}?node=node1"), "Prediction: web moves to node2.").await;
+    let (status, plan) =
+        script.ask("POST", "/api/v1/clusters/alpha/drill-predictions", json!({"service": "web"})).await;
+    assert_eq!(status, StatusCode::OK, "{plan}");
+    let (status, refusal) = script.ask("POST", API, json!({"node": "node2"})).await;
+    assert!(status == StatusCode::CONFLICT && refusal.to_string().contains("untested on node2"), "{refusal}");
+}
+
+#[tokio::test]
 async fn drill_continues_after_a_restart_of_luci_and_restores_the_placement() {
     let (luci, fake, mut browser) = cluster().await;
     let report = start_slow(&fake, &mut browser).await;

@@ -212,7 +212,7 @@ impl DrillPanel {
         });
         // The summary has the error; a step shows only what it waits for.
         let line = |step: &Step| match step.state {
-            StepState::Waiting => step_line(step),
+            StepState::Waiting | StepState::Running => step_line(step),
             _ => StepLine { text: Text::default(), ..step_line(step) },
         };
         let is_shown = |step: &&Step| match drill.result {

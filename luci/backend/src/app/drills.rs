@@ -1,5 +1,6 @@
 //! Starts and aborts drills, and keeps their reports. Only an administrator's request starts one.
 
+use management::judgement::health::Problem;
 use procedures::{Plan, drill};
 use shared::sentence;
 
@@ -15,10 +16,16 @@ fn plan(accepted: DrillReport) -> Plan {
 }
 
 impl App {
-    /// Fails while the cluster has a problem or another drill. An accepted risk is not a problem.
+    /// The problem that forbids every drill. An accepted risk is not a problem.
+    pub async fn drill_obstacle(&self, cluster: &Cluster) -> Result<Option<Problem>, AppError> {
+        let nodes: Vec<_> = self.repo.nodes_of(cluster.id).await?.into_iter().map(|node| node.name).collect();
+        Ok(drill::obstacle(&self.health(cluster).await?.problems, &nodes).cloned())
+    }
+
+    /// Fails while the cluster has such a problem, or another drill.
     pub async fn check_drill_allowed(&self, cluster: &Cluster) -> Result<(), AppError> {
         self.refuse_duplicate(cluster, &plan(DrillReport::unpredicted(DrillTarget::Node("".into())))).await?;
-        match self.health(cluster).await?.problems.iter().find(|problem| !problem.kind.is_forecast()) {
+        match self.drill_obstacle(cluster).await? {
             Some(first) => Err(AppError::Conflict(
                 sentence!("solve this problem first: {problem}", problem = first.summary).into(),
             )),

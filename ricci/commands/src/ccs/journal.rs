@@ -203,7 +203,7 @@ impl Task for Journal<'_> {
         });
         if state == StepState::Done {
             let saved = self.saved();
-            print(&wording::step_done(&saved.plan, &saved.addresses, step, text));
+            print(&wording::step_done(&saved, step, text));
         }
         Box::pin(async move {
             result?;

@@ -321,7 +321,7 @@ fn run_drill(options: &Options, host: Remote, words: &[String]) -> Result<String
         warn_of_trials(&nodes, &plan)?;
         return Ok("Nothing was changed.\n".to_owned());
     }
-    admit(&nodes, &plan).map_err(|fault| match fault.text.contains("Fencing is untested") {
+    admit(&nodes, &plan).map_err(|fault| match fault.text.contains(" is untested on ") {
         true => Fault::new(format!("{}\nTest it with --runfencetest NODE powercycle, or add -i.", fault.text)),
         false => fault,
     })?;

@@ -15,7 +15,6 @@ use super::options::Options;
 use super::remote::{Remote, ask_password, runtime};
 use super::tasks::{self, Unfinished};
 use super::{progress, wording};
-use crate::console::print;
 
 /// Waits for a review.
 pub(super) fn block_on<T>(work: impl Future<Output = procedures::Result<T>>) -> Result<T, Fault> {
@@ -203,11 +202,6 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
         lines.push(format!("The steps above are done. To continue, run: {command}"));
         return Err(Fault::new(lines.join("\n")));
     } else {
-        let record: Option<Record> = journal.noted(Note::Drill).and_then(|note| serde_json::from_value(note).ok());
-        record
-            .iter()
-            .filter(|it| it.report.detected_ms.is_some())
-            .for_each(|it| print(&wording::observation(&it.report)));
         lines.push("The cluster recovers by itself, but services are not moved back; see clustat.".to_owned());
     }
     journal.file.remove();
@@ -240,7 +234,6 @@ fn closing(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, 
         Plan::Keepalived(_) => format!("{}rgmanager manages the addresses.\n", services()?),
         Plan::Drill(_) => {
             let record: Option<Record> = journal.noted(Note::Drill).and_then(|note| serde_json::from_value(note).ok());
-            record.iter().for_each(|record| print(&wording::observation(&record.report)));
             if record.is_none_or(|record| record.result != DrillResult::AsPredicted) {
                 return Err(Fault::new("the result differs from the prediction"));
             }

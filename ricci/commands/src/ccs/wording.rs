@@ -7,7 +7,7 @@ use management::judgement::checks::Severity;
 use management::wire::servers::{Account, Server};
 use procedures::drill::{DrillClients, DrillEffect, DrillReport, DrillService};
 use procedures::restore;
-use procedures::{Failure, Plan, StepRecord, database, folder, leave, template, witness};
+use procedures::{Failure, Note, Plan, SavedTask, StepRecord, database, drill, folder, leave, template, witness};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
@@ -35,7 +35,8 @@ pub(super) fn line(step: &StepRecord, text: &Text) -> String {
     }
 }
 
-pub(super) fn step_done(plan: &Plan, addresses: &[(NodeName, String)], step: &StepRecord, text: &Text) -> String {
+pub(super) fn step_done(task: &SavedTask, step: &StepRecord, text: &Text) -> String {
+    let SavedTask { plan, addresses, notes, .. } = task;
     let (name, line) = (step.name.as_str(), line(step, text));
     match plan {
         Plan::DestroyCluster(_) => {
@@ -51,6 +52,11 @@ pub(super) fn step_done(plan: &Plan, addresses: &[(NodeName, String)], step: &St
         }
         Plan::Template(own) if name == template::Step::Save.name() => {
             line + &own.setup.account.as_ref().map(|account| login(account, own.setup.server)).unwrap_or_default()
+        }
+        // The return of the node and of its services can take many minutes more.
+        Plan::Drill(_) if name == drill::Step::Observe.name() => {
+            let note = notes.get(&Note::Drill.to_string()).cloned().unwrap_or_default();
+            serde_json::from_value::<drill::Record>(note).map(|record| observation(&record.report)).unwrap_or_default()
         }
         _ => line,
     }
@@ -169,7 +175,7 @@ pub(super) fn prediction(report: &DrillReport) -> String {
     if report.services.is_empty() { "Prediction: no service is affected.\n".to_owned() } else { lines.collect() }
 }
 
-pub(super) fn observation(report: &DrillReport) -> String {
+fn observation(report: &DrillReport) -> String {
     json::set("drill", serde_json::json!(report));
     let seconds = |ms: i64| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
     let detected = report

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use calls::RicciError;
 use calls::claims::Claim;
+use management::setup::{databases, folders};
 use management::wire::api::FailService;
 use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, ServiceName};
@@ -26,7 +27,7 @@ use crate::preview::Preview;
 use crate::procedure::{Procedure, Risk, Stage, Terms, called};
 use crate::task::{Note, RequestState};
 
-pub use prediction::predict;
+pub use prediction::{obstacle, predict};
 pub use report::{DrillClients, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget, Record};
 
 /// Timeout for the detection and the recovery, and for one move; a database can be slow to stop and start.
@@ -265,13 +266,31 @@ impl Run<'_> {
         })
     }
 
+    /// The node may still be rewinding its copy. After the limit, the cluster's answer to the move counts.
+    async fn await_data(&self, name: &ServiceName, home: &NodeName) -> Result<()> {
+        let (ctx, deadline, mut shown) = (self.ctx, self.ctx.cluster.deadline(RECOVERY_WAIT), Text::default());
+        while !deadline.has_passed(ctx.cluster) {
+            let view = ctx.cluster.view().await;
+            if let Some(status) = current(&view) {
+                let Some(service) = status.service(name).filter(|service| !has_data(service, home)) else { break };
+                let text = awaited_copy(service, home);
+                if text != shown {
+                    ctx.say(&text).await?;
+                    shown = text;
+                }
+            }
+            ctx.wait(LOOK_EVERY, Some(view.revision)).await?;
+        }
+        Ok(())
+    }
+
     async fn send_home(&self, name: &ServiceName, home: &NodeName, word: &str) -> Result<()> {
         let status = self.quiet().await?;
         if !self.is_displaced(&status, name, home) {
             return Ok(());
         }
-        // The node may still be rewinding its copy. After the limit, the cluster's answer to the move counts.
-        self.status(RECOVERY_WAIT, &|status| status.service(name).is_none_or(|it| has_data(it, home))).await?;
+        self.await_data(name, home).await?;
+        self.ctx.say(sentence!("moving {name} back to {node}", name = name.bare(), node = home)).await?;
         let (service, to) = (name.clone(), home.clone());
         let command = if status.service(name).is_some_and(|one| one.state != ServiceState::Started) {
             Command::Enable { service, on: Some(to), by_domain: false }
@@ -311,6 +330,13 @@ fn has_data(service: &ServiceStatus, node: &NodeName) -> bool {
         || (copies
             .all(|copy| copy.role == CopyRole::Primary || (copy.role == CopyRole::Streaming && copy.can_take_over))
             && !service.folders.iter().any(is_behind))
+}
+
+fn awaited_copy(service: &ServiceStatus, node: &NodeName) -> Text {
+    let copies = service.database.iter().flat_map(|database| &database.copies).filter(|copy| copy.node == *node);
+    let folders = service.folders.iter().map(|folder| Text::from(folders::words::protection(folder)));
+    let (name, state) = (service.name.bare(), Text::clauses(copies.map(databases::words::state).chain(folders)));
+    sentence!("{name} returns to {node} when its copy there is ready: {state}", name, node, state).into()
 }
 
 /// The origin of the request that brought the service into its state.

@@ -1,6 +1,7 @@
 //! Decides whether a failure may be caused now, and predicts its effect.
 
 use calls::RicciError;
+use management::judgement::health::{Kind, Problem};
 use management::wire::api::ProblemCode;
 use shared::conf::model::{Conf, Node};
 use shared::forecast::{Circumstances, FencedAfter, NodeFailure};
@@ -70,10 +71,23 @@ fn fencing_ms(conf: &Conf, node: &Node, status: &ClusterStatus) -> Option<i64> {
     i64::try_from(estimate.fenced_ms - estimate.detected_ms).ok()
 }
 
+/// The first problem that forbids a drill on each of these nodes. A drill fences no other node than its own.
+pub fn obstacle<'a>(problems: &'a [Problem], nodes: &[NodeName]) -> Option<&'a Problem> {
+    let is_elsewhere = |problem: &Problem| {
+        problem.kind == Kind::FencingUntested && nodes.iter().any(|node| !problem.nodes.contains(node))
+    };
+    problems.iter().find(|problem| !problem.kind.is_forecast() && !is_elsewhere(problem))
+}
+
 /// The prediction for a drill that could start now. Changes nothing. An accepted risk is not a problem.
 pub async fn predict(cluster: &dyn Cluster, target: &DrillTarget) -> Result<DrillReport> {
     let view = cluster.view().await;
-    if let Some(problem) = view.problems.iter().find(|problem| !problem.kind.is_forecast()) {
+    let node = match target {
+        DrillTarget::Node(node) => Some(node.clone()),
+        // The owner may have to be fenced if the service fails to stop.
+        DrillTarget::Service(service) => view.live().and_then(|status| status.service(service)?.owner.clone()),
+    };
+    if let Some(problem) = obstacle(&view.problems, node.as_slice()) {
         return Err(unsolved(problem));
     }
     let status = view.require_live()?;

@@ -5,6 +5,7 @@ mod applications;
 mod backups;
 mod claims;
 mod data;
+mod drills;
 mod fake;
 mod faults;
 mod folders;

@@ -52,9 +52,10 @@ fn examples_of_the_help_lead_to_a_web_server_and_a_database_that_survive_a_drill
 
     run(example("--setbackup"), true)?;
     ensure!(run("ccs -h node1 --lsbackups db", true)?["items"][0]["label"].is_string());
-    run(&example("--runfencetest").replace("node2", "node1,node2"), true)?;
+    run(example("--runfencetest"), true)?;
     sh(2, "touch /run/before-the-drill; clusvcadm -r web -m node2 || clustat -s web | grep node2")?;
-    run(example("--rundrill"), true)?;
+    let drill = run(example("--rundrill"), true)?;
+    ensure!(drill["drill"]["detected_ms"].is_number(), "{drill}");
     sh(2, "test ! -e /run/before-the-drill")?;
     sh(3, &format!("curl -fsS -m 10 http://{web}/ && pg_isready -h {db}")).map(drop)
 }
