@@ -185,6 +185,7 @@ async fn data_on_a_local_disk_gets_a_warning_in_every_language() {
     let fields = [("template", "postgresql"), ("name", "db"), ("a-ip-address", "10.0.0.6")];
     let review = stage.review(&fields).await.text();
     assert!(review.contains("The data in /var/lib/postgresql stays on the local disk of each node"), "{review}");
+    assert!(review.contains("(size=20G)") && review.contains("mountpoint=/var/lib/postgresql size=20G"), "{review}");
     for language in ["zh-CN", "zh-TW"] {
         stage.done("/account", "/account/preferences", &[("language", language)]).await;
         let page = stage.review(&fields).await.body;

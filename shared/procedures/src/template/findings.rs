@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use management::formats::commands;
 use management::setup::probe_port;
 use management::setup::review::{self, Finding, error, unchecked, warning};
 use management::wire::servers::{Login, Profile, ServerFacts, Settings};
@@ -170,7 +171,9 @@ fn differences(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Fi
 fn network(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
     let Some(address) = wanted.listen() else {
         let text = sentence!("The service has no IP address, so clients cannot follow it to another node");
-        let remedy = sentence!("Enter an address. Without one, the service gets no client check.");
+        let remedy = sentence!(
+            "Enter an address. Without one, the service gets no client check. With ccs, add address=ADDRESS/PREFIX."
+        );
         return wanted.template.server().map(|_| warning(text, remedy)).into_iter().collect();
     };
     let taken = probe_port::conflict(wanted.probe_port.filter(|_| wanted.cloud.is_none()), found.port);
@@ -216,7 +219,7 @@ fn logins(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding
     if wanted.template == ServiceTemplate::Nfs && wanted.target.is_none() && !found.target.is_empty() {
         return vec![warning(
             sentence!("NFS has no passwords: every machine in {network} can read and write", network = found.target),
-            sentence!("To admit fewer machines, enter them as clients."),
+            sentence!("To admit fewer machines, enter them as clients. With ccs, add target=NETWORK."),
         )];
     }
     let open = grouped(hosts, |facts| match &facts.settings.as_ref()?.login {
@@ -254,13 +257,22 @@ fn local_folder(wanted: &Wanted, directory: &str, holds_other: bool) -> Finding 
     match wanted.device {
         Some(_) if holds_other => warning(
             text,
-            sentence!("If clients need it, enter it as the mount point, or replicate it as a second folder."),
+            sentence!(
+                "If clients need it, enter it as the mount point, or replicate it as a second folder. With ccs, use mountpoint=DIR or --addfolder."
+            ),
         ),
         Some(_) => warning(text, sentence!("Leave the mount point empty, so that the disk holds the data.")),
         None => warning(
             text,
             sentence!(
-                "Enter the size of a replicated folder or a shared disk, unless all nodes have the same read-only data."
+                "Unless all nodes have the same read-only data, enter the size of a replicated folder (size=20G) or a shared disk (device=DISK). To replicate it later, run: {command}",
+                command = commands::line([
+                    "ccs",
+                    "--addfolder",
+                    wanted.name.as_str(),
+                    &format!("mountpoint={directory}"),
+                    "size=20G"
+                ])
             ),
         ),
     }
