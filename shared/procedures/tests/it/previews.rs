@@ -2,13 +2,17 @@
 //! that save something else, and the refusals.
 
 use management::setup::applications::ImageSource;
+use management::setup::storage::sbd::{NodeSbd, SbdDisk, Slot};
+use management::setup::storage::{NodeStorage, Session};
+use procedures::application::adopt::AddApplication;
 use procedures::application::remove::RemoveApplication;
 use procedures::application::update::UpdateApplication;
 use procedures::leave::{DeleteNode, lost_copies};
 use procedures::network_work::NetworkWork;
+use procedures::storage::Storage;
 use procedures::witness::Witness;
 use procedures::{End, Plan, template};
-use serde_json::json;
+use serde_json::{Value, json};
 use shared::conf::check::data::check_data;
 use shared::conf::{Severity, load};
 
@@ -17,7 +21,7 @@ use crate::applications::{NEW_IMAGE, OLD_IMAGE, adopted, update};
 use crate::fake::{Fake, Fault, Job};
 use crate::faults::{carry_through, owner, three, with_database};
 use crate::folders::{accepted, after};
-use crate::world::{WEB, World, conf};
+use crate::world::{PORTAL, TARGET, WEB, World, conf};
 
 /// Runs the task, and compares each version that it saves with the preview, byte for byte.
 pub(crate) fn saves_its_preview(fake: &Fake, plan: &Plan) {
@@ -157,6 +161,61 @@ fn projects_without_a_folder_leave_as_previewed() {
         let text = changes(world, |fake| accepted(fake.get(RemoveApplication::plan(fake, &shop(), project))));
         assert_eq!((text.contains("blog"), text.contains("shop")), (false, !project.is_empty()));
     }
+}
+
+#[test]
+fn project_joins_as_previewed() {
+    let service =
+        "<service name='blog'><ip address='10.0.0.80'/><compose name='blog' directory='/srv/blog'/></service>";
+    let entries = json!({ "name": "blog", "directory": "/srv/shop", "data": "shared" });
+    let entries = serde_json::from_value(entries).expect("entries");
+    changes(World::new(conf(2, service)), |fake| accepted(fake.get(AddApplication::plan(fake, &entries))));
+}
+
+/// All nodes see the disk `0x1`.
+fn changes_storage(plan: Value, more_storage: fn(&World, &mut NodeStorage)) {
+    let (mut world, plan) = (three(), serde_json::from_value(plan).expect("a plan"));
+    world.more_storage = more_storage;
+    for node in world.nodes.values_mut() {
+        node.sessions = vec![Session { portal: PORTAL.into(), target: TARGET.into() }];
+    }
+    changes(world, |fake| {
+        let (findings, steps) = fake.get(Storage::plan(fake, &plan));
+        steps.unwrap_or_else(|| panic!("{findings:?}")).into()
+    });
+}
+
+#[test]
+fn volume_is_saved_as_previewed() {
+    let plan = json!({
+        "plan": "create-volume", "disk": "0x1", "group": "g", "volume": "v", "file_system": "ext4",
+        "mountpoint": "/srv/web", "service": "service:web",
+    });
+    changes_storage(plan, |world, storage| {
+        if !world.storage_steps.is_empty() {
+            let group = json!({ "name": "g", "uuid": "u", "size_bytes": 1 << 30, "free_bytes": 0 });
+            storage.groups.push(serde_json::from_value(group).expect("a group"));
+        }
+    });
+}
+
+#[test]
+fn sbd_is_saved_as_previewed() {
+    changes_storage(json!({ "plan": "set-up-sbd", "disks": ["0x1"] }), |world, storage| {
+        let (path, is_set_up) = ("/dev/disk/by-id/wwn-0x1".to_owned(), !world.storage_steps.is_empty());
+        let slots =
+            Vec::from([1, 2, 3].map(|number| Slot { number, name: format!("n{number}"), message: "clear".into() }));
+        let watched = slots.iter().find(|slot| slot.name == storage.hostname).map(|slot| slot.number);
+        let header = SbdDisk { paths: vec![path.clone()], timeout_s: 15, msgwait_s: 30, slots, watched };
+        storage.disks[0].link = Some(path);
+        storage.sbd = Some(NodeSbd {
+            disks: Vec::from_iter(is_set_up.then_some(header)),
+            is_running: is_set_up,
+            is_armed: is_set_up,
+            watchdog: Some("iTCO_wdt".into()),
+            ..NodeSbd::default()
+        });
+    });
 }
 
 #[test]

@@ -98,6 +98,8 @@ pub(crate) struct World {
     /// The version before the present one.
     pub(crate) earlier: String,
     pub(crate) storage_steps: Vec<Value>,
+    /// Completes the storage that a node reports.
+    pub(crate) more_storage: fn(&World, &mut NodeStorage),
     /// Enables `shop` as soon as this holds.
     pub(crate) colleague: Option<fn(&World) -> bool>,
     /// Gives each service a client check, and says whether it passes on a node.
@@ -155,6 +157,7 @@ impl World {
             data: Data::default(),
             earlier: String::new(),
             storage_steps: Vec::new(),
+            more_storage: |_, _| {},
             colleague: None,
             serves: None,
             last_owners: BTreeMap::new(),
@@ -436,8 +439,11 @@ impl World {
                 json!({ "succeeded": succeeded, "code": i32::from(!succeeded), "output": "1\n2\n3", "duration_ms": 1 })
             }
             () if is(calls::STORAGE.spec) => {
-                to_json(NodeStorage { drbd: Vec::from_iter(self.data.drbd(name)), ..storage(name, node) })
+                let mut storage = NodeStorage { drbd: Vec::from_iter(self.data.drbd(name)), ..storage(name, node) };
+                (self.more_storage)(self, &mut storage);
+                to_json(storage)
             }
+            () if is(calls::INSPECT_STORAGE.spec) => json!({ "sector_bytes": 512, "clock_ms": now }),
             () if is(calls::INSPECT_FOLDER.spec) => to_json(self.data.facts(name)),
             () if is(calls::FOLDER_DATA.spec) => to_json(self.data.report(name).ok_or(ProblemCode::NotFound)?),
             () if is(calls::READ_PROJECT.spec) => to_json(applications::project(name)),
