@@ -206,7 +206,8 @@ impl Driver {
         self.update_task_marks();
         let unheard = Vec::from_iter(self.detection.unheard.iter().map(|node| self.name_of(*node)));
         if self.evidence.ledger.members.entry(me).or_default().unheard != unheard {
-            self.share(Message::Unheard(unheard));
+            // It counts when it is delivered, which shows that corosync still reaches those nodes.
+            self.evidence.multicast(&Message::Unheard(unheard));
         }
         self.share_fence_answers();
         let period = if self.evidence.ledger.is_waiting() { REFRESH_WAITING } else { REFRESH };
@@ -351,9 +352,11 @@ impl Driver {
                     self.repeat_own(me);
                 }
             }
-            News::Group(Event::Delivered { from, payload }) if from.node != self.replication.me => {
+            News::Group(Event::Delivered { from, payload }) => {
                 // Later releases may send more kinds.
-                if let Ok(message) = serde_json::from_slice(&payload) {
+                if let Ok(message) = serde_json::from_slice(&payload)
+                    && (from.node != self.replication.me || matches!(message, Message::Unheard(_)))
+                {
                     self.take_message(&self.name_of(from.node), message);
                 }
             }
