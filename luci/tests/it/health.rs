@@ -289,6 +289,6 @@ async fn node_that_ccs_reboots_is_planned_work() {
     let task = r#"{"tasks": [{"node": "node2", "id": "1", "title": "Rolling maintenance of alpha",
         "origin": "root with ccs on desk", "since": 5, "is_running": true}]}"#;
     stage.fake.change(|world| world.evidence = serde_json::from_str(task).expect("evidence"));
-    let page = stage.browser.wait_for("/clusters/alpha", "Task of ccs: working on node2").await;
+    let page = stage.browser.wait_for("/clusters/alpha", "Maintenance: working on node2").await;
     assert!(page.text().contains("started by root with ccs on desk"), "{}", page.text());
 }

@@ -91,10 +91,10 @@ impl HeadPanel {
         let all = snapshot.health();
         let (leading, work) = (all.leading(), told_work(&all));
         let page = |work: &Work| match work.kind {
-            WorkKind::Drill => format!("/clusters/{}/drills/{}", part(cluster), work.task),
             // An older ccs sends no copy of its task.
-            WorkKind::Command => "/tasks".to_owned(),
-            WorkKind::Maintenance | WorkKind::FenceTest | WorkKind::Creation => format!("/tasks/{}", work.task),
+            _ if snapshot.records.work.is_none() => "/tasks".to_owned(),
+            WorkKind::Drill => format!("/clusters/{}/drills/{}", part(cluster), work.task),
+            _ => format!("/tasks/{}", work.task),
         };
         let administrator = who.may(Role::Administrator);
         Self {

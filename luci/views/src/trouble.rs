@@ -83,7 +83,7 @@ pub(crate) fn can_test_fencing(snapshot: &Snapshot) -> bool {
     let is_complete = |all: &ClusterStatus| all.nodes.iter().all(|node| node.member == Membership::Member);
     let is_reached = !snapshot.nodes.keys().any(|node| snapshot.is_unreachable(node));
     is_reached
-        && snapshot.live().and_then(health::Work::of_command).is_none()
+        && snapshot.live().and_then(health::Work::of_marks).is_none()
         && snapshot.records.work.is_none()
         && snapshot.live().is_some_and(is_complete)
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
+use management::judgement::health::titles;
 use management::setup::databases::backups::{
     self, BackupEntries, RepositoryQuery, RepositoryReport, Setup, Work, WorkKind, WorkState, Writer, words,
 };
@@ -254,7 +255,7 @@ impl Procedure for BackUp {
     fn title(&self, cluster: Option<&str>) -> Sentence {
         let (name, cluster) = (self.service.bare(), called(cluster));
         match self.setup {
-            Some(_) => sentence!("Setting up backups of {name} in {cluster}", name, cluster),
+            Some(_) => titles::backup_setup(name, &cluster),
             None => sentence!("Backing up {name} in {cluster}", name, cluster),
         }
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
+use management::judgement::health::titles;
 use management::setup::databases::progress::{Follower, Progress};
 use management::setup::databases::{self, CopyQuery, Creation, NewDatabase, Report, words};
 use management::setup::review::Review;
@@ -128,7 +129,7 @@ impl Procedure for AddDatabase {
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
         let name = self.creation.service.name.bare();
-        sentence!("Creating the service {name} in {cluster}", name, cluster = called(cluster))
+        titles::creation(name, &called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

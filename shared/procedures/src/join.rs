@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use calls::claims::Claim;
+use management::judgement::health::titles;
 use management::wire::api::{HostOperationKind, ProblemCode, PutConf, StartCluster};
 use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
@@ -182,7 +183,7 @@ impl Procedure for AddNode {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Adding a node to {cluster}", cluster = called(cluster))
+        titles::new_node(&called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
+use management::judgement::health::titles;
 use management::wire::api::{HostOperation, HostOperationKind, NodeReport, StartCluster};
 use management::wire::packages::{PackageUpdate, PackageUpdateState, UpdatePackages};
 use serde::{Deserialize, Serialize};
@@ -102,7 +103,7 @@ impl Procedure for Maintenance {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Rolling maintenance of {cluster}", cluster = called(cluster))
+        titles::maintenance(&called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use calls::claims::Claim;
+use management::judgement::health::titles;
 use management::setup::databases::progress::{Follower, Progress};
 use management::setup::databases::{edits, words};
 use serde::{Deserialize, Serialize};
@@ -101,7 +102,7 @@ impl Procedure for RollingRestart {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Rolling restart of {name} in {cluster}", name = self.service.bare(), cluster = called(cluster))
+        titles::rolling_restart(self.service.bare(), &called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

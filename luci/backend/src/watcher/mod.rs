@@ -85,7 +85,7 @@ impl Snapshot {
     /// The problems of the cluster.
     pub fn health(&self) -> Health {
         let health = self.health_without_work();
-        match &self.records.work.clone().or_else(|| Work::of_command(self.live()?)) {
+        match &self.records.work.clone().or_else(|| Work::of_marks(self.live()?)) {
             Some(work) => health.during(work),
             None => health,
         }

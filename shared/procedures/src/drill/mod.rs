@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use calls::RicciError;
 use calls::claims::Claim;
+use management::judgement::health::titles;
 use management::setup::{databases, folders};
 use management::wire::api::FailService;
 use serde::{Deserialize, Serialize};
@@ -97,7 +98,7 @@ impl Procedure for Drill {
     const LINE_LIMIT: Duration = Duration::from_secs(3600);
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Drill in {cluster}", cluster = called(cluster))
+        titles::drill(&called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

@@ -15,6 +15,7 @@ mod problem;
 mod questions;
 mod services;
 mod survives;
+pub mod titles;
 mod unanswered;
 mod work;
 
@@ -116,8 +117,10 @@ impl Health {
     /// The problems to show beside the leading one: no waiting risks, and nothing that the work in progress implies.
     pub fn others(&self) -> impl Iterator<Item = &Problem> {
         let (leading, is_disturbed) = (self.leading(), self.is_disturbed());
+        // The headline of work on a node does not tell that writes have lost their second copy.
+        let is_on_node = self.work.as_ref().is_some_and(|work| work.node.is_some());
         self.problems.iter().filter(move |problem| {
-            let is_implied = problem.planned && problem.kind != Kind::Replication;
+            let is_implied = problem.planned && !(is_on_node && problem.kind == Kind::Replication);
             let waits = is_disturbed && problem.kind.can_be_accepted();
             Some(*problem) != leading && !is_implied && !waits
         })

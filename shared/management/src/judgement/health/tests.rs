@@ -382,3 +382,29 @@ fn program_of_a_task_does_not_depend_on_the_name_of_its_user() {
         assert_eq!(serde_json::from_value::<shared::task_marks::TaskMark>(mark).unwrap().is_of_ccs(), is_of_ccs);
     }
 }
+
+#[test]
+fn mark_of_a_task_explains_only_what_that_task_causes() {
+    let (alone, absent) = ("New commits of db are only on node1", "node3 is not in the cluster");
+    for (title, node, planned) in [
+        ("Creating the service db in alpha", None, &[alone][..]),
+        ("Setting up backups of db in alpha", None, &[alone]),
+        ("Setting up backups of web in alpha", None, &[]),
+        ("Adding a node to alpha", None, &[absent]),
+        ("Drill in alpha", Some("node3"), &[alone, absent]),
+    ] {
+        let status = status(|all| {
+            let mark =
+                json!({ "id": "1", "title": title, "node": node, "origin": "anna", "since": 5, "is_running": true });
+            all["evidence"] = json!({ "tasks": [mark] });
+            all["services"][0]["database"] = json!({ "name": "db", "kind": "postgresql", "mode": "sync", "term": 1,
+                "primary": "node1", "protection": "alone", "can_accept_loss": false, "copies": [] });
+            set(&mut all["nodes"][2], &json!({ "online": false, "member": "absent" }));
+        });
+        let health = Work::of_marks(&status).iter().fold(evaluate(&status, &[], &Records::default()), Health::during);
+        let found = health.problems.iter().filter(|it| it.planned).map(|it| it.summary.as_str());
+        assert_eq!((Vec::from_iter(found).as_slice(), health.problems.len()), (planned, 2), "{title}");
+        assert_eq!(health.headline == "Drill: testing a failure of node3", node.is_some());
+        assert_eq!(health.others().any(|it| it.planned), node.is_some(), "{title}");
+    }
+}

@@ -1,13 +1,16 @@
 //! Planned work that takes a node or a service away: a rolling maintenance, a fencing test, a drill. The problems that
 //! it causes stay in the list, because the reserve is really missing, but they ask nobody to act.
 
+use shared::attributes::plain_value;
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
-use shared::sentence::Text;
-use shared::status::ClusterStatus;
+use shared::sentence::{Sentence, Text};
+use shared::status::{ClusterStatus, Membership};
+use shared::task_marks::TaskMark;
 use shared::text::shell_word;
 
 use super::problem::{Kind, Problem, Severity};
+use super::titles;
 
 /// What a running task does at the moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,23 +37,55 @@ pub enum WorkKind {
     Drill,
     /// A new database, whose standbys are being copied.
     Creation,
-    /// Any task of `ccs` that takes a node away.
-    Command,
+    /// A task fills or restarts the copies of a service.
+    Copies,
+    /// A node is configured, and has not joined yet.
+    NewNode,
+    /// Any other task that takes a node away.
+    Other,
 }
 
 impl Work {
-    /// The running task of `ccs`, which only the cluster knows of.
-    pub fn of_command(status: &ClusterStatus) -> Option<Self> {
-        let tasks = status.evidence.as_ref()?.tasks.iter().filter(|task| task.is_running && task.is_of_ccs());
-        let (task, node) = tasks.filter_map(|task| Some((task, task.node.as_ref()?))).max_by_key(|it| it.0.since)?;
-        Some(Self {
+    /// The running task of luci or `ccs`, as far as its mark in the cluster describes it.
+    pub fn of_marks(status: &ClusterStatus) -> Option<Self> {
+        let tasks = status.evidence.as_ref()?.tasks.iter().filter(|task| task.is_running);
+        tasks.filter_map(|task| Self::of_mark(task, status)).max_by_key(|work| (work.node.is_some(), work.since))
+    }
+
+    fn of_mark(task: &TaskMark, status: &ClusterStatus) -> Option<Self> {
+        let cluster = &Text::from(status.cluster.as_str());
+        let known = |title: Sentence| Some(Text::from(title)).filter(|title| plain_value(title) == task.title);
+        let work = |kind, title: Text, activity: Sentence| Self {
             task: task.id.clone(),
-            kind: WorkKind::Command,
-            activity: sentence!("working on {node}", node).into(),
-            next: sentence!("{title}, started by {origin}", title = task.title, origin = task.origin).into(),
+            kind,
+            activity: activity.into(),
+            next: sentence!("{title}, started by {origin}", title, origin = task.origin).into(),
             since: task.since,
-            node: Some(node.clone()),
+            node: task.node.clone(),
             service: None,
+        };
+        if let Some(node) = &task.node {
+            let working = sentence!("working on {node}", node);
+            return Some(match (known(titles::drill(cluster)), known(titles::maintenance(cluster))) {
+                (Some(title), _) => work(WorkKind::Drill, title, sentence!("testing a failure of {node}", node)),
+                (_, Some(title)) => work(WorkKind::Maintenance, title, working),
+                _ => work(WorkKind::Other, task.title.as_str().into(), working),
+            });
+        }
+        if let Some(title) = known(titles::new_node(cluster)) {
+            let node = new_node(status)?;
+            let work = work(WorkKind::NewNode, title, sentence!("adding {node}", node));
+            return Some(Self { node: Some(node.clone()), ..work });
+        }
+        status.services.iter().filter(|it| it.database.is_some() || !it.folders.is_empty()).find_map(|service| {
+            let name = service.name.bare();
+            let kinds = [
+                (titles::creation(name, cluster), sentence!("making the copies of {name}", name)),
+                (titles::backup_setup(name, cluster), sentence!("preparing the copies of {name} for backups", name)),
+                (titles::rolling_restart(name, cluster), sentence!("restarting the copies of {name}", name)),
+            ];
+            let (title, activity) = kinds.into_iter().find_map(|(title, activity)| Some((known(title)?, activity)))?;
+            Some(Self { service: Some(service.name.clone()), ..work(WorkKind::Copies, title, activity) })
         })
     }
 
@@ -61,7 +96,7 @@ impl Work {
             WorkKind::FenceTest => sentence!("Fencing test: {what}", what),
             WorkKind::Drill => sentence!("Drill: {what}", what),
             WorkKind::Creation => sentence!("New database: {what}", what),
-            WorkKind::Command => sentence!("Task of ccs: {what}", what),
+            WorkKind::Copies | WorkKind::NewNode | WorkKind::Other => sentence!("Planned work: {what}", what),
         }
         .into()
     }
@@ -73,6 +108,8 @@ impl Work {
         let (is_recovering, is_warning) = (problem.advice.is_none(), problem.severity == Severity::Warning);
         match problem.kind {
             kind if self.kind == WorkKind::Creation => kind == Kind::Replication && is_of_service,
+            kind if self.kind == WorkKind::Copies => kind == Kind::Replication && is_of_service && is_warning,
+            kind if self.kind == WorkKind::NewNode => matches!(kind, Kind::NodeAbsent | Kind::Ricci) && is_of_node,
             Kind::NodeAbsent | Kind::Ricci | Kind::ServiceDegraded => is_of_node && is_warning,
             Kind::Replication | Kind::WeakPoint | Kind::NoEvidence => self.node.is_some() && is_warning,
             // A maintenance stops its node cleanly.
@@ -82,6 +119,13 @@ impl Work {
             _ => false,
         }
     }
+}
+
+/// The only node that has not joined, if it has no fence method yet and was never fenced.
+fn new_node(status: &ClusterStatus) -> Option<&NodeName> {
+    let mut missing = status.nodes.iter().filter(|node| node.member != Membership::Member);
+    let only = missing.next().filter(|_| missing.next().is_none())?;
+    (only.fence_proofs.is_empty() && only.last_fenced.is_none()).then_some(&only.name)
 }
 
 /// Tasks whose program has gone, and that have left a node in standby or a service disabled.
