@@ -12,8 +12,7 @@ use backend::repo::events::Event;
 use backend::repo::users::Role;
 use backend::url::part;
 use backend::watcher::Snapshot;
-use management::judgement::health::Severity;
-use management::judgement::health::unless;
+use management::judgement::health::{Severity, awaits_reboot, unless};
 use shared::conf::model::Conf;
 use shared::forecast::slowest;
 use shared::sentence;
@@ -171,6 +170,14 @@ fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> Tile {
         1 => return tile("Not needed".into(), "The cluster has one node".into()),
         _ if records.unprotected.len() == all => return tile("Not set up".into(), "No node has a fence method".into()),
         _ => {}
+    }
+    if let Some(used) =
+        snapshot.live().and_then(|status| records.unproven.iter().find(|one| awaits_reboot(status, one)))
+    {
+        return tile(
+            sentence!("{node} was fenced", node = used.node).into(),
+            "Proven when the node has rebooted".into(),
+        );
     }
     let is_open = |name| records.unprotected.contains(name) || records.unproven.iter().any(|one| one.node == *name);
     let proven = nodes.iter().filter(|node| !is_open(&node.name)).count();

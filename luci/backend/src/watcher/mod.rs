@@ -13,7 +13,7 @@ mod usage;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
-use management::judgement::health::{Health, Observation, Records, Ricci, Work, health};
+use management::judgement::health::{Health, Observation, Records, Ricci, Silence, Work, health};
 use management::wire::api::NodeReport;
 use shared::ids::{ConfVersion, NodeName};
 use shared::status::{ClusterStatus, NodeStatus};
@@ -64,6 +64,8 @@ pub struct NodeSeen {
     pub report_at: Option<i64>,
     pub silent_since: Option<i64>,
     pub silent_why: Option<String>,
+    /// The last poll failed for a certificate.
+    pub needs_pairing: bool,
     /// `None` before the first poll, and while ricci does not respond.
     pub usage: Option<Sample>,
 }
@@ -76,6 +78,7 @@ impl NodeSeen {
             report_at: node.report_at,
             silent_since: node.silent_since,
             silent_why: node.silent_why.clone(),
+            needs_pairing: false,
             usage: None,
         }
     }
@@ -107,9 +110,22 @@ impl Snapshot {
         let paired = self.nodes.iter().filter(|(node, seen)| seen.paired && !self.is_outdated(node, seen));
         let riccis = paired.map(|(node, seen)| {
             let why = || seen.silent_why.clone().unwrap_or_default().into();
-            Ricci { node, failure: seen.silent_since.map(|since| (clock::time(since), why())) }
+            Ricci {
+                node,
+                failure: seen.silent_since.map(|since| (clock::time(since), why())),
+                silence: self.silence(node),
+            }
         });
         health(&observation, &riccis.collect::<Vec<_>>(), &self.records, clock::time(clock::now_ms()))
+    }
+
+    /// How the ricci of a node fails, if it does.
+    pub fn silence(&self, node: &NodeName) -> Silence {
+        match self.nodes.get(node) {
+            Some(seen) if seen.needs_pairing => Silence::Unpaired,
+            _ if self.is_unreachable(node) => Silence::Unreachable,
+            _ => Silence::Refused,
+        }
     }
 
     /// Whether a node may have failed although the cluster has not noticed yet. A refusal comes from a running machine.

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use management::wire::api::NodeReport;
+use management::wire::api::{NodeReport, ProblemCode};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -113,6 +113,7 @@ async fn take(watcher: &Watcher, node: &Node, answer: Result<NodeReport, RicciEr
                 seen.report_at = Some(now);
                 seen.silent_since = None;
                 seen.silent_why = None;
+                seen.needs_pairing = false;
             });
             if same && node.report_at.is_some_and(|at| now - at < STORE_EVERY_MS) {
                 return;
@@ -126,6 +127,8 @@ async fn take(watcher: &Watcher, node: &Node, answer: Result<NodeReport, RicciEr
             set(watcher, node, !same, |seen| {
                 seen.silent_since = Some(since);
                 seen.silent_why = Some(why.clone());
+                seen.needs_pairing = matches!(error, RicciError::OtherCertificate { .. })
+                    || error.code() == Some(ProblemCode::NotPaired);
             });
             if same {
                 return;

@@ -7,7 +7,7 @@ use shared::ids::{NodeName, Time};
 use shared::risks::AcceptedRisk;
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict};
+use shared::status::{ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict, Membership};
 
 use super::problem::{Acceptance, Kind, Problem, Remedy, list};
 use super::work::Work;
@@ -98,12 +98,13 @@ pub(super) fn problems(
         let (first, nodes) = (&unprotected[0], list(&unprotected));
         let problem = Problem::new(Kind::NoFenceMethod, &nodes, sentence!("No fence method for {nodes}", nodes))
             .next(sentence!("If such a node fails, its services stay down."))
-            .advice(sentence!("Add a fence device, then add a fence method on the page of each node."))
+            .advice(sentence!("Add a fence device, then give each node a fence method."))
             .remedies([Remedy::AddFenceMethod { node: first.clone() }]);
         problems.push(Problem { nodes: unprotected, ..problem });
     }
+    let unproven = || records.unproven.iter().filter(|one| !status.is_some_and(|status| awaits_reboot(status, one)));
     let mut untested = Vec::new();
-    for UnprovenMethod { node, method, failed_at } in records.unproven.iter().filter(|one| !has_failed(&one.node)) {
+    for UnprovenMethod { node, method, failed_at } in unproven().filter(|one| !has_failed(&one.node)) {
         match failed_at.filter(|at| !status.is_some_and(|status| has_recovered(status, node, method, *at))) {
             Some(at) => problems.push(method_failed(node, method, at)),
             None if untested.contains(node) => {}
@@ -111,26 +112,55 @@ pub(super) fn problems(
         }
     }
     for untested in by_acceptance(Kind::FencingUntested, untested, records, now) {
-        let (first, nodes) = (&untested[0], list(&untested));
-        let open = || records.unproven.iter().filter(|one| untested.contains(&one.node));
-        let all = untested.iter().filter_map(|node| status?.node(node)).flat_map(|node| &node.fence_proofs);
-        let methods = BTreeSet::from_iter(open().map(|one| one.method.as_str()));
-        let summary = match methods.first().filter(|_| methods.len() == 1 && all.count() > open().count()) {
-            Some(&method) => sentence!("Fence method {method} is untested on {nodes}", method, nodes),
-            None => sentence!("Fencing is untested on {nodes}", nodes),
-        };
-        let failed = open().filter(|one| one.failed_at.is_some()).map(|UnprovenMethod { node, method, .. }| {
-            Text::from(sentence!("{method} failed at the last fencing of {node}", method, node))
-        });
-        let problem = Problem::new(Kind::FencingUntested, &nodes, summary)
-            .cause(Text::clauses(failed))
-            .advice(sentence!("Test fencing with a power cycle. Services move to other nodes first."))
-            .remedies([Remedy::TestFencing { node: first.clone() }]);
-        problems.push(Problem { nodes: untested, ..problem });
+        let open = Vec::from_iter(unproven().filter(|one| untested.contains(&one.node)));
+        problems.push(untested_methods(status, untested, &open));
     }
     problems.extend(unpaired(&records.unpaired));
     problems.extend(records.channels.iter().map(channel));
     problems
+}
+
+/// Whether a method has fenced its node, which has not returned yet. Its new boot will be the proof.
+pub fn awaits_reboot(status: &ClusterStatus, UnprovenMethod { node, method, failed_at }: &UnprovenMethod) -> bool {
+    let away = status.node(node).filter(|node| node.member != Membership::Member && failed_at.is_none());
+    away.is_some_and(|node| {
+        node.fence_proofs.iter().any(|it| it.method == *method && it.verdict == FenceVerdict::Claimed)
+    })
+}
+
+/// `open`: the methods of these nodes that lack a proof.
+fn untested_methods(status: Option<&ClusterStatus>, untested: Vec<NodeName>, open: &[&UnprovenMethod]) -> Problem {
+    let nodes = list(&untested);
+    let all = untested.iter().filter_map(|node| status?.node(node)).flat_map(|node| &node.fence_proofs);
+    let methods = BTreeSet::from_iter(open.iter().map(|one| one.method.as_str()));
+    let recovered = Vec::from_iter(open.iter().filter_map(|UnprovenMethod { node, method, failed_at }| {
+        let text = sentence!(
+            "Fence method {method} failed at the last fencing of {node}, and its device answers again",
+            method,
+            node
+        );
+        has_recovered(status?, node, method, (*failed_at)?).then(|| Text::from(text))
+    }));
+    let summary = match methods.first().filter(|_| methods.len() == 1) {
+        Some(&method) if recovered.len() == open.len() => {
+            sentence!("Fence method {method} needs a new test on {nodes}", method, nodes)
+        }
+        Some(&method) if all.count() > open.len() => {
+            sentence!("Fence method {method} is untested on {nodes}", method, nodes)
+        }
+        _ => sentence!("Fencing is untested on {nodes}", nodes),
+    };
+    let unused = methods.iter().filter(|_| methods.len() > 1).filter_map(|&method| {
+        let own = open.iter().filter(|one| one.method == method && one.failed_at.is_none());
+        let nodes = list(&Vec::from_iter(own.map(|one| one.node.clone())));
+        (!nodes.is_empty())
+            .then(|| Text::from(sentence!("Fence method {method} is untested on {nodes}", method, nodes)))
+    });
+    let problem = Problem::new(Kind::FencingUntested, &nodes, summary)
+        .cause(Text::sentences(unused.chain(recovered)))
+        .advice(sentence!("Test fencing with a power cycle. Services move to other nodes first."))
+        .remedies([Remedy::TestFencing { node: untested[0].clone() }]);
+    Problem { nodes: untested, ..problem }
 }
 
 /// Whether a method failed while its node was down, and answers again: a board loses power with its node.

@@ -22,12 +22,12 @@ mod work;
 use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{ClusterStatus, trial_key};
+use shared::status::{CheckCode, ClusterStatus, trial_key};
 use shared::text::ServiceState;
 
 pub(crate) use client_checks::advice as client_check_advice;
 pub use fence_failures::with_login_advice;
-pub use latent::{FailingChannel, Records, UnprovenMethod};
+pub use latent::{FailingChannel, Records, UnprovenMethod, awaits_reboot};
 pub use nodes::telling_line;
 pub use problem::{Acceptance, AgentFailure, Kind, Problem, Remedy, Severity};
 pub use questions::{Answer, LastRun, Readiness, Verdict, unless};
@@ -55,6 +55,18 @@ pub struct Ricci<'a> {
     pub node: &'a NodeName,
     /// Since when and why it does not respond.
     pub failure: Option<(Time, Text)>,
+    /// The kind of that failure.
+    pub silence: Silence,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Silence {
+    /// The machine runs, but its ricci does not work.
+    Refused,
+    /// Nothing comes back. The node may have failed, although the cluster has not noticed yet.
+    Unreachable,
+    /// ricci runs, but has another certificate or no longer accepts that of luci.
+    Unpaired,
 }
 
 /// The problems of a cluster.
@@ -132,6 +144,7 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
     let status = if let Observation::Live(status) = observation { Some(*status) } else { None };
     let merged = status.and_then(|status| status.evidence.as_ref()).map(|evidence| records.with(evidence));
     let records = merged.as_ref().unwrap_or(records);
+    let silent = |how| riccis.iter().find(|ricci| ricci.failure.is_some() && ricci.silence == how);
     let mut problems = match observation {
         Observation::Live(status) => of_status(status, riccis, records),
         Observation::Stopped { since } => vec![
@@ -145,13 +158,18 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
                 .cause(why.clone())
                 .since(*since)
                 .next(sentence!("luci keeps trying, and shows the last known state."))
-                .advice(sentence!("Check the nodes and the network. To start ricci, run: systemctl start ricci")),
+                .advice(sentence!("Check the nodes and the network. To start ricci, run: systemctl start ricci"))
+                .remedies(silent(Silence::Unpaired).map(|ricci| Remedy::Pair { node: ricci.node.clone() })),
         ],
     };
     let latent = latent::problems(status, records, &problems, now);
     problems.extend(latent);
     let unanswered = status.map(|status| unanswered::problems(status, records, &problems, now));
     problems.extend(unanswered.into_iter().flatten());
+    if silent(Silence::Unreachable).is_some() {
+        // A failed node sends no heartbeats either, and no firewall is to blame.
+        problems.retain(|problem| problem.key.split('/').nth(1) != Some(CheckCode::NoHeartbeats.row().name));
+    }
     for problem in problems.iter_mut().filter(|problem| problem.kind.can_be_accepted()) {
         if let Some((key, one)) = records.acceptances.iter().find(|(key, one)| one.until > now && covers(key, problem))
         {
@@ -230,6 +248,7 @@ fn running(status: &ClusterStatus) -> Sentence {
         ),
         (None, [], _) => sentence!("All nodes are online. No services yet."),
         (None, [only], 1) => sentence!("{service} is running. The only node is online.", service = only.name.bare()),
+        (None, [only], 2) => sentence!("{service} is running. Both nodes are online.", service = only.name.bare()),
         (None, [only], nodes) => {
             sentence!("{service} is running. All {nodes} nodes are online.", service = only.name.bare(), nodes)
         }

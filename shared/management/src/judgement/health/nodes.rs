@@ -9,7 +9,7 @@ use shared::status::{
 };
 
 use super::problem::{Kind, Problem, Remedy, list};
-use super::{Records, Ricci, fence_failures};
+use super::{Records, Ricci, Silence, fence_failures};
 
 pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -235,16 +235,22 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
 
 /// ricci is a problem of its own only while the node is a member; otherwise the node is the cause.
 fn ricci(node: &NodeName, riccis: &[Ricci<'_>]) -> Option<Problem> {
-    let (since, why) = riccis.iter().find(|ricci| ricci.node == node)?.failure.clone()?;
-    let problem = Problem::of_node(Kind::Ricci, node, sentence!("ricci on {node} is not responding", node))
-        .cause(why)
-        .since(since)
-        .next(sentence!(
-            "luci cannot manage {node}. If the node has failed, the cluster will recover its services.",
-            node
-        ))
-        .advice(sentence!("If {node} is up, run there: systemctl restart ricci", node));
-    Some(problem)
+    let ricci = riccis.iter().find(|ricci| ricci.node == node)?;
+    let (since, why) = ricci.failure.clone()?;
+    let problem = |summary: Sentence| Problem::of_node(Kind::Ricci, node, summary).cause(why).since(since);
+    let next =
+        sentence!("luci cannot manage {node}. If the node has failed, the cluster will recover its services.", node);
+    Some(match ricci.silence {
+        Silence::Refused => problem(sentence!("ricci on {node} is not responding", node))
+            .next(next)
+            .advice(sentence!("If {node} is up, run there: systemctl restart ricci", node)),
+        Silence::Unreachable => problem(sentence!("luci cannot reach {node}", node))
+            .next(next)
+            .advice(sentence!("If {node} stays in the cluster, check the network between luci and its ricci.", node)),
+        Silence::Unpaired => problem(sentence!("{node} is no longer paired with luci", node))
+            .advice(sentence!("Compare the fingerprint when you pair {node}. Its services keep running.", node))
+            .remedies([Remedy::Pair { node: node.clone() }]),
+    })
 }
 
 /// The line in which an agent reports the reason: the first error, or else the first line that is not a warning. Python

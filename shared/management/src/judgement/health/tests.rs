@@ -70,7 +70,7 @@ fn node_that_cannot_be_fenced_is_one_problem_with_its_services_its_ricci_and_its
         set(&mut all["services"][2], &json!({ "state": "stopped", "owner": null, "waits_for": depends }));
     });
     let node = NodeName::from("node3");
-    let riccis = [Ricci { node: &node, failure: Some((Time(6), "timed out".into())) }];
+    let riccis = [Ricci { node: &node, failure: Some((Time(6), "timed out".into())), silence: Silence::Unreachable }];
     let health = evaluate(&status, &riccis, &Records { findings: vec![device_finding("node3")], ..Records::default() });
     assert_eq!(summaries(&health), [(Severity::Error, "2 services are down: node3 cannot be fenced")]);
     let problem = &health.problems[0];
@@ -165,7 +165,11 @@ fn faults_beside_running_services_are_warnings() {
         channels: vec![FailingChannel { name: "ops".into(), error: "refused".into(), since: Time(1) }],
         ..Records::default()
     };
-    let health = evaluate(&status, &[Ricci { node: &node, failure: Some((Time(6), "refused".into())) }], &records);
+    let health = evaluate(
+        &status,
+        &[Ricci { node: &node, failure: Some((Time(6), "refused".into())), silence: Silence::Refused }],
+        &records,
+    );
     let expected = [
         "web is running without some of its resources",
         "Only 3 of 4 votes although all nodes are online",
@@ -353,7 +357,15 @@ fn confirmed_node_keeps_the_time_of_its_failure_and_its_board_is_untested_once_i
         let answer = json!({ "node": "node3", "method": "power", "devices": "bmc", "state": "answered", "at": 950 });
         all["evidence"] = json!({ "fencing": [answer] });
     });
-    assert_eq!(&*evaluate(&back, &[], &records).headline, "Fence method power is untested on node3");
+    assert_eq!(&*evaluate(&back, &[], &records).headline, "Fence method power needs a new test on node3");
+    let mut records = records;
+    let watchdog = |node: &str| UnprovenMethod { node: node.into(), method: "watchdog".into(), failed_at: None };
+    records.unproven.extend(["node1", "node3"].map(watchdog));
+    assert_eq!(
+        evaluate(&back, &[], &records).problems[0].cause.as_deref().unwrap(),
+        "Fence method watchdog is untested on node1, node3. \
+         Fence method power failed at the last fencing of node3, and its device answers again"
+    );
 }
 
 #[test]
@@ -406,5 +418,34 @@ fn mark_of_a_task_explains_only_what_that_task_causes() {
         assert_eq!((Vec::from_iter(found).as_slice(), health.problems.len()), (planned, 2), "{title}");
         assert_eq!(health.headline == "Drill: testing a failure of node3", node.is_some());
         assert_eq!(health.others().any(|it| it.planned), node.is_some(), "{title}");
+    }
+}
+
+#[test]
+fn silence_of_ricci_has_the_advice_of_its_kind() {
+    let node = NodeName::from("node1");
+    let hazard = crate::judgement::diagnosis::no_heartbeats(&"node2".into(), &node, 5404);
+    let status = status(|all| all["evidence"] = json!({ "hazards": [hazard] }));
+    for (silence, headline, count) in [
+        (Silence::Refused, "ricci on node1 is not responding", 2),
+        (Silence::Unreachable, "luci cannot reach node1", 1),
+        (Silence::Unpaired, "node1 is no longer paired with luci", 2),
+    ] {
+        let riccis = [Ricci { node: &node, failure: Some((Time(6), "why".into())), silence }];
+        let problems = evaluate(&status, &riccis, &Records::default()).problems;
+        assert_eq!((problems[0].summary.as_str(), problems.len()), (headline, count));
+        assert_eq!(problems[0].advice.as_ref().unwrap().contains("restart"), silence == Silence::Refused);
+        assert_eq!(problems[0].remedies == [Remedy::Pair { node: node.clone() }], silence == Silence::Unpaired);
+    }
+}
+
+#[test]
+fn method_that_has_just_fenced_its_node_is_not_untested_before_the_node_returns() {
+    for (online, member, kind) in [(false, "absent", Kind::NodeAbsent), (true, "member", Kind::FencingUntested)] {
+        let node =
+            json!({ "online": online, "member": member, "fence_proofs": [{ "method": "m", "verdict": "claimed" }] });
+        let status = status(|all| set(&mut all["nodes"][2], &node));
+        let problems = evaluate(&status, &[], &Records::of_members(&status)).problems;
+        assert_eq!(Vec::from_iter(problems.iter().map(|it| it.kind)), [kind]);
     }
 }
