@@ -1,6 +1,7 @@
 //! Where the console carries out the remedy of a problem. Used for buttons, and for links in notifications.
 
 use management::judgement::health::Remedy;
+use shared::status::Command;
 
 use crate::repo::users::Role;
 use crate::url::part;
@@ -10,7 +11,7 @@ use crate::url::part;
 pub struct Destination {
     pub path: String,
     /// The fields of the form; `None` for a page.
-    pub form: Option<Vec<(&'static str, &'static str)>>,
+    pub form: Option<Vec<(&'static str, String)>>,
     /// The role that it requires on the cluster; `None`: an administrator of luci.
     pub role: Option<Role>,
 }
@@ -23,8 +24,8 @@ pub fn destination(cluster: &str, remedy: &Remedy) -> Destination {
     };
     let of_node =
         |role, node: &shared::ids::NodeName, rest| page(role, format!("/nodes/{}{rest}", part(node.as_str())));
-    let request = |service: &shared::ids::ServiceName, verb| Destination {
-        form: Some(vec![("verb", verb), ("from", "overview"), ("preview", "on")]),
+    let request = |service: &shared::ids::ServiceName, ask: &str| Destination {
+        form: Some(vec![("ask", ask.into()), ("from", "overview".into()), ("preview", "on".into())]),
         ..page(Role::Operator, format!("/services/{}/request", part(service.as_str())))
     };
     let of_copy = |role, service: &shared::ids::ServiceName, node: &shared::ids::NodeName, verb: &str| {
@@ -44,6 +45,10 @@ pub fn destination(cluster: &str, remedy: &Remedy) -> Destination {
         Remedy::Pair { node } => of_node(Role::Administrator, node, "/pair"),
         Remedy::Disable { service } => request(service, "disable"),
         Remedy::Start { service } => request(service, "enable"),
+        Remedy::MoveTo { service, node } => {
+            request(service, &format!("{} {node}", Command::move_to(service.clone(), node.clone()).verb()))
+        }
+        Remedy::CheckAgain => Destination { form: Some(Vec::new()), ..page(Role::Operator, "/check-again".into()) },
         Remedy::ShowChecks => page(Role::Viewer, "/checks".into()),
         Remedy::ShowNotifications => Destination { path: "/notifications".into(), form: None, role: None },
     }

@@ -24,3 +24,11 @@ pub(super) async fn check(State(app): State<App>, cluster: Cluster, Posted { who
     app.request_checks(&who, &cluster).await?;
     go(&app, &who, &at(&cluster, "/checks"), "ok", "Checking the cluster. The results appear below").await
 }
+
+pub(super) async fn check_again(State(app): State<App>, cluster: Cluster, Posted { who, .. }: Posted) -> Page {
+    let text = match app.repeat_checks(&who, &cluster).await? {
+        true => "The nodes have checked again. The overview shows the result",
+        false => "The nodes are checking again. The overview will show the result",
+    };
+    go(&app, &who, &at(&cluster, ""), "ok", text).await
+}

@@ -216,6 +216,7 @@ fn cluster_pages() -> Vec<Route> {
         get("/clusters/{cluster}/diagnosis", Rule::Cluster(VIEWER), diagnosis::diagnosis),
         get("/clusters/{cluster}/checks", Rule::Cluster(VIEWER), checks::checks),
         post("/clusters/{cluster}/checks", Rule::Cluster(OPERATOR), checks::check),
+        post("/clusters/{cluster}/check-again", Rule::Cluster(OPERATOR), checks::check_again),
         get("/clusters/{cluster}/risks", Rule::Cluster(VIEWER), risks::risks),
         post("/clusters/{cluster}/risks", Rule::Cluster(ADMINISTRATOR), risks::change),
         get("/clusters/{cluster}/storage", Rule::Cluster(VIEWER), storage::storage),

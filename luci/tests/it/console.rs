@@ -355,7 +355,7 @@ async fn after_a_restart_the_last_state_is_shown_as_unknown_since_then() {
     let page = browser.get("/clusters/alpha").await;
     let text = page.text();
     assert!(text.contains("Status unknown") && text.contains("No connection to the cluster began"), "{text}");
-    assert!(text.contains("last known state: started on node1"), "{text}");
+    assert!(text.contains("was running on node1"), "{text}");
     assert!(!page.body.contains("data-state=\"started\""), "nothing looks healthy: {text}");
     assert!(!page.body.contains("Cluster member"), "nothing looks healthy: {text}");
 }

@@ -312,6 +312,7 @@ impl Fake {
             .route(path::PREDICT, post(predict))
             .route(path::SURVIVAL, post(survival))
             .route(path::RISKS, post(accept_risk))
+            .route(path::TRIALS, post(repeat_checks))
             .route(path::MANAGERS, get(managers))
             .route(path::REVOCATIONS, post(revoke))
             .route(path::FAIL_SERVICE, post(fail_service))
@@ -1536,6 +1537,12 @@ async fn accept_risk(State(server): State<Server>, Json(risk): Json<shared::risk
         accepted.extend((risk.until > now()).then_some(risk));
     });
     StatusCode::NO_CONTENT
+}
+
+/// The causes of all failed trials have been removed.
+async fn repeat_checks(State(server): State<Server>) -> Json<bool> {
+    server.fake.change(|world| world.service_evidence = None);
+    Json(true)
 }
 
 /// The service fails and restarts in place at once.

@@ -176,11 +176,11 @@ impl FirstScreen {
             ("one clock", clocks.len() <= 1 && !head.text().contains("UTC") && !matrix.text().contains("UTC")),
             ("at most one primary button", count(&|one| one.has("primary")) <= 1),
             (
-                "no loss of data by the primary button",
+                "no loss of data and no risk by the primary button",
                 !self
                     .all(&|one| one.has("primary"))
                     .iter()
-                    .any(|one| ["loss", "is off", "Discard"].iter().any(|words| one.text().contains(words))),
+                    .any(|one| ["loss", "is off", "Discard", "Accept"].iter().any(|words| one.text().contains(words))),
             ),
             ("no output of agents", !["ERROR", "Failed:", "[emerg]"].iter().any(|mark| text.contains(mark))),
             ("risks wait during an outage", !is_outage || !(text.contains("untested") || text.contains("Accept risk"))),

@@ -239,9 +239,15 @@ async fn failed_trial_is_one_verdict_everywhere_and_the_nodes_keep_its_acceptanc
     let until = backend::clock::date_text(backend::clock::now_ms());
     stage.done(RISKS, RISKS, &[("key", key), ("reason", "ordered"), ("until", &until)]).await;
     problems(&mut stage, NO_PROBLEMS).await;
+    assert!(stage.browser.get("/clusters/alpha/checks").await.body.contains("data-test=\"accepted\""));
     assert_eq!(stage.fake.change(|world| world.evidence.clone()).expect("evidence").accepted[0].reason, "ordered");
     stage.done(RISKS, RISKS, &[("key", key), ("op", "withdraw")]).await;
     assert_eq!(problems(&mut stage, "Needs attention").await[0]["key"], key);
+    assert!(!stage.browser.get("/clusters/alpha/checks").await.body.contains("data-test=\"accepted\""));
+    let page = stage.browser.get("/clusters/alpha").await.body;
+    assert!(page.contains("/check-again") && !page.contains("relocate-on-node2"), "{page}");
+    stage.done("/clusters/alpha", "/clusters/alpha/check-again", &[]).await;
+    problems(&mut stage, NO_PROBLEMS).await;
 }
 
 /// The standby passes, with an exception, a gap, and these differences.

@@ -558,6 +558,20 @@ async fn firewall_keeps_clients_out() {
 }
 
 #[tokio::test]
+async fn standbys_cannot_take_over() {
+    let situation = Situation::protected().await;
+    situation.edit_web(|web| {
+        let fault =
+            Some(Text::from(shared::sentence!("port {port} is in use by {program}", port = "80", program = "apache2")));
+        let trial =
+            |node: &str| serde_json::json!({ "node": node, "at": 5, "fault": fault, "is_certain": node == "node2" });
+        let evidence = serde_json::json!({ "is_predicted": true, "standbys": [trial("node2"), trial("node3")] });
+        web.evidence = serde_json::from_value(evidence).expect("evidence");
+    });
+    situation.is("standbys_cannot_take_over").await;
+}
+
+#[tokio::test]
 async fn standbys_catch_up() {
     let situation = Situation::protected().await;
     situation.edit(|status| {

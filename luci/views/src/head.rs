@@ -105,7 +105,7 @@ impl HeadPanel {
                 Link::Live { from } => Some(from.to_string()),
                 Link::NotRunning { .. } | Link::Lost { .. } => None,
             },
-            first: leading.map(|problem| Trouble::new(cluster, problem.clone(), snapshot, who)),
+            first: leading.map(|problem| Trouble::new(cluster, problem.clone(), snapshot, who).with_related(&all)),
             work: work.map(|work| (work.next.clone(), page(work))),
             age: leading.map_or(work.map(|work| Age::since(work.since)), age_of),
             is_latent: leading.is_some_and(|problem| problem.kind.can_be_accepted()),

@@ -50,6 +50,7 @@ pub mod placement;
 pub mod predictions;
 pub mod readiness;
 pub mod recovery_steps;
+pub mod remedies;
 pub mod requests;
 pub mod resources;
 pub mod risks;

@@ -14,7 +14,7 @@ use backend::repo::events::Event;
 use backend::repo::users::Role;
 use backend::url::part;
 use backend::watcher::{Link, Snapshot};
-use management::judgement::health::{Health, Kind as ProblemKind, Problem, Severity, Silence, why};
+use management::judgement::health::{Health, Kind as ProblemKind, Problem, Severity, Silence, take_over_fault, why};
 use management::setup::databases::words;
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeName, ServiceName};
@@ -106,6 +106,8 @@ pub struct Row {
     /// CSS classes, for the filter.
     pub class: String,
     pub state: Badge,
+    /// The colour before its name: that of its state, unless it runs with a problem.
+    pub dot: Kind,
     /// The last known state, if there is no current state.
     pub was: Option<&'static str>,
     pub owner: Named,
@@ -150,6 +152,8 @@ pub enum CellKind {
     StartsHere,
     /// The node has a copy of the database, in this role.
     Replica(&'static str),
+    /// The node has failed a check of the start.
+    Unfit(Badge),
     /// The service can run on this node.
     Allowed,
     /// The failover domain does not allow this node, or the node is not in the cluster.
@@ -417,6 +421,12 @@ fn row(
         (service.state != ServiceState::Started || down.is_some(), "stopped"),
         (is_in_cell, "placed"),
     ];
+    let shown = match down {
+        _ if !live => badge::UNKNOWN,
+        None if around.doubts(service, state) => badge::UNKNOWN,
+        Some(_) => Badge { kind: Kind::Bad, ..state },
+        None => state,
+    };
     Row {
         path: format!("{}/services/{}", around.root, part(service.name.as_str())),
         kind: own.map(service_type).unwrap_or_default(),
@@ -427,13 +437,9 @@ fn row(
         place,
         name: service.name.to_string(),
         bare: service.name.bare().to_owned(),
-        state: match down {
-            _ if !live => badge::UNKNOWN,
-            None if around.doubts(service, state) => badge::UNKNOWN,
-            Some(_) => Badge { kind: Kind::Bad, ..state },
-            None => state,
-        },
-        was: (!live).then_some(state.word),
+        state: shown,
+        dot: if shown.kind == Kind::Ok && problem.is_some() { Kind::Warn } else { shown.kind },
+        was: (!live).then(|| state.label()),
         owner: owner_text(service),
         flags,
         why: why(service),
@@ -517,6 +523,12 @@ fn cell(service: &ServiceStatus, down: Option<Age>, node: &NodeStatus, around: &
     }
     if service.database.is_some() && around.snapshot.live().is_some_and(|status| !status.quorum.quorate) {
         return make(CellKind::Word("no quorum"), why(service), None);
+    }
+    if let Some((why, is_certain)) =
+        take_over_fault(service, &node.name).filter(|_| service.owner.is_some() && !node.standby)
+    {
+        let word = if is_certain { "Cannot take over" } else { "Check failed" };
+        return make(CellKind::Unfit(Badge { kind: Kind::Warn, word }), why, None);
     }
     if let Some(why) = around.occupancy.obstacle(&service.name, node, conf) {
         let kind = if node.standby { CellKind::Word("in standby") } else { CellKind::Allowed };

@@ -60,7 +60,8 @@ impl VerdictPanel {
 
     /// The badge of an answer, and the age of its evidence.
     fn shown(answer: &Answer) -> (Badge, Option<Text>) {
-        (badge(answer.verdict), answer.at.map(age))
+        let plain = badge(answer.verdict);
+        (if answer.accepted { Badge { kind: Kind::Off, ..plain } } else { plain }, answer.at.map(age))
     }
 
     fn age_of(run: &LastRun) -> Option<Text> {

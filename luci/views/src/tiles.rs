@@ -26,7 +26,7 @@ use super::drills::result_badge;
 use super::guide::Guide;
 use super::incidents;
 use super::moves::slowest_start_ms;
-use super::trouble::can_test_fencing;
+use super::remedies::can_test_fencing;
 
 /// One figure, and the line below it.
 #[derive(Debug, Default)]

@@ -1,22 +1,20 @@
 //! The problems of a cluster, with buttons to resolve them. Updated live.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
 use backend::app::Who;
 use backend::language::filters;
-use backend::remedies::destination;
 use backend::repo::tasks::{Task, TaskState};
-use backend::repo::users::Role;
-use backend::url::part;
 use backend::watcher::Snapshot;
-use management::judgement::health::{self, Kind, Problem, Severity};
+use management::judgement::health::{Health, Kind, Problem, Severity};
 use shared::ids::ServiceName;
 use shared::sentence;
-use shared::sentence::{Sentence, Text};
-use shared::status::{ClusterStatus, Membership};
+use shared::sentence::Text;
 
 use super::age::Age;
 use super::head::told_work;
-use super::offers::Offers;
+use super::remedies::{Remedy, buttons, lacks_all_fencing};
 use super::tasks::TaskLine;
 
 /// A problem with its remedies.
@@ -29,23 +27,8 @@ pub struct Trouble {
     pub detail: Text,
     pub age: Option<Age>,
     pub remedies: Vec<Remedy>,
-}
-
-/// A button: opens a page, or sends a form with these fields.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Remedy {
-    pub label: Text,
-    pub to: String,
-    pub form: Option<Vec<(&'static str, &'static str)>>,
-    /// Such a button is never the primary one.
-    pub can_lose_data: bool,
-}
-
-impl Remedy {
-    /// A link to a page of the cluster.
-    fn page(label: Sentence, cluster: &str, path: &str) -> Self {
-        Self { label: label.into(), to: format!("/clusters/{}{path}", part(cluster)), form: None, can_lose_data: false }
-    }
+    /// The other failed checks of its service.
+    pub related: Vec<Text>,
 }
 
 /// The problems and the open tasks that the headline does not tell of.
@@ -63,8 +46,10 @@ impl TroublePanel {
     /// `tasks`: the open ones of this cluster.
     pub fn new(cluster: &str, snapshot: &Snapshot, tasks: &[Task], who: &Who) -> Self {
         let health = snapshot.health();
+        let mut checked = BTreeSet::from_iter(health.leading().and_then(checked_service));
+        let apart = health.others().filter(|&problem| checked_service(problem).is_none_or(|it| checked.insert(it)));
         let troubles: Vec<Trouble> =
-            health.others().map(|problem| Trouble::new(cluster, problem.clone(), snapshot, who)).collect();
+            apart.map(|it| Trouble::new(cluster, it.clone(), snapshot, who).with_related(&health)).collect();
         let is_outage = health.severity() == Some(Severity::Error);
         let only_warnings = troubles.first().is_some_and(|first| first.problem.severity == Severity::Warning);
         let told = told_work(&health).map(|work| &work.task);
@@ -78,14 +63,9 @@ impl TroublePanel {
     }
 }
 
-/// Whether a node may be rebooted for a test of its fencing.
-pub(crate) fn can_test_fencing(snapshot: &Snapshot) -> bool {
-    let is_complete = |all: &ClusterStatus| all.nodes.iter().all(|node| node.member == Membership::Member);
-    let is_reached = !snapshot.nodes.keys().any(|node| snapshot.is_unreachable(node));
-    is_reached
-        && snapshot.live().and_then(health::Work::of_marks).is_none()
-        && snapshot.records.work.is_none()
-        && snapshot.live().is_some_and(is_complete)
+/// The service, if this is a failed check of one of its nodes. Such problems share a banner.
+fn checked_service(problem: &Problem) -> Option<&ServiceName> {
+    problem.services.first().filter(|_| problem.kind == Kind::Failover)
 }
 
 impl Trouble {
@@ -98,57 +78,8 @@ impl Trouble {
         }
     }
 
-    /// Offers only the remedies that this user may use and that the cluster would accept.
     pub fn new(cluster: &str, problem: Problem, snapshot: &Snapshot, who: &Who) -> Self {
-        let offers = |name: &ServiceName| snapshot.live().and_then(|all| Some(Offers::of(all.service(name)?, all)));
-        let button = |remedy: &health::Remedy| {
-            let is_possible = match remedy {
-                health::Remedy::Disable { service } => offers(service)?.disable.is_none(),
-                health::Remedy::Start { service } => offers(service)?.start.is_none(),
-                health::Remedy::TestFencing { .. } => can_test_fencing(snapshot),
-                _ => true,
-            };
-            let to = destination(cluster, remedy);
-            let manages = || who.access.everywhere() == Some(Role::Administrator);
-            let is_allowed = to.role.map_or_else(manages, |role| who.may(role));
-            // Its effect is shown first.
-            let label = match remedy {
-                health::Remedy::Disable { service } => sentence!("Disable {name}…", name = service.bare()),
-                _ => remedy.label(),
-            };
-            let can_lose_data = matches!(
-                remedy,
-                health::Remedy::AcceptLoss { .. }
-                    | health::Remedy::DiscardData { .. }
-                    | health::Remedy::ConfirmOff { .. }
-            );
-            (is_possible && is_allowed).then(|| Remedy {
-                label: label.into(),
-                to: to.path,
-                form: to.form,
-                can_lose_data,
-            })
-        };
-        let mut remedies: Vec<Remedy> = problem.remedies.iter().filter_map(button).collect();
-        // One form sets up all nodes.
-        let is_new = problem.kind == Kind::NoFenceMethod && problem.nodes.len() == snapshot.nodes.len();
-        if let Some(first) = remedies.first_mut().filter(|_| is_new) {
-            *first = Remedy::page(sentence!("Set up fencing"), cluster, "/set-up-fencing");
-        }
-        let tests_several = problem.kind == Kind::FencingUntested && problem.nodes.len() > 1;
-        if let Some(first) = remedies.first_mut().filter(|_| tests_several) {
-            *first = Remedy::page(sentence!("Test fencing…"), cluster, "/fence-test");
-        }
-        if problem.kind == Kind::NoQuorum && remedies.is_empty() {
-            remedies.push(Remedy::page(sentence!("Show how to regain quorum"), cluster, "/diagnosis"));
-        }
-        if problem.kind == Kind::Stopped && who.may(Role::Operator) {
-            remedies.push(Remedy::page(sentence!("Join the nodes"), cluster, "/nodes"));
-        }
-        if problem.kind.can_be_accepted() && who.may(Role::Administrator) {
-            let path = format!("/risks?key={}", part(&problem.key));
-            remedies.push(Remedy::page(sentence!("Accept risk…"), cluster, &path));
-        }
+        let (remedies, is_new) = (buttons(cluster, &problem, snapshot, who), lacks_all_fencing(&problem, snapshot));
         let about_fencing =
             problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == Kind::NodeFailed);
         let advice = about_fencing.cloned().map(super::nodes::beside_button).or_else(|| problem.advice.clone());
@@ -162,9 +93,30 @@ impl Trouble {
             detail: details.reduce(followed_by).unwrap_or_default(),
             age: age_of(&problem),
             remedies,
+            related: Vec::new(),
             problem,
         }
     }
+
+    pub(crate) fn with_related(mut self, health: &Health) -> Self {
+        let (own, Some(service)) = (&self.problem, checked_service(&self.problem)) else { return self };
+        let line = |Problem { summary, cause, .. }: &Problem| match cause {
+            Some(_) if *cause == own.cause => Text::from(sentence!("{summary}, for the same reason", summary)),
+            Some(cause) => sentence!("{failure}: {cause}", failure = summary, cause).into(),
+            None => summary.clone(),
+        };
+        let others = health.problems.iter().filter(|it| checked_service(it) == Some(service) && it.key != own.key);
+        self.related = others.map(line).collect();
+        self
+    }
+}
+
+/// The class that gives a cause a capital letter. Many causes begin with a name, which must keep its case.
+pub(crate) fn opening(cause: &Text) -> &'static str {
+    const WORDS: &str =
+        "a all an another cannot client connection every it its no only port the there these this unexpected";
+    let first = cause.split(' ').next().unwrap_or_default();
+    if WORDS.split(' ').any(|word| word == first) { "clause" } else { "" }
 }
 
 /// A cause can be a clause without a full stop.

@@ -24,7 +24,7 @@ use super::metrics;
 use super::pins::Pin;
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
-use super::survival::{accept_risk, fail_service, survival};
+use super::survival::{accept_risk, fail_service, repeat_checks, survival};
 use super::{
     applications, diagnosis, fence_test, folders, handlers, packages, repair, root_login, servers, service_files,
     support, take_over, tasks, usage, witness,
@@ -229,6 +229,7 @@ pub(super) fn table() -> Vec<Route> {
             .up_to(CONF),
         route(calls::SURVIVAL, "Find the failures that stop a service. Nothing is changed.", survival).up_to(CONF),
         route(calls::ACCEPT_RISK, "Accept a risk until a time, or withdraw that.", accept_risk).status(204),
+        route(calls::REPEAT_CHECKS, "Repeat the checks of all members. False: they continue.", repeat_checks),
         route(calls::FAIL_SERVICE, "Make a service of this node fail, for a drill.", fail_service),
         route(calls::FORGET_CLUSTER, "Remove this node from its cluster.", handlers::leave_cluster).status(204),
         route(calls::FENCE_KEY, "The fence_xvm key.", handlers::fence_key),

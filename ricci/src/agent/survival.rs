@@ -1,4 +1,4 @@
-//! The routes that forward the search for weak points, accepted risks, and the failure of a drill to rgmanager.
+//! The routes that forward the search for weak points, checks, accepted risks, and the failure of a drill to rgmanager.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,9 @@ use super::socket::{SocketError, unexpected};
 
 /// Longer than rgmanager's own limit.
 const SURVIVAL_WAIT: Duration = Duration::from_secs(18);
+const CHECKS_WAIT: Duration = Duration::from_secs(100);
+/// A page waits for the answer. Later results arrive with the status.
+const ANSWER_WAIT: Duration = Duration::from_secs(4);
 const FAIL_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) async fn survival(
@@ -46,6 +49,15 @@ pub(super) async fn fail_service(
     let ask = Ask::FailService { service, origin: manager.to_string() };
     match app.rgmanager.ask(&ask, FAIL_WAIT).await.map_err(of_older)? {
         Reply::Answer { answer } => Ok(Json(answer)),
+        other => Err(unexpected(&other).into()),
+    }
+}
+
+pub(super) async fn repeat_checks(State(app): State<Arc<App>>) -> Result<Json<bool>, ApiError> {
+    let checks = tokio::spawn(async move { app.rgmanager.ask(&Ask::Try, CHECKS_WAIT).await });
+    let Ok(Ok(reply)) = tokio::time::timeout(ANSWER_WAIT, checks).await else { return Ok(Json(false)) };
+    match reply.map_err(of_older)? {
+        Reply::Done => Ok(Json(true)),
         other => Err(unexpected(&other).into()),
     }
 }

@@ -211,6 +211,7 @@ async fn the_openapi_document_has_every_path() {
         path::PREDICT,
         path::SURVIVAL,
         path::RISKS,
+        path::TRIALS,
         path::FAIL_SERVICE,
         path::SECRETS,
         path::SECRET,

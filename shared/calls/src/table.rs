@@ -143,6 +143,8 @@ pub const PREDICT: Call<Assumption, Prediction> = Call::new(Post, path::PREDICT)
 pub const SURVIVAL: Call<SurvivalQuery, Survival> =
     Call::new(Post, path::SURVIVAL).server_timeout_s(20).ability("predict failures");
 pub const ACCEPT_RISK: Call<shared::risks::AcceptedRisk, ()> = Call::new(Post, path::RISKS);
+pub const REPEAT_CHECKS: Call<(), bool> =
+    Call::new(Post, path::TRIALS).server_timeout_s(10).ability("repeat its checks");
 pub const FAIL_SERVICE: Call<api::FailService, Answer> = Call::new(Post, path::FAIL_SERVICE);
 /// It disables up to four units, and systemd reloads its files for each.
 pub const FORGET_CLUSTER: Call<(), ()> =

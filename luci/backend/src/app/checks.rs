@@ -123,6 +123,12 @@ impl App {
         Ok(())
     }
 
+    /// Has the members repeat their own checks, as `clustat --try` does. Returns whether those have finished.
+    pub async fn repeat_checks(&self, who: &Who, cluster: &Cluster) -> Result<bool, AppError> {
+        self.audit(who, Some(&cluster.name), "check-cluster", &cluster.name, "", "requested").await?;
+        Ok(self.ask_members(cluster, |ricci| async move { ricci.call(calls::REPEAT_CHECKS, &()).await }).await?.what)
+    }
+
     /// The next nightly check of a cluster.
     pub(crate) fn next_check(&self, cluster: &Cluster, now: i64) -> i64 {
         let minute = i64::from(self.check_hour) * 60 + cluster.id.0 * STEP_MINUTES % SPREAD_MINUTES;

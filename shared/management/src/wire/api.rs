@@ -121,6 +121,8 @@ pub mod path {
     pub const SURVIVAL: &str = "/v1/survival";
     /// POST `shared::risks::AcceptedRisk`.
     pub const RISKS: &str = "/v1/risks";
+    /// POST; answers whether the checks have finished.
+    pub const TRIALS: &str = "/v1/trials";
     /// GET `managers::PairedManagers`.
     pub const MANAGERS: &str = "/v1/managers";
     /// POST `managers::Revocation`.

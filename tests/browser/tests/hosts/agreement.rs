@@ -296,9 +296,10 @@ async fn move_to_a_node_whose_port_is_taken_is_one_incident_with_its_cause_every
         let asked = SystemTime::now();
         client.wait_page(asked, SOON, |_| true)?;
 
-        lab.sh_ok(Place::Host(taken), "systemctl start apache2")?;
         let target = host_name(taken);
         window.go(&format!("[data-test=relocate-on-{target}]")).await?;
+        // The matrix no longer offers the move once a check has found this.
+        lab.sh_ok(Place::Host(taken), "systemctl start apache2")?;
         window.go("[data-test=confirm]").await?;
         let result = window.wait_within("#panel-flash.bad", FAILOVER).await?.text().await?;
         ensure!(result.contains(&format!("Failed to start on {target}")) && result.contains(CAUSE), "{result}");

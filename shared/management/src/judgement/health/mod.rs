@@ -32,6 +32,7 @@ pub use nodes::telling_line;
 pub use problem::{Acceptance, AgentFailure, Kind, Problem, Remedy, Severity};
 pub use questions::{Answer, LastRun, Readiness, Verdict, unless};
 pub use services::{is_down, why};
+pub use survives::take_over_fault;
 pub use unanswered::{failed_trials, file_warnings, risks_of_checks};
 pub use work::{Work, WorkKind};
 

@@ -229,6 +229,7 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
         problem.remedies((alarm.kind == AlarmKind::FenceMethod).then(|| Remedy::TestFencing { node: node.clone() }));
     let (nodes, services) = (vec![node.clone()], alarm.service.iter().cloned().collect());
     let is_difference = alarm.kind == AlarmKind::Files;
+    let problem = problem.remedies(is_difference.then_some(Remedy::CheckAgain));
     let key = difference_key(node, alarm).unwrap_or_else(|| problem.key.clone());
     Problem { key, nodes, services, is_difference, ..problem.since(alarm.since).advice(alarm.remedy.clone()) }
 }

@@ -208,6 +208,8 @@ pub enum Remedy {
     AcceptLoss { service: ServiceName },
     RebuildCopy { service: ServiceName, node: NodeName },
     DiscardData { service: ServiceName, node: NodeName },
+    MoveTo { service: ServiceName, node: NodeName },
+    CheckAgain,
     ShowChecks,
     ShowNotifications,
 }
@@ -227,6 +229,8 @@ impl Remedy {
             Self::AcceptLoss { .. } => sentence!("Accept a loss…"),
             Self::RebuildCopy { node, .. } => sentence!("Rebuild the copy on {node}…", node),
             Self::DiscardData { node, .. } => sentence!("Discard the data on {node}…", node),
+            Self::MoveTo { node, .. } => sentence!("Try again on {node}…", node),
+            Self::CheckAgain => sentence!("Check again"),
             Self::ShowChecks => sentence!("Show checks"),
             Self::ShowNotifications => sentence!("Show notifications"),
         }

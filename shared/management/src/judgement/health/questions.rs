@@ -6,7 +6,8 @@ use serde::Serialize;
 use shared::ids::{ServiceName, Time};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{CheckResult, CheckState, ClusterStatus, ServiceStatus};
+use shared::status::{CheckResult, CheckState, ClusterStatus, ServiceStatus, trial_key};
+use shared::survival::Weakness;
 use shared::text::ServiceState;
 
 use super::problem::{Kind, Problem};
@@ -41,6 +42,9 @@ pub struct Answer {
     pub checks: Vec<CheckResult>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_run: Option<LastRun>,
+    /// An administrator has accepted the risks behind a "no".
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accepted: bool,
 }
 
 /// Whether and when the standby has really run the service.
@@ -82,7 +86,15 @@ pub enum Verdict {
 
 impl Verdict {
     pub(super) fn because(self, evidence: impl Into<Text>, at: Option<Time>) -> Answer {
-        Answer { verdict: self, evidence: evidence.into(), at, unless: Vec::new(), checks: Vec::new(), last_run: None }
+        Answer {
+            verdict: self,
+            evidence: evidence.into(),
+            at,
+            unless: Vec::new(),
+            checks: Vec::new(),
+            last_run: None,
+            accepted: false,
+        }
     }
 
     pub fn word(self) -> &'static str {
@@ -135,7 +147,26 @@ impl Health {
         if is_untested && answer.verdict == Verdict::Yes {
             answer.unless.push(sentence!("the untested fencing fails").into());
         }
+        answer.accepted = answer.verdict == Verdict::No && self.has_accepted(service, &answer.checks);
         answer
+    }
+
+    /// Whether the weak point of a service is accepted, or else each of these checks that has failed.
+    fn has_accepted(&self, service: &ServiceStatus, checks: &[CheckResult]) -> bool {
+        let of_kind = |kind| self.accepted.iter().filter(move |it| it.kind == kind);
+        let is_accepted = |check: &CheckResult| {
+            let keys = [check.key(&service.name), trial_key(&service.name, &check.node)];
+            let is_of_device = |it: &Problem| it.services.is_empty() && it.cause.as_ref() == Some(&check.text);
+            of_kind(Kind::Failover).any(|it| keys.contains(&it.key) || is_of_device(it))
+        };
+        match service.evidence.as_ref().and_then(|it| it.weak_point.as_ref()).map(|point| &point.cause) {
+            Some(Weakness::NoFenceMethod { node }) => of_kind(Kind::NoFenceMethod).any(|it| it.nodes.contains(node)),
+            Some(_) => of_kind(Kind::WeakPoint).any(|it| it.services.contains(&service.name)),
+            None => {
+                let mut failed = checks.iter().filter(|check| check.state == CheckState::Failed).peekable();
+                failed.peek().is_some() && failed.all(is_accepted)
+            }
+        }
     }
 
     fn restorable(&self, service: &ServiceStatus) -> Option<Answer> {

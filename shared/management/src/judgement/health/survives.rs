@@ -5,10 +5,11 @@ use shared::conf::client_check::CheckKind;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{CheckCode, CheckResult, CheckState, ClusterStatus, Fault, NodeTrial, ServiceStatus};
+use shared::status::{CheckCode, CheckResult, CheckState, ClusterStatus, Failure, Fault, NodeTrial, ServiceStatus};
 use shared::text::shell_word;
 
 use super::questions::{Answer, LastRun, Verdict};
+use crate::judgement::prerequisites::lacks;
 
 pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answer {
     let unknown = |why: Sentence| Verdict::Unknown.because(why, None);
@@ -51,6 +52,17 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answe
     let at = trial.at.into_iter().chain(method.at).min();
     let answer = Verdict::Yes.because(Text::clauses([first].into_iter().chain(passed)), at);
     Answer { unless, checks, last_run: Some(last_run(service, trial)), ..answer }
+}
+
+/// Why a node may be unable to take over a service, and whether that is certain. An accepted risk counts, too.
+pub fn take_over_fault(service: &ServiceStatus, node: &NodeName) -> Option<(Text, bool)> {
+    let trials = service.evidence.iter().flat_map(|it| &it.standbys).filter(|trial| trial.node == *node);
+    if let Some(check) = trials.flat_map(NodeTrial::problems).find(|check| check.state == CheckState::Failed) {
+        return Some((check.text, check.is_certain));
+    }
+    let failure = service.ready.iter().find(|it| it.node == *node).and_then(|it| it.failure.as_ref());
+    let lack = || lacks(service).into_iter().find(|lack| lack.node == node).map(|lack| lack.summary);
+    failure.map(Failure::sentence).or_else(lack).map(|why| (why.into(), false))
 }
 
 /// No check of a standby runs the server.

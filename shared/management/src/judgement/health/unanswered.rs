@@ -34,7 +34,7 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     found.extend(methods.filter(|it| it.state == FenceState::Silent && !is_found_by_luci(&it.node)).map(silent));
 
     let hazards = status.evidence.iter().flat_map(|evidence| &evidence.hazards).map(Hazard::check);
-    found.extend(hazards.map(|check| of_check(&check, &check.text)));
+    found.extend(hazards.map(|check| of_check(&check, &check.text).remedies([Remedy::CheckAgain])));
     found.dedup_by(|one, other| one.key == other.key);
     let lacks_reserve = has(&[Kind::NodeAbsent, Kind::QuorumDevice, Kind::Locked, Kind::Connectivity, Kind::Task]);
     let degraded = known.iter().filter(|it| matches!(it.kind, Kind::Replication | Kind::ServiceDegraded));
@@ -97,12 +97,13 @@ fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
         Some(node) => sentence!("To see what it waits for, run on {node}: clustat -l; systemctl list-jobs", node),
         None => sentence!("Start it, or disable it if it is meant to stay down. See: clustat --diagnose {word}", word),
     };
+    let start = (service.state == ServiceState::Stopped).then(|| Remedy::Start { service: service.name.clone() });
     // An operator has stopped it, or it may well be answering.
     let is_mild = matches!(service.state, ServiceState::Stopped | ServiceState::Started);
     Some(Problem {
         severity: if is_mild { Severity::Warning } else { Severity::Error },
         services: vec![service.name.clone()],
-        ..problem.cause(served(service).evidence).since(since).advice(advice)
+        ..problem.cause(served(service).evidence).since(since).advice(advice).remedies(start)
     })
 }
 
@@ -120,6 +121,7 @@ fn silent(evidence: &FenceEvidence) -> Problem {
         .next(sentence!("Further queries wait up to 6 hours, because failed logins can lock the account."))
         .advice(sentence!("Check its power, address and password. Then run on {by}: fence_node -S -v {word}", by, word))
         .remedies(evidence.devices.split(", ").map(|device| Remedy::EditFenceDevice { device: device.to_owned() }))
+        .remedies([Remedy::CheckAgain])
 }
 
 /// The keys of all that the trials have found, including what waits behind a more serious result.
@@ -197,8 +199,14 @@ fn of_trial(service: &ServiceStatus, trial: &NodeTrial, is_accepted: impl Fn(&st
                 _ => sentence!("Remove the cause on {node}; the node retries by itself.", node),
             })
         });
+        // Only a real start clears a failed one.
+        let remedy = match check.code == CheckCode::LastStart && service.owner.as_ref() != Some(node) {
+            true => Remedy::MoveTo { service: service.name.clone(), node: node.clone() },
+            false => Remedy::CheckAgain,
+        };
         Problem {
             key: check.key(&service.name),
+            remedies: vec![remedy],
             services: vec![service.name.clone()],
             is_difference: check.state == CheckState::Differs,
             ..of_check(&check, summary(service, &check)).cause(check.text).advice(advice)
@@ -244,7 +252,12 @@ fn missing(status: &ClusterStatus, service: &ServiceStatus) -> Option<Problem> {
         Some(CheckResult { node, .. }) => sentence!("Remove the cause on {node}; the node retries by itself.", node),
         None => sentence!("Upgrade nodes with an older release, and test fencing. Then run: clustat --ready --try"),
     };
-    Some(Problem::of_node(Kind::NoEvidence, node, summary).cause(answer.evidence).advice(advice))
+    Some(
+        Problem::of_node(Kind::NoEvidence, node, summary)
+            .cause(answer.evidence)
+            .advice(advice)
+            .remedies([Remedy::CheckAgain]),
+    )
 }
 
 /// An administrator who has turned the tests off has accepted the risk.

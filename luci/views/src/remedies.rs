@@ -1,0 +1,123 @@
+//! The buttons of a problem. The first one mends it or checks again, and the last one accepts its risk.
+
+use backend::app::Who;
+use backend::remedies::destination;
+use backend::repo::users::Role;
+use backend::url::part;
+use backend::watcher::Snapshot;
+use management::judgement::health::{self, Kind, Problem};
+use shared::ids::ServiceName;
+use shared::sentence;
+use shared::sentence::Text;
+use shared::status::{ClusterStatus, Membership};
+
+use super::offers::Offers;
+use super::survival::WeakPointLine;
+
+/// A button: opens a page, or sends a form with these fields.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Remedy {
+    pub label: Text,
+    pub to: String,
+    pub form: Option<Vec<(&'static str, String)>>,
+    /// It can lose data, or leaves the problem as it is. Such a button is never the primary one.
+    pub is_last_resort: bool,
+}
+
+impl Remedy {
+    /// A link to a page of the cluster.
+    fn page(label: impl Into<Text>, cluster: &str, path: &str) -> Self {
+        Self {
+            label: label.into(),
+            to: format!("/clusters/{}{path}", part(cluster)),
+            form: None,
+            is_last_resort: false,
+        }
+    }
+}
+
+/// Whether a node may be rebooted for a test of its fencing.
+pub(crate) fn can_test_fencing(snapshot: &Snapshot) -> bool {
+    let is_complete = |all: &ClusterStatus| all.nodes.iter().all(|node| node.member == Membership::Member);
+    let is_reached = !snapshot.nodes.keys().any(|node| snapshot.is_unreachable(node));
+    is_reached
+        && snapshot.live().and_then(health::Work::of_marks).is_none()
+        && snapshot.records.work.is_none()
+        && snapshot.live().is_some_and(is_complete)
+}
+
+/// One form then sets up all nodes.
+pub(crate) fn lacks_all_fencing(problem: &Problem, snapshot: &Snapshot) -> bool {
+    problem.kind == Kind::NoFenceMethod && problem.nodes.len() == snapshot.nodes.len()
+}
+
+/// Only those that this user may use and that the cluster would accept.
+pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> Vec<Remedy> {
+    let mut all = Vec::from_iter(problem.remedies.iter().filter_map(|it| button(cluster, it, snapshot, who)));
+    match (problem.kind, all.first_mut()) {
+        (_, Some(first)) if lacks_all_fencing(problem, snapshot) => {
+            *first = Remedy::page(sentence!("Set up fencing"), cluster, "/set-up-fencing");
+        }
+        (Kind::FencingUntested, Some(first)) if problem.nodes.len() > 1 => {
+            *first = Remedy::page(sentence!("Test fencing…"), cluster, "/fence-test");
+        }
+        // Nothing has failed that could be retried.
+        (Kind::NotServed, Some(first)) => first.label = "Start".into(),
+        (Kind::Check, _) if who.may(Role::Operator) => {
+            all.insert(0, Remedy { form: Some(Vec::new()), ..Remedy::page("Check again", cluster, "/checks") });
+        }
+        (_, None) => all.extend(page_of(cluster, problem, snapshot, who)),
+        _ => {}
+    }
+    if problem.kind.can_be_accepted() && who.may(Role::Administrator) {
+        let path = format!("/risks?key={}", part(&problem.key));
+        all.push(Remedy { is_last_resort: true, ..Remedy::page(sentence!("Accept risk…"), cluster, &path) });
+    }
+    all
+}
+
+fn button(cluster: &str, remedy: &health::Remedy, snapshot: &Snapshot, who: &Who) -> Option<Remedy> {
+    use health::Remedy::{AcceptLoss, ConfirmOff, Disable, DiscardData, MoveTo, Start, TestFencing};
+    let offers = |name: &ServiceName| snapshot.live().and_then(|all| Some(Offers::of(all.service(name)?, all)));
+    let is_possible = match remedy {
+        Disable { service } => offers(service)?.disable.is_none(),
+        Start { service } => offers(service)?.start.is_none(),
+        MoveTo { service, .. } => offers(service)?.relocate.is_none(),
+        TestFencing { .. } => can_test_fencing(snapshot),
+        _ => true,
+    };
+    let to = destination(cluster, remedy);
+    let manages = || who.access.everywhere() == Some(Role::Administrator);
+    let is_allowed = to.role.map_or_else(manages, |role| who.may(role));
+    // Its effect is shown first.
+    let label = match remedy {
+        Disable { service } => sentence!("Disable {name}…", name = service.bare()),
+        _ => remedy.label(),
+    };
+    let is_last_resort = matches!(remedy, AcceptLoss { .. } | DiscardData { .. } | ConfirmOff { .. });
+    (is_possible && is_allowed).then(|| Remedy { label: label.into(), to: to.path, form: to.form, is_last_resort })
+}
+
+/// The page on which a problem without a remedy of its own is mended.
+fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> Option<Remedy> {
+    Some(match problem.kind {
+        Kind::NoQuorum => Remedy::page(sentence!("Show how to regain quorum"), cluster, "/diagnosis"),
+        Kind::Stopped if who.may(Role::Operator) => Remedy::page(sentence!("Join the nodes"), cluster, "/nodes"),
+        Kind::WeakPoint => {
+            let point = snapshot.live()?.service(problem.services.first()?)?.evidence.as_ref()?.weak_point.as_ref()?;
+            match WeakPointLine::new(point).button.filter(|_| who.may(Role::Administrator)) {
+                Some((path, label)) => Remedy::page(label, cluster, &path),
+                None => Remedy::page("Show remedies", cluster, "/survival"),
+            }
+        }
+        Kind::Upkeep | Kind::NoEvidence => {
+            let service = problem.services.first()?;
+            Remedy::page(
+                sentence!("Open {name}", name = service.bare()),
+                cluster,
+                &format!("/services/{}", part(service.as_str())),
+            )
+        }
+        _ => return None,
+    })
+}
