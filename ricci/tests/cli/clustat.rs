@@ -34,6 +34,31 @@ fn the_plain_call_shows_the_whole_cluster() {
 }
 
 #[test]
+fn problems_name_commands_and_the_task_that_causes_them() {
+    let problems = |status: ClusterStatus| {
+        FakeRgmanager::start(move |_| Say::Reply(Reply::Status { status: Box::new(status.clone()) }))
+            .run("clustat", &["--problems"])
+    };
+    let mut status = three_nodes();
+    let evidence = r#"{"unprotected": ["node1"], "tasks": [{"id": "1-2", "title": "Adding a node to prod",
+        "origin": "anna via luci", "since": 5, "is_running": true}]}"#;
+    status.evidence = serde_json::from_str(evidence).unwrap();
+    let ran = problems(status.clone());
+    let planned =
+        "Planned: node3 is not in the cluster\n  Task         : Adding a node to prod, started by anna via luci";
+    assert!(ran.code == 1 && ran.out.contains(planned) && !ran.out.contains("Power on"), "{}", ran.out);
+    assert!(
+        ran.out.contains("Command      : ccs --addmethod power node1\n") && !ran.out.contains("page"),
+        "{}",
+        ran.out
+    );
+    status.nodes.pop();
+    status.nodes[1].fence_proofs = serde_json::from_str(r#"[{"method": "power", "verdict": "untried"}]"#).unwrap();
+    let ran = problems(status);
+    assert!(ran.out.contains("Command      : ccs --runfencetest node2 powercycle"), "{}", ran.out);
+}
+
+#[test]
 fn unfinished_trials_never_give_no_problems() {
     let unfinished = |status: ClusterStatus| {
         FakeRgmanager::start(move |ask| match ask {

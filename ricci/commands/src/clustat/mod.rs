@@ -13,6 +13,7 @@ mod folders;
 mod options;
 mod page;
 mod problems;
+mod remedies;
 mod survival;
 mod text;
 pub(crate) mod waiting;

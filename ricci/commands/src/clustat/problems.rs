@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use management::judgement::health::{Answer, Health, Kind, Observation, Problem, Readiness, Records, Severity, health};
+use management::judgement::health::{
+    Answer, Health, Kind, Observation, Problem, Readiness, Records, Severity, Work, health,
+};
 use shared::agents::fence_names::is_same_argument;
 use shared::socket::{Ask, Reply};
 use shared::status::ClusterStatus;
 
-use super::facts;
+use super::{facts, remedies};
 use crate::client::ask_once;
 use crate::clock::{self, Zone};
 use crate::console::{complain, print};
@@ -49,7 +51,7 @@ fn notes(status: &ClusterStatus, zone: Zone) -> String {
     let all = with_proofs(status);
     let is_shown = |it: &&Problem| is_note(it) && status.evidence.is_some() && !all.is_disturbed();
     let exception = all.overall(status, &all.readiness(status)).exception();
-    let notes = all.problems.iter().filter(is_shown).map(|it| block(it, zone));
+    let notes = all.problems.iter().filter(is_shown).map(|it| block(it, None, zone));
     let notes = notes.chain(exception.map(|exception| format!("Note: Is it ready? Yes, {exception}")));
     notes.flat_map(|note| ["\n\n".to_owned(), note]).collect()
 }
@@ -104,7 +106,7 @@ fn answer_lines(question: &str, answer: &Answer, zone: Zone) -> String {
     let time = |at: Option<_>| at.map(|at| format!(" ({})", zone.ctime(at))).unwrap_or_default();
     let exception = answer.exception().map(|exception| format!(", {exception}")).unwrap_or_default();
     let first = format!("{}{exception}: {}{}", answer.verdict.word(), answer.evidence, time(answer.at));
-    let mut lines = vec![(question, first)];
+    let mut lines = vec![(question, first + if answer.accepted { " (accepted risk)" } else { "" })];
     lines.extend(answer.not_checked().into_iter().map(|text| ("Not checked", text.to_string())));
     if let Some(run) = &answer.last_run {
         lines.extend([("Last run", format!("{}{}", run.text, time(run.at))), ("Drill", run.command.clone())]);
@@ -120,7 +122,11 @@ fn read() -> Result<(Health, ClusterStatus), String> {
     let records =
         Records { device_addresses: device_addresses(&facts.status).unwrap_or_default(), ..Records::default() };
     let judge = |records: &Records| health(&Observation::Live(&facts.status), &[], records, clock::now());
-    Ok((Health { accepted: judge(&Records::of_members(&facts.status)).accepted, ..judge(&records) }, facts.status))
+    let mut health = Health { accepted: judge(&Records::of_members(&facts.status)).accepted, ..judge(&records) };
+    if let Some(work) = Work::of_marks(&facts.status).filter(|_| !health.problems.is_empty()) {
+        health = health.during(&work);
+    }
+    Ok((health, facts.status))
 }
 
 /// Read only after an attempt to fence a node.
@@ -142,7 +148,12 @@ fn render(health: &Health, zone: Zone, json: bool) -> Result<String, String> {
     if health.problems.is_empty() {
         return Ok(format!("No problems. {}", health.headline));
     }
-    Ok(health.problems.iter().map(|problem| block(problem, zone)).collect::<Vec<_>>().join("\n\n"))
+    Ok(health
+        .problems
+        .iter()
+        .map(|problem| block(problem, health.work.as_ref(), zone))
+        .collect::<Vec<_>>()
+        .join("\n\n"))
 }
 
 /// The message of a fence agent does not name its device.
@@ -152,7 +163,7 @@ fn cause(problem: &Problem) -> Option<String> {
     Some(agent.map_or_else(|| cause.to_string(), |agent| format!("{cause} ({})", agent.meaning.trim_end_matches('.'))))
 }
 
-fn block(problem: &Problem, zone: Zone) -> String {
+fn block(problem: &Problem, work: Option<&Work>, zone: Zone) -> String {
     let services: Vec<&str> = problem.services.iter().map(|service| service.as_str()).collect();
     let fields = [
         ("Services", Some(services.join(", ")).filter(|names| !names.is_empty())),
@@ -160,13 +171,20 @@ fn block(problem: &Problem, zone: Zone) -> String {
         ("Since", problem.since.map(|since| zone.ctime(since))),
         ("Next", problem.next.as_ref().map(ToString::to_string)),
         ("What to do", problem.advice.as_ref().map(ToString::to_string)),
-        ("Risk", problem.kind.can_be_accepted().then(|| problem.key.clone())),
+        ("Task", work.filter(|_| problem.planned).map(|work| work.next.to_string())),
     ];
+    let commands = remedies::commands(problem).into_iter().map(|command| ("Command", Some(command)));
+    let risk = ("Risk", problem.kind.can_be_accepted().then(|| problem.key.clone()));
     let word = match problem.severity {
         Severity::Error => "Error",
         Severity::Warning if is_note(problem) => "Note",
+        Severity::Warning if problem.planned => "Planned",
         Severity::Warning => "Warning",
     };
-    let lines = fields.into_iter().filter_map(|(name, value)| Some(format!("  {name:<12} : {}", value?)));
+    let lines = fields
+        .into_iter()
+        .chain(commands)
+        .chain([risk])
+        .filter_map(|(name, value)| Some(format!("  {name:<12} : {}", value?)));
     std::iter::once(format!("{word}: {}", problem.summary)).chain(lines).collect::<Vec<_>>().join("\n")
 }
