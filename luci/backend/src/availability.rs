@@ -15,6 +15,8 @@ use crate::repo::events::Event;
 
 /// Shorter observation gaps do not count as unknown, because the members report the missed events.
 pub const GAP_MS: i64 = 120_000;
+/// The beginning of a service that has not run yet: it is listed, and none of its time counts.
+const NOT_YET: i64 = i64::MAX;
 /// How often to store the time up to which the state is known.
 const CONFIRM_EVERY_MS: i64 = 15_000;
 
@@ -87,6 +89,15 @@ fn ended(known: Known<'_>, service: &str) -> Option<i64> {
     }
 }
 
+/// When a service first ran after this time; `None` if it has not. Failed first starts last until clients are served.
+fn first_run(known: Known<'_>, service: &ServiceStatus, after: i64) -> Option<i64> {
+    let name = service.name.as_str();
+    let start = known.events.iter().rfind(|it| it.at > after && it.kind == "service-started" && it.subject == name);
+    let started = start.map(|event| event.at).or((is_off(service) == Some(false)).then_some(known.at))?;
+    let own = known.incidents.iter().filter(|it| it.losses.is_empty()).flat_map(|it| &it.outages);
+    own.filter(|it| it.service == name && it.from < started).try_fold(started, |at, it| Some(at.max(it.until?)))
+}
+
 /// Starts tracking new services, stops tracking deleted ones, and records observation gaps.
 fn follow(known: Known<'_>, followed: &[Followed]) -> Changes {
     let mut changes = Changes::default();
@@ -111,12 +122,22 @@ fn follow(known: Known<'_>, followed: &[Followed]) -> Changes {
         }
     }
     let services: BTreeSet<&str> = known.status.services.iter().map(|service| service.name.as_str()).collect();
-    for service in &services {
-        match before(service) {
-            None => changes.followed.push(row(service, known.at, None)),
+    for service in &known.status.services {
+        let name = service.name.as_str();
+        match before(name) {
+            None => changes.followed.push(row(
+                name,
+                first_run(known, service, 0).map_or(NOT_YET, |at| at.max(known.at)),
+                None,
+            )),
             Some(Followed { since_at, until_at: Some(until), .. }) => {
-                changes.put.push(unknown(service, *until));
-                changes.followed.push(row(service, *since_at, None));
+                if first_run(known, service, *until).is_some() {
+                    changes.put.push(unknown(name, *until));
+                    changes.followed.push(row(name, known.at.min(*since_at), None));
+                }
+            }
+            Some(Followed { since_at: NOT_YET, .. }) => {
+                changes.followed.extend(first_run(known, service, 0).map(|at| row(name, at, None)));
             }
             Some(_) => {}
         }
@@ -148,7 +169,8 @@ fn downtimes(known: Known<'_>, followed: &[Followed]) -> Vec<Downtime> {
             }
             // The beginning is older than the events.
             (Some(true), None) => {
-                let since = followed.iter().find(|one| one.service == name).map_or(known.at, |one| one.since_at);
+                let since = |name: &str| followed.iter().find(|one| one.service == name && one.since_at != NOT_YET);
+                let since = since(name).or_else(|| since("")).map_or(known.at, |one| one.since_at);
                 older = Some(changed.unwrap_or(since));
             }
             _ => {}
@@ -542,6 +564,29 @@ mod tests {
         }
         let (_, ended) = pass(&[], &status(ServiceState::Started, 340_000), 341_000);
         assert_eq!(ended[2], down("service:web", Kind::Planned, 300_000, Some(340_000)));
+    }
+
+    #[test]
+    fn availability_begins_when_a_service_first_runs() {
+        let events = [event(2, 40_000, "service-started", None), event(1, 5_000, "resource-failed", Some("no script"))];
+        let (mut followed, mut downtimes) = (Vec::new(), Vec::new());
+        for (events, status, at, up_ms) in [
+            (&events[2..], status(ServiceState::Starting, 1_000), 2_000, 0),
+            (&events[1..], status(ServiceState::Stopped, 5_000), 30_000, 0),
+            (&events[..], status(ServiceState::Started, 40_000), 50_000, 10_000),
+        ] {
+            let incidents = crate::incidents::incidents(events, Default::default(), Some(&status), at);
+            let known = Known { status: &status, at, events, incidents: &incidents };
+            apply(changes(known, &followed, &downtimes), &mut followed, &mut downtimes);
+            let record = Record { followed: followed.clone(), downtimes: downtimes.clone(), known_until: at };
+            assert_eq!(record.services(0), ["service:web"]);
+            for service in [None, Some("service:web")] {
+                assert_eq!(
+                    record.spent(service, &[0, at]),
+                    [Spent { up_ms, unknown_ms: at - up_ms, ..Spent::default() }]
+                );
+            }
+        }
     }
 
     #[test]

@@ -28,6 +28,9 @@ impl UptimePanel {
         record.followed.retain(|one| one.service.is_empty() || one.service == service);
         record.downtimes.retain(|one| one.service.is_empty() || one.service == service);
         let outages = record.downtimes.iter().filter(|one| one.service == service && one.kind == Kind::Unplanned);
+        // Failed starts before the first run are no outage.
+        let since = record.followed.iter().find(|one| one.service == service).map_or(0, |one| one.since_at);
+        let outages = outages.filter(|one| one.until_at.is_none_or(|until| until > since));
         let last_outage = match outages.max_by_key(|one| one.from_at).map(|one| (one.from_at, one.until_at)) {
             None => sentence!("No outage"),
             Some((from, None)) => sentence!("Down since {at}", at = time(from)),
