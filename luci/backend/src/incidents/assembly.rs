@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::scan::{Down, Lost, Scan};
+use super::scan::{CLOCKS_APART_MS, Down, Lost, Scan};
 use super::{Incident, Loss, Outage, Part, Phase, Span};
 
 /// A shorter part is counted with the next one.
@@ -55,6 +55,10 @@ impl Scan {
     /// The times of an outage according to the events.
     pub(super) fn span(&self, down: &Down) -> Span {
         let from = down.cause.map_or(down.from, |index| self.losses[index].down_from);
+        // The loss of quorum can be reported just before that of the owner, which was down earlier.
+        let of_owner = self.losses.iter().filter(|loss| Some(&loss.node) == down.owner.as_ref());
+        let earlier = of_owner.filter(|loss| (loss.noticed - from).abs() <= CLOCKS_APART_MS).map(|loss| loss.down_from);
+        let from = earlier.fold(from, i64::min);
         Span { from, until: down.until.map(|until| until.max(from)) }
     }
 

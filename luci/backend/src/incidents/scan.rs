@@ -19,7 +19,7 @@ use crate::repo::events::Event;
 /// rgmanager has this time to return before its node is fenced, while corosync still runs there.
 const GRACE_MS: i64 = 10_000;
 /// Members use their own clocks.
-const CLOCKS_APART_MS: i64 = 1_000;
+pub(super) const CLOCKS_APART_MS: i64 = 1_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -73,6 +73,8 @@ pub(super) struct Down {
     pub(super) failure: Option<Text>,
     /// Index of the loss; `None` if the service failed by itself.
     pub(super) cause: Option<usize>,
+    /// Where it ran when that loss began.
+    pub(super) owner: Option<String>,
     /// The phases with the times at which they were completed.
     pub(super) marks: Vec<(Phase, i64)>,
     /// The cluster reported the outage. Otherwise it is assumed because the owner does not respond, or only clients
@@ -228,9 +230,7 @@ impl Scan {
                 index
             }
         };
-        let waited_for_quorum = self.losses.iter().any(|loss| {
-            loss.node.is_empty() && loss.until.is_none_or(|until| until + CLOCKS_APART_MS > self.losses[index].noticed)
-        });
+        let waited_for_quorum = self.lacked_quorum(index);
         let loss = &mut self.losses[index];
         loss.trace.add(event);
         if loss.decided.is_some() {
@@ -274,7 +274,8 @@ impl Scan {
         let services: Vec<String> = hit.map(|(service, _)| service.clone()).collect();
         for service in &services {
             if self.open(service).is_none() {
-                self.begin(service, from, Some(index));
+                let owner = self.owners.get(service).cloned();
+                self.begin(service, from, Some(index)).owner = owner;
             }
         }
     }
@@ -284,18 +285,35 @@ impl Scan {
         self.losses[index].trace.add(event);
         self.losses[index].fenced = (ended_by == Phase::Fenced).then(|| event.said());
         self.close_loss(index, event.at, ended_by);
+        if event.kind == "node-forgiven" {
+            self.forgive(index);
+        }
     }
 
     fn close_loss(&mut self, index: usize, at: i64, ended_by: Phase) {
         let loss = &mut self.losses[index];
         (loss.until, loss.ended_by) = (Some(at), ended_by);
-        if ended_by == Phase::Returned {
-            // Services without a report kept running. The node stopped the others when it detected the loss.
-            (loss.from, loss.down_from) = (loss.noticed, loss.noticed);
-            // The event is the same if only rgmanager had ended.
-            loss.detected = loss.detected.filter(|detected| *detected != Detected::Timeout);
-            self.outages.retain(|outage| outage.cause != Some(index) || outage.reported || outage.until.is_some());
+        // Without quorum nobody fences, so a node that returns unfenced may well have been off.
+        if ended_by == Phase::Returned && !self.lacked_quorum(index) {
+            self.forgive(index);
         }
+    }
+
+    /// Whether the cluster had no quorum at some time after this loss.
+    fn lacked_quorum(&self, index: usize) -> bool {
+        let noticed = self.losses[index].noticed;
+        self.losses
+            .iter()
+            .any(|loss| loss.node.is_empty() && loss.until.is_none_or(|until| until + CLOCKS_APART_MS > noticed))
+    }
+
+    /// The node kept running, and so did its services without a report. It stopped the others when it detected the loss.
+    fn forgive(&mut self, index: usize) {
+        let loss = &mut self.losses[index];
+        (loss.from, loss.down_from) = (loss.noticed, loss.noticed);
+        // The event is the same if only rgmanager had ended.
+        loss.detected = loss.detected.filter(|detected| *detected != Detected::Timeout);
+        self.outages.retain(|outage| outage.cause != Some(index) || outage.reported || outage.until.is_some());
     }
 
     pub(super) fn open(&mut self, service: &str) -> Option<&mut Down> {

@@ -207,6 +207,23 @@ fn all_services_are_down_without_quorum() {
 }
 
 #[test]
+fn service_is_down_from_the_failure_of_its_node_also_if_that_ends_the_quorum() {
+    let (node, quorum) = ("65800 n2 node-lost n2 stopped responding", "65800 - quorum-lost Quorum Dissolved");
+    for (first, second) in [(node, quorum), (quorum, node)] {
+        let events = events(&format!(
+            "1000 service:web service-started Service service:web is now running on n2
+            {first}
+            {second}
+            96100 - quorum-regained Quorum Regained
+            96100 n2 node-joined n2 joined the cluster
+            96700 service:web service-started Service service:web is now running on n1"
+        ));
+        let lines = told(&events, None, 100_000);
+        assert!(lines.len() == 1 && lines[0].starts_with("service:web 62800-96700"), "{lines:?}");
+    }
+}
+
+#[test]
 fn service_that_an_operator_must_repair_does_not_join_later_incidents() {
     let events = events(
         "1000 service:db service-started Service service:db is now running on n2
