@@ -258,12 +258,17 @@ fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> N
         Ok(Input::DestroyCluster { nodes, .. } | Input::HandBack { nodes }) => {
             nodes.into_iter().find(|(known, _)| *known == row)
         }
+        Ok(Input::DeleteNode { node, name, .. }) if node == row => Some((node, name)),
         _ => None,
     };
     let node = nodes.iter().find(|node| node.id == row && destroyed.is_none());
     let own: Vec<&Step> = steps.iter().filter(|step| step.node == row).collect();
     let failed_pair = task.state == TaskState::Failed
         && own.iter().any(|step| step.step == join::Step::Pair.name() && step.state == StepState::Failed);
+    let heading = match row == WHOLE_CLUSTER {
+        true => Some("Whole cluster"),
+        false => (node.is_none() && destroyed.is_none()).then_some("Deleted node"),
+    };
     NodeProgress {
         row: row.0,
         name: match node {
@@ -271,7 +276,7 @@ fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> N
             None if row == WHOLE_CLUSTER => "the cluster".into(),
             None => destroyed.map_or_else(|| "a deleted node".into(), |(_, name)| name.0),
         },
-        heading: (row == WHOLE_CLUSTER).then_some("Whole cluster"),
+        heading,
         host: match node {
             Some(node) if node.port != management::wire::api::PORT => {
                 sentence!("{host} port {port}", host = node.host, port = node.port).into()

@@ -42,6 +42,13 @@ pub fn message<T: Into<Text>>(text: T, _: &dyn Values) -> Result<String> {
     Ok(super::message(&text.into(), spoken()))
 }
 
+/// Translates who has started a task. The name of a user stays as it is.
+#[askama::filter_fn]
+pub fn starter<T: AsRef<str>>(origin: T, _: &dyn Values) -> Result<String> {
+    let origin = origin.as_ref();
+    Ok(super::wording::of_origin(origin).map_or_else(|| origin.to_owned(), |it| plain_told(&Text::from(it))))
+}
+
 /// Translates the detail or the result of an audit entry.
 #[askama::filter_fn]
 pub fn audited<T: Into<Text>>(text: T, _: &dyn Values) -> Result<Html> {

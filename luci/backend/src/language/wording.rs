@@ -71,10 +71,19 @@ fn own_cause(line: &str) -> Option<Sentence> {
     of_port().or_else(of_link).or_else(of_client_check)
 }
 
+/// Who has started something, and with which program. Nodes keep that as English text.
+pub(super) fn of_origin(origin: &str) -> Option<Sentence> {
+    let of_ccs =
+        || origin.split_once(" with ccs on ").map(|(user, host)| sentence!("{user} with ccs on {host}", user, host));
+    origin.strip_suffix(" via luci").map(|user| sentence!("{user} via luci", user)).or_else(of_ccs)
+}
+
 /// The sentence without the exit codes of agents, and with rgmanager's causes as clauses; `None` if it has neither.
 pub(super) fn without_codes(sentence: &Sentence) -> Option<Sentence> {
     let value = |name: &str| sentence.args.get(name);
     match sentence.id.as_ref() {
+        // The nodes also report the first quorum of a new cluster in these words.
+        "Quorum Regained" => Some(sentence!("The cluster has quorum")),
         "{operation} on {kind} \"{name}\" returned {code} ({meaning})" => {
             let (name, operation, meaning) = (value("name")?, value("operation")?, value("meaning")?);
             Some(sentence!("{name}: {operation} failed ({meaning})", name, operation, meaning))
@@ -97,9 +106,7 @@ pub(super) fn without_codes(sentence: &Sentence) -> Option<Sentence> {
                 let reworded = match part {
                     Value::Sentence(part) => without_codes(part),
                     Value::Text(line) if name == "cause" || name == "output" => own_cause(line),
-                    Value::Text(origin) if name == "origin" => {
-                        origin.strip_suffix(" via luci").map(|user| sentence!("{user} via luci", user))
-                    }
+                    Value::Text(origin) if name == "origin" => of_origin(origin),
                     Value::Text(_) => None,
                 };
                 if let Some(part) = reworded {
@@ -199,6 +206,14 @@ mod tests {
             assert_eq!(text.translated(Language::Simplified), Some(format!("客户端检查 http 失败：{chinese}")));
             assert_eq!(plain_told(&text), text.as_str());
         }
+    }
+
+    #[test]
+    fn origins_are_translated_and_a_first_quorum_is_not_regained() {
+        use crate::language::{Language, Speech as _};
+        let text = Text::from(sentence!("{title}, started by {origin}", title = "x", origin = "root with ccs on desk"));
+        assert!(text.translated(Language::Simplified).unwrap().contains("root（通过 desk 上的 ccs）"));
+        assert_eq!(plain_told(&Text::from(sentence!("Quorum Regained"))), "The cluster has quorum");
     }
 
     #[test]
