@@ -24,7 +24,8 @@ pub(super) async fn overview(State(app): State<App>, who: Who, cluster: Cluster)
     let matrix = MatrixPanel::new(&cluster.name, &snapshot, conf.as_deref(), &who);
     let matrix = matrix.with_history(&history(&app, &cluster, &snapshot).await?);
     let panels = format!("head,trouble,tiles,incidents,matrix,requests,events&matrix={}", matrix.digest());
-    let advice = conf.filter(|_| !snapshot.health().is_disturbed()).map(|conf| detection(&conf, &snapshot));
+    let is_disturbed = snapshot.health().is_disturbed();
+    let advice = conf.filter(|_| !is_disturbed).map(|conf| detection(&conf, &snapshot));
     render(&OverviewPage {
         head: head_panel(&app, &who, &cluster, &snapshot).await?,
         matrix,
@@ -33,6 +34,7 @@ pub(super) async fn overview(State(app): State<App>, who: Who, cluster: Cluster)
         incidents: incidents_panel(&app, &cluster).await?.with_logs(&cluster.name, &who),
         requests: requests_panel(&app, &cluster).await?,
         events: events_panel(&app, &cluster, &EventFilter::default()).await?,
+        is_disturbed,
         token_advice: advice.filter(|it| it.advised_token_ms.is_some()),
         last_change: LastChange::new(&app.repo.latest_confs(cluster.id, VERSIONS).await?, clock::now_ms()),
         shell: cluster_shell(&app, who, &cluster, "overview", &panels).await?,

@@ -177,6 +177,43 @@ async fn thirty_services_fit_a_screen_and_their_outage_fits_a_phone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn healthy_overview_with_five_services_and_closed_incidents_fits_one_screen() {
+    const LINES: &str = "[data-test=closed-incident]";
+    let mut stage = cluster(3, 5).await;
+    stage.done(HERE, "/clusters/alpha/services/service:web005/request", &[("ask", "relocate node3")]).await;
+    for name in ["web001", "web002", "web003", "web004"] {
+        stage.fake.change(|world| {
+            let service = Subject::Service(format!("service:{name}").as_str().into());
+            world.fact(service.clone(), FactKind::ServiceFailed, &format!("Service service:{name} is failed"));
+            world.facts.last_mut().expect("a fact").at.0 -= 2_000;
+            world.fact(service, FactKind::ServiceStarted, &format!("Service service:{name} is now running on node1"));
+        });
+        stage.browser.wait_for(HERE, &format!("{name} was down for")).await;
+    }
+    stage.browser.wait_for(HERE, "data-test=\"recovery-times\"").await;
+    let window = open(&stage, 1440).await;
+    assert_complete(&window, "overview-one-screen").await;
+    window.look(Look { width: 1440, dark: false }).await;
+    assert_eq!(window.ask("document.documentElement.scrollHeight").await, 900, "nothing to scroll");
+    for (css, count) in [(".cluster-head.ok", 1), (".matrix tr[id]", 5), (LINES, 3), ("[data-test=last-change]", 1)] {
+        assert_eq!(visible(&window, css, 900).await, count, "{css}");
+    }
+    let height = window.ask("document.getElementById('panel-incidents').offsetHeight").await;
+    assert!(height.as_u64().is_some_and(|height| height <= 3 * 40), "one line each: {height}");
+    for (line, inside) in [(LINES, ".lanes"), ("[data-test=activity]", "#panel-events")] {
+        assert_eq!(visible(&window, inside, 9000).await, 0, "{inside}");
+        window.ask(&format!("document.querySelector('{line}').focus()")).await;
+        press(&window, "\u{e007}").await;
+        assert_eq!(visible(&window, inside, 9000).await, 1, "Enter opens {inside}");
+    }
+    crate::window::save_page(
+        std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/one-screen.html")),
+        &stage.browser.get(HERE).await.body,
+    );
+    window.driver.quit().await.expect("the window closes");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn seven_nodes_have_no_columns_and_a_row_stays_small() {
     let mut stage = cluster(7, 20).await;
     let page = stage.browser.get(HERE).await;

@@ -193,6 +193,15 @@ pub(crate) fn summary(incident: &Incident, now: i64) -> (Text, Text) {
     (seconds(longest.unwrap_or_else(|| duration_ms(incident, now))), line)
 }
 
+fn effect(incident: &Incident, now: i64) -> Text {
+    let Some(longest) = incident.outages.first() else { return sentence!("No service was down").into() };
+    let time = seconds(longest.duration_ms(now));
+    match incident.outages.len() {
+        1 => sentence!("{service} was down for {time}", service = bare(&longest.service), time).into(),
+        count => sentence!("{count} services were down for up to {time}", count, time).into(),
+    }
+}
+
 /// Whether the overview still shows an incident.
 pub(crate) fn is_recent(incident: &Incident, now: i64) -> bool {
     incident.until.is_none_or(|until| now - until < SHOWN_MS)
@@ -275,6 +284,8 @@ fn lanes(incident: &Incident, now: i64) -> Vec<Lane> {
 pub struct Card {
     pub id: i64,
     pub incident: IncidentView,
+    /// For the one line of a closed incident.
+    pub effect: Text,
     pub events: Vec<EventLine>,
 }
 
@@ -298,8 +309,11 @@ impl IncidentsPanel {
         let card = |incident: &Incident| Card {
             id: incident.id(),
             incident: IncidentView::new(incident, now),
+            effect: effect(incident, now),
             events: events.iter().filter(|event| incident.has(event)).map(EventLine::new).collect(),
         };
-        Self { cards: incidents.iter().filter(|incident| is_recent(incident, now)).take(SHOWN).map(card).collect() }
+        let mut recent = Vec::from_iter(incidents.iter().filter(|incident| is_recent(incident, now)));
+        recent.sort_by_key(|incident| incident.until.is_some());
+        Self { cards: recent.into_iter().take(SHOWN).map(card).collect() }
     }
 }

@@ -28,6 +28,8 @@ pub struct OverviewPage {
     pub incidents: IncidentsPanel,
     pub requests: RequestsPanel,
     pub events: EventsPanel,
+    /// Requests and events are folded unless something is down, missing or being worked on.
+    pub is_disturbed: bool,
     /// `None` unless another token timeout is advised.
     pub token_advice: Option<Detection>,
     pub last_change: Option<LastChange>,

@@ -326,6 +326,7 @@ async fn move_to_a_node_whose_port_is_taken_is_one_incident_with_its_cause_every
             "{seen_s}: {incidents:#}"
         );
         ensure!(text(&outage["failure"]).contains(CAUSE), "{incidents:#}");
+        window.click("[data-test=closed-incident]").await?;
         let card = window.read("[data-test=outage-cause]").await?;
         ensure!(card.contains(CAUSE), "{card}");
         window.pictures("37-failed-move").await?;
