@@ -290,6 +290,14 @@ async fn yes_says_how_much_it_is_worth_and_each_difference_is_its_own_risk() {
 }
 
 #[tokio::test]
+async fn node_that_has_lost_its_pairing_offers_to_pair() {
+    let mut stage = healthy().await;
+    stage.fake.change(|world| world.nodes.get_mut("node2").expect("node2").pinned.clear());
+    let page = stage.browser.wait_for("/clusters/alpha", "node2 is no longer paired with luci").await;
+    assert!(page.body.contains("/nodes/node2/pair") && !page.text().contains("restart ricci"), "{}", page.text());
+}
+
+#[tokio::test]
 async fn node_that_ccs_reboots_is_planned_work() {
     let mut stage = healthy().await;
     let task = r#"{"tasks": [{"node": "node2", "id": "1", "title": "Rolling maintenance of alpha",

@@ -98,3 +98,15 @@ async fn what_if_is_predicted_and_rgmanager_timeout_is_reported() {
     let long = manager.post(&node, "/v1/predict", &json!({ "if": "conf", "text": long })).await;
     problem(long, 413, ProblemCode::TooLarge).await;
 }
+
+#[tokio::test]
+async fn repeated_checks_are_answered_also_if_they_take_long() {
+    for is_finished in [true, false] {
+        let node = Node::start();
+        let manager = node.paired().await;
+        let rgmanager = FakeRgmanager::listen(&node, move |_| Vec::from_iter(is_finished.then_some(Reply::Done)));
+        let answer = manager.post(&node, "/v1/trials", &json!(null)).await;
+        assert_eq!(answer.text().await.unwrap(), is_finished.to_string());
+        assert!(rgmanager.asked().iter().any(|ask| matches!(ask, Ask::Try)));
+    }
+}
