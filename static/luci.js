@@ -86,10 +86,13 @@
   const zones = new Intl.DateTimeFormat(language, { timeZoneName: "short" });
 
   const showAge = (time) => {
-    const minutes = Math.trunc((new Date(time.dateTime) - Date.now()) / 60000);
-    const [unit, size] = [["day", 1440, 2880], ["hour", 60, 120], ["minute", 1, 1], ["second", 1, 0]]
-      .find(([, , from]) => Math.abs(minutes) >= from);
-    time.dataset.age = relative.format(Math.trunc(minutes / size), unit);
+    const ahead = Math.trunc((new Date(time.dateTime) - Date.now()) / 1000);
+    // The clock of the browser may be a little behind.
+    const seconds = ahead > 0 && ahead < 60 ? 0 : ahead;
+    const [unit, size] = [["day", 86400, 172800], ["hour", 3600, 7200], ["minute", 60, 60], ["second", 1, 0]]
+      .find(([, , from]) => Math.abs(seconds) >= from);
+    const age = relative.format(Math.trunc(seconds / size), unit);
+    if (time.dataset.age !== age) time.dataset.age = age;
   };
 
   const showLocalTimes = (root) => {
@@ -114,7 +117,7 @@
   };
 
   showLocalTimes(document.body);
-  setInterval(() => document.querySelectorAll("time[data-age]").forEach(showAge), 30000);
+  setInterval(() => document.querySelectorAll("time[data-age]").forEach(showAge), 5000);
 
   // A countdown starts from the seconds that luci sent, so the clock of the browser does not matter.
   const deadlines = new WeakMap();
@@ -268,8 +271,8 @@
     light.textContent = text;
   };
 
-  // An update waits while a field of its panel has the focus. Filters do not delay it.
-  const FIELD = "input:not([type=hidden], [type=radio], [type=search]), select, textarea";
+  // An update waits while a field of its panel has the focus. Filters and selected rows do not delay it.
+  const FIELD = "input:not([type=hidden], [type=radio], [type=search], [form=bulk]), select, textarea";
   const busy = (element) => {
     const active = document.activeElement;
     return active && element.contains(active) && active.matches(FIELD);
