@@ -1,4 +1,4 @@
-// Menus, search suggestions, and the filter and arrow keys of the overview. Every page also works without this script.
+// Menus, search suggestions, and the filter and arrow keys of lists. Every page also works without this script.
 "use strict";
 
 (() => {
@@ -88,9 +88,9 @@
   list.addEventListener("mousedown", (event) => event.preventDefault());
   find.addEventListener("blur", () => suggest([]));
 
-  // The services of the overview are one tab stop; arrow keys move between them.
-  const ROWS = ".matrix tbody tr[id]";
-  const CONTROLS = "th > a, .state a, .cell > a, .offer, summary";
+  // The rows of the overview or of a list are one tab stop; arrow keys move between them.
+  const ROWS = ":is(.matrix, .listing) tbody tr[id]";
+  const CONTROLS = "th > :is(a, input), .items > a, .state a, .cell > a, .offer, summary";
   const controlsOf = (row) => [...row.querySelectorAll(CONTROLS)].filter((control) => control.checkVisibility());
   const visibleRows = () => [...document.querySelectorAll(ROWS)].filter((row) => row.checkVisibility());
   let currentRow = null;
@@ -101,20 +101,20 @@
     if (first) first.tabIndex = 0;
   };
   const prepare = (root) => {
-    const filter = document.getElementById("service-filter");
+    const filter = document.querySelector("#service-filter, #list-filter");
     if (!filter) return;
     filter.hidden = false;
-    const wanted = filter.value.trim().toLowerCase();
+    const wanted = filter.value.toLowerCase().split(/\s+/);
     for (const row of root.matches(ROWS) ? [root] : root.querySelectorAll(ROWS)) {
-      const names = `${row.cells[0].textContent} ${row.cells[1].textContent} ${row.dataset.owner}`;
-      row.hidden = !names.toLowerCase().includes(wanted);
+      const names = row.dataset.words ?? `${row.cells[0].textContent} ${row.cells[1].textContent} ${row.dataset.owner}`;
+      row.hidden = !wanted.every((word) => names.toLowerCase().includes(word)) && !row.querySelector(":checked");
       for (const control of row.querySelectorAll(CONTROLS)) control.tabIndex = -1;
     }
     placeTabStop();
   };
   prepare(document.body);
   document.addEventListener("redrawn", (event) => prepare(event.target));
-  document.addEventListener("input", (event) => event.target.closest("#panel-matrix") && prepare(document.body));
+  document.addEventListener("input", (event) => event.target.closest("#panel-matrix, .listing") && prepare(document.body));
   document.addEventListener("keydown", (event) => {
     const row = event.target.closest(ROWS);
     if (!row || event.altKey || event.ctrlKey || event.metaKey) return;
@@ -128,7 +128,10 @@
     } else if (isVertical) {
       const other = after(visibleRows(), row);
       const column = event.target.closest("th, td").cellIndex;
-      next = other && controlsOf(other).findLast((control) => control.closest("th, td").cellIndex <= column);
+      const controls = other ? controlsOf(other) : [];
+      const columnOf = (control) => control.closest("th, td").cellIndex;
+      next = controls.find((control) => columnOf(control) === column && control.tagName === event.target.tagName)
+        ?? controls.findLast((control) => columnOf(control) <= column);
     } else if (step) {
       next = after(controlsOf(row), menu?.querySelector("summary") ?? event.target);
     } else if (event.key === "Home" || event.key === "End") {

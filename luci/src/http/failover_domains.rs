@@ -12,44 +12,35 @@ use shared::ids::{DomainName, NodeName, ServiceName};
 use shared::placement::course::course;
 use shared::placement::losses::losses;
 use shared::sentence;
-use views::failover_domains::{DomainLine, DomainNode, DomainPage, DomainPreview, DomainsPage, LossLine, domain_notes};
+use views::failover_domains::{DomainNode, DomainPage, DomainPreview, DomainStatus, LossLine, domain_notes};
 use views::form_errors::FormErrors;
+use views::lists::domains::{DomainsPage, OrderPanel, services_of, users};
 
 use super::conf::{WorkingConf, changed, frame, known};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, form_errors, render, snapshot};
+use super::parts::lists::{Filter, framed, moves_panel, sources};
 use super::parts::predictions::{Asked, predict, predict_edit};
 use super::session::Posted;
 use super::submit::{Next, respond};
 
-fn domain_users(conf: &Conf, domain: &DomainName) -> Vec<String> {
-    let uses = |service: &&shared::conf::model::Service| {
-        service.domain.as_ref().is_some_and(|used| used.0.eq_ignore_ascii_case(&domain.0))
-    };
-    conf.services.iter().filter(uses).map(|service| service.name.to_string()).collect()
+pub(super) async fn domains(
+    State(app): State<App>,
+    who: Who,
+    known: WorkingConf,
+    Query(filter): Query<Filter>,
+) -> Page {
+    let (shell, head, list) = framed(&app, who, &known.cluster, ("failover-domains", ""), &filter).await?;
+    render(&DomainsPage { shell, head, list })
 }
 
-fn domain_line(domain: &Domain, conf: &Conf) -> DomainLine {
-    let flags =
-        [(domain.ordered, "Prioritized"), (domain.restricted, "Restricted"), (domain.nofailback, "No failback")];
-    let mut nodes = domain.nodes.clone();
-    nodes.sort_by_key(|(_, priority)| *priority);
-    DomainLine {
-        name: domain.name.to_string(),
-        flags: flags.into_iter().filter_map(|(set, word)| set.then_some(word)).collect(),
-        nodes: nodes
-            .into_iter()
-            .map(|(node, priority)| if domain.ordered { format!("{node} ({priority})") } else { node.to_string() })
-            .collect(),
-        used_by: domain_users(conf, &domain.name),
-    }
-}
-
-pub(super) async fn domains(State(app): State<App>, who: Who, known: WorkingConf) -> Page {
-    let domains = known.conf.domains.iter().map(|domain| domain_line(domain, &known.conf)).collect();
-    let (shell, head) = frame(&app, who, &known.cluster, "failover-domains").await?;
-    render(&DomainsPage { shell, head, domains })
+/// `None` if the domain has been deleted meanwhile.
+async fn status(app: &App, who: &Who, cluster: &Cluster, name: &str) -> Result<Option<DomainStatus>, PageError> {
+    let (snapshot, moves) = (snapshot(app, cluster), moves_panel(app, who, cluster, name).await?);
+    let sources = sources(app, who, cluster, &snapshot).await?;
+    let services = services_of(&sources, name);
+    Ok(OrderPanel::new(&sources, name).map(|order| DomainStatus { moves, order, services, if_lost: None }))
 }
 
 /// The domain from a form.
@@ -128,14 +119,23 @@ async fn domain_page(
         DomainNode { member: listed.is_some(), gone: known.conf.node(&name).is_none(), priority, name: name.0 }
     });
     let nodes = nodes.collect();
-    let used_by = existing.map(|name| domain_users(&known.conf, &name.into())).unwrap_or_default();
+    let used_by =
+        Vec::from_iter(existing.into_iter().flat_map(|name| users(&known.conf, &name.into())).map(ToString::to_string));
     let model = model_of(domain);
     let preview = DomainPreview::new(&course(&known.conf, &model));
     let used = !used_by.is_empty();
     let losses = losses(&known.conf, &model, &owners(app, &known.cluster));
     let losses = losses.iter().map(|loss| LossLine::new(loss, used)).collect();
     let notes = domain_notes(&known.conf, &model, used || existing.is_none());
-    let (shell, head) = frame(app, who, &known.cluster, "failover-domains").await?;
+    let (mut shell, head) = frame(app, who, &known.cluster, "failover-domains").await?;
+    let status = match existing {
+        Some(name) => {
+            shell = shell.about(name);
+            shell.live = shell.live.map(|live| format!("{live},list,moves&domain={}", backend::url::part(name)));
+            Box::pin(status(app, &shell.who, &known.cluster, name)).await?
+        }
+        None => None,
+    };
     Ok(DomainPage {
         shell,
         head,
@@ -151,7 +151,7 @@ async fn domain_page(
         preview,
         losses,
         notes,
-        members: domain.nodes.iter().map(|node| node.name.to_string()).collect(),
+        status,
         what_if: None,
         errors,
     })
@@ -244,12 +244,13 @@ pub(super) async fn domain(
     who: Who,
     known: WorkingConf,
     Path((_, name)): Path<(String, String)>,
-    Query(asked): Query<Asked>,
+    (Query(asked), Query(filter)): (Query<Asked>, Query<Filter>),
 ) -> Page {
     let domain = stored_domain(&known, &name)?;
-    let what_if = predict(&app, &known.cluster, &asked).await?;
+    let if_lost = predict(&app, &known.cluster, &asked).await?;
     let page = domain_page(&app, who, known, Some(&name), &domain, FormErrors::default()).await?;
-    render(&DomainPage { what_if, ..page })
+    let status = page.status.map(|now| DomainStatus { services: now.services.filtered(&filter.q), if_lost, ..now });
+    render(&DomainPage { status, ..page })
 }
 
 pub(super) async fn edit_domain(

@@ -9,64 +9,35 @@ use procedures::fence_test::Depth;
 use serde::Deserialize;
 use shared::agents::metadata::{AgentClass, Given, in_language};
 use shared::conf::edit::{AttributeChanges, Attributes, Edit};
-use shared::conf::model::Conf;
 use shared::conf::sealed;
 use shared::sentence;
-use views::fence_devices::agents::{FENCE_AGENTS, fence_agent};
-use views::fence_devices::{FenceAgentsPage, FenceDevicePage, FenceDevicesPage, form};
+use views::fence_devices::agents::{FENCE_AGENTS, agent_title, fence_agent};
+use views::fence_devices::{FenceAgentsPage, FenceDevicePage, form};
 use views::form_errors::FormErrors;
-use views::head::HeadPanel;
-use views::thing_line::ThingLine;
+use views::lists::fence_devices::{FenceDevicesPage, device_users};
 
 use super::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
 use super::error::PageError;
 use super::fenced_nodes;
 use super::forms::Fields;
-use super::pages::{Page, at, cluster_shell, render, snapshot};
+use super::pages::{Page, at, render, snapshot};
 use super::parts::fence_key::{AGENT, key_view};
 use super::parts::fence_tests::standings_panel;
+use super::parts::lists::{Filter, framed};
 use super::session::Posted;
 use super::submit::respond;
 
-/// Nodes whose fence methods use a device.
-fn device_users(conf: &Conf, device: &str) -> Vec<String> {
-    let uses = |node: &&shared::conf::model::Node| {
-        node.methods.iter().flat_map(|method| &method.devices).chain(&node.unfence).any(|used| used.device == device)
-    };
-    conf.nodes.iter().filter(uses).map(|node| node.name.to_string()).collect()
-}
-
-fn agent_title(agent: &str) -> String {
-    match agent {
-        shared::conf::watchdog::AGENT => "Watchdog".to_owned(),
-        shared::agents::sbd::AGENT => "Fencing through shared disks (SBD)".to_owned(),
-        _ => fence_agent(agent).map_or_else(|| agent.to_owned(), |known| known.title.to_owned()),
-    }
-}
-
-pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf) -> Page {
-    let devices = known.conf.fence_devices.iter().map(|device| {
-        let address = device.attributes.iter().find(|(name, _)| matches!(name.as_str(), "ipaddr" | "ip"));
-        ThingLine {
-            name: device.name.clone(),
-            kind: device.agent.clone(),
-            title: agent_title(&device.agent),
-            detail: address.map_or_else(String::new, |(_, address)| address.clone()),
-            used_by: device_users(&known.conf, &device.name),
-        }
-    });
-    let devices = devices.collect();
+pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf, Query(filter): Query<Filter>) -> Page {
     let unprotected = known.conf.nodes.iter().filter(|node| node.methods.is_empty());
     let unprotected = unprotected.map(|node| node.name.to_string()).collect();
     let snapshot = snapshot(&app, &known.cluster);
     let reports = snapshot.nodes.iter().filter_map(|(name, seen)| Some((name, seen.report.as_ref()?)));
     let lacking = reports.filter(|(_, report)| !report.secrets_missing.is_empty());
     let lacking = lacking.map(|(name, report)| (name.to_string(), report.secrets_missing.join(", "))).collect();
-    let head = HeadPanel::new(&known.cluster.name, &snapshot, &who);
-    let shell = cluster_shell(&app, who, &known.cluster, "fence-devices", "head,standings").await?;
+    let (shell, head, list) = framed(&app, who, &known.cluster, ("fence-devices", "standings"), &filter).await?;
     let plain = sealed::plain(&known.document, |_, _, _| false).len();
     let standings = standings_panel(&app, &known.cluster, None).await?;
-    render(&FenceDevicesPage { shell, head, devices, unprotected, plain, lacking, standings })
+    render(&FenceDevicesPage { shell, head, list, unprotected, plain, lacking, standings })
 }
 
 /// Moves plain-text passwords from cluster.conf to files on the nodes.

@@ -26,8 +26,11 @@ use shared::ids::{ConfVersion, RequestId, ServiceName};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use views::FlashPanel;
+use views::connectivity::ConnectivityPanel;
 use views::drafts::RolloutPanel;
 use views::head::HeadPanel;
+use views::lists::List;
+use views::lists::domains::{OrderPanel, services_of};
 use views::matrix::{History, MatrixPanel, digest};
 use views::usage::UsagePanel;
 
@@ -36,6 +39,7 @@ use super::pages::{known_conf, request_flash, snapshot};
 use super::parts::checks::checks_panel;
 use super::parts::clusters::Asked;
 use super::parts::fence_tests::standings_panel;
+use super::parts::lists::{list, moves_panel, sources};
 use super::parts::logs::logs_panel;
 use super::parts::notifications::notifications_panel;
 use super::parts::overview::{
@@ -72,6 +76,9 @@ pub(super) struct Wanted {
     /// The filter of the list of services.
     #[serde(default)]
     tag: String,
+    /// The failover domain whose services the page shows.
+    #[serde(default)]
+    domain: String,
     /// Name of a load balancer of `service`.
     #[serde(default)]
     balancer: Option<String>,
@@ -103,6 +110,8 @@ struct Told<'a> {
 enum Part {
     /// HTML of an element, by element ID.
     Drawn { id: String, html: String },
+    /// A list, whose rows are sent one by one.
+    List(List),
     /// The data of the matrix. It is built last, so that pages that wait for the database do not each hold a copy.
     Matrix { cluster: String, snapshot: Snapshot, conf: Option<Arc<Conf>>, history: History },
 }
@@ -218,7 +227,12 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             "verdict" => views::readiness::VerdictPanel::new(who, &cluster.name, &snapshot).render()?,
             "checks" => checks_panel(app, who, cluster).await?.render()?,
             "events" => events_panel(app, cluster, &filter(wanted)).await?.with_logs(&cluster.name, who).render()?,
-            "nodes" => crate::http::parts::nodes::nodes_panel(app, who, cluster, &snapshot).await?.render()?,
+            "list" => {
+                parts.extend(Box::pin(list_parts(app, who, cluster, wanted)).await?);
+                continue;
+            }
+            "moves" => moves_panel(app, who, cluster, &wanted.domain).await?.render()?,
+            "connectivity" => ConnectivityPanel::new(&snapshot, known_conf(app, cluster).await?.as_deref()).render()?,
             "node" => match &wanted.node {
                 Some(node) => {
                     let panel = crate::http::parts::nodes::node_panel(app, who, cluster, node, &snapshot).await?;
@@ -244,9 +258,6 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 Some(version) => RolloutPanel::new(ConfVersion(version), &snapshot).render()?,
                 None => continue,
             },
-            "services" => crate::http::parts::services::services_panel(app, who, cluster, &snapshot, &wanted.tag)
-                .await?
-                .render()?,
             // Each resource is a separate part: redrawing the whole tree would move its buttons while the user clicks.
             "states" => {
                 let Some(service) = &wanted.service else { continue };
@@ -280,6 +291,20 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             _ => continue,
         };
         parts.push(Part::Drawn { id: format!("panel-{panel}"), html });
+    }
+    Ok(parts)
+}
+
+/// The list of the page's tab, or the nodes and the services of its failover domain.
+async fn list_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted) -> Result<Parts, PageError> {
+    if wanted.domain.is_empty() {
+        return Ok(vec![Part::List(list(app, who, cluster, &wanted.tab, &wanted.tag).await?)]);
+    }
+    let snapshot = snapshot(app, cluster);
+    let sources = sources(app, who, cluster, &snapshot).await?;
+    let mut parts = vec![Part::List(services_of(&sources, &wanted.domain))];
+    if let Some(order) = OrderPanel::new(&sources, &wanted.domain) {
+        parts.push(Part::Drawn { id: "panel-order".to_owned(), html: order.render()? });
     }
     Ok(parts)
 }
@@ -400,6 +425,7 @@ impl<T> Reader<T> {
                         news.push((id, html));
                     }
                 }
+                Part::List(list) => self.news_of_list(&list, &mut news)?,
                 Part::Matrix { cluster, snapshot, conf, history } => {
                     let matrix =
                         MatrixPanel::new(&cluster, &snapshot, conf.as_deref(), &self.who).with_history(&history);
@@ -408,6 +434,20 @@ impl<T> Reader<T> {
             }
         }
         Ok(news)
+    }
+
+    /// Sends single rows while the list keeps their order.
+    fn news_of_list(&mut self, list: &List, news: &mut Vec<(String, String)>) -> Result<(), askama::Error> {
+        let whole = self.is_new("panel-list", list.frame_digest());
+        if whole {
+            news.push(("panel-list".to_owned(), list.render()?));
+        }
+        for row in &list.rows {
+            if self.is_new(&row.id(), digest(row)) && !whole {
+                news.push((row.id(), row.render()?));
+            }
+        }
+        Ok(())
     }
 
     /// Sends single rows if the rows and columns of the matrix are the same.

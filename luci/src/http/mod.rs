@@ -14,6 +14,7 @@ mod cluster_tags;
 mod clusters;
 mod conf;
 mod consequences;
+mod deletions;
 mod destroy;
 mod diagnosis;
 mod drafts;
@@ -355,6 +356,7 @@ fn configuration_pages() -> Vec<Route> {
         get("/clusters/{cluster}/fence-devices/{name}", Rule::Cluster(VIEWER), fence_devices::show_device),
         post("/clusters/{cluster}/fence-devices/{name}", Rule::Cluster(ADMINISTRATOR), fence_devices::edit),
         post("/clusters/{cluster}/fence-devices/{name}/delete", Rule::Cluster(ADMINISTRATOR), fence_devices::delete),
+        get("/clusters/{cluster}/fence-devices/{name}/delete", Rule::Cluster(ADMINISTRATOR), deletions::fence_device),
         get("/clusters/{cluster}/network-work", Rule::Cluster(ADMINISTRATOR), network_work::form),
         post("/clusters/{cluster}/network-work", Rule::Cluster(ADMINISTRATOR), network_work::set),
         get("/clusters/{cluster}/managers", Rule::Cluster(ADMINISTRATOR), managers::list),
@@ -386,6 +388,7 @@ fn configuration_pages() -> Vec<Route> {
             Rule::Cluster(ADMINISTRATOR),
             failover_domains::delete_domain,
         ),
+        get("/clusters/{cluster}/failover-domains/{name}/delete", Rule::Cluster(ADMINISTRATOR), deletions::domain),
         get("/clusters/{cluster}/placement", Rule::Cluster(VIEWER), placement::show),
         post("/clusters/{cluster}/placement/relation", Rule::Cluster(ADMINISTRATOR), placement::add_relation),
         post("/clusters/{cluster}/placement/condition", Rule::Cluster(ADMINISTRATOR), placement::add_condition),
@@ -399,6 +402,7 @@ fn configuration_pages() -> Vec<Route> {
         get("/clusters/{cluster}/resources/{kind}/{name}", Rule::Cluster(VIEWER), resources::resource),
         post("/clusters/{cluster}/resources/{kind}/{name}", Rule::Cluster(ADMINISTRATOR), resources::edit),
         post("/clusters/{cluster}/resources/{kind}/{name}/delete", Rule::Cluster(ADMINISTRATOR), resources::delete),
+        get("/clusters/{cluster}/resources/{kind}/{name}/delete", Rule::Cluster(ADMINISTRATOR), deletions::resource),
         get("/clusters/{cluster}/configure", Rule::Cluster(VIEWER), versions::configure),
         get("/clusters/{cluster}/configure/quorum", Rule::Cluster(VIEWER), settings::quorum),
         post("/clusters/{cluster}/configure/quorum", Rule::Cluster(ADMINISTRATOR), settings::set_quorum),

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use shared::conf::delta::{Delta, ServiceChange, ServiceDelta};
 use shared::conf::diff::diff;
 use shared::conf::secret;
-use shared::ids::{ConfVersion, ResourceName};
+use shared::ids::{ConfVersion, DomainName, ResourceName};
 use shared::sentence;
 use shared::sentence::Text;
 use views::confirm::ConfirmPage;
@@ -24,6 +24,7 @@ use super::conf::{changed, frame, known};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, cluster_shell, form_errors, go, render, render_refused, snapshot};
+use super::parts::lists::moves_panel;
 use super::parts::versions::diff_rows;
 use super::session::Posted;
 
@@ -69,6 +70,13 @@ async fn stored(app: &App, cluster: &Cluster, version: u64) -> Result<StoredConf
     found.ok_or_else(|| AppError::NoSuch { what: "version", name: version.to_string() })
 }
 
+/// The failover domains that a version has changed.
+async fn changed_domains(app: &App, cluster: &Cluster, conf: &StoredConf) -> Result<Vec<DomainName>, AppError> {
+    let before = app.repo.conf(cluster.id, ConfVersion(conf.version.0.saturating_sub(1))).await?;
+    let both = before.and_then(|before| shared::conf::load_view(&before.text).zip(shared::conf::load_view(&conf.text)));
+    Ok(both.map(|(old, new)| Delta::between(&old, &new).domains).unwrap_or_default())
+}
+
 async fn version_page(
     app: &App,
     who: Who,
@@ -85,7 +93,10 @@ async fn version_page(
     let base = newest.map_or_else(String::new, |newest| newest.version.to_string());
     let snapshot = snapshot(app, cluster);
     let rollout = RolloutPanel::new(to.version, &snapshot);
-    let panels = format!("head,rollout&version={}", to.version);
+    let domains = if current { changed_domains(app, cluster, &to).await? } else { Vec::new() };
+    let domain = if let [only] = domains.as_slice() { only.as_str() } else { "" };
+    let moves = if domains.is_empty() { None } else { Some(moves_panel(app, &who, cluster, domain).await?) };
+    let panels = format!("head,rollout,moves&version={}&domain={}", to.version, backend::url::part(domain));
     let head = HeadPanel::new(&cluster.name, &snapshot, &who);
     let shell = cluster_shell(app, who, cluster, "configure", &panels).await?;
     let (rows, words, text) = match &from {
@@ -108,6 +119,7 @@ async fn version_page(
         commands: commands.unwrap_or_default(),
         text,
         rollout,
+        moves,
         base,
     })
 }

@@ -136,6 +136,49 @@ async fn thirteen_tasks_stay_within_their_clicks() {
     user.window.driver.quit().await.expect("the window closes");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn list_follows_the_filter_the_keyboard_and_the_cluster() {
+    let mut user = User::log_in().await;
+    let shows = |names: &str| {
+        let rows = "[...document.querySelectorAll('[data-test=open]')].filter((name) => name.checkVisibility())";
+        format!("{rows}.map((name) => name.textContent).join() === '{names}'")
+    };
+    user.begin(4).await;
+    user.click(&["@tab-services"]).await;
+    user.holds("!document.getElementById('bulk').checkVisibility()").await;
+    user.fill("#list-filter", "EAST we").await;
+    user.holds(&shows("web")).await;
+    user.fake.change(|world| world.services.get_mut("service:web").unwrap().frozen = true);
+    user.sees("@service-service:web @state", "frozen").await;
+    user.press("b").await;
+    user.holds(&format!("document.activeElement.value === 'EAST web' && {}", shows("web"))).await;
+
+    // Past the owner and the domain to the menu.
+    user.tab_to("@service-service:web @open").await;
+    user.press(format!("{RIGHT}{RIGHT}{RIGHT}{ENTER}")).await;
+    user.tab_to("@unfreeze").await;
+    user.press(ENTER).await;
+    user.tab_to("@confirm").await;
+    user.press(ENTER).await;
+    user.sees("@service-service:web @freeze", "").await;
+
+    user.click(&["[id='mark-service:db']"]).await;
+    user.fill("#list-filter", "nothing").await;
+    user.holds(&format!("document.getElementById('bulk').checkVisibility() && {}", shows("db"))).await;
+    assert_complete(&user.window, "everyday-selection").await;
+
+    user.window.look(crate::window::Look { width: 390, dark: false }).await;
+    user.window.visit(&format!("{}/clusters/alpha/services", user.base)).await;
+    user.holds("document.querySelector('[data-test=\"service-service:web\"]').offsetHeight < 70").await;
+
+    user.window.visit(&format!("{}/clusters/alpha/configure", user.base)).await;
+    let time = "document.querySelector('time[data-age]')";
+    user.holds(&format!("getComputedStyle({time}).fontVariantNumeric === 'normal'")).await;
+    user.window.ask(&format!("Date.now = () => Date.parse({time}.dateTime) + 51000; 0")).await;
+    user.holds(&format!("{time}.dataset.age.startsWith('51 sec')")).await;
+    user.window.driver.quit().await.expect("the window closes");
+}
+
 async fn check_health(user: &mut User) {
     user.begin(0).await;
     user.sees("@cluster-head", "Quorate").await;
@@ -206,7 +249,7 @@ async fn use_keyboard_only(user: &mut User) {
     user.sees("@flash", "db").await;
     user.sees("@service-service:db @restart", "").await;
     user.holds("document.activeElement.closest('tr').dataset.test === 'service-service:db'").await;
-    user.window.visit(&format!("{}/clusters/alpha/failover-domains/east", user.base)).await;
+    user.window.visit(&format!("{}/clusters/alpha/failover-domains/east#settings", user.base)).await;
     user.tab_to("@drag-node1").await;
     user.press(DOWN).await;
     user.sees("@failback", "moves from node1 to node2").await;

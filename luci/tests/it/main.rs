@@ -35,6 +35,7 @@ mod keys;
 mod killed;
 mod language;
 mod link;
+mod lists;
 mod live;
 mod load;
 mod login;

@@ -33,7 +33,7 @@ const MORE: &[(&str, &[&str])] = &[
     ("/clusters/{cluster}/survival", &["?pairs=on"]),
     ("/clusters/{cluster}/what-if", &["", "?lost=node1"]),
     ("/add-notification", &["?kind=mail", "?kind=webhook"]),
-    ("/clusters/{cluster}/failover-domains/{name}", &["", "?lost=node1"]),
+    ("/clusters/{cluster}/failover-domains/{name}", &["", "?lost=node1", "?1#settings"]),
     ("/clusters/{cluster}/configure/compare", &["?from=1&to=2"]),
     ("/clusters/{cluster}/nodes/{node}/fence-instance", &["?method=0&instance=0"]),
 ];

@@ -1,11 +1,25 @@
 //! Which connectivity targets each node reaches.
 
+use backend::language::filters;
 use backend::watcher::Snapshot;
 use shared::conf::model::Conf;
 use shared::status::TargetStatus;
 
 use super::badge::{Badge, Kind, UNKNOWN};
 use super::time;
+
+/// Updated live; empty if the cluster has no targets.
+#[derive(Debug, askama::Template)]
+#[template(path = "nodes/connectivity.html")]
+pub struct ConnectivityPanel {
+    connectivity: Option<Connectivity>,
+}
+
+impl ConnectivityPanel {
+    pub fn new(snapshot: &Snapshot, conf: Option<&Conf>) -> Self {
+        Self { connectivity: conf.and_then(|conf| Connectivity::new(conf, snapshot)) }
+    }
+}
 
 /// A column for each target, a row for each node.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Failover domains: the list, and the form with its preview.
+//! The page of a failover domain: its status, and the form with its preview.
 
 use askama::Template;
 use backend::language::filters;
@@ -13,22 +13,22 @@ use shared::sentence::Text;
 use super::Shell;
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
+use super::lists::List;
+use super::lists::domains::OrderPanel;
 use super::predictions::WhatIf;
+use super::preferred::MovesPanel;
 
-#[derive(Debug, Clone)]
-pub struct DomainLine {
-    pub name: String,
-    pub flags: Vec<&'static str>,
-    pub nodes: Vec<String>,
-    pub used_by: Vec<String>,
-}
+/// A line of the preview counts the further services.
+const SERVICES_SHOWN: usize = 4;
 
-#[derive(Debug, Template)]
-#[template(path = "domains/list.html")]
-pub struct DomainsPage {
-    pub shell: Shell,
-    pub head: HeadPanel,
-    pub domains: Vec<DomainLine>,
+/// What an existing domain does now.
+#[derive(Debug)]
+pub struct DomainStatus {
+    pub moves: MovesPanel,
+    pub order: OrderPanel,
+    pub services: List,
+    /// The predicted result of a node failure.
+    pub if_lost: Option<WhatIf>,
 }
 
 /// A node in the form of a failover domain.
@@ -60,9 +60,9 @@ pub struct DomainPage {
     pub losses: Vec<LossLine>,
     /// Notes about settings that may not work as intended.
     pub notes: Vec<Text>,
-    /// Nodes whose failure can be simulated.
-    pub members: Vec<String>,
-    /// The predicted result of the form values or of a node failure.
+    /// `None` for a new domain.
+    pub status: Option<DomainStatus>,
+    /// The predicted result of the form values.
     pub what_if: Option<WhatIf>,
     pub base: String,
     pub errors: FormErrors,
@@ -128,8 +128,16 @@ impl LossLine {
     /// `known`: whether a service uses the domain.
     pub fn new(loss: &Loss, known: bool) -> Self {
         let list = |names: &[NodeName]| names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
-        let fates = loss.fates.iter().map(|(service, fate)| FateLine {
-            service: if known { service.to_string() } else { String::new() },
+        let mut groups: Vec<(&Fate, Vec<&str>)> = Vec::new();
+        for (service, fate) in &loss.fates {
+            match groups.iter_mut().find(|(other, _)| *other == fate) {
+                Some((_, services)) => services.push(service.bare()),
+                None => groups.push((fate, vec![service.bare()])),
+            }
+        }
+        let fates = groups.into_iter().map(|(fate, services)| FateLine {
+            service: if known { services[..services.len().min(SERVICES_SHOWN)].join(", ") } else { String::new() },
+            more: services.len().saturating_sub(SERVICES_SHOWN),
             stays: matches!(fate, Fate::Stays { .. }),
             on: match fate {
                 Fate::Stays { on } => on.to_string(),
@@ -147,11 +155,13 @@ impl LossLine {
     }
 }
 
-/// Where one service runs after the failure.
+/// Where some services run after the failure.
 #[derive(Debug)]
 pub struct FateLine {
     /// Empty if the domain has no service yet; the result then applies to any service.
     pub service: String,
+    /// Number of further services with this fate.
+    pub more: usize,
     pub stays: bool,
     /// Empty if no node can run the service.
     pub on: String,

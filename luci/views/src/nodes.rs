@@ -1,4 +1,4 @@
-//! Nodes: the list, and a single node with its services, its daemons and its fencing.
+//! A node with its services, its daemons and its fencing.
 
 use askama::Template;
 use backend::app::Who;
@@ -18,17 +18,16 @@ use shared::status::{FencedHow, FencingStatus, FencingStep, Membership, NodeStat
 use shared::watch::Watch;
 
 use super::badge::{self, Badge, Kind};
-use super::connectivity::Connectivity;
 use super::events::EventsPanel;
 use super::fence_methods::{DeviceChoice, MethodForm};
 use super::fence_tests::StandingsPanel;
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
 use super::node_row::NodeRowForm;
-use super::usage::{GraphsPanel, UsagePanel};
+use super::usage::GraphsPanel;
 use super::{Shell, time};
 
-/// A row of the Nodes page.
+/// What the list of nodes and the page of a node both show.
 #[derive(Debug)]
 pub struct NodeLine {
     pub name: String,
@@ -52,46 +51,7 @@ pub struct NodeLine {
     pub can_reboot: bool,
 }
 
-/// The list of nodes; updated live.
-#[derive(Debug, Template)]
-#[template(path = "nodes/list_panel.html")]
-pub struct NodesPanel {
-    pub cluster: String,
-    pub nodes: Vec<NodeLine>,
-    pub connectivity: Option<Connectivity>,
-    pub operator: bool,
-    pub administrator: bool,
-    pub csrf: String,
-}
-
-impl NodesPanel {
-    pub fn new(cluster: &str, rows: &[Node], snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> Self {
-        let mut names: Vec<NodeName> = rows.iter().map(|row| row.name.clone()).collect();
-        // Includes cluster nodes that are not paired with luci.
-        if let Some(status) = &snapshot.status {
-            let more: Vec<_> =
-                status.nodes.iter().filter(|n| !names.contains(&n.name)).map(|n| n.name.clone()).collect();
-            names.extend(more);
-        }
-        let nodes = names
-            .into_iter()
-            .map(|name| {
-                let row = rows.iter().find(|row| row.name == name);
-                line(name, row, snapshot, conf)
-            })
-            .collect();
-        Self {
-            cluster: cluster.to_owned(),
-            nodes,
-            connectivity: conf.and_then(|conf| Connectivity::new(conf, snapshot)),
-            operator: who.may(Role::Operator),
-            administrator: who.may(Role::Administrator),
-            csrf: who.csrf().to_owned(),
-        }
-    }
-}
-
-fn line(name: NodeName, row: Option<&Node>, snapshot: &Snapshot, conf: Option<&Conf>) -> NodeLine {
+pub(crate) fn line(name: NodeName, row: Option<&Node>, snapshot: &Snapshot, conf: Option<&Conf>) -> NodeLine {
     let status = snapshot.status.as_deref().and_then(|status| status.node(&name));
     let seen = snapshot.nodes.get(&name);
     let configured = conf.and_then(|conf| conf.node(&name));
@@ -324,15 +284,6 @@ fn daemons(report: &NodeReport, silent: bool) -> Vec<DaemonLine> {
         at_boot: "–",
     });
     lines
-}
-
-#[derive(Debug, Template)]
-#[template(path = "nodes/list.html")]
-pub struct NodesPage {
-    pub shell: Shell,
-    pub head: HeadPanel,
-    pub nodes: NodesPanel,
-    pub usage: UsagePanel,
 }
 
 #[derive(Debug, Template)]

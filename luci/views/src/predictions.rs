@@ -312,6 +312,8 @@ fn effect(service: &ServiceDelta) -> EffectLine {
 /// The part of the draft review that predicts the effects.
 #[derive(Debug)]
 pub struct DraftPrediction {
+    /// A changed failover domain prefers another node for a running service.
+    pub prefers_other_node: bool,
     pub effects: Vec<EffectLine>,
     pub predicted: Result<Predicted, Text>,
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use backend::language::filters;
 use backend::watcher::Snapshot;
-use management::judgement::health::Kind;
+use management::judgement::health::{Kind, Problem, Remedy};
+use shared::sentence::Value;
 
 use super::badge::{self, Badge};
 use super::head::health_badge;
@@ -42,17 +43,38 @@ impl NavCluster {
         let health = snapshot.health();
         let (risks, failures): (Vec<_>, Vec<_>) = health.problems.iter().partition(|one| one.kind.can_be_accepted());
         let services: BTreeSet<_> = failures.iter().flat_map(|problem| &problem.services).collect();
-        let of_nodes = failures.iter().filter(|problem| problem.kind != Kind::ServiceDown);
+        let of_nodes = failures.iter().filter(|problem| is_failure_of_nodes(problem));
         let nodes: BTreeSet<_> = of_nodes.flat_map(|problem| &problem.nodes).collect();
         let checks = risks.iter().filter(|problem| problem.kind == Kind::Check).count();
+        let devices: BTreeSet<_> = health.problems.iter().flat_map(failing_devices).collect();
         let status = snapshot.status.as_deref();
         let counts = vec![
             ("services", status.map_or(0, |status| status.services.len()), services.len()),
             ("nodes", status.map_or(0, |status| status.nodes.len()), nodes.len()),
+            ("fence-devices", 0, devices.len()),
             ("checks", 0, checks),
         ];
         Self { name, badge: health_badge(&health), counts }
     }
+}
+
+/// Whether the nodes of a problem count as failing, in the menu and in their list.
+pub(crate) fn is_failure_of_nodes(problem: &Problem) -> bool {
+    !problem.kind.can_be_accepted() && problem.kind != Kind::ServiceDown
+}
+
+/// The fence devices that a problem blames.
+pub(crate) fn failing_devices(problem: &Problem) -> impl Iterator<Item = &str> {
+    let named = problem.remedies.iter().filter_map(|remedy| match remedy {
+        Remedy::EditFenceDevice { device } => Some(device.as_str()),
+        _ => None,
+    });
+    // A scheduled check names the device only in its advice.
+    let advice = problem.advice.as_ref().filter(|_| problem.kind == Kind::Check);
+    named.chain(advice.and_then(|advice| match advice.sentence()?.args.get("device")? {
+        Value::Text(device) => Some(device.as_str()),
+        Value::Sentence(_) => None,
+    }))
 }
 
 /// A link of the menu.
@@ -72,19 +94,20 @@ pub struct Entry {
 /// Group, tab, icon and title of a page. The tab is also the last segment of its path.
 type Page = (&'static str, &'static str, &'static str, &'static str);
 
+/// The five lists stand in the order in which a cluster is built, as in RHEL 6.
 const OF_CLUSTER: &[Page] = &[
     ("", "overview", "grid", "Overview"),
-    ("", "services", "box", "Service groups"),
     ("", "nodes", "node", "Nodes"),
-    ("", "storage", "disk", "Storage"),
-    ("", "checks", "shield", "Is it ready?"),
-    ("History", "events", "list", "Events"),
-    ("History", "logs", "book", "Logs"),
-    ("History", "availability", "pulse", "Availability"),
-    ("Configure", "fence-devices", "power", "Fence devices"),
-    ("Configure", "failover-domains", "domain", "Failover domains"),
+    ("", "fence-devices", "power", "Fence devices"),
+    ("", "failover-domains", "domain", "Failover domains"),
+    ("", "resources", "layers", "Resources"),
+    ("", "services", "box", "Service groups"),
+    ("Monitoring", "checks", "shield", "Is it ready?"),
+    ("Monitoring", "events", "list", "Events"),
+    ("Monitoring", "logs", "book", "Logs"),
+    ("Monitoring", "availability", "pulse", "Availability"),
+    ("Configure", "storage", "disk", "Storage"),
     ("Configure", "placement", "fork", "Placement rules"),
-    ("Configure", "resources", "layers", "Resources"),
     ("Configure", "configure", "sliders", "Configuration"),
 ];
 

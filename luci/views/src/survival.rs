@@ -44,7 +44,7 @@ impl WeakPointLine {
                     Some((format!("/nodes/{}", part(node.as_str())), "Add fence method"))
                 }
                 (Weakness::NoOtherNode { domain: Some(domain) }, _) => {
-                    Some((format!("/failover-domains/{}", part(domain.as_str())), "Edit failover domain"))
+                    Some((format!("/failover-domains/{}#settings", part(domain.as_str())), "Edit failover domain"))
                 }
                 _ => None,
             },

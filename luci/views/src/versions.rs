@@ -115,6 +115,8 @@ pub struct VersionPage {
     pub text: Option<String>,
     /// Which nodes have stored and activated the version.
     pub rollout: super::drafts::RolloutPanel,
+    /// Set if the version is the current one and has changed failover domains.
+    pub moves: Option<super::preferred::MovesPanel>,
     pub base: String,
 }
 

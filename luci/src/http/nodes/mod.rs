@@ -8,24 +8,22 @@ use backend::app::{App, Who};
 use backend::repo::clusters::Cluster;
 use shared::conf::edit::{AttributeChanges, Edit};
 use shared::sentence;
+use views::connectivity::ConnectivityPanel;
 use views::form_errors::FormErrors;
-use views::head::HeadPanel;
-use views::nodes::NodesPage;
+use views::lists::nodes::NodesPage;
 use views::usage::UsagePanel;
 
-use super::pages::{Page, cluster_shell, known_conf, render, snapshot};
-use super::parts::nodes::{graphs_panel, node_address, node_page, nodes_panel};
+use super::pages::{Page, known_conf, render, snapshot};
+use super::parts::lists::{Filter, framed};
+use super::parts::nodes::{graphs_panel, node_address, node_page};
 use super::session::Posted;
 use super::submit::{Next, respond};
 
-pub(super) async fn nodes(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
-    let snapshot = snapshot(&app, &cluster);
-    render(&NodesPage {
-        head: HeadPanel::new(&cluster.name, &snapshot, &who),
-        usage: UsagePanel::new(&snapshot, known_conf(&app, &cluster).await?.as_deref()),
-        nodes: nodes_panel(&app, &who, &cluster, &snapshot).await?,
-        shell: cluster_shell(&app, who, &cluster, "nodes", "head,usage,nodes").await?,
-    })
+pub(super) async fn nodes(State(app): State<App>, who: Who, cluster: Cluster, Query(filter): Query<Filter>) -> Page {
+    let (shell, head, list) = framed(&app, who, &cluster, ("nodes", "connectivity,usage"), &filter).await?;
+    let (snapshot, conf) = (snapshot(&app, &cluster), known_conf(&app, &cluster).await?);
+    let connectivity = ConnectivityPanel::new(&snapshot, conf.as_deref());
+    render(&NodesPage { shell, head, list, connectivity, usage: UsagePanel::new(&snapshot, conf.as_deref()) })
 }
 
 /// The range of the graphs.

@@ -9,6 +9,7 @@ pub(super) mod fence_methods;
 pub(super) mod fence_plugs;
 pub(super) mod fence_tests;
 pub(super) mod guide;
+pub(super) mod lists;
 pub(super) mod logs;
 pub(super) mod naming;
 pub(super) mod nodes;

@@ -12,7 +12,7 @@ use views::events::EventsPanel;
 use views::fence_methods::{DeviceChoice, methods};
 use views::form_errors::FormErrors;
 use views::head::HeadPanel;
-use views::nodes::{NodePage, NodePanel, NodesPanel};
+use views::nodes::{NodePage, NodePanel};
 use views::usage::GraphsPanel;
 
 use super::fence_tests::standings_panel;
@@ -21,17 +21,6 @@ use crate::http::pages::{at, cluster_shell, known_conf, snapshot};
 
 /// Number of events on a node's page.
 const EVENTS: i64 = 20;
-
-pub(in crate::http) async fn nodes_panel(
-    app: &App,
-    who: &Who,
-    cluster: &Cluster,
-    snapshot: &Snapshot,
-) -> Result<NodesPanel, PageError> {
-    let rows = app.repo.nodes_of(cluster.id).await?;
-    let conf = known_conf(app, cluster).await?;
-    Ok(NodesPanel::new(&cluster.name, &rows, snapshot, conf.as_deref(), who))
-}
 
 pub(in crate::http) async fn node_panel(
     app: &App,

@@ -1,6 +1,5 @@
 //! The panels and the page of a service.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use backend::app::{App, AppError, Who};
@@ -28,7 +27,7 @@ use views::services::containers::ContainersCard;
 use views::services::files::FilesCard;
 use views::services::form::ServiceForm;
 use views::services::uptime::UptimePanel;
-use views::services::{ServicePage, ServicePanel, ServicesPanel};
+use views::services::{ServicePage, ServicePanel};
 
 use crate::http::conf::known;
 use crate::http::error::PageError;
@@ -40,24 +39,6 @@ const EVENTS: i64 = 20;
 const REQUESTS: usize = 5;
 /// A page does not wait longer for the owner of its service.
 const CONTAINERS_WAIT: Duration = Duration::from_secs(2);
-
-pub(in crate::http) async fn services_panel(
-    app: &App,
-    who: &Who,
-    cluster: &Cluster,
-    snapshot: &Snapshot,
-    tag: &str,
-) -> Result<ServicesPanel, PageError> {
-    // Includes services that exist only in the user's draft, so that resources can be added to them.
-    let draft = app.repo.draft(cluster.id, who.id).await?;
-    let conf = match draft {
-        Some(_) => {
-            app.working_conf(who, cluster).await?.and_then(|stored| shared::conf::load_view(&stored.text)).map(Arc::new)
-        }
-        None => known_conf(app, cluster).await?,
-    };
-    Ok(ServicesPanel::new(&cluster.name, snapshot, conf.as_deref(), tag, who))
-}
 
 /// A filter by tag; empty for all.
 #[derive(Debug, serde::Deserialize)]

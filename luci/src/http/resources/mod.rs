@@ -19,15 +19,15 @@ use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Sentence;
 use views::form_errors::FormErrors;
-use views::resources::kinds::kind_title;
-use views::resources::{ResourcePage, ResourcesPage};
-use views::thing_line::ThingLine;
+use views::lists::resources::ResourcesPage;
+use views::resources::ResourcePage;
 
 use self::form::{Subject, at_fields, check_kind, checked, chosen_agent, merged_actions, sent_actions, with_changes};
-use super::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
+use super::conf::{WorkingConf, attribute_changes, changed, known, new_attributes};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, render};
+use super::parts::lists::{Filter, framed};
 use super::parts::resources::choice_page;
 use super::session::Posted;
 use super::submit::{Next, respond};
@@ -37,27 +37,9 @@ fn users(known: &WorkingConf, kind: &str, name: &str) -> Vec<String> {
     users_of(&known.document, &known.conf, kind, name)
 }
 
-pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf) -> Page {
-    let resources = known.conf.resources.iter().map(|resource| ThingLine {
-        name: resource.name.clone(),
-        kind: resource.kind.clone(),
-        title: kind_title(&resource.kind),
-        detail: resource
-            .attributes
-            .iter()
-            .filter(|(name, value)| {
-                name != "name" && *value != resource.name && !management::formats::secret_marks::is_secret(name)
-            })
-            .filter(|(_, value)| !value.contains('\n'))
-            .take(3)
-            .map(|(name, value)| format!("{name} {value}"))
-            .collect::<Vec<_>>()
-            .join(", "),
-        used_by: users(&known, &resource.kind, &resource.name),
-    });
-    let resources = resources.collect();
-    let (shell, head) = frame(&app, who, &known.cluster, "resources").await?;
-    render(&ResourcesPage { shell, head, resources })
+pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf, Query(filter): Query<Filter>) -> Page {
+    let (shell, head, list) = framed(&app, who, &known.cluster, ("resources", ""), &filter).await?;
+    render(&ResourcesPage { shell, head, list })
 }
 
 #[derive(Debug, Deserialize)]

@@ -15,26 +15,19 @@ use axum::extract::{Path, Query, State};
 use backend::app::{App, Who};
 use backend::repo::clusters::Cluster;
 use views::form_errors::FormErrors;
-use views::head::HeadPanel;
-use views::services::ServicesPage;
+use views::lists::services::{ServicesPage, all_tags};
 
-use super::pages::{Page, cluster_shell, render, snapshot};
-use super::parts::services::{Tagged, service_page, services_panel};
+use super::pages::{Page, render, snapshot};
+use super::parts::lists::{Filter, framed, sources};
+use super::parts::services::service_page;
 
-pub(super) async fn services(
-    State(app): State<App>,
-    who: Who,
-    cluster: Cluster,
-    Query(Tagged { tag }): Query<Tagged>,
-) -> Page {
-    let panels = format!("head,services&tag={}", backend::url::encode(&tag));
+pub(super) async fn services(State(app): State<App>, who: Who, cluster: Cluster, Query(filter): Query<Filter>) -> Page {
     let snapshot = snapshot(&app, &cluster);
-    render(&ServicesPage {
-        head: HeadPanel::new(&cluster.name, &snapshot, &who),
-        services: services_panel(&app, &who, &cluster, &snapshot, &tag).await?,
-        nodes: snapshot.live().iter().flat_map(|status| &status.nodes).map(|node| node.name.clone()).collect(),
-        shell: cluster_shell(&app, who, &cluster, "services", &panels).await?,
-    })
+    let tags = all_tags(&sources(&app, &who, &cluster, &snapshot).await?);
+    let nodes = snapshot.live().iter().flat_map(|status| &status.nodes).map(|node| node.name.clone()).collect();
+    let panels = format!("&tag={}", backend::url::encode(&filter.tag));
+    let (shell, head, list) = framed(&app, who, &cluster, ("services", &panels), &filter).await?;
+    render(&ServicesPage { shell, head, list, tags, nodes })
 }
 
 pub(super) async fn service(

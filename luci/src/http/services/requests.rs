@@ -1,4 +1,4 @@
-//! Requests for services: from a service's page, from the overview, and for several services at once.
+//! Requests for services: from a service's page, from the overview or a list, and for several services at once.
 
 use axum::extract::{Path, State};
 use backend::app::{App, AppError, Who};
@@ -23,6 +23,15 @@ fn command(fields: &Fields, service: ServiceName) -> Result<Command, AppError> {
         None => (fields.text("ask"), None),
     };
     command_of(verb, node, service)
+}
+
+/// The page that has sent the form.
+fn origin(cluster: &Cluster, fields: &Fields) -> Option<String> {
+    Some(match fields.text("from") {
+        "overview" => at(cluster, ""),
+        "services" => at(cluster, "/services"),
+        other => at(cluster, &format!("/failover-domains/{}", backend::url::part(other.strip_prefix("domain:")?))),
+    })
 }
 
 /// The effect of the requests, if the form asks for it and they stop or move a service.
@@ -63,10 +72,7 @@ pub(crate) async fn request(
     Posted { who, fields }: Posted,
 ) -> Page {
     let name = ServiceName::parse(&service);
-    let back = match fields.text("from") {
-        "overview" => at(&cluster, ""),
-        _ => service_address(&cluster, name.as_str()),
-    };
+    let back = origin(&cluster, &fields).unwrap_or_else(|| service_address(&cluster, name.as_str()));
     let action = format!("{}/request", service_address(&cluster, name.as_str()));
     let commands = [command(&fields, name)?];
     if let Some(effect) = effect(&fields, &commands) {
@@ -97,7 +103,8 @@ pub(crate) async fn request_services(State(app): State<App>, cluster: Cluster, P
         commands.push(command_of(&verb, fields.optional("node").map(NodeName), name.clone())?);
     }
     if let Some(effect) = effect(&fields, &commands) {
-        let (action, back) = (at(&cluster, "/services-request"), at(&cluster, "/services"));
+        let action = at(&cluster, "/services-request");
+        let back = origin(&cluster, &fields).unwrap_or_else(|| at(&cluster, "/services"));
         return confirm(&app, who, &cluster, Asked { effect, commands: &commands, fields: &fields, action, back })
             .await;
     }

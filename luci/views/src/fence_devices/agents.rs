@@ -173,3 +173,12 @@ pub const FENCE_AGENTS: &[FenceAgent] = &[
 pub fn fence_agent(agent: &str) -> Option<&'static FenceAgent> {
     FENCE_AGENTS.iter().find(|known| known.agent == agent)
 }
+
+/// The product name of an agent, or else its own.
+pub fn agent_title(agent: &str) -> String {
+    match agent {
+        shared::conf::watchdog::AGENT => "Watchdog".to_owned(),
+        shared::agents::sbd::AGENT => "Fencing through shared disks (SBD)".to_owned(),
+        _ => fence_agent(agent).map_or_else(|| agent.to_owned(), |known| known.title.to_owned()),
+    }
+}

@@ -1,4 +1,4 @@
-//! Fence devices: the list, the choice of an agent, and the page of a device.
+//! Fence devices: the choice of an agent, and the page of a device.
 
 pub mod agents;
 pub mod form;
@@ -8,31 +8,13 @@ use askama::Template;
 
 use super::Shell;
 use super::fence_key::FenceKeyView;
-use super::fence_tests::StandingsPanel;
 use super::fields::AttributeForm;
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
-use super::thing_line::ThingLine;
 use agents::FenceAgent;
 use backend::app::agents::AgentChoice;
 use backend::language::filters;
 use backend::url::part;
-
-#[derive(Debug, Template)]
-#[template(path = "fencing/devices.html")]
-pub struct FenceDevicesPage {
-    pub shell: Shell,
-    pub head: HeadPanel,
-    pub devices: Vec<ThingLine>,
-    /// Nodes without a fence method.
-    pub unprotected: Vec<String>,
-    /// Number of plain-text passwords in cluster.conf.
-    pub plain: usize,
-    /// All fence methods and their test status.
-    pub standings: StandingsPanel,
-    /// Nodes and the passwords missing on them.
-    pub lacking: Vec<(String, String)>,
-}
 
 /// A node without a fence method, to be fenced by a new device.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Resources: the list of shared resources, and the page of one resource.
+//! The page of one resource.
 
 pub mod balancer;
 pub mod fields;
@@ -17,19 +17,10 @@ use super::badge::{Badge, Kind};
 use super::fields::{AttributeForm, Field, Words};
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
-use super::thing_line::ThingLine;
 use backend::app::resources::{AgentWords, Verdict};
 use backend::language::filters;
 use balancer::{BalancerForm, BalancerNow, TestPanel};
 use form::ActionRow;
-
-#[derive(Debug, Template)]
-#[template(path = "resources/list.html")]
-pub struct ResourcesPage {
-    pub shell: Shell,
-    pub head: HeadPanel,
-    pub resources: Vec<ThingLine>,
-}
 
 /// Result of a validation by an agent: the worst of all nodes that can run the resource.
 #[derive(Debug)]

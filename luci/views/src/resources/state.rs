@@ -12,7 +12,7 @@ use shared::text::ServiceState;
 use crate::badge::{self, Badge, Kind};
 
 /// The resource exists only in a draft.
-const NOT_APPLIED: Badge = Badge { kind: Kind::Off, word: "not applied yet" };
+pub const NOT_APPLIED: Badge = Badge { kind: Kind::Off, word: "not applied yet" };
 /// The cluster has not activated the version with this resource yet.
 pub const NOT_IN_FORCE: Badge = Badge { kind: Kind::Off, word: "not active yet" };
 

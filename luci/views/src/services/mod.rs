@@ -1,4 +1,4 @@
-//! Service groups: the list, and a single service with its state, its resource tree and its forms.
+//! A service group with its state, its resource tree and its forms.
 
 pub mod backups;
 pub mod client_checks;
@@ -43,107 +43,7 @@ use databases::CopiesCard;
 use folders::FolderCard;
 use form::ServiceForm;
 
-/// A row of the Service groups page.
-#[derive(Debug)]
-pub struct ServiceLine {
-    pub name: String,
-    /// What the service is: `PostgreSQL`.
-    pub kind: String,
-    pub address: String,
-    pub tags: Vec<String>,
-    /// Whether the user can send requests for it.
-    pub operable: bool,
-    pub badge: Badge,
-    pub was: Option<&'static str>,
-    pub owner: Named,
-    pub flags: Vec<&'static str>,
-    pub why: Text,
-    pub autostart: &'static str,
-    pub domain: Named,
-    pub recovery: &'static str,
-    pub resources: usize,
-}
-
-/// The list of services; updated live.
-#[derive(Debug, Template)]
-#[template(path = "services/list_panel.html")]
-pub struct ServicesPanel {
-    pub cluster: String,
-    pub services: Vec<ServiceLine>,
-    /// The tags of all services, and the one that the rows have.
-    pub tags: Vec<String>,
-    pub tag: String,
-    pub lacks_fencing: bool,
-    pub administrator: bool,
-}
-
-impl ServicesPanel {
-    pub fn new(cluster: &str, snapshot: &Snapshot, conf: Option<&Conf>, tag: &str, who: &Who) -> Self {
-        let mut names: Vec<ServiceName> =
-            conf.map(|conf| conf.services.iter().map(|service| service.name.clone()).collect()).unwrap_or_default();
-        if let Some(status) = &snapshot.status {
-            for service in &status.services {
-                if !names.contains(&service.name) {
-                    names.push(service.name.clone());
-                }
-            }
-        }
-        names.sort();
-        let mut services: Vec<_> = names.iter().map(|name| service_line(name, snapshot, conf, who)).collect();
-        let tags: std::collections::BTreeSet<String> = services.iter().flat_map(|line| line.tags.clone()).collect();
-        services.retain(|line| backend::app::tags::matches(tag, &line.tags.iter().cloned().collect()));
-        Self {
-            cluster: cluster.to_owned(),
-            services,
-            tags: tags.into_iter().collect(),
-            tag: tag.trim().to_lowercase(),
-            lacks_fencing: !snapshot.records.unprotected.is_empty(),
-            administrator: who.may(Role::Administrator),
-        }
-    }
-
-    /// Whether the user can send requests for any of the rows.
-    pub fn may_operate(&self) -> bool {
-        self.services.iter().any(|line| line.operable)
-    }
-}
-
-fn service_line(name: &ServiceName, snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> ServiceLine {
-    let live = snapshot.live().is_some();
-    let status = snapshot.status.as_deref().and_then(|status| status.service(name));
-    let configured = conf.and_then(|conf| conf.service(name));
-    ServiceLine {
-        name: name.to_string(),
-        tags: configured.iter().flat_map(|service| service.tags.iter().cloned()).collect(),
-        kind: configured.map(super::service_type::service_type).unwrap_or_default(),
-        address: configured.and_then(super::service_type::address).unwrap_or_default().to_owned(),
-        operable: who.may_operate(configured),
-        badge: match status {
-            Some(status) if live => badge::of_service(status),
-            _ => badge::UNKNOWN,
-        },
-        was: status.filter(|_| !live).map(|status| status.state.name()),
-        owner: status.map_or(Named::Word("unknown"), owner_text),
-        flags: status.map(flags).unwrap_or_default(),
-        why: status.map_or_else(|| "waiting for status from the cluster".into(), why),
-        autostart: match configured {
-            Some(service) if service.autostart => "yes",
-            Some(_) => "no",
-            None => "–",
-        },
-        domain: configured
-            .and_then(|s| s.domain.as_ref())
-            .map_or(Named::Word("none"), |domain| Named::Name(domain.to_string())),
-        recovery: configured.map_or("–", |service| service.recovery.name()),
-        resources: configured.map_or(0, |service| count(&service.tree)),
-    }
-}
-
-fn count(tree: &[shared::conf::model::Resource]) -> usize {
-    tree.iter().map(|resource| 1 + count(&resource.children)).sum()
-}
-
-fn flags(status: &ServiceStatus) -> Vec<&'static str> {
+pub(crate) fn flags(status: &ServiceStatus) -> Vec<&'static str> {
     [(status.frozen, "frozen"), (status.partial, "partial")]
         .into_iter()
         .filter_map(|(set, word)| set.then_some(word))
@@ -187,6 +87,7 @@ pub struct ServicePanel {
     /// It is started, but has nothing to run.
     pub is_empty: bool,
     pub may_rehearse: bool,
+    pub may_delete: bool,
     /// Reasons for disabled buttons.
     pub offers: Offers,
     /// Why all buttons are disabled, if they are.
@@ -262,6 +163,7 @@ impl ServicePanel {
             has_copies: status.is_some_and(|status| status.copies),
             may_rehearse: who.may(Role::Administrator)
                 && status.is_some_and(|it| it.state == ServiceState::Started && !it.frozen && !it.copies),
+            may_delete: who.may(Role::Administrator),
             next_attempt: status.and_then(|status| status.next_attempt).map(|at| time(backend::clock::ms(at))),
             failed: status.is_some_and(|status| status.state == ServiceState::Failed),
             offers: live.and_then(|live| Some(Offers::of(live.service(name)?, live))).unwrap_or_default(),
@@ -325,16 +227,6 @@ fn resource_summary(status: &ServiceStatus) -> Option<Text> {
 
 fn ready_lines(status: &ServiceStatus) -> Vec<(NodeName, Text)> {
     status.ready.iter().map(|node| (node.node.clone(), node.sentence().into())).collect()
-}
-
-#[derive(Debug, Template)]
-#[template(path = "services/list.html")]
-pub struct ServicesPage {
-    pub shell: Shell,
-    pub head: HeadPanel,
-    pub services: ServicesPanel,
-    /// The targets for several services.
-    pub nodes: Vec<NodeName>,
 }
 
 #[derive(Debug, Template)]

@@ -104,7 +104,7 @@ pub(crate) async fn add_fencing(stage: &Stage) -> Result<()> {
     for host in 1..=3 {
         let name = host_name(host);
         window.go("[data-test=tab-nodes]").await?;
-        window.go(&format!("[data-test=node-{name}] [data-test=open-node]")).await?;
+        window.go(&format!("[data-test=node-{name}] [data-test=open]")).await?;
         window.fill("#method-name", "power").await?;
         window.choose("#device-new", &format!("bmc{host}")).await?;
         window.go_well("[data-test=add-method]").await?;
@@ -255,6 +255,7 @@ async fn allow_failback(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     window.go("[data-test=tab-failover-domains]").await?;
     window.go("[data-test=domain-prefer-node2] a").await?;
+    window.click("[data-test=pane-settings]").await?;
     window.tick("#nofailback", false).await?;
     window.go_well("[data-test=submit-domain]").await?;
     // A change to the domain of a running service is previewed first.

@@ -79,7 +79,7 @@ async fn fence_devices_and_methods(stage: &Stage) -> Result<()> {
     window.go_well("[data-test=save-and-test]").await?;
     window.wait_within("[data-test=task-done]", FAILOVER).await?;
     window.go("[data-test=tab-nodes]").await?;
-    window.go(&format!("[data-test=node-{}] [data-test=open-node]", host_name(2))).await?;
+    window.go(&format!("[data-test=node-{}] [data-test=open]", host_name(2))).await?;
     window.wait("[data-test=method-power]").await?;
     picture(stage, "4-fence-method").await
 }

@@ -1,0 +1,148 @@
+//! The list of service groups.
+
+use std::collections::BTreeSet;
+
+use askama::Template;
+use backend::app::tags;
+use backend::language::{self, filters};
+use backend::url::part;
+use management::judgement::health::{Problem, why};
+use shared::conf::model::Service;
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::Text;
+use shared::status::{ClusterStatus, ServiceStatus};
+
+use super::row::{Button, Buttons, Cell, Item, Room, Row};
+use super::sources::Sources;
+use super::{List, Subject};
+use crate::Shell;
+use crate::badge::{self, Kind};
+use crate::head::HeadPanel;
+use crate::named::{Named, bare};
+use crate::offers::Offers;
+use crate::service_type::{address, service_type};
+use crate::services::{flags, owner_text};
+
+const SUBJECT: Subject = Subject {
+    tab: "services",
+    icon: "box",
+    none: "No service groups yet.",
+    purpose: "A service group combines resources that run together on one node, such as an IP address, a file system \
+        and a program.",
+    first_step: ("add-service", "Create service group"),
+};
+
+#[derive(Debug, Template)]
+#[template(path = "services/list.html")]
+pub struct ServicesPage {
+    pub shell: Shell,
+    pub head: HeadPanel,
+    pub list: List,
+    /// The tags of all services.
+    pub tags: BTreeSet<String>,
+    /// The targets for several services.
+    pub nodes: Vec<NodeName>,
+}
+
+pub fn all_tags(sources: &Sources<'_>) -> BTreeSet<String> {
+    sources.conf.iter().flat_map(|conf| &conf.services).flat_map(|service| service.tags.iter().cloned()).collect()
+}
+
+/// The services with a tag; all for an empty one.
+pub fn list(sources: &Sources<'_>, tag: &str) -> List {
+    let names = sources.conf.iter().flat_map(|conf| &conf.services).map(|service| &service.name);
+    let mut names: BTreeSet<&ServiceName> = names.chain(sources.services.keys().copied()).collect();
+    names.retain(|name| tags::matches(tag, configured(sources, name).map_or(&BTreeSet::new(), |it| &it.tags)));
+    let advice = "Set up fencing first: without it, services are not recovered when a node fails.";
+    List {
+        tag: tag.trim().to_lowercase(),
+        advice: (!sources.snapshot.records.unprotected.is_empty()).then_some(advice),
+        ..List::new(&SUBJECT, sources, names.into_iter().map(|name| row(sources, name, "services")))
+    }
+}
+
+fn configured<'s>(sources: &'s Sources<'_>, name: &ServiceName) -> Option<&'s Service> {
+    sources.conf.as_ref()?.service(name)
+}
+
+/// `from` names the page to which a request returns.
+pub(super) fn row(sources: &Sources<'_>, name: &ServiceName, from: &str) -> Row {
+    let (own, status) = (configured(sources, name), sources.services.get(name).copied());
+    let problem = sources.problems().find(|problem| problem.services.contains(name));
+    let (path, is_operable) = (sources.path("services", name.as_str()), sources.who.may_operate(own));
+    let tag = |tag: &String| Item { path: format!("{}/services?tag={}", sources.root, part(tag)), ..Item::text(tag) };
+    let mut row = Row {
+        kind: own.map(service_type).unwrap_or_default(),
+        tags: own.iter().flat_map(|service| &service.tags).map(tag).collect(),
+        selection: is_operable.then(|| ("service", name.to_string())),
+        flags: status.map(flags).unwrap_or_default(),
+        note: status.map(|status| note(sources, status, problem)).unwrap_or_default(),
+        is_affected: problem.is_some(),
+        cells: cells(sources, name),
+        buttons: status.zip(sources.snapshot.live()).filter(|_| is_operable).map(|(status, live)| Buttons {
+            action: format!("{path}/request"),
+            hidden: vec![("csrf", sources.who.csrf().into()), ("from", from.into()), ("preview", "on".into())],
+            all: requests(status, live),
+        }),
+        ..Row::new(format!("service-{name}"), bare(name.as_str()), path, sources.service_state(name))
+    };
+    if status.is_some() {
+        row.link("open-why", "Show all checks", "/why");
+    }
+    if own.is_some() {
+        sources.finish_menu(&mut row, "#settings");
+    }
+    row
+}
+
+/// Empty for a service that just runs.
+fn note(sources: &Sources<'_>, status: &ServiceStatus, problem: Option<&Problem>) -> Text {
+    let reported = badge::service(status.state);
+    match &status.request {
+        _ if sources.snapshot.live().is_none() => {
+            sentence!("last known state: {state}", state = language::plain(reported.label())).into()
+        }
+        Some(request) => {
+            sentence!("{verb} requested by {origin}", verb = request.command.verb(), origin = request.origin).into()
+        }
+        None if reported.kind == Kind::Ok => problem.map(|problem| problem.summary.clone()).unwrap_or_default(),
+        None => why(status),
+    }
+}
+
+fn cells(sources: &Sources<'_>, name: &ServiceName) -> Vec<Cell> {
+    let own = configured(sources, name);
+    let mut owners = Vec::from_iter(sources.owners(name).into_iter().map(|node| sources.node(node)));
+    if owners.is_empty()
+        && let Some(Named::Name(last)) = sources.services.get(name).copied().map(owner_text)
+    {
+        owners.push(Item::text(last));
+    }
+    let dependents = sources.conf.iter().flat_map(|conf| conf.dependents(name));
+    let word = |word: &str| Item::text(language::plain(word));
+    vec![
+        Cell::new("Owner", Room::Phone, owners),
+        Cell::new("Address", Room::Phone, own.and_then(address).map(Item::text)),
+        Cell::new("Failover domain", Room::Laptop, own.and_then(|it| it.domain.as_ref()).map(|it| sources.domain(it))),
+        Cell::new("Used by", Room::Laptop, sources.service_items(dependents)),
+        Cell::new("Autostart", Room::Desktop, own.map(|it| word(if it.autostart { "yes" } else { "no" }))),
+        Cell::new("Recovery", Room::Desktop, own.map(|it| word(it.recovery.name()))),
+    ]
+}
+
+fn requests(service: &ServiceStatus, status: &ClusterStatus) -> Vec<Button> {
+    let (offers, runs) = (Offers::of(service, status), !service.running_on().is_empty());
+    let all = [
+        (!runs, "enable", "Start", offers.start),
+        (runs && !service.copies, "relocate", "Relocate", offers.relocate),
+        (runs && !service.copies, "restart", "Restart", offers.restart),
+        (true, "disable", "Disable", offers.disable),
+        (!service.frozen, "freeze", "Freeze", offers.freeze),
+        (service.frozen, "unfreeze", "Unfreeze", offers.unfreeze),
+    ];
+    all.into_iter()
+        .filter(|(applies, ..)| *applies)
+        .map(|(_, ask, title, obstacle)| Button { ask, title, confirms: !matches!(ask, "enable" | "freeze"), obstacle })
+        .collect()
+}
