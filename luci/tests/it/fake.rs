@@ -1156,6 +1156,14 @@ async fn inspect_server(State(server): State<Server>, Json(asked): Json<InspectS
         disk: asked.device.map(|_| servers::SharedDisk::default()),
         network: Some("10.0.0.0/24".into()),
         running: asked.running.then(Vec::new),
+        inventory: asked.inventory.then(|| {
+            Box::new(servers::Inventory {
+                scripts: vec!["/etc/init.d/apache2".into(), "/etc/init.d/nginx".into()],
+                units: vec!["apache2.service".into(), "nginx.service".into()],
+                interfaces: vec!["eth0".into()],
+                networks: vec!["10.0.0.0/24".into()],
+            })
+        }),
         ..ServerFacts::default()
     };
     if let Some(change) = world.servers.get(&server.name) {

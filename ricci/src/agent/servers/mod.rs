@@ -7,6 +7,7 @@ mod config;
 mod copies;
 mod data_folders;
 pub(super) mod disk;
+mod inventory;
 pub(super) mod listeners;
 mod mariadb;
 mod postgresql;
@@ -113,6 +114,9 @@ pub(super) async fn inspect(JsonBody(asked): JsonBody<InspectServer>) -> Result<
     }
     if asked.running {
         facts.running = Some(Box::pin(profile::running(&listeners::all().await?)).await?);
+    }
+    if asked.inventory {
+        facts.inventory = Some(Box::new(Box::pin(inventory::read()).await));
     }
     if let Some(device) = &asked.device {
         facts.disk = disk::inspect(device).await?;

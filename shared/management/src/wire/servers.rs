@@ -53,6 +53,8 @@ pub struct InspectServer {
     pub ports: Vec<Port>,
     /// They belong to a web server, so any of them may get a request of HTTP.
     pub is_web: bool,
+    /// Also list the scripts, units and networks of the node.
+    pub inventory: bool,
 }
 
 /// What a node found.
@@ -80,6 +82,22 @@ pub struct ServerFacts {
     /// `None` unless they were asked for, and from a release that cannot list them.
     pub running: Option<Vec<Profile>>,
     pub answers: Vec<PortAnswer>,
+    /// `None` unless it was asked for, and from a release that cannot list it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub inventory: Option<Box<Inventory>>,
+}
+
+/// What a node has for resources, without the programs that the node itself needs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+pub struct Inventory {
+    /// The paths of its init scripts.
+    pub scripts: Vec<String>,
+    pub units: Vec<String>,
+    pub interfaces: Vec<String>,
+    /// The attached networks: `192.0.2.0/24`.
+    pub networks: Vec<String>,
 }
 
 /// The best client check that a port passes.
