@@ -124,12 +124,16 @@ async fn build(person: &mut Person, service: &str, walk: usize, script: bool) {
     person.fill("a-device", &format!("/dev/vg0/{data}")).await;
     person.go("[data-test=submit-resource]").await;
 
+    let menu = format!("[data-test=resource-fs-{data}] > .item [data-test=menu]");
+    person.find(&menu).await.click().await.expect("a menu");
     choose_kind(person, &format!("[data-test=resource-fs-{data}] [data-test=add-child]"), "apache").await;
     person.fill("a-name", &site).await;
     person.fill("a-config_file", "/etc/apache2/apache2.conf").await;
     person.looks("web-server").await;
     person.go("[data-test=submit-resource]").await;
 
+    person.find(&menu).await.click().await.expect("a menu");
+    person.looks("menu").await;
     person.go(&format!("[data-test=resource-fs-{data}] > .item [data-test=move-up]")).await;
     let nested = person.has(&format!("[data-test=resource-fs-{data}] [data-test=resource-apache-{site}]")).await;
     assert!(nested, "the web server goes with its file system");
