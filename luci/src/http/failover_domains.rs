@@ -20,6 +20,7 @@ use super::conf::{WorkingConf, changed, frame, known};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, form_errors, render, snapshot};
+use super::parts::domains::{sent_domain, typed_domain};
 use super::parts::lists::{Filter, framed, moves_panel, sources};
 use super::parts::predictions::{Asked, predict, predict_edit};
 use super::session::Posted;
@@ -41,35 +42,6 @@ async fn status(app: &App, who: &Who, cluster: &Cluster, name: &str) -> Result<O
     let sources = sources(app, who, cluster, &snapshot).await?;
     let services = services_of(&sources, name);
     Ok(OrderPanel::new(&sources, name).map(|order| DomainStatus { moves, order, services, if_lost: None }))
-}
-
-/// The domain from a form.
-fn sent_domain(fields: &Fields) -> Result<DomainSpec, AppError> {
-    if fields.text("name").is_empty() {
-        return Err(AppError::field("name", "enter a name for the failover domain"));
-    }
-    let nodes = fields.all("node");
-    if nodes.is_empty() {
-        return Err(AppError::field("node", "select at least one node"));
-    }
-    for node in nodes {
-        fields.number::<u32>(&format!("priority-{node}"), sentence!("the priority of {node}", node))?;
-    }
-    Ok(typed_domain(fields))
-}
-
-/// The domain from a form, without validation.
-fn typed_domain(fields: &Fields) -> DomainSpec {
-    let ordered = fields.checked("ordered");
-    let priority = |node: &str| fields.text(&format!("priority-{node}")).parse().ok().filter(|_| ordered);
-    let nodes = fields.all("node").into_iter();
-    DomainSpec {
-        name: fields.text("name").into(),
-        ordered,
-        restricted: fields.checked("restricted"),
-        nofailback: fields.checked("nofailback"),
-        nodes: nodes.map(|node| DomainNodeSpec { priority: priority(&node), name: NodeName(node) }).collect(),
-    }
 }
 
 /// The form as it was sent, with the priorities of nodes that are not selected.

@@ -2,6 +2,7 @@
 
 pub(super) mod checks;
 pub(super) mod clusters;
+pub(super) mod domains;
 pub(super) mod drills;
 pub(super) mod events;
 pub(super) mod fence_key;
