@@ -34,8 +34,13 @@ pub fn start_level(parent_kind: &str, kind: &str) -> u8 {
 }
 
 /// A probe port starts last and stops first, wherever it stands among its siblings.
-fn announces(resource: &Resource) -> bool {
-    resource.kind == probe::ELEMENT
+fn announces(kind: &str) -> bool {
+    kind == probe::ELEMENT
+}
+
+/// Siblings start in the order of their ranks, and in document order if those are equal.
+pub fn start_rank(parent_kind: &str, kind: &str) -> (u8, bool) {
+    (start_level(parent_kind, kind), announces(kind))
 }
 
 /// Whether RHEL 6 forbids a type as a direct child of another.
@@ -53,7 +58,7 @@ pub fn is_forbidden_child(parent_kind: &str, kind: &str) -> bool {
 pub fn child_start_order<'a>(parent_kind: &str, children: &'a [Resource]) -> Vec<&'a Resource> {
     let mut order: Vec<&Resource> = children.iter().collect();
     // The sort is stable: within a level, and among untyped resources, document order is preserved.
-    order.sort_by_key(|child| (start_level(parent_kind, &child.kind), announces(child)));
+    order.sort_by_key(|child| start_rank(parent_kind, &child.kind));
     order
 }
 
@@ -61,7 +66,7 @@ pub fn child_start_order<'a>(parent_kind: &str, children: &'a [Resource]) -> Vec
 /// Not the reverse of the start order, because types have a stop level of their own.
 pub fn child_stop_order<'a>(parent_kind: &str, children: &'a [Resource]) -> Vec<&'a Resource> {
     let mut order: Vec<&Resource> = children.iter().rev().collect();
-    order.sort_by_key(|child| (!announces(child), levels(parent_kind, &child.kind).map_or(0, |(_, stop)| stop)));
+    order.sort_by_key(|child| (!announces(&child.kind), levels(parent_kind, &child.kind).map_or(0, |(_, stop)| stop)));
     order
 }
 

@@ -107,6 +107,11 @@ impl Fields {
             .collect()
     }
 
+    /// The part of a form whose names have this prefix, without it.
+    pub(super) fn within(&self, prefix: &str) -> Self {
+        Self(self.prefixed(prefix))
+    }
+
     /// Number of rows named `<stem>-N-…`.
     pub fn rows(&self, stem: &str) -> usize {
         let count = self

@@ -579,7 +579,8 @@ fn things() -> Vec<Story> {
             alpha!("/add-service"),
             &[("name", "news")],
             Check::Conf("name=\"news\""),
-        ),
+        )
+        .by("save", "now"),
         story(
             of_cluster!("/services/{service}/edit"),
             alpha!("/services/service:news"),

@@ -1,6 +1,8 @@
 //! Everyday tasks in a browser, each with a budget of clicks from the overview. A drag counts as one click, and so does
 //! entering a field that does not have the focus.
 
+mod service_group;
+
 use std::time::Duration;
 
 use backend::repo::users::Role;

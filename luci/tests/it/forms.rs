@@ -93,7 +93,7 @@ const OURS: &[&str] = &[
     "h3", "head", "header", "html", "input", "label", "legend", "li", "link", "main", "meta", "nav", "noscript",
     "option", "p", "path", "pre", "script", "section", "select", "small", "span", "strong", "summary", "svg", "table",
     "tbody", "td", "textarea", "th", "thead", "title", "tr", "ul", "ol", "circle", "rect", "aside", "h4", "b",
-    "dialog", "ellipse", "kbd", "symbol", "use",
+    "datalist", "dialog", "ellipse", "kbd", "symbol", "use",
 ];
 
 /// Names of all tags of a page.

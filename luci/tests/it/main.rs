@@ -44,6 +44,7 @@ mod maintenance;
 mod manual;
 mod metrics;
 mod network_work;
+mod new_service;
 mod notifications;
 mod offers;
 mod overview;

@@ -72,12 +72,15 @@ pub struct Field {
     pub choices: Vec<(String, Text)>,
     pub value: String,
     pub required: bool,
+    /// The beginning of its ID, in a form with several resources.
+    pub scope: String,
+    pub has_focus: bool,
 }
 
 impl Field {
     /// Name and ID of the field in the form.
     pub fn id(&self) -> String {
-        format!("a-{}", self.name)
+        format!("{}a-{}", self.scope, self.name)
     }
 
     pub fn is_number(&self) -> bool {

@@ -23,6 +23,7 @@ use crate::http::conf::{WorkingConf, frame};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{at, form_errors};
+use crate::http::parts::resources::{proposals, script_of};
 
 /// The subject of the form.
 #[derive(Debug, Clone, Default)]
@@ -75,6 +76,15 @@ impl Subject {
         changes
     }
 
+    pub(super) fn script(&self) -> Option<&str> {
+        script_of(&self.kind, &self.attributes)
+    }
+
+    /// Its script, if a form has changed that.
+    pub(super) fn new_script(&self, before: &Self) -> Option<&str> {
+        self.script().filter(|path| before.script() != Some(*path))
+    }
+
     pub(super) fn sketch(&self) -> Sketch<'_> {
         Sketch {
             kind: &self.kind,
@@ -109,6 +119,8 @@ pub(super) async fn page(
         form.advanced.clear();
         form.older.clear();
         form.extras.clear();
+    } else if shell.administrator() {
+        Box::pin(proposals(app, &known.cluster, &[kind.as_str()])).await?.fill(kind, &mut form);
     }
     let file: Vec<_> = form.fields.extract_if(.., |field| kind == "lvs" && field.name == "config").collect();
     let missing_on = match &agent {
@@ -206,13 +218,13 @@ pub(super) fn with_changes(
 }
 
 /// Whether a name is a valid element name in cluster.conf.
-pub(super) fn check_kind(kind: &str) -> Result<(), AppError> {
+pub(in crate::http) fn check_kind(kind: &str) -> Result<(), AppError> {
     let ok = !kind.is_empty() && kind.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.'));
     if ok { Ok(()) } else { Err(AppError::NoSuch { what: "resource type", name: kind.to_owned() }) }
 }
 
 /// The selected agent as attributes of `<ocf>`: `ocf:heartbeat:nginx`.
-pub(super) fn chosen_agent(agent: &str) -> Result<Attributes, AppError> {
+pub(in crate::http) fn chosen_agent(agent: &str) -> Result<Attributes, AppError> {
     if agent.is_empty() {
         return Ok(Attributes::new());
     }

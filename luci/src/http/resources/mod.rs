@@ -28,7 +28,7 @@ use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, render};
 use super::parts::lists::{Filter, framed};
-use super::parts::resources::choice_page;
+use super::parts::resources::{check_script, choice_page};
 use super::session::Posted;
 use super::submit::{Next, respond};
 
@@ -88,7 +88,7 @@ pub(super) async fn create_form(
     Query(Chosen { kind, agent, q }): Query<Chosen>,
 ) -> Page {
     if kind.is_empty() {
-        return render(&choice_page(&app, who, &known, "resources", q).await?);
+        return render(&choice_page(&app, who, &known, "resources", q).await?.linked());
     }
     check_kind(&kind)?;
     let subject = Subject { kind, attributes: chosen_agent(&agent)?, ..Subject::default() };
@@ -110,6 +110,7 @@ pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
     let result = async {
         let composed = subject.composed()?;
         app.check_resource(&cluster, composed.sketch()).await?;
+        check_script(&app, &cluster, composed.script(), &fields).await?;
         let Subject { kind, attributes, actions, .. } = composed;
         let name = mapping::primary_value(&kind, |name| attributes.get(name).map(String::as_str)).unwrap_or_default();
         let message = sentence!("resource {kind}:{name} added", kind, name);
@@ -167,6 +168,7 @@ pub(super) async fn edit(
     let result = async {
         let composed = after.composed()?;
         app.check_resource(&cluster, composed.sketch()).await?;
+        check_script(&app, &cluster, composed.new_script(&before), &fields).await?;
         let actions = sent.as_ref().map(|sent| merged_actions(&before.actions, sent));
         let edit = Edit::SetResource {
             kind: kind.clone(),

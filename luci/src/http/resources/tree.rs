@@ -24,7 +24,7 @@ use crate::http::conf::{WorkingConf, attribute_changes, changed, frame, known, n
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, render};
-use crate::http::parts::resources::{choice_page, choices, reference};
+use crate::http::parts::resources::{check_script, choice_page, choices, reference};
 use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
@@ -103,7 +103,7 @@ pub(crate) async fn add_resource_form(
         });
         let (shared, expected) = (choices(&known.conf), above.map(tree::identity).unwrap_or_default());
         let page = choice_page(&app, who, &known, "services", new.q).await?;
-        return render(&KindsPage {
+        let page = KindsPage {
             heading: add_heading(above_name),
             to: format!("{root}/add-resource"),
             back: root,
@@ -112,7 +112,8 @@ pub(crate) async fn add_resource_form(
             at: new.at,
             expected,
             ..page
-        });
+        };
+        return render(&page.linked());
     }
     check_kind(&new.kind)?;
     let spot = Spot { expected: above.map(tree::identity).unwrap_or_default(), parent: new.parent, at: new.at };
@@ -209,6 +210,7 @@ async fn add(
             check_kind(&subject.kind)?;
             let subject = subject.composed()?;
             app.check_resource(cluster, subject.sketch()).await?;
+            check_script(app, cluster, subject.script(), fields).await?;
             ResourceSpec {
                 kind: subject.kind.clone(),
                 reference: None,
@@ -309,6 +311,7 @@ pub(crate) async fn edit_resource(
     let result = async {
         let composed = after.composed()?;
         app.check_resource(&cluster, composed.sketch()).await?;
+        check_script(&app, &cluster, composed.new_script(&before), &fields).await?;
         let actions = actions.as_ref().map(|sent| merged_actions(&before.actions, sent));
         let message = sentence!("resource of {name} changed", name);
         let set = TreeChange::Set { place: place.clone(), attributes: composed.with_config(changes), actions };

@@ -13,20 +13,18 @@ use shared::sentence;
 use shared::sentence::Text;
 use views::confirm::ConfirmPage;
 use views::form_errors::FormErrors;
-use views::services::form::{NewServicePage, ServiceForm};
-use views::services::tiles::tiles;
+use views::services::form::{EveryNodePage, ServiceForm};
 
+use super::builder::edits::edits;
+use super::builder::outline::Outline;
+use super::builder::page::{Entered, page};
 use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
-use crate::http::pages::{Page, at, form_shell, render};
-use crate::http::parts::resources::{choices, reference};
+use crate::http::pages::{Page, at, form_errors, form_shell, render};
 use crate::http::parts::services::{service_address, service_page};
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
-
-/// Rows for shared resources in the form of a new service.
-const SHARED_PLACES: usize = 5;
 
 /// Attributes of a service from its form; default values are omitted.
 fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
@@ -78,30 +76,16 @@ fn sent_form(fields: &Fields, known: &WorkingConf) -> ServiceForm {
     }
 }
 
-async fn new_page(
+async fn every_node_page(
     app: &App,
     who: Who,
-    known: WorkingConf,
-    form: ServiceForm,
-    mut chosen: Vec<String>,
+    known: &WorkingConf,
+    fields: &Fields,
     errors: FormErrors,
-) -> Result<NewServicePage, PageError> {
-    chosen.resize(chosen.len().max(SHARED_PLACES), String::new());
+) -> Result<EveryNodePage, PageError> {
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
-    let [databases, servers] = tiles();
-    Ok(NewServicePage {
-        shell,
-        head,
-        form,
-        databases,
-        servers,
-        unit: None,
-        shared: choices(&known.conf),
-        chosen,
-        base: known.base(),
-        cluster: known.cluster.name,
-        errors,
-    })
+    let (name, unit) = (fields.text("name").to_owned(), fields.text("unit").to_owned());
+    Ok(EveryNodePage { shell, head, name, unit, base: known.base(), errors })
 }
 
 #[derive(Debug, Deserialize)]
@@ -123,60 +107,57 @@ pub(crate) async fn create_form(
         return crate::http::parts::templates::form(&app, who, &cluster, &new.template, new.unit.as_deref()).await;
     }
     let known = known(&app, &who, &cluster.name).await?;
-    let form = ServiceForm::empty(&known.conf);
-    // The form of a template, which usually follows, proposes the shared disks.
-    app.follow_storage(&cluster).await?;
-    let page = new_page(&app, who, known, form, Vec::new(), FormErrors::default()).await?;
-    render(&NewServicePage { unit: new.copies.map(|_| String::new()), ..page })
-}
-
-/// Nests each shared resource in the previous one, if selected in the form.
-fn nest(specs: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
-    let mut nested: Vec<ResourceSpec> = Vec::new();
-    for mut spec in specs.into_iter().rev() {
-        spec.children = std::mem::take(&mut nested);
-        nested.push(spec);
+    let (fields, outline, errors) = (Fields::default(), Outline::default(), FormErrors::default());
+    if new.copies.is_some() {
+        return render(&every_node_page(&app, who, &known, &fields, errors).await?);
     }
-    nested
+    // A template or a file system, which usually follows, proposes the shared disks.
+    app.follow_storage(&cluster).await?;
+    let entered = Entered { form: ServiceForm::empty(&known.conf), fields: &fields, outline: &outline };
+    render(&Box::pin(page(&app, who, &known, entered, errors)).await?)
 }
 
 pub(crate) async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
     if fields.checked("template") {
         return Box::pin(crate::http::parts::templates::create(State(app), cluster, Posted { who, fields })).await;
     }
-    let bare = fields.text("name").to_owned();
+    let (known, mut outline) = (known(&app, &who, &cluster.name).await?, Outline::read(&fields)?);
+    let stepped = fields.checked("step").then(|| outline.step(&fields, &known));
+    let entered = Entered { form: sent_form(&fields, &known), fields: &fields, outline: &outline };
+    if let Some(stepped) = stepped {
+        let errors = stepped.err().map(form_errors).transpose()?.unwrap_or_default();
+        return render(&Box::pin(page(&app, who, &known, entered, errors)).await?);
+    }
+    let next = match Box::pin(save(&app, &who, &known, &fields, &outline)).await {
+        // A page with only the error would lose the resources that were entered.
+        Err(error @ (AppError::Unreachable(_) | AppError::Ricci(_))) if fields.checked("row") => {
+            Err(AppError::Conflict(error.text()))
+        }
+        next => next,
+    };
+    if fields.checked("unit") {
+        return respond(&app, who, next, |who, errors| every_node_page(&app, who, &known, &fields, errors)).await;
+    }
+    respond(&app, who, next, |who, errors| page(&app, who, &known, entered, errors)).await
+}
+
+async fn save(app: &App, who: &Who, known: &WorkingConf, fields: &Fields, outline: &Outline) -> Result<Next, AppError> {
+    let (bare, cluster) = (fields.text("name"), &known.cluster);
+    check_service_name(bare)?;
     let name = ServiceName::from(format!("service:{bare}"));
-    let chosen = fields.all("shared");
-    let result = async {
-        check_service_name(&bare)?;
-        let mut resources = chosen.iter().map(|text| reference(text)).collect::<Result<Vec<_>, _>>()?;
-        if fields.checked("nested") {
-            resources = nest(resources);
-        }
-        if fields.checked("unit") {
-            let unit =
-                fields.optional("unit").ok_or_else(|| AppError::field("unit", "enter the name of a systemd unit"))?;
-            let attributes = [("name".to_owned(), bare.clone()), ("unit".to_owned(), unit)].into();
-            let (kind, actions, children) = ("systemd".to_owned(), Vec::new(), Vec::new());
-            resources.push(ResourceSpec { kind, reference: None, attributes, actions, children });
-        }
-        let changes = service_attributes(&fields)?;
-        let attributes = changes.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
-        let mut service = ServiceSpec { name: name.clone(), attributes, resources: Vec::new() };
-        let guard = shared::agents::servers::guard_for(&service, &resources);
-        service.attributes.extend(guard.into_iter().filter_map(|(name, value)| Some((name, value?))));
-        let edit = Edit::AddService { service: ServiceSpec { resources, ..service } };
-        app.change_conf(&who, &cluster, fields.base()?, sentence!("{name} added", name), |_| Ok(vec![edit])).await
-    };
-    let to = service_address(&cluster, name.as_str());
-    let next = result.await.map(|done| Next::version(to, sentence!("Service {bare} created", bare), done));
-    let form = async |who, errors| {
-        let known = known(&app, &who, &cluster.name).await?;
-        let form = sent_form(&fields, &known);
-        let unit = fields.checked("unit").then(|| fields.text("unit").to_owned());
-        Ok(NewServicePage { unit, ..new_page(&app, who, known, form, chosen, errors).await? })
-    };
-    respond(&app, who, next, form).await
+    let attributes = service_attributes(fields)?.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+    let mut service = ServiceSpec { name: name.clone(), attributes, resources: Vec::new() };
+    if fields.checked("unit") {
+        let unit =
+            fields.optional("unit").ok_or_else(|| AppError::field("unit", "enter the name of a systemd unit"))?;
+        app.check_program(cluster, "unit", &unit).await?;
+        let attributes = [("name".to_owned(), bare.to_owned()), ("unit".to_owned(), unit)].into();
+        let (kind, actions, children) = ("systemd".to_owned(), Vec::new(), Vec::new());
+        service.resources.push(ResourceSpec { kind, reference: None, attributes, actions, children });
+    }
+    let all = edits(app, known, fields, outline, service).await?;
+    let done = app.change_conf(who, cluster, fields.base()?, sentence!("{name} added", name), |_| Ok(all)).await?;
+    Ok(Next::version(service_address(cluster, name.as_str()), sentence!("Service {bare} created", bare), done))
 }
 
 pub(crate) async fn edit(

@@ -2,6 +2,7 @@
 
 pub(super) mod applications;
 pub(super) mod backups;
+mod builder;
 pub(super) mod client_checks;
 mod copies;
 pub(super) mod databases;

@@ -3,11 +3,11 @@
 use askama::Template;
 use backend::app::agents::AgentChoice;
 use backend::language::filters;
-use backend::url::part;
 use shared::agents::kinds::Runs;
 use shared::agents::mapping;
 use shared::sentence::Text;
 
+use super::catalogue::Catalogue;
 use crate::Shell;
 use crate::head::HeadPanel;
 
@@ -48,12 +48,7 @@ pub struct KindsPage {
     pub shell: Shell,
     pub head: HeadPanel,
     pub heading: Text,
-    /// The search text.
-    pub query: String,
-    pub kinds: Vec<KindChoice>,
-    pub agents: Vec<AgentChoice>,
-    /// Total number of agents without the search.
-    pub agents_all: usize,
+    pub catalogue: Catalogue,
     /// Path of this page.
     pub to: String,
     pub back: String,
@@ -69,14 +64,10 @@ pub struct KindsPage {
 }
 
 impl KindsPage {
-    /// Path of the form for a type.
-    pub fn kind_address(&self, kind: &str) -> String {
-        format!("{}?{}kind={kind}", self.to, self.parent_query())
-    }
-
-    /// Path of the form for an agent.
-    pub fn agent_address(&self, agent: &str) -> String {
-        format!("{}?{}kind=ocf&agent={}", self.to, self.parent_query(), part(agent))
+    /// With links from each choice to its form.
+    pub fn linked(mut self) -> Self {
+        self.catalogue.link = format!("{}?{}", self.to, self.parent_query());
+        self
     }
 
     fn parent_query(&self) -> String {

@@ -1,9 +1,11 @@
 //! The page of one resource.
 
 pub mod balancer;
+pub mod catalogue;
 pub mod fields;
 pub mod form;
 pub mod kinds;
+pub mod proposals;
 pub mod state;
 pub mod tree;
 
@@ -124,6 +126,12 @@ impl ResourcePage {
     /// Whether the agent supports validation.
     pub fn can_check(&self) -> bool {
         self.agent.is_some() && self.reference.is_none()
+    }
+
+    /// The path of a script that was refused because no node has it.
+    pub fn absent_script(&self) -> Option<&str> {
+        let file = self.form.all().find(|field| self.kind == "script" && field.name == "file")?;
+        (self.errors.of("a-file").is_some() && file.value.starts_with('/')).then_some(file.value.as_str())
     }
 
     /// Whether any failure handling attribute is set.

@@ -157,7 +157,7 @@ pub fn spec_name(spec: &ResourceSpec) -> String {
 }
 
 /// The most relevant attributes, without secrets.
-fn detail(spec: &ResourceSpec) -> String {
+pub fn detail(spec: &ResourceSpec) -> String {
     let name = spec_name(spec);
     let told_already = |key: &str| key == "name" || spec.kind == "ocf" && matches!(key, "provider" | "type");
     let is_secret = |key: &str| holds_secret(key, |other| spec.attributes.get(other).map(String::as_str));

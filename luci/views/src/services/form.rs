@@ -5,7 +5,6 @@ use backend::language::filters;
 use shared::conf::edit::Attributes;
 use shared::conf::model::{Conf, Recovery, Service};
 
-use super::tiles::KindTile;
 use crate::Shell;
 use crate::form_errors::FormErrors;
 use crate::head::HeadPanel;
@@ -144,6 +143,17 @@ impl ServiceForm {
         all
     }
 
+    /// Whether one of the folded options is set.
+    pub fn has_rare_options(&self) -> bool {
+        let texts = [&self.max_restarts, &self.restart_expire_time, &self.memory, &self.cpus, &self.targets];
+        let has_rules = [&self.depend, &self.after, &self.needs].iter().any(|names| !names.is_empty());
+        !self.autostart || self.exclusive || self.copies || has_rules || texts.iter().any(|text| !text.is_empty())
+    }
+
+    pub fn has_new_domain(&self) -> bool {
+        self.domain == super::builder::NEW_DOMAIN
+    }
+
     pub fn is_needed(&self, name: &str) -> bool {
         self.needs.iter().any(|needed| needed == name)
     }
@@ -154,21 +164,14 @@ impl ServiceForm {
     }
 }
 
+/// The short form for a unit that runs on every node.
 #[derive(Debug, Template)]
-#[template(path = "services/new.html")]
-pub struct NewServicePage {
+#[template(path = "services/every_node.html")]
+pub struct EveryNodePage {
     pub shell: Shell,
     pub head: HeadPanel,
-    pub cluster: String,
-    pub form: ServiceForm,
-    pub databases: Vec<KindTile>,
-    pub servers: Vec<KindTile>,
-    /// The unit of a program for every node; the page then has only that form.
-    pub unit: Option<String>,
-    /// Shared resources: reference (`kind:name`) and label.
-    pub shared: Vec<(String, String)>,
-    /// The selected ones in order; empty for a free row.
-    pub chosen: Vec<String>,
+    pub name: String,
+    pub unit: String,
     pub base: String,
     pub errors: FormErrors,
 }

@@ -1,6 +1,7 @@
 //! A service group with its state, its resource tree and its forms.
 
 pub mod backups;
+pub mod builder;
 pub mod client_checks;
 pub mod connect;
 pub mod containers;
@@ -143,8 +144,7 @@ impl ServicePanel {
             }),
             failure: status.and_then(|status| status.failure.as_ref()).map(|failure| {
                 let at = time(i64::try_from(failure.at.0).unwrap_or(0));
-                let text =
-                    sentence!("{at}: {failure} on {node}", at, failure = failure.sentence(), node = failure.node);
+                let text = sentence!("{at}: {failure}", at, failure = failure.with_node());
                 (text.into(), failure.output.trim().to_owned())
             }),
             ready: status.map(ready_lines).unwrap_or_default(),

@@ -17,7 +17,7 @@ pub struct KindTile {
 fn line(template: ServiceTemplate) -> &'static str {
     match template {
         ServiceTemplate::Apache | ServiceTemplate::Nginx => "Web pages or a proxy behind one address",
-        ServiceTemplate::Postgresql | ServiceTemplate::Mariadb | ServiceTemplate::Redis => "Where is the data?",
+        ServiceTemplate::Postgresql | ServiceTemplate::Mariadb | ServiceTemplate::Redis => "",
         ServiceTemplate::Nfs => "Shared files for Linux and Unix clients",
         ServiceTemplate::Samba => "Shared folders for Windows and macOS clients",
         ServiceTemplate::Systemd => "Any program that systemd starts, on one node at a time",
@@ -31,7 +31,7 @@ pub fn tiles() -> [Vec<KindTile>; 2] {
     let template_of = |offer: &Offer| ServiceTemplate::ALL.iter().find(|it| it.server() == Some(offer.server));
     let databases = OFFERS.iter().map(|offer| KindTile {
         title: offer.kind.title(),
-        line: line(ServiceTemplate::Postgresql),
+        line: "",
         template: template_of(offer).map(|template| template.id()),
         replicated: Some(offer.kind.name()),
     });

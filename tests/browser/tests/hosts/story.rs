@@ -155,10 +155,12 @@ async fn add_the_service(stage: &Stage) -> Result<()> {
     window.go("[data-test=tab-services]").await?;
     window.go("[data-test=add-service]").await?;
     window.fill("#name", "web").await?;
+    window.click("[data-test=more-options]").await?;
     window.tick("#autostart", false).await?;
     window.choose("#domain", "prefer-node2").await?;
     window.choose("#recovery", "relocate").await?;
-    window.choose("#shared-0", &format!("ip:{SERVICE_ADDRESS}/24")).await?;
+    window.click(&format!("#unused [value='use:ip:{SERVICE_ADDRESS}/24']")).await?;
+    try_the_script_of_another_distribution(stage).await?;
     window.pictures("14-create-service").await?;
     window.go_well("[data-test=submit-service]").await?;
     window.go("[data-test=tree] [data-test=add-resource]").await?;
@@ -173,6 +175,19 @@ async fn add_the_service(stage: &Stage) -> Result<()> {
     window.go_well("[data-test=apply-draft]").await?;
     window.go("[data-test=tab-services]").await?;
     window.go("a[href$='services/service%3Aweb']").await
+}
+
+/// The form proposes the script of Debian, and names the one that the nodes lack.
+async fn try_the_script_of_another_distribution(stage: &Stage) -> Result<()> {
+    let window = &stage.browser;
+    window.wait("#r1").await?;
+    window.click("[data-test=add-script]").await?;
+    window.wait("#r2 option[value='/etc/init.d/apache2']").await?;
+    window.fill("#r2-a-file", "/etc/init.d/httpd").await?;
+    window.click("#r2 [data-test=menu]").await?;
+    window.wait_text("/etc/init.d/httpd is not installed on node").await?;
+    window.click("[value='remove:r2']").await?;
+    until("the script to be removed", SOON, async || (!window.has("#r2").await).then_some(())).await
 }
 
 async fn start_the_service(stage: &Stage) -> Result<()> {

@@ -135,7 +135,7 @@ impl App {
             return Err(AppError::Invalid { fields });
         }
         match sketch.attributes.get("unit").filter(|_| sketch.kind == "systemd" && !sketch.is_reference) {
-            Some(unit) => Box::pin(self.check_unit(cluster, unit.trim())).await,
+            Some(unit) => Box::pin(self.check_program(cluster, "a-unit", unit.trim())).await,
             None => Ok(()),
         }
     }

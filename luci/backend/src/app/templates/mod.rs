@@ -23,6 +23,7 @@ use super::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 
 pub use procedures::template::{Cloud, Finding, Review, RunningServers, ServiceTemplate, Wanted};
+pub use programs::Presence;
 
 /// A user waits for the form.
 const LIST_WAIT: std::time::Duration = std::time::Duration::from_secs(10);

@@ -1,12 +1,11 @@
-//! Whether the nodes have the units and init scripts that a form names. Nodes that do not respond, or whose ricci is
-//! too old, are left out.
+//! Which units and init scripts the nodes have, for forms. Nodes that do not respond, or whose ricci is too old, are
+//! left out.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use management::wire::servers::InspectServer;
-use procedures::template::findings::{hosts, those};
-use procedures::template::inspect;
+use futures_util::future::join_all;
+use management::wire::servers::{InspectServer, Inventory, ServerFacts};
 use shared::agents::mapping::{self, Runner};
 use shared::conf::Loaded;
 use shared::conf::model::Conf;
@@ -34,37 +33,78 @@ fn users_of(conf: &Conf, program: &str) -> Vec<ServiceName> {
     services.map(|service| service.name.clone()).collect()
 }
 
+/// Where a unit or script is installed.
+#[derive(Debug, Clone)]
+pub struct Presence {
+    pub program: String,
+    /// The number of nodes that have it.
+    pub found: usize,
+    pub missing_on: Vec<String>,
+}
+
+impl Presence {
+    /// Nodes have responded, and none has it.
+    pub fn is_nowhere(&self) -> bool {
+        self.found == 0 && !self.missing_on.is_empty()
+    }
+
+    pub fn warning(&self) -> Option<Text> {
+        let (program, nodes) = (&self.program, self.missing_on.join(", "));
+        (!nodes.is_empty()).then(|| sentence!("{program} is not installed on {nodes}", program, nodes).into())
+    }
+}
+
 impl App {
-    /// The nodes among these that lack the program, and whether any node has it.
-    async fn lacking(
+    /// Queries these nodes, or all. Each has its own time limit, so that a silent one does not hide the others.
+    async fn inspect_briefly(
+        &self,
+        cluster: &Cluster,
+        subject: &InspectServer,
+        only: Option<&[NodeName]>,
+    ) -> Result<Vec<(NodeName, ServerFacts)>, AppError> {
+        let mut asked = Vec::new();
+        for node in self.repo.nodes_of(cluster.id).await? {
+            let Ok(ricci) = self.clients.paired(&node) else { continue };
+            if node.silent_since.is_none() && only.is_none_or(|names| names.contains(&node.name)) {
+                asked.push(async move {
+                    let facts = tokio::time::timeout(WAIT, ricci.call(calls::INSPECT_SERVER, subject)).await;
+                    Some((node.name, facts.ok()?.ok()?))
+                });
+            }
+        }
+        Ok(join_all(asked).await.into_iter().flatten().collect())
+    }
+
+    pub async fn inventories(&self, cluster: &Cluster) -> Result<Vec<(NodeName, Inventory)>, AppError> {
+        let subject = InspectServer { inventory: true, ..InspectServer::default() };
+        let reports = Box::pin(self.inspect_briefly(cluster, &subject, None)).await?;
+        Ok(reports.into_iter().filter_map(|(node, facts)| Some((node, *facts.inventory?))).collect())
+    }
+
+    /// Looks for a unit, or for the path of a script, on these nodes or on all.
+    pub async fn presence(
         &self,
         cluster: &Cluster,
         program: &str,
-        nodes: &[NodeName],
-    ) -> Result<(Option<String>, bool), AppError> {
+        only: Option<&[NodeName]>,
+    ) -> Result<Presence, AppError> {
         let subject = if program.starts_with('/') {
             InspectServer { script: Some(program.to_owned()), ..InspectServer::default() }
         } else {
             InspectServer { unit: Some(program.to_owned()), ..InspectServer::default() }
         };
-        let reach = self.reach(cluster);
-        let asked = Box::pin(inspect(&reach, &subject, nodes));
-        let Ok(reports) = tokio::time::timeout(WAIT, asked).await else { return Ok((None, false)) };
-        let reports = reports?;
-        let hosts = hosts(&reports);
-        Ok((those(&hosts, |facts| facts.program.is_none()), hosts.iter().any(|(_, facts)| facts.program.is_some())))
+        let reports = Box::pin(self.inspect_briefly(cluster, &subject, only)).await?;
+        let lacking = reports.iter().filter(|(_, facts)| facts.program.is_none());
+        let missing_on: Vec<String> = lacking.map(|(node, _)| node.to_string()).collect();
+        Ok(Presence { program: program.to_owned(), found: reports.len() - missing_on.len(), missing_on })
     }
 
-    /// Refuses a unit that no node has.
-    pub(crate) async fn check_unit(&self, cluster: &Cluster, unit: &str) -> Result<(), AppError> {
-        let all: Vec<NodeName> = self.repo.nodes_of(cluster.id).await?.into_iter().map(|node| node.name).collect();
-        match self.lacking(cluster, unit, &all).await? {
-            (Some(nodes), false) => Err(AppError::field(
-                "a-unit",
-                sentence!("{unit} is not installed on {nodes}; correct the name, or install it first", unit, nodes),
-            )),
-            _ => Ok(()),
-        }
+    /// Refuses a unit or script that no node has, with an error for this field.
+    pub async fn check_program(&self, cluster: &Cluster, field: &str, unit: &str) -> Result<(), AppError> {
+        let presence = self.presence(cluster, unit, None).await?;
+        let nodes = presence.missing_on.join(", ");
+        let text = sentence!("{unit} is not installed on {nodes}; correct the name, or install it first", unit, nodes);
+        if presence.is_nowhere() { Err(AppError::field(field, text)) } else { Ok(()) }
     }
 
     /// Warnings about the new units and scripts of a configuration that a node of their services lacks.
@@ -83,9 +123,7 @@ impl App {
         let mut warnings = Vec::new();
         for program in new {
             let nodes = nodes_of(conf, &users_of(conf, &program));
-            if let (Some(nodes), _) = self.lacking(cluster, &program, &nodes).await? {
-                warnings.push(sentence!("{program} is not installed on {nodes}", program, nodes).into());
-            }
+            warnings.extend(self.presence(cluster, &program, Some(nodes.as_slice())).await?.warning());
         }
         Ok(warnings)
     }
