@@ -47,8 +47,8 @@ pub(crate) fn step(world: &mut World, step: &Value) -> Value {
 
 /// The containers restart with every version.
 pub(crate) fn resources(world: &World, service: &Service) -> Vec<Value> {
-    let started = |_| json!({ "name": "compose:shop", "depth": 0, "state": "started", "at": world.conf.version });
-    Application::all_of(service).map(started).collect()
+    let projects = shared::tree::start_order(service).into_iter().filter(|resource| resource.kind == "compose");
+    projects.map(|own| json!({ "name": own.name, "depth": 0, "state": "started", "at": world.conf.version })).collect()
 }
 
 fn adopt(fake: &Fake) -> Plan {
