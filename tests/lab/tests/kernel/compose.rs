@@ -53,13 +53,17 @@ fn shop_of_release_d291225a_gets_a_store_and_survives_a_deployment() -> anyhow::
         );
         let added = cluster.lab.exec_within(shop.limit, Place::Client, &["sh", "-c", &add])?;
         anyhow::ensure!(added.ok(), "{added:?}");
+        // An emulated host needs longer for a reload than the other member waits.
         for host in [2, 1] {
-            shop.sh(host, &format!("umount -l /usr/sbin/ricci; rm {FIRST_DAEMON}; systemctl daemon-reload; systemctl restart ricci; systemctl reload rgmanager"))?;
-            wait_for("the new daemon", SOON, || (!cluster.runs_release(host)).then_some(()))?;
-            cluster.wait_members(host, &[1, 2], SOON)?;
+            shop.sh(host, &format!("systemctl stop rgmanager; umount -l /usr/sbin/ricci; rm {FIRST_DAEMON}"))?;
+            shop.sh(host, "systemctl daemon-reload; systemctl restart ricci")?;
         }
+        [1, 2].into_iter().try_for_each(|host| shop.sh(host, "systemctl start rgmanager").map(drop))?;
+        shop.shows(2, "clustat -s shop", "started")?;
+        anyhow::ensure!(!cluster.runs_release(1) && !cluster.runs_release(2), "the earlier daemon still runs");
         shop.shows(2, "clustat --problems", "--movevolumes shop")?;
-        ccs(&cluster, 1, "--movevolumes shop");
+        let moved = try_ccs_within(&cluster, 1, "--movevolumes shop", shop.limit);
+        anyhow::ensure!(moved.ok(), "{moved:?}");
         let customer = shop.customer()?;
         shop.build(1, "docker", "second")?;
         let files = "new=$(mktemp -d); cp compose.yaml $new; rsync -a --delete --exclude .env --exclude /data $new/ .";
