@@ -15,6 +15,7 @@ pub(crate) mod precedence;
 mod preparation;
 pub(crate) mod rebalance;
 mod replicas;
+mod retry;
 mod rules;
 pub(crate) mod services;
 mod standby;

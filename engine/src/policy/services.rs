@@ -134,7 +134,7 @@ pub(crate) struct ServiceView<'a> {
     pub(crate) service: Option<&'a Service>,
     pub(crate) eligible_nodes: &'a [NodeId],
     /// When to examine it again.
-    due: Cell<Option<Time>>,
+    pub(super) due: Cell<Option<Time>>,
 }
 
 impl<'a> ServiceView<'a> {
@@ -457,7 +457,7 @@ impl ServiceView<'_> {
     }
 
     /// Selects the node, or waits until something changes.
-    fn place(&self, service: &Service, load: &Load<'_>, now: Time) -> Next {
+    pub(super) fn place(&self, service: &Service, load: &Load<'_>, now: Time) -> Next {
         let queue = self.queue(load);
         let turn = queue.awaited(service).cloned().map(Wait::Start);
         let turn = turn.or_else(|| queue.leaving_dependency(service).cloned().map(Wait::Move));
@@ -523,28 +523,6 @@ impl ServiceView<'_> {
         let reason = Reason::Placed { node: name, because, placement, ready, targets };
         let decision = Decision::Start { service: self.name.clone(), epoch: self.record.epoch, on: node };
         Next::Do(decision, reason)
-    }
-
-    /// It has failed to start on the free nodes. While it waits for the others, it tries those again.
-    fn retry_beside_others(&self, service: &Service, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
-        if !self.record.is_crowded_out() || self.conf.rm.stay_stopped || !self.state.supports(Feature::CrowdedRetry) {
-            return None;
-        }
-        if let Some(retry) = self.record.pause.retry.filter(|retry| retry.at > now) {
-            self.look_again(Some(retry.at));
-            return None;
-        }
-        let mut record = self.record.clone();
-        let tried = std::mem::take(&mut record.round.tried).into_iter().map(|id| node_name(self.conf, id)).collect();
-        let view = ServiceView::new(self.state, self.conf, self.name, &record, self.eligible_nodes);
-        let next = view.place(service, load, now);
-        self.look_again(view.due.get());
-        // A retry displaces nothing.
-        let (start, mut reason) = next.decision().filter(|(decision, _)| matches!(decision, Decision::Start { .. }))?;
-        if let Reason::Placed { because, .. } = &mut reason {
-            **because = Reason::NoNodeLeft { tried };
-        }
-        Some((start, reason))
     }
 
     /// The nodes that can run it now, best first.

@@ -86,6 +86,8 @@ impl Engine {
         let Some(service) = conf.service(name) else { return Vec::new() };
         let (eligible_nodes, load) =
             (eligible_nodes(state), Load::of(state, conf).with_reachability(&self.connectivity.members));
+        let retried = ServiceView::new(state, conf, name, record, &eligible_nodes).record_for_retry(now);
+        let record = retried.as_ref().unwrap_or(record);
         let online = &self.ring.members;
         let around =
             Surroundings { state, conf, service, record, eligible_nodes: &eligible_nodes, load: &load, online };

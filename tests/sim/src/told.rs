@@ -18,7 +18,7 @@ impl Sim {
         let Message::Decide(decide) = message else { return };
         let Decision::Start { service, on, .. } = &decide.decision else { return };
         let Some(daemon) = self.daemon(id) else { return };
-        let Some(explanation) = daemon.engine.explain(Time(self.now), service) else {
+        let Some(explanation) = daemon.engine.explain(self.time_on(id), service) else {
             return self.violate(|| format!("n{id} starts {service} and cannot explain it"));
         };
         let there = explanation.nodes.iter().find(|node| node.node.0 == format!("n{on}"));
