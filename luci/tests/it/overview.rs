@@ -206,10 +206,6 @@ async fn healthy_overview_with_five_services_and_closed_incidents_fits_one_scree
         press(&window, "\u{e007}").await;
         assert_eq!(visible(&window, inside, 9000).await, 1, "Enter opens {inside}");
     }
-    crate::window::save_page(
-        std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/one-screen.html")),
-        &stage.browser.get(HERE).await.body,
-    );
     window.driver.quit().await.expect("the window closes");
 }
 

@@ -568,6 +568,10 @@ async fn standbys_cannot_take_over() {
         let evidence = serde_json::json!({ "is_predicted": true, "standbys": [trial("node2"), trial("node3")] });
         web.evidence = serde_json::from_value(evidence).expect("evidence");
     });
+    let (failure, cause) = (Fault::Node { node: "node1".into() }, Weakness::NoOtherNode { domain: None });
+    situation
+        .fake
+        .change(|world| world.weak_points.push(WeakPoint { failure, services: vec!["service:web".into()], cause }));
     situation.is("standbys_cannot_take_over").await;
 }
 

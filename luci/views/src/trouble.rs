@@ -113,10 +113,28 @@ impl Trouble {
 
 /// The class that gives a cause a capital letter. Many causes begin with a name, which must keep its case.
 pub(crate) fn opening(cause: &Text) -> &'static str {
-    const WORDS: &str =
-        "a all an another cannot client connection every it its no only port the there these this unexpected";
+    const WORDS: &[&str] = &[
+        "a",
+        "all",
+        "an",
+        "another",
+        "cannot",
+        "client",
+        "connection",
+        "every",
+        "it",
+        "its",
+        "no",
+        "only",
+        "port",
+        "the",
+        "there",
+        "these",
+        "this",
+        "unexpected",
+    ];
     let first = cause.split(' ').next().unwrap_or_default();
-    if WORDS.split(' ').any(|word| word == first) { "clause" } else { "" }
+    if WORDS.contains(&first) { "clause" } else { "" }
 }
 
 /// A cause can be a clause without a full stop.
