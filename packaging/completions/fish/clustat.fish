@@ -7,6 +7,7 @@ complete -c clustat -s m -x -a '(clustat --complete nodes 2>/dev/null)' -d 'show
 complete -c clustat -s s -x -a '(clustat --complete services 2>/dev/null)' -d 'show only this service'
 complete -c clustat -s x -d 'print XML'
 complete -c clustat -s o -x -a 'text xml json' -d 'output format'
+complete -c clustat -l json -d 'the same as -o json'
 complete -c clustat -l why -x -a '(clustat --complete services 2>/dev/null)' -d 'explain the state and placement of SERVICE'
 complete -c clustat -l what-if-lost -x -a '(clustat --complete nodes 2>/dev/null)' -d 'predict what happens if MEMBER fails'
 complete -c clustat -l survival -d 'try every single failure in a simulation'
