@@ -200,12 +200,19 @@ async fn healthy_overview_with_five_services_and_closed_incidents_fits_one_scree
     }
     let height = window.ask("document.getElementById('panel-incidents').offsetHeight").await;
     assert!(height.as_u64().is_some_and(|height| height <= 3 * 40), "one line each: {height}");
-    for (line, inside) in [(LINES, ".lanes"), ("[data-test=activity]", "#panel-events")] {
+    for (line, inside) in [(LINES, "[data-test=outage]"), ("[data-test=activity]", "#panel-events")] {
         assert_eq!(visible(&window, inside, 9000).await, 0, "{inside}");
         window.ask(&format!("document.querySelector('{line}').focus()")).await;
         press(&window, "\u{e007}").await;
         assert_eq!(visible(&window, inside, 9000).await, 1, "Enter opens {inside}");
     }
+    let chinese = backend::language::Language::Simplified;
+    window.accept_language(chinese.tag()).await;
+    window.driver.refresh().await.expect("the page loads");
+    let picture = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/one-screen.zh-CN.png");
+    window.picture(std::path::Path::new(picture)).await;
+    assert_eq!(window.ask("document.documentElement.lang").await, chinese.tag());
+    assert_eq!(window.ask("document.documentElement.scrollHeight").await, 900, "nothing to scroll in Chinese");
     window.driver.quit().await.expect("the window closes");
 }
 
