@@ -96,7 +96,8 @@ async fn show(stage: &mut Stage, state: &str, others: &[&str]) {
             window.visit(&format!("{base}{HERE}/{page}")).await;
             let file = album.join(format!("{}-{width}", file_name(page)));
             save_page(&file.with_extension("html"), &window.driver.source().await.expect("the page"));
-            window.picture(&file.with_extension("png")).await;
+            // Only the first screen: 200 rows are too high for one picture.
+            window.driver.screenshot(&file.with_extension("png")).await.expect("a picture");
             assert_eq!(window.findings(language, true).await, [""; 0], "{state}: {page}");
         }
     }

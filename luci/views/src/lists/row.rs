@@ -110,7 +110,7 @@ impl Cell {
 
     pub(super) fn class(&self) -> &'static str {
         match self.room {
-            Room::Phone => "key",
+            Room::Phone => "vital",
             Room::Laptop => "usual",
             Room::Desktop => "extra",
         }
