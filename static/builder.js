@@ -105,13 +105,12 @@
     else queue.then(() => byId("unreached").hidden && form.requestSubmit(button));
   });
 
-  outline.addEventListener("change", ({ target }) => {
-    if (target.type === "checkbox") return;
-    // The error was about the former value.
+  outline.addEventListener("change", ({ target }) => target.type !== "checkbox" && enqueue("check"));
+  // The error was about the former value.
+  outline.addEventListener("input", ({ target }) => {
     target.removeAttribute("aria-invalid");
     target.removeAttribute("aria-describedby");
     byId(`wrong-${target.id}`)?.remove();
-    enqueue("check");
   });
 
   let pause = null;

@@ -143,8 +143,11 @@ impl ServiceForm {
         all
     }
 
-    /// Whether one of the folded options is set.
-    pub fn has_rare_options(&self) -> bool {
+    /// Whether one of the folded options is set or was refused.
+    pub fn has_rare_options(&self, errors: &FormErrors) -> bool {
+        if ["max_restarts", "restart_expire_time", "memory", "cpus"].iter().any(|name| errors.of(name).is_some()) {
+            return true;
+        }
         let texts = [&self.max_restarts, &self.restart_expire_time, &self.memory, &self.cpus, &self.targets];
         let has_rules = [&self.depend, &self.after, &self.needs].iter().any(|names| !names.is_empty());
         !self.autostart || self.exclusive || self.copies || has_rules || texts.iter().any(|text| !text.is_empty())
