@@ -139,6 +139,7 @@ async fn lists_are_complete_when_empty_short_long_and_during_an_outage() {
         let first_running = rows(&mut stage, list).await.iter().position(|row| row.ends_with("started"));
         assert_eq!(first_running, Some(67), "{list}");
     }
+    assert!(stage.browser.get(DOMAIN).await.body.contains("May still be running"), "node1 is not fenced");
     show(&mut stage, "outage", &[domain]).await;
 
     stage.fake.change(|world| world.nodes.values_mut().for_each(|node| node.running = false));
