@@ -12,7 +12,8 @@ use shared::ids::{DomainName, NodeName, ServiceName};
 use shared::placement::course::course;
 use shared::placement::losses::losses;
 use shared::sentence;
-use views::failover_domains::{DomainNode, DomainPage, DomainPreview, DomainStatus, LossLine, domain_notes};
+use views::domain_node::DomainNode;
+use views::failover_domains::{DomainPage, DomainPreview, DomainStatus, LossLine, domain_notes};
 use views::form_errors::FormErrors;
 use views::lists::domains::{DomainsPage, OrderPanel, services_of, users};
 

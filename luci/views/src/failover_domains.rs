@@ -11,6 +11,7 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::Shell;
+use super::domain_node::DomainNode;
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
 use super::lists::List;
@@ -29,16 +30,6 @@ pub struct DomainStatus {
     pub services: List,
     /// The predicted result of a node failure.
     pub if_lost: Option<WhatIf>,
-}
-
-/// A node in the form of a failover domain.
-#[derive(Debug, Clone)]
-pub struct DomainNode {
-    pub name: String,
-    pub member: bool,
-    /// The domain lists the node, but the node has left the cluster.
-    pub gone: bool,
-    pub priority: String,
 }
 
 #[derive(Debug, Template)]

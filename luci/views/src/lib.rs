@@ -16,6 +16,7 @@ pub mod csv;
 pub mod deletion;
 pub mod detection;
 pub mod diagnosis;
+pub mod domain_node;
 pub mod drafts;
 pub mod drbd;
 pub mod drills;

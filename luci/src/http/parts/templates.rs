@@ -9,7 +9,8 @@ use backend::repo::clusters::Cluster;
 use shared::ids::NodeName;
 use shared::sentence;
 use views::form_errors::FormErrors;
-use views::services::templates::{ENTRIES, ReviewPanel, ServiceTemplatePage, shared_disks, template_fields};
+use views::resources::proposals::shared_disks;
+use views::services::templates::{ENTRIES, ReviewPanel, ServiceTemplatePage, template_fields};
 
 use super::services::service_address;
 use crate::http::conf::{changed, frame, known};

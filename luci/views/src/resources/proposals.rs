@@ -10,7 +10,6 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use crate::fields::{AttributeForm, Widget};
-use crate::services::templates::shared_disks;
 
 /// The types with proposals from the inventories, and those with proposals from the storage.
 pub const FROM_INVENTORY: [&str; 3] = ["ip", "script", "systemd"];
@@ -82,4 +81,15 @@ impl Proposals {
         }
         devices
     }
+}
+
+/// The disks that every node reaches and none uses: path, and size with the model.
+pub fn shared_disks(nodes: &[SeenNode]) -> Vec<(String, Text)> {
+    let storages: Option<Vec<_>> = nodes.iter().map(|node| node.facts.storage.as_ref().ok()).collect();
+    let storages = storages.unwrap_or_default();
+    let is_free = |id: &str| storages.iter().all(|own| own.disks.iter().any(|it| it.id == id && it.users.is_empty()));
+    let disks = storages.first().into_iter().flat_map(|first| &first.disks).filter(|disk| is_free(&disk.id));
+    disks
+        .filter_map(|it| Some((it.link.clone()?, format!("{} {}", size_text(it.size_bytes), it.model).into())))
+        .collect()
 }

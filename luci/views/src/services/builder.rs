@@ -8,7 +8,7 @@ use shared::sentence::Text;
 use super::form::ServiceForm;
 use super::tiles::KindTile;
 use crate::Shell;
-use crate::failover_domains::DomainNode;
+use crate::domain_node::DomainNode;
 use crate::fields::Field;
 use crate::form_errors::FormErrors;
 use crate::head::HeadPanel;

@@ -1,7 +1,6 @@
 //! The form of a service template with the review of the nodes, and the page with a generated password.
 
 use askama::Template;
-use backend::app::known_storage::SeenNode;
 use backend::app::templates::{Review, RunningServers, ServiceLogin, ServiceTemplate};
 use backend::language::filters;
 use management::judgement::checks::Severity;
@@ -128,17 +127,6 @@ pub fn template_fields(template: ServiceTemplate, value: impl Fn(&str) -> String
         let rows = keys.iter().filter_map(|key| ENTRIES.iter().find(|(own, ..)| own == key));
         rows.map(|row| entry(template, *row, value(&format!("a-{}", row.1)))).collect()
     })
-}
-
-/// The disks that every node reaches and none uses: path, and size with the model.
-pub fn shared_disks(nodes: &[SeenNode]) -> Vec<(String, Text)> {
-    let storages: Option<Vec<_>> = nodes.iter().map(|node| node.facts.storage.as_ref().ok()).collect();
-    let storages = storages.unwrap_or_default();
-    let is_free = |id: &str| storages.iter().all(|own| own.disks.iter().any(|it| it.id == id && it.users.is_empty()));
-    let disks = storages.first().into_iter().flat_map(|first| &first.disks).filter(|disk| is_free(&disk.id));
-    disks
-        .filter_map(|it| Some((it.link.clone()?, format!("{} {}", size_text(it.size_bytes), it.model).into())))
-        .collect()
 }
 
 /// The result of the checks, above the form.

@@ -11,7 +11,7 @@ use shared::conf::edit::ResourceSpec;
 use shared::conf::model::Conf;
 use shared::sentence;
 use shared::sentence::Text;
-use views::failover_domains::DomainNode;
+use views::domain_node::DomainNode;
 use views::fields::{AttributeForm, Field};
 use views::form_errors::FormErrors;
 use views::resources::catalogue::Catalogue;
