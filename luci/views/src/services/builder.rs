@@ -87,6 +87,11 @@ impl ResourceRow {
         self.presence.as_ref().map_or(0, |presence| presence.found)
     }
 
+    /// The number of nodes that have responded.
+    pub fn asked(&self) -> usize {
+        self.presence.as_ref().map_or(0, |presence| presence.found + presence.missing_on.len())
+    }
+
     /// The path of its script, if no node has that.
     pub fn absent_script(&self) -> Option<&str> {
         let presence = self.presence.as_ref()?;

@@ -1,5 +1,6 @@
 //! Units and init scripts of this node, and the programs that the steps run.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -113,7 +114,7 @@ pub(super) async fn property(unit: &str, name: &str) -> Result<String, ApiError>
 }
 
 pub(super) async fn script(path: &str) -> Option<Program> {
-    if !Path::new(path).is_file() {
+    if !Path::new(path).metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0) {
         return None;
     }
     let unit = unit(path).await.ok().flatten();
