@@ -34,6 +34,10 @@ impl States {
         let Some(status) = live.service(service) else {
             return Self { by_name: BTreeMap::new(), rest: Some(NOT_IN_FORCE), applied };
         };
+        if status.state == ServiceState::Recoverable && status.owner.is_none() {
+            // Its node is lost, and the status still has what that node reported last.
+            return Self { applied, ..Self::default() };
+        }
         let rest = match status.state {
             _ if !status.resources.is_empty() => NOT_IN_FORCE,
             // After a failed stop, and on a node that is not fenced yet, the state of the resources is unknown.
