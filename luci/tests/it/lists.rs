@@ -140,6 +140,8 @@ async fn lists_are_complete_when_empty_short_long_and_during_an_outage() {
         assert_eq!(first_running, Some(67), "{list}");
     }
     assert!(stage.browser.get(DOMAIN).await.body.contains("May still be running"), "node1 is not fenced");
+    let deletion = stage.browser.get(&format!("{HERE}/nodes/node1/delete")).await;
+    assert!(deletion.text().contains("node1 must be fenced first") && !deletion.body.contains("type-name"));
     show(&mut stage, "outage", &[domain]).await;
 
     stage.fake.change(|world| world.nodes.values_mut().for_each(|node| node.running = false));

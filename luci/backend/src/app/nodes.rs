@@ -196,6 +196,11 @@ impl App {
     pub async fn review_node_deletion(&self, cluster: &Cluster, name: &str) -> Result<Vec<Text>, AppError> {
         self.refuse_last_node(cluster, name).await?;
         let deletion = leave::DeleteNode { node: name.into(), out_of_reach: false };
+        let member =
+            self.watchers.snapshot(cluster.id).and_then(|seen| Some(seen.live()?.node(&deletion.node)?.member));
+        if matches!(member, Some(Membership::Lost | Membership::Victim)) {
+            return Err(AppError::Conflict(sentence!("{nodes} must be fenced first", nodes = name).into()));
+        }
         Box::pin(procedures::preview(&deletion, &self.reach(cluster))).await?;
         let conf = self.known_conf(cluster.id).await?;
         Ok(conf.map(|conf| leave::lost_copies(&conf, &deletion.node)).unwrap_or_default())
