@@ -1269,6 +1269,8 @@ const ELSEWHERE: &[&str] = &[
     // `fence_setup` here, and `first_service` on hosts.
     "/clusters/{cluster}/set-up-fencing",
     "/clusters/{cluster}/fence-test",
+    // `health`.
+    "/clusters/{cluster}/check-again",
     // `placement`.
     "/clusters/{cluster}/rebalance",
     // `applications`.
