@@ -232,7 +232,8 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
         target.back_up()?;
     }
     target.write(&source, &edited.document.print(), Terms::of(options))?;
-    if matches!(target, Target::File(_)) && options.file.is_none() && !options.sync && root::Root::here().is_ok() {
+    let is_own_file = matches!(target, Target::File(_)) && options.file.is_none();
+    if is_own_file && !options.sync && !options.dry_run && root::Root::here().is_ok() {
         warn("rgmanager is not running, so only this node has the change; a running cluster can replace it");
     }
     if let Some(note) = edited.note {
