@@ -228,7 +228,7 @@ fn misbehaving_inside() {
         let code = service.and_then(|service| service.failure.as_ref()?.code);
         (service.map(|service| service.state), code)
     };
-    let before = memory_kib(daemon.child.id());
+    let [peak_before, code_before] = memory_kib(daemon.child.id());
     settled("everything but what hangs has come to its end", |status| {
         let stands = |name| told(status, name).0 == Some(ServiceState::Started);
         told(status, "Hangs").0 == Some(ServiceState::Starting)
@@ -236,7 +236,8 @@ fn misbehaving_inside() {
             && told(status, "Odd") == (Some(ServiceState::Stopped), Some(255))
             && told(status, "Vanishes") == (Some(ServiceState::Stopped), Some(5))
     });
-    let grown = memory_kib(daemon.child.id()).saturating_sub(before);
+    let [peak, code] = memory_kib(daemon.child.id());
+    let grown = peak.saturating_sub(peak_before + code.saturating_sub(code_before));
     assert!(grown < 32 * 1024, "memory grew by {grown} KiB");
     // Writing to the pipe releases the agent.
     std::fs::write("/run/story/never", "").unwrap();
@@ -361,11 +362,13 @@ fn asked_by(id: &str, command: Verb) -> String {
     std::fs::read_to_string("/run/story/asked").unwrap_or_default()
 }
 
-/// The peak memory use of a process.
-fn memory_kib(pid: u32) -> u64 {
+/// The peak memory use of a process, and how much of its program it has loaded so far.
+fn memory_kib(pid: u32) -> [u64; 2] {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
-    line.split_whitespace().nth(1).unwrap().parse().unwrap()
+    ["VmHWM:", "RssFile:"].map(|field| {
+        let line = status.lines().find(|line| line.starts_with(field)).unwrap();
+        line.split_whitespace().nth(1).unwrap().parse().unwrap()
+    })
 }
 
 /// The cgroup for this test run, below the test's own cgroup.
