@@ -474,9 +474,16 @@ fn checkconf_of_this_node_names_the_member_that_has_another_version() {
     let status = crate::fake::three_nodes();
     let mut behind = status.clone();
     behind.nodes[1].conf_version = Some(ConfVersion(41));
-    for (status, code, out, err) in
-        [(status, 0, "All nodes in sync.\n", ""), (behind, 1, "", "ccs: Node: node2 does not match\n")]
-    {
+    let (mut whole, mut only_corosync) = (status.clone(), status.clone());
+    whole.nodes.truncate(2);
+    only_corosync.nodes[2].online = true;
+    let left_out = "ccs: warning: only members were compared, not node3\n";
+    for (status, code, out, err) in [
+        (whole, 0, "All nodes in sync.\n", ""),
+        (status, 0, "All members in sync.\n", left_out),
+        (only_corosync, 0, "All members in sync.\n", left_out),
+        (behind, 1, "", "ccs: Node: node2 does not match\n"),
+    ] {
         let fake = FakeRgmanager::start(move |ask| match ask {
             Ask::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
             _ => Say::Reply(Reply::Conf { version: ConfVersion(7), digest: digest(IN_FORCE), text: IN_FORCE.into() }),

@@ -290,11 +290,13 @@ fn compare_members() -> Result<String, Fault> {
     let other = |node: &&NodeStatus| node.member == Membership::Member && node.conf_version != in_force;
     let differing: Vec<String> =
         status.nodes.iter().filter(other).map(|node| format!("Node: {} does not match", node.name)).collect();
-    let absent = Vec::from_iter(status.nodes.iter().filter(|node| !node.online).map(|node| &node.name));
+    let absent =
+        Vec::from_iter(status.nodes.iter().filter(|node| node.member != Membership::Member).map(|node| &node.name));
+    let compared = if absent.is_empty() { "nodes" } else { "members" };
     if !absent.is_empty() {
-        complain(&format!("ccs: warning: offline nodes were not compared: {}", wording::list(absent)));
+        warn(format!("only members were compared, not {}", wording::list(absent)));
     }
-    if differing.is_empty() { Ok("All nodes in sync.\n".to_owned()) } else { Err(Fault::new(differing.join("\n"))) }
+    if differing.is_empty() { Ok(format!("All {compared} in sync.\n")) } else { Err(Fault::new(differing.join("\n"))) }
 }
 
 fn operate(command: &str, options: &Options) -> Result<String, Fault> {

@@ -75,6 +75,7 @@ pub(super) const CONFIGURATION: Topic = Topic {
             )
             .examples(&["ccs -h node1 -f cluster.conf --setconf"]),
         long("checkconf", "check the configuration and whether all nodes have the same version")
+            .about("On a running node, it needs -h to compare more than the members.")
             .examples(&["ccs -h node1 --checkconf"]),
         long("sync", "copy the configuration to all nodes")
             .about(
