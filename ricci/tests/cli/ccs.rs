@@ -555,3 +555,11 @@ fn watchdog_is_added_to_every_node_stays_last_and_is_removed() {
     assert_eq!(methods(), ["primary second", "primary", "primary", ""]);
     desk.refused("--rmwatchdog", 1, "cluster.conf has no watchdog as a fence method");
 }
+
+#[test]
+fn examples_that_reboot_every_node_name_a_host() {
+    for (command, words) in [("--rollingmaintenance", "update reboot"), ("--runfencetest", "node1,node2 powercycle")] {
+        let help = Desk::new().ccs(&format!("{command} --help")).out;
+        assert!(help.contains(&format!("ccs -h node1 {command} {words}")), "{help}");
+    }
+}

@@ -99,9 +99,9 @@ pub(super) const FENCING: Topic = Topic {
             .about(
                 "It queries the fence devices from all other nodes. With powercycle, it also moves the services \
                  away from one node after the other, fences it, and checks that it has rebooted. A watchdog behind \
-                 a device resets its node first.",
+                 a device resets its node first. The command does not reboot the machine on which it runs.",
             )
-            .examples(&["node2", "node1,node2 powercycle"]),
+            .examples(&["node2", "ccs -h node1 --runfencetest node1,node2 powercycle"]),
         long("lsfenceopts", "list fence agents, or the options of an agent")
             .then("[AGENT]")
             .about("They are those of the host, or else of this machine.")

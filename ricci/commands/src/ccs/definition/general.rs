@@ -13,7 +13,8 @@ pub(super) const OPTIONS: Topic = Topic {
             .or('h')
             .about(
                 "HOST:PORT selects another port than 11111. The first connection asks for the password of the user \
-                 ricci on that host. Root on a node of the same cluster needs none. Set it with: passwd ricci",
+                 ricci, which is set on that host with: passwd ricci. Root on a node of the same cluster needs no \
+                 password.",
             )
             .examples(&["ccs -h node1 --lsnodes"]),
         long_value("file", "FILE", Completes::File, "edit a file").or('f').examples(&["ccs -f cluster.conf --lsnodes"]),

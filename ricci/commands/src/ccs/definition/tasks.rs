@@ -29,9 +29,12 @@ pub(super) const TASKS: Topic = Topic {
             .examples(&["service=web", "node=node2"]),
         long("rollingmaintenance", "update or reboot one node after the other")
             .then("[update] [reboot] [OPTIONS]")
-            .about("Services move away first. update upgrades the packages.")
+            .about(
+                "Services move away first. update upgrades the packages. \
+                 The command does not reboot the machine on which it runs.",
+            )
             .keys(Keys::Only(&[ROLLINGMAINTENANCE]))
-            .examples(&["update reboot"]),
+            .examples(&["ccs -h node1 --rollingmaintenance update reboot"]),
         long("networkwork", "ride out planned interruptions of the network, or end that")
             .then("[end] [OPTIONS]")
             .about("A failover is slow until the end. Without arguments, it shows the state.")
