@@ -62,6 +62,16 @@ fn root_needs_no_host_and_leaves_no_pairing() {
 }
 
 #[test]
+fn edit_on_a_stopped_node_warns_unless_it_is_copied() {
+    let node = member();
+    let in_file = format!("-f {} --addservice ftp", node.conf_path().display());
+    for (words, warns) in [("--addservice web", true), ("--addservice mail --sync", false), (in_file.as_str(), false)] {
+        let (code, said) = ccs(&node, words);
+        assert_eq!((code, said.contains("only this node has the change")), (0, warns), "{words}: {said}");
+    }
+}
+
+#[test]
 fn copy_of_the_files_of_a_node_gives_no_access() {
     let (node, copy) = (member(), member());
     let refused = |why: &str| {

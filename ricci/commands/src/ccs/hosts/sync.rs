@@ -4,6 +4,7 @@
 use management::judgement::diagnosis::repair::{RepairNode, Repaired};
 use management::wire::api::{CorosyncKey, HostOperationKind, NodeReport, ProblemCode};
 use shared::conf::{Document, digest, sealed};
+use shared::ids::ConfVersion;
 use shared::status::ClusterStatus;
 
 use super::{Hosts, each, wait_for_end};
@@ -65,6 +66,9 @@ impl Hosts<'_> {
             }
         }
         nodes.sort_by_key(|(status, _)| status.is_none());
+        if let Some(own) = source.host.filter(|host| host.is_implied && !source.active) {
+            nodes.iter().try_for_each(|(status, to)| refuse_outdated(source, own, to, status.is_some()))?;
+        }
         let mut is_disputed = false;
         for (status, remote) in &nodes {
             if is_disputed && status.is_none() {
@@ -123,6 +127,31 @@ impl Hosts<'_> {
     }
 }
 
+/// Without `-h`, nobody has chosen this stopped node as the source, and it may have missed changes.
+fn refuse_outdated(source: &Source<'_>, own: &Remote, to: &Remote, is_quorate: bool) -> Result<(), Fault> {
+    let report: NodeReport = to.fetch(calls::NODE, &())?;
+    let has_other_key = report.has_corosync_key && to.fetch(calls::COROSYNC_KEY, &())? != source.key;
+    let other = report.conf.filter(|conf| conf.digest != digest(source.text)).map(|conf| conf.version);
+    let version = shared::conf::load_view(source.text).map(|conf| conf.version).unwrap_or_default();
+    let Some(why) = doubt(version, other, is_quorate, has_other_key) else { return Ok(()) };
+    let (own, to) = (&own.host, &to.host);
+    Err(Fault::new(format!(
+        "nothing was copied: {to} {why}, so the files of this node may be outdated.\n\
+         Name the node whose files count: ccs -h {to} --sync, or ccs -h {own} --sync"
+    )))
+}
+
+/// Why a node may have newer files. `other`: the version of its cluster.conf, if that differs.
+fn doubt(own: ConfVersion, other: Option<ConfVersion>, is_quorate: bool, has_other_key: bool) -> Option<&'static str> {
+    if is_quorate {
+        Some("is in a running cluster")
+    } else if other.is_some_and(|other| other >= own) {
+        Some("has another cluster.conf of the same or a higher version")
+    } else {
+        has_other_key.then_some("has another key")
+    }
+}
+
 /// The status of a host that is a member of a quorate cluster.
 fn quorate_status(remote: &Remote) -> Option<ClusterStatus> {
     let status: ClusterStatus = remote.call(calls::STATUS, &()).ok()?;
@@ -136,5 +165,25 @@ fn hand_on_certificate(from: &Remote, to: &Remote) -> Result<(), Fault> {
         // The quorum device was set up by hand.
         Err(error) if error.code() == Some(ProblemCode::NotFound) => Ok(()),
         Err(error) => Err(from.fault(&error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stopped_node_replaces_only_lower_versions_on_stopped_nodes() {
+        for (other, is_quorate, has_other_key, is_copied) in [
+            (None, false, false, true),
+            (Some(4), false, false, true),
+            (Some(5), false, false, false),
+            (Some(6), false, false, false),
+            (Some(4), true, false, false),
+            (None, false, true, false),
+        ] {
+            let why = doubt(ConfVersion(5), other.map(ConfVersion), is_quorate, has_other_key);
+            assert_eq!(why.is_none(), is_copied, "{other:?}, {is_quorate}, {has_other_key}");
+        }
     }
 }
