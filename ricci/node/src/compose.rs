@@ -66,6 +66,8 @@ pub struct FileCheck {
     /// In seconds since the boot.
     pub at_s: u64,
     pub refusal: Option<String>,
+    /// The refusal is a timeout, so the files may be correct.
+    pub is_timeout: bool,
     /// Docker has refused to create the containers, which a test does not find.
     pub is_from_start: bool,
     /// What the next start would run.
@@ -90,6 +92,8 @@ pub enum Notice {
     FilesRefused {
         why: String,
         has_last_run: bool,
+        #[serde(default)]
+        is_timeout: bool,
     },
     /// A volume was created anew, and its former data is at this path.
     TwoSets {

@@ -75,8 +75,14 @@ impl Action<'_> {
         let Some(last) = last else { return Err(error) };
         let (last, why) = (Prepared::of(application, last).await?, trial::refusal(&error));
         tool::log(application, &format!("{why}; starting the project that last ran")).await;
-        record.files =
-            FileCheck { stamp, at_s: uptime().as_secs(), refusal: Some(why), is_from_start, ..FileCheck::default() };
+        record.files = FileCheck {
+            stamp,
+            at_s: uptime().as_secs(),
+            refusal: Some(why),
+            is_timeout: tool::is_timeout(&error),
+            is_from_start,
+            ..FileCheck::default()
+        };
         Box::pin(self.run(record, last)).await
     }
 

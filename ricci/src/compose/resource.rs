@@ -160,7 +160,7 @@ async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
     record.notices.extend(differences);
     if let Some(why) = record.files.refusal.clone() {
         let has_last_run = Memory::read(application).config.is_some_and(|it| trial::missing_file(&it).is_none());
-        record.notices.push(Notice::FilesRefused { why, has_last_run });
+        record.notices.push(Notice::FilesRefused { why, has_last_run, is_timeout: record.files.is_timeout });
     }
     if !application.profiles.is_empty() {
         let names = Memory::read(application).withheld(application).join(",");

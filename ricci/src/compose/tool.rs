@@ -8,7 +8,7 @@ use management::setup::applications::project::Project;
 use management::setup::applications::selection;
 use node::compose::{self, belongs_to};
 use node::docker::{self, Container, Details};
-use node::process::{Ended, Run};
+use node::process::{Ended, ProcessError, Run};
 use serde_json::Value;
 use shared::conf::compose::Application;
 
@@ -29,9 +29,17 @@ pub(crate) async fn run(program: &str, arguments: &[&str], wait: Duration) -> Re
 pub(super) async fn run_with_input(program: &str, arguments: &[&str], stdin: &[u8], wait: Duration) -> Result<Ended> {
     // Docker finds the logins for registries there.
     let environment = [("HOME", "/root".into()), ("COMPOSE_ANSI", "never".into())];
-    let ended = Run { program: Path::new(program), arguments, environment: &environment, stdin, wait }.end().await?;
-    ensure!(ended.code == Some(0), "{}", last_words(program, &ended));
+    let run = Run { program: Path::new(program), arguments, environment: &environment, stdin, wait };
+    let name = run.name();
+    let ended = run.end().await?;
+    ensure!(ended.code == Some(0), "{}", last_words(&name.to_string_lossy(), &ended));
     Ok(ended)
+}
+
+/// Whether a program or Docker was too slow, which says nothing about the user's files.
+pub(super) fn is_timeout(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref::<ProcessError>(), Some(ProcessError::TooSlow { .. }))
+        || matches!(error.downcast_ref::<docker::DockerError>(), Some(docker::DockerError::TooSlow))
 }
 
 /// Compose prints its progress first, and the cause last.

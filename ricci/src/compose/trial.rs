@@ -53,7 +53,10 @@ pub(crate) async fn try_generated(application: &Application, config: &Value) -> 
     let text = managed(config.clone(), &project.images(), &project.kept()).to_string();
     let words = ["compose", "--project-name", &application.project, "--file", "-", "config", "--quiet"];
     let tried = tool::run_with_input("docker", &words, text.as_bytes(), tool::QUERY_WAIT).await;
-    tried.map(drop).context("Compose refuses the project as the cluster would run it")
+    match tried {
+        Err(error) if tool::is_timeout(&error) => Err(error),
+        tried => tried.map(drop).context("Compose refuses the project as the cluster would run it"),
+    }
 }
 
 /// Changes with the Compose files and the files of variables.
@@ -124,6 +127,8 @@ pub(super) async fn check(application: &Application, record: &mut Record) {
     let pause_s = if last.refusal.is_some() { AGAIN_AFTER_REFUSAL_S } else { AGAIN_S };
     if stamp != last.stamp || (!last.is_from_start && at_s.saturating_sub(last.at_s) >= pause_s) {
         record.files = FileCheck { stamp, at_s, ..FileCheck::default() };
-        record.files.refusal = Box::pin(try_files(application, record)).await.err().as_ref().map(refusal);
+        let error = Box::pin(try_files(application, record)).await.err();
+        record.files.refusal = error.as_ref().map(refusal);
+        record.files.is_timeout = error.as_ref().is_some_and(tool::is_timeout);
     }
 }

@@ -53,6 +53,22 @@ pub async fn capture(program: impl AsRef<Path>, arguments: &[&str], wait: Durati
 }
 
 impl Run<'_> {
+    /// For messages: the program that does the work, which `env` and `docker` may only start.
+    pub fn name(&self) -> PathBuf {
+        let (mut program, mut words) = (self.program, self.arguments.iter().copied());
+        while program == Path::new("env")
+            && let Some(word) = words.next()
+        {
+            if word == "--chdir" {
+                words.next();
+            } else if !word.starts_with('-') && !word.contains('=') {
+                program = Path::new(word);
+            }
+        }
+        let is_compose = program == Path::new("docker") && words.next() == Some("compose");
+        if is_compose { "docker compose".into() } else { program.to_owned() }
+    }
+
     /// Runs the program until it exits.
     pub async fn end(self) -> Result<Ended, ProcessError> {
         let begun = Instant::now();
@@ -77,7 +93,7 @@ impl Run<'_> {
             How::Signalled(_) | How::Aborted => None,
             How::NotStarted(source) => return Err(failed(source)),
             How::TimedOut => {
-                return Err(ProcessError::TooSlow { program: self.program.to_owned(), seconds: self.wait.as_secs() });
+                return Err(ProcessError::TooSlow { program: self.name(), seconds: self.wait.as_secs() });
             }
         };
         Ok(Ended { code, stdout: stdout.finish().await, stderr: stderr.finish().await, duration: begun.elapsed() })
@@ -101,6 +117,15 @@ mod tests {
 
     fn shell<'a>(arguments: &'a [&'a str], wait: Duration) -> Run<'a> {
         Run { program: Path::new("/bin/sh"), arguments, environment: &[], stdin: b"hello", wait }
+    }
+
+    #[tokio::test]
+    async fn a_timeout_names_the_program_behind_env() {
+        let error = capture("env", &["A=b", "sleep", "600"], Duration::from_millis(1)).await.unwrap_err();
+        assert!(error.to_string().starts_with("sleep timed out"), "{error}");
+        let words = ["--chdir", "/srv", "PWD=/srv", "docker", "compose", "config"];
+        let run = Run { program: Path::new("env"), ..shell(&words, Duration::ZERO) };
+        assert_eq!(run.name(), Path::new("docker compose"));
     }
 
     #[tokio::test]

@@ -41,7 +41,15 @@ pub(super) fn texts(
                 container
             ),
         ),
-        Notice::FilesRefused { why, has_last_run } => (
+        Notice::FilesRefused { why, is_timeout: true, .. } => (
+            sentence!("Docker is too slow for {name} on {node}: {why}", name, node, why),
+            sentence!(
+                "Check the load of {node}, and whether Docker and the storage of {directory} respond",
+                node,
+                directory
+            ),
+        ),
+        Notice::FilesRefused { why, has_last_run, .. } => (
             sentence!("The Compose files of {name} cannot be started on {node}: {why}", name, node, why),
             match has_last_run {
                 true => sentence!(
