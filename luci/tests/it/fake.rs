@@ -88,6 +88,12 @@ fn parsed(text: &str) -> Option<Arc<Conf>> {
     })
 }
 
+/// Each text is hashed once: that is slow in an unoptimised build, and every report and status needs it.
+fn known_digest(text: &str) -> shared::ids::ConfDigest {
+    static KNOWN: Mutex<BTreeMap<String, shared::ids::ConfDigest>> = Mutex::new(BTreeMap::new());
+    KNOWN.lock().expect("lock").entry(text.to_owned()).or_insert_with(|| digest(text)).clone()
+}
+
 pub fn now() -> Time {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
     Time(u64::try_from(since.as_millis()).expect("fits"))
@@ -499,7 +505,7 @@ impl World {
             at: now(),
             local: configured.iter().find(|(_, name)| name.as_str() == local).map_or(NodeId(1), |(id, _)| *id),
             phase: Phase::Member,
-            conf: version.map(|version| ConfInForce { version, digest: digest(&text) }),
+            conf: version.map(|version| ConfInForce { version, digest: known_digest(&text) }),
             quorum: Quorum { quorate: votes * 2 > expected, votes: Some(votes), votes_expected: Some(expected) },
             coordinator: configured.first().map(|(id, _)| *id),
             locked: self.locked,
@@ -930,7 +936,7 @@ async fn report(State(server): State<Server>) -> Json<NodeReport> {
     };
     let release = node.release.unwrap_or(env!("CARGO_PKG_VERSION"));
     let corosync = DaemonState { version: node.corosync_version.clone().or(daemon.version.clone()), ..daemon.clone() };
-    let conf = node.conf.as_ref().and_then(|text| parsed(text).as_deref().map(|conf| (conf.clone(), digest(text))));
+    let conf = node.conf.as_ref().and_then(|text| parsed(text).map(|conf| (conf, known_digest(text))));
     Json(NodeReport {
         hostname: server.name,
         boot_id,
@@ -938,7 +944,7 @@ async fn report(State(server): State<Server>) -> Json<NodeReport> {
         uptime_s: 7200,
         corosync,
         rgmanager: DaemonState { version: Some(release.into()), ..daemon },
-        conf: conf.map(|(conf, digest)| ConfOnDisk { cluster: conf.name, version: conf.version, digest }),
+        conf: conf.map(|(conf, digest)| ConfOnDisk { cluster: conf.name.clone(), version: conf.version, digest }),
         has_corosync_key: node.key.is_some(),
         secrets_missing: secrets_missing(&node),
         fence_key: node.fence_key.map(|key| format!("fingerprint-of-{key}")),
@@ -1414,8 +1420,8 @@ async fn conf(State(server): State<Server>) -> Response {
     let text = server.fake.world.lock().expect("lock").nodes[&server.name].conf.clone();
     match text {
         Some(text) => {
-            let version = load(&text).conf.map(|conf| conf.version).unwrap_or_default();
-            Json(ConfDocument { version, digest: digest(&text), text }).into_response()
+            let version = parsed(&text).map(|conf| conf.version).unwrap_or_default();
+            Json(ConfDocument { version, digest: known_digest(&text), text }).into_response()
         }
         None => problem(StatusCode::NOT_FOUND, ProblemCode::NotFound, "there is no cluster.conf"),
     }
@@ -1504,7 +1510,7 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
         return no_path(path::SURVIVAL);
     }
     world.searches += 1;
-    let conf = query.conf.or_else(|| world.newest_conf()).and_then(|text| load(&text).conf);
+    let conf = query.conf.or_else(|| world.newest_conf()).and_then(|text| parsed(&text));
     let running = || status.services.iter().filter(|service| service.owner.is_some());
     let mut found = Survival { services: running().count(), ..Survival::default() };
     for node in &status.nodes {

@@ -229,7 +229,8 @@ async fn seven_nodes_have_no_columns_and_a_row_stays_small() {
 }
 
 /// `cargo xtask bench console --services 500` measures the time in an optimised build.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// There is a thread for each node: otherwise their work delays luci's connections beyond their time limits.
+#[tokio::test(flavor = "multi_thread", worker_threads = 18)]
 async fn sixteen_nodes_and_500_services_stay_usable() {
     const ROWS: &str = ".matrix tr[id]";
     let mut stage = cluster(16, 500).await;

@@ -16,6 +16,8 @@ use tokio::process::{Child, Command};
 use crate::support::PATIENCE;
 
 pub(crate) const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// One request runs all rules of axe-core, which takes minutes for a long page on a busy machine.
+const HUNG: Duration = Duration::from_secs(600);
 
 /// A browser window; closes along with its driver when dropped.
 pub(crate) struct Window {
@@ -66,7 +68,10 @@ impl Window {
         }
         capabilities.accept_insecure_certs(true).expect("capability");
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-        let driver = WebDriver::new(format!("http://127.0.0.1:{port}"), capabilities).await.expect("a window");
+        let driver = WebDriver::builder(format!("http://127.0.0.1:{port}"), capabilities)
+            .request_timeout(HUNG)
+            .await
+            .expect("a window");
         Self { driver, last_look: Mutex::new(None), _chromedriver: chromedriver, _profile: profile }
     }
 
