@@ -84,9 +84,9 @@ async fn an_agent_that_hangs_delays_neither_the_list_nor_the_others() {
     assert_eq!((&list[1]["short"], &list[1]["version"]), (&json!("A thing"), &json!("1.2")));
     // The agent eventually times out, and the list reports it.
     let refused = manager.get(&node, "/v1/agents/resource/ocf:heartbeat:Hangs/metadata").await;
-    assert!(problem(refused, 404, ProblemCode::NotFound).await.text.contains("timed out after 10 seconds"));
+    assert!(problem(refused, 404, ProblemCode::NotFound).await.text.contains("timed out after 20 seconds"));
     let list = manager.json(&node, "/v1/agents/resource").await;
-    assert!(list[0]["problem"].as_str().unwrap().contains("timed out after 10 seconds"), "{list}");
+    assert!(list[0]["problem"].as_str().unwrap().contains("timed out after 20 seconds"), "{list}");
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
+use std::time::{Duration, Instant};
 
 use crate::support::{Manager, Node};
 use management::wire::api::{AgentSaid, AgentSummary, FenceTest, FenceTestAction, FenceTested, Validated, path};
@@ -93,10 +94,23 @@ fn type_name(kind: &ParameterType) -> &'static str {
     }
 }
 
+/// Waits for ricci's own queries. Requests beside them would run more agents at once, and some of them twice.
+async fn complete_list(node: &Node, manager: &Manager, class: &str) -> Vec<AgentSummary> {
+    let begun = Instant::now();
+    loop {
+        let list = manager.json(node, &format!("/v1/agents/{class}")).await;
+        let list: Vec<AgentSummary> = serde_json::from_value(list).unwrap();
+        if list.iter().all(|agent| agent.digest.is_some() || agent.problem.is_some()) {
+            return list;
+        }
+        assert!(begun.elapsed() < Duration::from_secs(900), "{list:?}");
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+}
+
 async fn count(node: &Node, manager: &Manager, class: &str) -> Counts {
     let mut counts = Counts::default();
-    let list = manager.json(node, &format!("/v1/agents/{class}")).await;
-    for agent in serde_json::from_value::<Vec<AgentSummary>>(list).unwrap() {
+    for agent in complete_list(node, manager, class).await {
         counts.agents += 1;
         let response = manager.get(node, &format!("/v1/agents/{class}/{}/schema", agent.name)).await;
         let status = response.status();

@@ -15,8 +15,8 @@ use super::kept::Told;
 use crate::process::{ProcessError, Run};
 use crate::secrets::Resolved;
 
-/// Agents print their metadata within 0.3 s here, so a hung agent can time out early.
-const METADATA_WAIT: Duration = Duration::from_secs(10);
+/// Agents for clouds load their Python libraries first, as for validate-all. The request for it has 25 s.
+const METADATA_WAIT: Duration = Duration::from_secs(20);
 /// Agents recommend 5 to 20 s for validate-all.
 const VALIDATE_WAIT: Duration = Duration::from_secs(20);
 const SAID_MAX_CHARS: usize = 16 * 1024;
