@@ -191,8 +191,14 @@ fn degraded(service: &ServiceStatus) -> Option<Problem> {
     };
     if let Some(node) = &service.unstopped_on {
         let problem = problem(sentence!("{name} failed to stop on {node} and may still run there", name, node));
-        let advice = sentence!("Stop {name} manually on {node}, or fence {node}.", name, node);
-        return Some(Problem { nodes: vec![node.clone()], ..problem.since(service.last_transition).advice(advice) });
+        let problem = match service.state {
+            ServiceState::Disabled => problem
+                .advice(sentence!("Stop {name} manually on {node} and disable it again, or fence {node}.", name, node))
+                .remedies([Remedy::Disable { service: service.name.clone() }]),
+            // Disabling would also stop the sound copies.
+            _ => problem.advice(sentence!("Stop {name} manually on {node}, or fence {node}.", name, node)),
+        };
+        return Some(Problem { nodes: vec![node.clone()], ..problem.since(service.last_transition) });
     }
     if service.partial {
         let problem = problem(sentence!("{name} is running without some of its resources", name))

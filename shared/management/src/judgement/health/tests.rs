@@ -45,6 +45,19 @@ fn device_finding(node: &str) -> (Finding, Time) {
 }
 
 #[test]
+fn failed_stop_advises_a_second_disable_unless_other_copies_run() {
+    let reason = json!({ "code": "requested", "verb": "disable", "origin": "anna" });
+    for (state, copies) in [("disabled", false), ("started", true)] {
+        let stuck =
+            json!({ "state": state, "copies": copies, "owner": null, "unstopped_on": "node1", "reason": reason });
+        let health = evaluate(&status(|all| set(&mut all["services"][0], &stuck)), &[], &Records::default());
+        let problem = health.problems.iter().find(|it| it.kind == Kind::ServiceDegraded).unwrap();
+        assert_eq!(problem.advice.as_ref().unwrap().contains("disable it again"), !copies);
+        assert_eq!(problem.remedies == [Remedy::Disable { service: "service:db".into() }], !copies);
+    }
+}
+
+#[test]
 fn planned_move_is_no_problem() {
     let requested = json!({ "code": "requested", "verb": "relocate", "origin": "anna" });
     let moving = status(|all| {
