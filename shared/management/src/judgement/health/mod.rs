@@ -22,7 +22,7 @@ mod work;
 use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{CheckCode, ClusterStatus, trial_key};
+use shared::status::{ClusterStatus, trial_key};
 use shared::text::ServiceState;
 
 pub(crate) use client_checks::advice as client_check_advice;
@@ -167,10 +167,6 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
     problems.extend(latent);
     let unanswered = status.map(|status| unanswered::problems(status, records, &problems, now));
     problems.extend(unanswered.into_iter().flatten());
-    if silent(Silence::Unreachable).is_some() {
-        // A failed node sends no heartbeats either, and no firewall is to blame.
-        problems.retain(|problem| problem.key.split('/').nth(1) != Some(CheckCode::NoHeartbeats.row().name));
-    }
     for problem in problems.iter_mut().filter(|problem| problem.kind.can_be_accepted()) {
         if let Some((key, one)) = records.acceptances.iter().find(|(key, one)| one.until > now && covers(key, problem))
         {

@@ -439,14 +439,14 @@ fn silence_of_ricci_has_the_advice_of_its_kind() {
     let node = NodeName::from("node1");
     let hazard = crate::judgement::diagnosis::no_heartbeats(&"node2".into(), &node, 5404);
     let status = status(|all| all["evidence"] = json!({ "hazards": [hazard] }));
-    for (silence, headline, count) in [
-        (Silence::Refused, "ricci on node1 is not responding", 2),
-        (Silence::Unreachable, "luci cannot reach node1", 1),
-        (Silence::Unpaired, "node1 is no longer paired with luci", 2),
+    for (silence, headline) in [
+        (Silence::Refused, "ricci on node1 is not responding"),
+        (Silence::Unreachable, "luci cannot reach node1"),
+        (Silence::Unpaired, "node1 is no longer paired with luci"),
     ] {
         let riccis = [Ricci { node: &node, failure: Some((Time(6), "why".into())), silence }];
         let problems = evaluate(&status, &riccis, &Records::default()).problems;
-        assert_eq!((problems[0].summary.as_str(), problems.len()), (headline, count));
+        assert_eq!((problems[0].summary.as_str(), problems.len()), (headline, 2), "the hazard stays");
         assert_eq!(problems[0].advice.as_ref().unwrap().contains("restart"), silence == Silence::Refused);
         assert_eq!(problems[0].remedies == [Remedy::Pair { node: node.clone() }], silence == Silence::Unpaired);
     }
