@@ -9,6 +9,7 @@ use backend::repo::users::Role;
 use shared::status::Reason;
 use shared::text::ServiceState;
 
+use crate::api::Script;
 use crate::fake::{Fake, FakeService, now};
 use crate::pages::file_name;
 use crate::stage::{Stage, stage};
@@ -199,6 +200,20 @@ async fn deletion_from_a_menu_first_names_what_uses_the_entry() {
     let page = "/clusters/alpha/failover-domains/site4/delete";
     stage.done(page, page, &[]).await;
     assert_eq!(stage.browser.get(page).await.status, StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn unfenced_node_is_deleted_neither_by_the_form_nor_by_the_api() {
+    let mut stage = empty().await;
+    fill(&mut stage, 3).await;
+    crate::overview::lose(&stage.fake, "node1");
+    stage.browser.wait_for(&format!("{HERE}/nodes"), "acknowledge-fence").await;
+    let confirmed = [("confirmed", "yes"), ("type-name", "node1")];
+    let page = stage.browser.submit(DOMAIN, &format!("{HERE}/nodes/node1/delete"), &confirmed).await;
+    assert!(page.status == StatusCode::CONFLICT && page.text().contains("must be fenced first"), "{}", page.text());
+    let mut script = Script::new(&stage.luci, Role::Administrator).await;
+    let (status, body) = script.ask("DELETE", "/api/v1/clusters/alpha/nodes/node1", serde_json::Value::Null).await;
+    assert!(status == StatusCode::CONFLICT && body.to_string().contains("node1 must be fenced first"), "{body}");
 }
 
 #[tokio::test]

@@ -178,7 +178,8 @@ impl App {
         self.begin(who, Some(cluster.id), Input::AddNode { node: row }, vec![(row, secret)]).await
     }
 
-    async fn refuse_last_node(&self, cluster: &Cluster, name: &str) -> Result<(), AppError> {
+    /// Neither the last node can be deleted, nor a failed one that may still run services.
+    async fn check_deletable(&self, cluster: &Cluster, name: &str) -> Result<(), AppError> {
         if self.repo.nodes_of(cluster.id).await?.len() == 1 {
             return Err(AppError::Conflict(
                 sentence!(
@@ -189,18 +190,18 @@ impl App {
                 .into(),
             ));
         }
+        let node = NodeName::from(name);
+        let member = self.watchers.snapshot(cluster.id).and_then(|seen| Some(seen.live()?.node(&node)?.member));
+        if matches!(member, Some(Membership::Lost | Membership::Victim)) {
+            return Err(AppError::Conflict(sentence!("{nodes} must be fenced first", nodes = name).into()));
+        }
         Ok(())
     }
 
     /// Fails if the configuration would be invalid without the node. Returns the copies that the cluster loses.
     pub async fn review_node_deletion(&self, cluster: &Cluster, name: &str) -> Result<Vec<Text>, AppError> {
-        self.refuse_last_node(cluster, name).await?;
+        self.check_deletable(cluster, name).await?;
         let deletion = leave::DeleteNode { node: name.into(), out_of_reach: false };
-        let member =
-            self.watchers.snapshot(cluster.id).and_then(|seen| Some(seen.live()?.node(&deletion.node)?.member));
-        if matches!(member, Some(Membership::Lost | Membership::Victim)) {
-            return Err(AppError::Conflict(sentence!("{nodes} must be fenced first", nodes = name).into()));
-        }
         Box::pin(procedures::preview(&deletion, &self.reach(cluster))).await?;
         let conf = self.known_conf(cluster.id).await?;
         Ok(conf.map(|conf| leave::lost_copies(&conf, &deletion.node)).unwrap_or_default())
@@ -209,7 +210,7 @@ impl App {
     /// Starts removing a node from its cluster permanently; returns the task ID.
     pub async fn delete_node(&self, who: &Who, cluster: &Cluster, name: &str) -> Result<String, AppError> {
         let node = self.node(cluster, name).await?;
-        self.refuse_last_node(cluster, name).await?;
+        self.check_deletable(cluster, name).await?;
         let out_of_reach = self.is_out_of_reach(cluster, &node);
         let input = Input::DeleteNode { node: node.id, name: node.name, out_of_reach };
         self.admit(cluster, &input.clone().plan(&[])).await?;
