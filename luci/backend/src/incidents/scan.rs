@@ -18,6 +18,8 @@ use crate::repo::events::Event;
 
 /// rgmanager has this time to return before its node is fenced, while corosync still runs there.
 const GRACE_MS: i64 = 10_000;
+/// Part of the reason for stopping a deleted service.
+const REMOVED: &str = "removed from the configuration";
 /// Members use their own clocks.
 pub(super) const CLOCKS_APART_MS: i64 = 1_000;
 
@@ -33,6 +35,8 @@ pub(super) struct Scan {
     owners: BTreeMap<String, String>,
     /// The events of each service since it was stopped in order to start again, until it runs.
     moves: BTreeMap<String, Vec<MoveStep>>,
+    /// Services that were deleted and have not stopped yet. They should not run, so they have no outages.
+    deleted: BTreeSet<String>,
     /// When an operator last asked to fence a node. The event does not name the node.
     fence_asked: Option<i64>,
 }
@@ -127,7 +131,7 @@ fn taken_from(text: &str) -> Option<(&str, &str)> {
 
 /// Whether a service was stopped intentionally.
 fn is_wanted(event: &Event) -> bool {
-    let wanted = ["requested by", "removed from the configuration", "autostart is off", "disabled earlier"];
+    let wanted = ["requested by", REMOVED, "autostart is off", "disabled earlier"];
     event.reason.as_ref().is_some_and(|reason| wanted.iter().any(|part| reason.contains(part)))
 }
 
@@ -358,7 +362,12 @@ impl Scan {
         if self.read_of_clients(event) {
             return;
         }
+        self.follow_deletion(event);
         match event.kind.as_str() {
+            _ if self.deleted.contains(service) => {
+                self.owners.remove(service);
+                self.end(event, Phase::Disabled);
+            }
             "service-started" => {
                 self.end(event, Phase::Started);
                 if let Some(owner) = owner_in(&event.text) {
@@ -404,6 +413,14 @@ impl Scan {
         }
         self.follow_move(event);
         self.follow_intent(event);
+    }
+
+    fn follow_deletion(&mut self, event: &Event) {
+        if matches!(event.kind.as_str(), "service-starting" | "service-started" | "service-stopped") {
+            self.deleted.remove(&event.subject);
+        } else if event.reason.as_ref().is_some_and(|reason| reason.contains(REMOVED)) {
+            self.deleted.insert(event.subject.clone());
+        }
     }
 
     fn follow_move(&mut self, event: &Event) {
@@ -474,6 +491,7 @@ impl Scan {
         for service in &status.services {
             if let Reason::NodeLost { node } = &service.reason
                 && service.owner.is_none()
+                && !self.deleted.contains(service.name.as_str())
                 && let Some(index) = self.open_loss(node.as_str())
                 && self.open(service.name.as_str()).is_none()
             {
@@ -504,6 +522,7 @@ impl Scan {
         let owned = running.filter_map(|service| Some((service.name.to_string(), service.owner.as_ref()?.to_string())));
         self.owners = owned.collect();
         let present: BTreeSet<&str> = status.services.iter().map(|service| service.name.as_str()).collect();
+        self.deleted.retain(|service| present.contains(service.as_str()));
         self.moves.retain(|service, _| present.contains(service.as_str()));
         self.counts_from.retain(|service, _| present.contains(service.as_str()));
     }

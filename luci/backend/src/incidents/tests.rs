@@ -275,6 +275,20 @@ fn fencing_test_and_deleted_service_are_no_incidents() {
 }
 
 #[test]
+fn deleted_service_that_fails_to_stop_has_no_outage_until_it_is_created_again() {
+    let events = events(
+        "1600 service:web service-started Service service:web is now running on n1
+        5000 service:web service-stopping Stopping service service:web on n1 [it was removed from the configuration]
+        5500 service:web service-failed Service service:web is failed: stop returned 1
+        14000 n1 node-lost n1 stopped responding
+        15000 n1 fenced n1 was fenced from n2 with method power
+        50000 service:web service-starting Starting service service:web on n2
+        51000 service:web service-failed Service service:web is failed: stop returned 1",
+    );
+    assert_eq!(told(&events, None, 60_000), ["service:web 51000-: Ongoing 9000", "(n1 11000-15000)"]);
+}
+
+#[test]
 fn move_whose_stop_fails_is_an_outage_from_the_stop() {
     let events = events(
         "1600 service:web service-started Service service:web is now running on n1
