@@ -404,7 +404,7 @@ fn row(
     let live = around.live;
     let state = badge::of_service(service);
     let runs = !service.running_on().is_empty();
-    let offers = Offers::of(service, status);
+    let offers = Offers::with_conf(service, status, around.conf);
     let mut flags = Vec::new();
     if service.frozen {
         flags.push("frozen");

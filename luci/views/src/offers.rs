@@ -10,7 +10,7 @@ use shared::placement::constraints::Position;
 use shared::placement::rules::{Usage, Veto, veto};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{ClusterStatus, Command, Membership, NodeStatus, ReadyState, ServiceStatus};
+use shared::status::{ClusterStatus, Command, Membership, NodeStatus, ReadyState, Reason, ServiceStatus};
 use shared::text::ServiceState;
 
 /// Why each request would be rejected; `None` if it would be accepted.
@@ -149,6 +149,17 @@ impl Offers {
             unfreeze: why.clone(),
             convalesce: why,
         }
+    }
+
+    /// Like [`Offers::of`], for a service that may be deleted: it stays in the status until it has stopped.
+    pub fn with_conf(service: &ServiceStatus, status: &ClusterStatus, conf: Option<&Conf>) -> Self {
+        let offers = Self::of(service, status);
+        let active = conf.filter(|conf| status.conf.as_ref().is_some_and(|active| active.version == conf.version));
+        if active.is_none_or(|conf| conf.service(&service.name).is_some()) {
+            return offers;
+        }
+        let why = || Some(Text::from(Reason::Removed.sentence()));
+        Self { start: why(), relocate: why(), migrate: why(), restart: why(), convalesce: why(), ..offers }
     }
 
     /// The possible requests for a service of a responding cluster.

@@ -11,7 +11,9 @@ use shared::conf::model::Service;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{ClusterStatus, ServiceStatus};
+use shared::status::{ResourceState, ServiceStatus};
+use shared::text::ServiceState;
+use shared::tree::start_order;
 
 use super::row::{Button, Buttons, Cell, Item, Room, Row};
 use super::sources::Sources;
@@ -83,17 +85,33 @@ pub(super) fn row(sources: &Sources<'_>, name: &ServiceName, from: &str) -> Row 
         buttons: status.zip(sources.snapshot.live()).filter(|_| is_operable).map(|(status, live)| Buttons {
             action: format!("{path}/request"),
             hidden: vec![("csrf", sources.who.csrf().into()), ("from", from.into()), ("preview", "on".into())],
-            all: requests(status, live),
+            all: requests(status, Offers::with_conf(status, live, sources.applied.as_deref())),
         }),
         ..Row::new(format!("service-{name}"), bare(name.as_str()), path, sources.service_state(name))
     };
-    if status.is_some() {
+    if let Some(status) = status {
+        let applied = sources.snapshot.live().and(sources.applied.as_deref()).and_then(|conf| conf.service(name));
+        row.flags.extend(applied.and_then(|applied| pending(status, applied, own)));
         row.link("open-why", "Show all checks", "/why");
     }
     if own.is_some() {
         sources.finish_menu(&mut row, "#settings");
     }
     row
+}
+
+/// The flag of a started service that does not run all that its definition says.
+pub fn pending(status: &ServiceStatus, applied: &Service, drafted: Option<&Service>) -> Option<&'static str> {
+    if status.state != ServiceState::Started {
+        return None;
+    }
+    let started = status.resources.iter().filter(|it| it.state == ResourceState::Started);
+    let started = BTreeSet::from_iter(started.map(|it| &it.name));
+    // Copies report no resources, and a partial service has its own flag.
+    if !status.copies && !status.partial && start_order(applied).iter().any(|it| !started.contains(&it.name)) {
+        return Some("resources pending");
+    }
+    drafted.is_none_or(|drafted| drafted.tree != applied.tree).then_some("draft not applied")
 }
 
 /// Empty for a service that just runs.
@@ -131,8 +149,8 @@ fn cells(sources: &Sources<'_>, name: &ServiceName) -> Vec<Cell> {
     ]
 }
 
-fn requests(service: &ServiceStatus, status: &ClusterStatus) -> Vec<Button> {
-    let (offers, runs) = (Offers::of(service, status), !service.running_on().is_empty());
+fn requests(service: &ServiceStatus, offers: Offers) -> Vec<Button> {
+    let runs = !service.running_on().is_empty();
     let all = [
         (!runs, "enable", "Start", offers.start),
         (runs && !service.copies, "relocate", "Relocate", offers.relocate),

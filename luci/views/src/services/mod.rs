@@ -166,7 +166,7 @@ impl ServicePanel {
             may_delete: who.may(Role::Administrator),
             next_attempt: status.and_then(|status| status.next_attempt).map(|at| time(backend::clock::ms(at))),
             failed: status.is_some_and(|status| status.state == ServiceState::Failed),
-            offers: live.and_then(|live| Some(Offers::of(live.service(name)?, live))).unwrap_or_default(),
+            offers: live.and_then(|live| Some(Offers::with_conf(live.service(name)?, live, conf))).unwrap_or_default(),
             is_empty: live
                 .and(status)
                 .is_some_and(|status| status.state == ServiceState::Started && status.checks.is_empty())

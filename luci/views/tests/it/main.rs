@@ -16,6 +16,7 @@ mod resource_state;
 mod resource_tree;
 mod schema_form;
 mod search;
+mod service_state;
 mod service_type;
 mod storage;
 mod usage;

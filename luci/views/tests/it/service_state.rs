@@ -1,0 +1,70 @@
+//! What is shown and offered for a service whose status differs from its definition.
+
+use std::sync::Arc;
+
+use backend::watcher::{Link, Snapshot};
+use serde_json::json;
+use shared::conf::model::Conf;
+use shared::status::{ClusterStatus, ConfInForce, ResourceState};
+use views::badge;
+use views::lists::services::pending;
+use views::offers::Offers;
+use views::resources::state::States;
+
+const WEB: &str = "<service name='web'><script name='a' file='/a'/></service>";
+
+fn conf(version: u32, services: &str) -> Conf {
+    let text = format!("<cluster name='alpha' config_version='{version}'><rm>{services}</rm></cluster>");
+    shared::conf::view::read(&shared::conf::Document::parse(&text).0).0.expect("a configuration")
+}
+
+/// Version 2 is active, and the script of web was last reported as started.
+fn status(state: &str, owner: Option<&str>) -> ClusterStatus {
+    let script = json!({ "name": "script:a", "depth": 0, "state": "started", "at": 0 });
+    let web = json!({ "name": "service:web", "state": state, "frozen": false, "partial": false, "owner": owner,
+        "restarts": 0, "reason": { "code": "autostart" }, "resources": [script] });
+    let status = json!({ "cluster": "alpha", "at": 0, "local": 1, "phase": "member", "quorum": { "quorate": true },
+        "locked": false, "nodes": [], "services": [web], "waits_for_fencing_of": [] });
+    let active = ConfInForce { version: conf(2, WEB).version, digest: shared::conf::digest(WEB) };
+    ClusterStatus { conf: Some(active), ..serde_json::from_value(status).expect("a status") }
+}
+
+#[test]
+fn deleted_service_can_be_disabled_but_not_started() {
+    let mut status = status("disabled", None);
+    status.services[0].unstopped_on = Some("node1".into());
+    // An outdated configuration says nothing about a new service.
+    for (known, can_start) in [(conf(2, WEB), true), (conf(2, ""), false), (conf(1, ""), true)] {
+        let offers = Offers::with_conf(&status.services[0], &status, Some(&known));
+        assert_eq!((offers.start.is_none(), offers.disable), (can_start, None));
+    }
+}
+
+#[test]
+fn started_service_is_flagged_while_its_new_script_waits() {
+    let mut web = status("started", Some("node1")).services.remove(0);
+    let old = conf(2, WEB).services.remove(0);
+    let new = conf(3, &WEB.replace("/>", "/><script name='b' file='/b'/>")).services.remove(0);
+    assert_eq!(pending(&web, &old, Some(&old)), None);
+    assert_eq!(pending(&web, &old, Some(&new)), Some("draft not applied"));
+    assert_eq!(pending(&web, &new, Some(&new)), Some("resources pending"));
+    web.resources[0].state = ResourceState::Starting;
+    assert_eq!(pending(&web, &old, Some(&old)), Some("resources pending"));
+}
+
+#[test]
+fn resources_of_a_lost_node_are_not_shown_as_running() {
+    let shown = |status: ClusterStatus| {
+        let snapshot = Snapshot {
+            status: Some(Arc::new(status)),
+            status_at: Some(backend::clock::now_ms()),
+            link: Link::Live { from: "node2".into() },
+            nodes: Arc::default(),
+            records: Arc::default(),
+            revision: 0,
+        };
+        States::new(&snapshot, Some(&conf(2, WEB)), &"service:web".into()).of("script:a")
+    };
+    assert_eq!(shown(status("started", Some("node1"))), badge::resource(ResourceState::Started));
+    assert_eq!(shown(status("recoverable", None)), badge::UNKNOWN);
+}
