@@ -212,7 +212,8 @@ async fn overdue_backup_and_stuck_archive_are_problems_with_metrics() {
         });
     });
     stage.browser.wait_for("/clusters/alpha", "The backup of db is overdue").await;
-    stage.browser.wait_for("/clusters/alpha", "The log of db is not being archived").await;
+    let page = stage.browser.wait_for("/clusters/alpha", "The log of db is not being archived").await;
+    assert!(page.body.contains("db/back-up\"") && page.body.contains("db/backups\""), "{}", page.text());
     let metrics = stage.browser.get("/metrics").await.body;
     for (name, value) in [
         ("overdue", "1"),

@@ -110,7 +110,10 @@ fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> 
                 None => Remedy::page("Show remedies", cluster, "/survival"),
             }
         }
-        Kind::Upkeep | Kind::NoEvidence => {
+        // That page asks the nodes again, and has the command that repairs the fault.
+        Kind::Alarm => Remedy::page("Diagnose", cluster, "/diagnosis"),
+        Kind::Backup | Kind::Upkeep if let Some(remedy) = of_backups(cluster, problem, who) => remedy,
+        Kind::Backup | Kind::Upkeep | Kind::NoEvidence => {
             let service = problem.services.first()?;
             Remedy::page(
                 sentence!("Open {name}", name = service.bare()),
@@ -120,4 +123,17 @@ fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> 
         }
         _ => return None,
     })
+}
+
+/// Repeats what has failed, or opens the settings of a repository that cannot be written.
+fn of_backups(cluster: &str, problem: &Problem, who: &Who) -> Option<Remedy> {
+    let service = part(problem.services.first()?.as_str());
+    let (role, label, path, form) = match problem.key.rsplit('/').next()? {
+        "backup" | "hole" | "expiry" => (Role::Operator, "Back up now", "back-up", Some(Vec::new())),
+        "test" => (Role::Administrator, "Test restore…", "test-restore", None),
+        "restore" => (Role::Administrator, "Restore…", "restore", None),
+        "archive" => (Role::Administrator, "Backup settings", "backups", None),
+        _ => return None,
+    };
+    who.may(role).then(|| Remedy { form, ..Remedy::page(label, cluster, &format!("/services/{service}/{path}")) })
 }
