@@ -142,3 +142,17 @@ pub(in crate::agent) fn free_bytes(path: &Path) -> u64 {
 pub(super) async fn user_id(user: &str) -> Result<Option<u32>, ApiError> {
     Ok(query("id", &["-u", "--", user]).await?.stdout.trim().parse().ok())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    #[tokio::test]
+    async fn script_is_found_only_if_it_is_executable() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (mode, is_found) in [(0o644, false), (0o755, true)] {
+            std::fs::set_permissions(file.path(), std::fs::Permissions::from_mode(mode)).unwrap();
+            assert_eq!(super::script(file.path().to_str().unwrap()).await.is_some(), is_found, "{mode:o}");
+        }
+    }
+}
