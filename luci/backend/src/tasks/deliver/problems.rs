@@ -120,7 +120,13 @@ impl Seen {
         let hides =
             |one: &Problem| matches!(one.kind, Kind::Unknown | Kind::Stopped | Kind::NoQuorum | Kind::NodeFailed);
         let is_obscured = work.is_some() || problems.iter().any(hides);
-        problems.retain(|problem| is_reported(problem.kind) && problem.advice.is_some());
+        // No incident tells of a deleted service that has failed to stop.
+        let is_down = |one: &Problem| one.kind == Kind::ServiceDown;
+        let conf = if problems.iter().any(is_down) { app.known_conf(cluster.id).await? } else { None };
+        let is_left_over = |one: &Problem| {
+            is_down(one) && conf.as_ref().is_some_and(|conf| one.services.iter().any(|it| conf.service(it).is_none()))
+        };
+        problems.retain(|problem| (is_reported(problem.kind) || is_left_over(problem)) && problem.advice.is_some());
         let since = problems.iter().map(|one| (one.key.clone(), self.since.get(&one.key).copied().unwrap_or(now)));
         self.since = since.collect();
         if problems.is_empty() && self.is_settled {
