@@ -199,6 +199,7 @@ pub struct World {
     pub evidence: Option<shared::status::ClusterEvidence>,
     /// Of every service.
     pub service_evidence: Option<shared::status::ServiceEvidence>,
+    pub alarms: BTreeMap<String, Vec<shared::status::Alarm>>,
     /// Reboot count per node.
     pub boots: BTreeMap<String, u32>,
     pub standby: BTreeSet<String>,
@@ -455,7 +456,7 @@ impl World {
                     standby: self.standby.contains(name.as_str()),
                     targets: Vec::new(),
                     watches: Vec::new(),
-                    alarms: Vec::new(),
+                    alarms: self.alarms.get(name.as_str()).cloned().unwrap_or_default(),
                     attributes: BTreeMap::new(),
                 }
             })

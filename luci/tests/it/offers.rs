@@ -1,6 +1,9 @@
 //! Buttons and lists offer only what the cluster would accept.
 
-use crate::fake::Fake;
+use shared::sentence;
+use shared::status::{Alarm, AlarmKind};
+
+use crate::fake::{Fake, now};
 use crate::stage::stage;
 
 #[tokio::test]
@@ -15,4 +18,14 @@ async fn service_is_not_offered_a_node_in_standby() {
     assert!(page.body.contains("relocate-on-node2") && !page.body.contains("relocate-on-node3"), "{}", page.text());
     let page = stage.browser.get(service).await;
     assert!(page.body.contains("<option>node2</option>") && !page.body.contains("<option>node3</option>"));
+}
+
+#[tokio::test]
+async fn alarm_offers_the_diagnosis() {
+    let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
+    let (version, node) = ("2", "node2");
+    let cause = sentence!("Configuration version {version} waits for {node}, which has not saved it", version, node);
+    let alarm = Alarm::new(AlarmKind::ChangeWaits, cause, sentence!("Find the cause with: clustat --diagnose"), now());
+    stage.fake.change(|world| world.alarms.insert(node.into(), vec![alarm]));
+    stage.browser.wait_for("/clusters/alpha", "/diagnosis\" data-test=\"remedy\"").await;
 }
