@@ -5,8 +5,19 @@ use std::time::Duration;
 
 /// Processor time since the boot.
 pub(crate) fn busy() -> Duration {
+    // nice
+    busy_with_priority() + sum_of(&[1])
+}
+
+/// Without the work that has a lowered priority, because that gives way to a test.
+pub(crate) fn busy_with_priority() -> Duration {
+    // user, system, irq and softirq
+    sum_of(&[0, 2, 5, 6])
+}
+
+fn sum_of(columns: &[usize]) -> Duration {
     let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
     let ticks: Vec<u64> = stat.split_whitespace().skip(1).map_while(|word| word.parse().ok()).collect();
-    // user, nice, system, irq and softirq, in hundredths of a second
-    Duration::from_millis([0, 1, 2, 5, 6].iter().filter_map(|&column| ticks.get(column)).sum::<u64>() * 10)
+    // In hundredths of a second.
+    Duration::from_millis(columns.iter().filter_map(|&column| ticks.get(column)).sum::<u64>() * 10)
 }

@@ -111,10 +111,13 @@ impl<'a> Schedule<'a> {
                 // The load of a merge gate must not depend on chance.
                 let fills_idle_time = room > 0 && !self.deadline.is_some_and(Deadline::has_reserve);
                 while used > room && self.fits(&test, &reason) {
-                    let busy = load::busy();
+                    let busy = load::busy_with_priority();
                     if let Ok(one) = ended.recv_timeout(IDLE_FOR) {
                         used -= self.count(one, &mut note)?;
-                    } else if fills_idle_time && used < all_slots && load::busy().saturating_sub(busy) < half_idle {
+                    } else if fills_idle_time
+                        && used < all_slots
+                        && load::busy_with_priority().saturating_sub(busy) < half_idle
+                    {
                         break;
                     }
                 }
