@@ -91,6 +91,8 @@ pub struct Engine {
     disk_digest: Option<ConfDigest>,
     /// Newer than the active configuration when this node joined.
     newer: Option<ConfText>,
+    /// It has longer timeouts, and is offered when no node is cut off.
+    is_newer_deferred: bool,
     pub(crate) disk_conf: Option<Arc<Conf>>,
     intents: Option<Intents>,
     pub(crate) view: Vec<GroupMember>,
@@ -165,6 +167,7 @@ impl Engine {
             disk: None,
             disk_digest: None,
             newer: None,
+            is_newer_deferred: false,
             disk_conf: None,
             intents: None,
             view: Vec::new(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use shared::conf::check::data::{OLDER_DATA, check_data};
 use shared::conf::finding::{Finding, Place, Severity};
 use shared::conf::model::Conf;
+use shared::feature::Feature;
 use shared::ids::{ConfDigest, ConfVersion, NodeId, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -113,9 +114,10 @@ impl Engine {
     pub(crate) fn handle_conf_offer(&mut self, at: Time, from: NodeId, conf: ConfText, origin: String, out: &mut Out) {
         let (mut taken, mut lacking) = (false, None);
         let compiled = shared::conf::load_view(&conf.text).filter(|_| shared::conf::digest(&conf.text) == conf.digest);
-        // A node may have been cut off since the request. Only a new version may be dropped for that: one that a member
-        // brings along may be in use on that node.
-        let is_new = from == self.me && self.offers.values().any(|own| own.digest == conf.digest);
+        // A node may have been cut off since the request. With older releases, a version that a member brings along
+        // may be in use on that node, and is not dropped.
+        let is_guarded = self.replicated().is_some_and(|state| state.supports(Feature::InterruptedOffers));
+        let is_new = from == self.me && (is_guarded || self.offers.values().any(|own| own.digest == conf.digest));
         let too_long = compiled.as_ref().filter(|_| is_new).and_then(|next| self.outlasts_wait(next));
         self.fold(out, |state, now, folded| {
             let Some(compiled) = compiled.filter(|_| state.members.contains_key(&from)) else { return };
@@ -133,18 +135,27 @@ impl Engine {
 
     /// Sends the newer configuration of this node to all members.
     pub(crate) fn offer_newer(&mut self, now: Time, out: &mut Out) {
-        let Some(joined) = &self.joined else { return };
-        let Some(newer) = &self.newer else { return };
+        self.is_newer_deferred = self.is_newer_deferred && self.cut_off().next().is_some();
+        let (Some(joined), Some(newer), false) = (&self.joined, &self.newer, self.is_newer_deferred) else { return };
         let newest = joined.state.offer.as_ref().map_or(joined.state.conf.version, |offer| offer.conf.version);
         if newer.version <= newest {
             self.newer = None;
         } else if joined.state.members.get(&self.me).is_some_and(|member| member.has_state) && self.is_quorate() {
             let origin = format!("{} has a newer cluster.conf", self.name_of(self.me));
-            let why = match joined.state.accept(&joined.conf, &newer.text) {
+            let next = joined.state.accept(&joined.conf, &newer.text);
+            let (conf, name) = (newer.clone(), self.name_of(self.me));
+            if joined.state.supports(Feature::InterruptedOffers)
+                && let Some((why, _)) = next.as_ref().ok().and_then(|next| self.outlasts_wait(next))
+            {
+                self.is_newer_deferred = true;
+                let (version, node) = (conf.version, &name);
+                let text = sentence!("cluster.conf version {version} from {node} waits: {why}", version, node, why);
+                return self.publish(now, out, Subject::Node(name), FactKind::ConfRefused, text);
+            }
+            let why = match next {
                 Ok(next) => self.costs_quorum(&next).map(|(why, hint)| format!("{why}; {hint}")),
                 Err(why) => Some(why),
             };
-            let (conf, name) = (newer.clone(), self.name_of(self.me));
             self.newer = None;
             match why {
                 None => out.multicast(Message::ConfOffer { at: now, conf, origin }),

@@ -101,8 +101,14 @@ impl Replicated {
         let record = self.services.get(name).filter(|record| record.owner.is_none())?;
         let order = record.order.as_ref().filter(|order| order.begun)?;
         let copies = &record.copies;
-        let failure =
-            copies.failure().map(|it| sentence!("{failure} on {node}", failure = it.sentence(), node = it.node));
+        // The text is part of the state, which all releases must share.
+        let failure = copies.failure().map(|it| {
+            if self.supports(Feature::RequestGoals) {
+                it.with_node()
+            } else {
+                sentence!("{failure} on {node}", failure = it.sentence(), node = it.node)
+            }
+        });
         let text = failure.as_ref().map(|failure| failure.text()).unwrap_or_default();
         let done = if failure.is_some() { ResultCode::Warning } else { ResultCode::Success };
         match record.state {
@@ -163,8 +169,7 @@ impl Record {
                 step.fact(FactSeverity::Info, FactKind::ServiceStarted, text, None);
             }
             CopyState::Failed(failure) => {
-                let failure = sentence!("{failure} on {node}", failure = failure.sentence(), node);
-                let text = sentence!("{service}: {failure}", service, failure);
+                let text = sentence!("{service}: {failure}", service, failure = failure.with_node());
                 step.fact(FactSeverity::Error, FactKind::ResourceFailed, text, None);
             }
             CopyState::Stopped => {
