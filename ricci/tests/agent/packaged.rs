@@ -149,8 +149,30 @@ async fn count(node: &Node, manager: &Manager, class: &str) -> Counts {
     counts
 }
 
+/// Agents for clouds query the metadata server of their machine, so the test runs again in a network of its own.
+fn ran_without_network(test: &str) -> bool {
+    const INSIDE: &str = "RICCI_TEST_WITHOUT_NETWORK";
+    if std::env::var_os(INSIDE).is_some() {
+        return false;
+    }
+    let output = std::process::Command::new("unshare")
+        .args(["--net", "sh", "-ec", r#"ip link set lo up; exec "$0" "$@""#])
+        .arg(std::env::current_exe().unwrap())
+        .args(["--exact", "--nocapture", test])
+        .env(INSIDE, "1")
+        .output()
+        .unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    printed.lines().filter(|line| !line.starts_with("test result")).for_each(|line| println!("{line}"));
+    assert!(printed.contains("ok. 1 passed"), "{}", String::from_utf8_lossy(&output.stderr));
+    true
+}
+
 #[tokio::test]
 async fn every_packaged_agent_has_a_schema() {
+    if ran_without_network("packaged::every_packaged_agent_has_a_schema") {
+        return;
+    }
     let mut node = Node::prepare();
     for (ours, packaged) in [("ocf", "/usr/lib/ocf"), ("fence", "/usr/sbin")] {
         std::fs::remove_dir_all(node.path(ours)).unwrap();
