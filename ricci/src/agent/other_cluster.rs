@@ -3,6 +3,7 @@
 //! installation with a packaged configuration of one node on the loopback address: that one is stopped. No other
 //! cluster is ever touched.
 
+use std::path::Path;
 use std::time::Duration;
 
 use management::wire::api::{CorosyncCluster, ProblemCode};
@@ -21,11 +22,19 @@ pub(super) const REPORT_WAIT: Duration = Duration::from_secs(2);
 /// How long a change waits for corosync; it fails without the answer.
 const CHANGE_WAIT: Duration = Duration::from_secs(20);
 
+/// The cluster file system of Proxmox VE. It runs on every host, and replaces corosync.conf.
+const PROXMOX: &str = "/usr/bin/pmxcfs";
+
 /// The cluster of the corosync that runs here, if ricci did not set it up; `None` also if corosync does not run.
 pub(super) async fn find(app: &App, wait: Duration) -> Result<Option<CorosyncCluster>, ApiError> {
     // Without systemd, ricci itself starts corosync, with its own configuration.
     if !matches!(app.host, Host::Systemd(_)) {
         return Ok(None);
+    }
+    // An earlier release may have made such a host a node.
+    if Path::new(PROXMOX).exists() && conf::on_disk(app).await?.is_none() {
+        let (name, members) = ("Proxmox VE".to_owned(), vec![app.hostname.clone()]);
+        return Ok(Some(CorosyncCluster { name, members, packaged: false, proxmox: true }));
     }
     let state = app.host.state(Daemon::Corosync).await.map_err(|error| ApiError::internal(&error))?;
     if !state.running {
@@ -38,8 +47,12 @@ pub(super) async fn find(app: &App, wait: Duration) -> Result<Option<CorosyncClu
             error = shared::chain(&error)
         ))
     })?;
-    let running =
-        CorosyncCluster { name: running.name().to_owned(), members: running.labels(), packaged: running.is_packaged() };
+    let running = CorosyncCluster {
+        name: running.name().to_owned(),
+        members: running.labels(),
+        packaged: running.is_packaged(),
+        proxmox: false,
+    };
     let own = conf::on_disk(app).await?.map(|conf| conf.cluster);
     Ok((running.packaged || Some(&running.name) != own.as_ref()).then_some(running))
 }
@@ -70,6 +83,9 @@ pub(super) async fn make_room(app: &App, who: &str) -> Result<(), ApiError> {
 }
 
 fn refusal(hostname: &str, other: &CorosyncCluster) -> Sentence {
+    if let Some(obstacle) = other.lasting_obstacle(hostname) {
+        return obstacle;
+    }
     sentence!(
         "{hostname} already belongs to the corosync cluster \"{cluster}\" (members: {members}). Remove it from that \
          cluster first, or choose another node",

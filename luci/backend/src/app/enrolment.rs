@@ -82,6 +82,9 @@ async fn pair(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
 async fn refuse_other_cluster(app: &App, task: &Task, node: &Node, report: &NodeReport) -> Result<(), AppError> {
     let Some(cluster) = task.cluster_id else { return Ok(()) };
     let own = app.repo.cluster(cluster).await?.map(|cluster| cluster.name);
+    if let Some(obstacle) = report.other_cluster.as_ref().and_then(|other| other.lasting_obstacle(node.name.as_str())) {
+        return Err(AppError::Conflict(obstacle.into()));
+    }
     let packaged = report.other_cluster.as_ref().is_some_and(|other| other.packaged);
     let running = report.rgmanager.running || (report.corosync.running && !packaged);
     match (&report.conf, &report.other_cluster) {

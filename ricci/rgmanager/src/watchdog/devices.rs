@@ -78,6 +78,8 @@ impl Unfit {
                          on {node}: systemctl daemon-reexec",
                         node
                     ),
+                    // Proxmox VE fences with it.
+                    "watchdog-mux" => other,
                     _ => sentence!("Stop and disable {program}, or select another watchdog.", program),
                 },
             ),

@@ -326,6 +326,21 @@ pub struct CorosyncCluster {
     /// The packaged configuration of the distribution: one node on the loopback address. It is replaced when the node
     /// joins a cluster.
     pub packaged: bool,
+    /// The machine is a host of Proxmox VE, which needs corosync and the watchdog for itself.
+    #[serde(default)]
+    pub proxmox: bool,
+}
+
+impl CorosyncCluster {
+    /// Why this machine can never be a node, whether or not it leaves its cluster.
+    pub fn lasting_obstacle(&self, node: &str) -> Option<shared::sentence::Sentence> {
+        self.proxmox.then(|| {
+            shared::sentence!(
+                "{node} is a host of Proxmox VE, which needs corosync and the watchdog for itself. Use its guests as nodes",
+                node
+            )
+        })
+    }
 }
 
 /// A start, stop or reboot of this node: accepted with 202, with its result here.

@@ -161,6 +161,9 @@ fn unsuitable(node: &NodeName, report: &NodeReport, name: &str, earlier: &[(Remo
         return Some(format!("{} and {node} are the same machine", remote.host));
     }
     if let Some(other) = report.other_cluster.as_ref().filter(|other| !other.packaged) {
+        if let Some(obstacle) = other.lasting_obstacle(node.as_str()) {
+            return Some(obstacle.to_string());
+        }
         return Some(format!(
             "{node} belongs to the corosync cluster {}; remove it from that cluster, or use --take-over",
             other.name
