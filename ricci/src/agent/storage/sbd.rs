@@ -90,7 +90,8 @@ pub(super) async fn prepare(new_disks: &[String]) -> Result<Sentence, ApiError> 
     }
     if watchdog_fact("state").as_deref() == Some("active") && !off_loop(node::sbd::daemon).await.is_armed {
         return Err(refused(&sentence!(
-            "another program uses /dev/watchdog; stop it, or unset RuntimeWatchdogSec in /etc/systemd/system.conf"
+            "another program uses /dev/watchdog; stop it, or set RuntimeWatchdogSec=0 below [Manager] in \
+             /etc/systemd/system.conf.d/99-cluster.conf and run: systemctl daemon-reexec"
         )));
     }
     Ok(sentence!("disks and watchdog are ready for SBD"))
