@@ -33,7 +33,9 @@ pub(crate) const DAEMONS: [&str; 3] = ["luci", "ricci", "rgmanager"];
 impl Package {
     /// Its control file, with the placeholders that depend on the build.
     pub(crate) fn control(&self) -> Result<String> {
-        let agents = FENCE_AGENTS.map(|agent| format!("fence-agents-{agent} | fence-agents")).join(", ");
+        // Enterprise Linux has no agent for Proxmox VE.
+        let agents = FENCE_AGENTS.iter().chain(&["pve"]).map(|agent| format!("fence-agents-{agent} | fence-agents"));
+        let agents = agents.collect::<Vec<_>>().join(", ");
         Ok(fs::read_to_string(format!("packaging/debian/{}/control", self.name))?.replace("${Fence agents}", &agents))
     }
 

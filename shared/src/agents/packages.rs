@@ -12,6 +12,8 @@ pub enum Distribution {
     Debian12,
     /// 13 and later: one package for each fence agent.
     Debian,
+    /// 24.04 and later: as Debian, but the resource agents are in two packages.
+    Ubuntu,
     /// RHEL, Rocky Linux, AlmaLinux, Oracle Linux, CentOS Stream.
     EnterpriseLinux,
     #[default]
@@ -29,6 +31,9 @@ impl Distribution {
             let is_old = value("VERSION_ID").parse().is_ok_and(|version: u32| version <= 12);
             return if is_old { Self::Debian12 } else { Self::Debian };
         }
+        if value("ID") == "ubuntu" && value("VERSION_ID") >= "24.04" {
+            return Self::Ubuntu;
+        }
         // Oracle Linux is like "fedora" only.
         if is_like("rhel") || is_like("ol") { Self::EnterpriseLinux } else { Self::Unknown }
     }
@@ -41,7 +46,7 @@ impl Distribution {
             None => self.fence_package(agent.strip_prefix("fence_")?)?,
         };
         match self {
-            Self::Debian12 | Self::Debian => Some(format!("apt install {package}")),
+            Self::Debian12 | Self::Debian | Self::Ubuntu => Some(format!("apt install {package}")),
             Self::EnterpriseLinux => Some(format!("dnf install {package}")),
             Self::Unknown => None,
         }
@@ -63,6 +68,7 @@ impl Distribution {
             ("heartbeat", "SAPHana" | "SAPHanaTopology") if is_el => Some("resource-agents-sap-hana"),
             ("heartbeat", _) if is_el && NOT_IN_ENTERPRISE_LINUX.split(' ').any(|name| name == agent) => None,
             ("heartbeat", "ldirectord") => Some("ldirectord"),
+            ("heartbeat", _) if self == Self::Ubuntu => Some("resource-agents-base resource-agents-extra"),
             ("heartbeat", _) => Some("resource-agents"),
             ("ricci", _) => Some("ricci"),
             ("pacemaker", _) => Some(if is_el { "pacemaker" } else { "pacemaker-resource-agents" }),
@@ -86,7 +92,7 @@ impl Distribution {
             _ => return None,
         };
         match self {
-            Self::Debian12 if SINCE_DEBIAN_13.contains(&agent) => None,
+            Self::Debian12 | Self::Ubuntu if SINCE_DEBIAN_13.contains(&agent) => None,
             Self::Debian12 => Some("fence-agents".to_owned()),
             _ => Some(format!("fence-agents-{}", package.replace('_', "-"))),
         }
@@ -209,6 +215,8 @@ mod tests {
             ("ID=\"rocky\"\nID_LIKE=\"rhel centos fedora\"\nVERSION_ID=\"9.4\"\n", Distribution::EnterpriseLinux),
             ("ID=\"rhel\"\nID_LIKE=\"fedora\"\nVERSION_ID=\"10.0\"\n", Distribution::EnterpriseLinux),
             ("ID=\"ol\"\nID_LIKE=\"fedora\"\nVERSION_ID=\"9.4\"\n", Distribution::EnterpriseLinux),
+            ("ID=ubuntu\nID_LIKE=debian\nVERSION_ID=\"24.04\"\n", Distribution::Ubuntu),
+            ("ID=ubuntu\nID_LIKE=debian\nVERSION_ID=\"22.04\"\n", Distribution::Unknown),
             ("ID=arch\n", Distribution::Unknown),
             ("", Distribution::Unknown),
         ] {
@@ -270,6 +278,13 @@ mod tests {
             assert_eq!(command(Distribution::EnterpriseLinux), on_el);
             assert_eq!(command(Distribution::Unknown), "");
         }
+    }
+
+    #[test]
+    fn ubuntu_has_no_package_resource_agents() {
+        let command = |agent| Distribution::Ubuntu.install_command(agent).unwrap();
+        assert_eq!(command("ocf:heartbeat:IPaddr2"), "apt install resource-agents-base resource-agents-extra");
+        assert_eq!(command("fence_pve"), "apt install fence-agents-pve");
     }
 
     #[test]

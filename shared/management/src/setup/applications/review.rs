@@ -97,7 +97,7 @@ fn of_docker(node: &NodeName, facts: &Result<ProjectFacts, Text>) -> Option<Find
     };
     let remedy = match facts.platform {
         Platform::Debian => sentence!(
-            "On Debian 13, install docker.io and docker-compose. Debian 12 has only Compose 1; there, use the packages from docker.com."
+            "On Debian 13, install docker.io and docker-compose (on Ubuntu, docker-compose-v2). Debian 12 has only Compose 1; there, use the packages from docker.com."
         ),
         _ => sentence!("Install Docker Engine and its Compose plugin."),
     };
