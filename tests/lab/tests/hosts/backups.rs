@@ -197,6 +197,8 @@ fn dropped_table_is_restored_from_s3_after_switchovers_and_a_power_cut() -> Resu
         db.sh(host, "echo 10.77.0.201 s3.test >> /etc/hosts")?;
     }
     let bucket = "repository=s3://backups/alpha endpoint=s3.test:9443 ca_file=/etc/ssl/s3.crt key_id=AK1";
+    let dotted = bucket.replace("//backups", "//my.backups");
+    refused(&db, 1, &format!("--setbackup db {dotted} secret={S3_SECRET}"), "refuses the dot in my.backups")?;
     refused(&db, 1, &format!("--setbackup db {bucket} secret=wrong"), "403")?;
     story(&db, &format!("{bucket} secret={S3_SECRET}"))?;
     let shown = db.sh(1, "cat /etc/cluster/cluster.conf; journalctl -u ricci -u rgmanager -u cluster-database-db")?;

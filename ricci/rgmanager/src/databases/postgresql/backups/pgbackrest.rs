@@ -206,6 +206,13 @@ impl Pgbackrest {
 
     /// Tests what reading the repository does not: that a backup can be written.
     pub(super) async fn check_access(&self) -> Outcome<()> {
+        // Only versions from 2026 on accept such a name.
+        if let Storage::S3(Bucket { name, .. }) = &self.backup.repository.storage
+            && name.contains('.')
+            && self.run(&self.command(&["repo-ls"])).await.is_err_and(|why| why.contains("dots"))
+        {
+            return Err(format!("this pgBackRest refuses the dot in {name}; use a bucket without one"));
+        }
         let script =
             "test -d \"$0\" && test -w \"$0\" || { echo \"$0 is no folder that $(id -un) can write to\" >&2; exit 1; }";
         let folder = ["sh", "-c", script, &self.backup.repository.path].map(str::to_owned);
