@@ -95,6 +95,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           path: source
+          fetch-depth: 0
           persist-credentials: false
       - name: Get the list of tests
         uses: actions/download-artifact@v4

@@ -17,6 +17,8 @@ const RELEASES: [(&str, &str); 5] = [
     ("d291225a", "d291225a"),
 ];
 
+pub(crate) const PREVIOUS: &str = RELEASES[RELEASES.len() - 1].1;
+
 /// Of these, the package for nodes is built as well.
 const PACKAGED: [&str; 3] = [RELEASES[2].1, RELEASES[3].1, RELEASES[4].1];
 

@@ -70,6 +70,18 @@ impl Passes {
         self
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The tests without a pass on one of these commits, and those that have failed since.
+    pub(super) fn lacking(self, commits: &[&str], record: &Record) -> Vec<String> {
+        let is_recent = |pass: &Pass| commits.contains(&pass.commit.as_str());
+        let lacks =
+            |(id, pass): &(String, Option<Pass>)| record.has_failed(id) || !pass.as_ref().is_some_and(is_recent);
+        self.0.into_iter().filter(lacks).map(|(id, _)| id).collect()
+    }
+
     fn text(&self) -> Result<String> {
         let lines = self.0.clone().into_iter().map(|(test, pass)| Line { test, pass });
         lines.map(|line| Ok(serde_json::to_string(&line)? + "\n")).collect()
@@ -113,6 +125,14 @@ mod tests {
         let after = before.updated(&Vec::from_iter(record.0.keys().cloned()), &record);
         assert_eq!(after.text().unwrap(), kept + &line("later", 9) + "{\"test\":\"without git\"}\n");
         assert!(after.summary().ends_with("5 of 6 tests have a pass; they take 5 min together"));
+    }
+
+    #[test]
+    fn release_needs_a_recent_pass_and_no_later_failure() {
+        let text = [("failed", 7), ("good", 7), ("old", 5)].map(|(test, at_s)| line(test, at_s)).concat();
+        let record = Record([("failed".to_owned(), LastRun { has_failed: true, ..run(9) })].into());
+        let passes = Passes::from_text(&(text + "{\"test\":\"never\"}\n"));
+        assert_eq!(passes.lacking(&["c9", "c7"], &record), ["failed", "never", "old"]);
     }
 
     #[test]

@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use super::history::{Checkout, Record};
+use super::passes::{self, Passes};
 use crate::run;
 
 fn folder() -> PathBuf {
@@ -26,6 +27,14 @@ pub(crate) fn read() -> String {
     let Checkout { commit, is_edited } = Checkout::read();
     let written = fs::read_to_string(folder().join(&commit)).ok().filter(|_| !is_edited);
     written.unwrap_or_else(|| format!("No test on hosts is known to have passed on this build of commit {commit}.\n"))
+}
+
+/// The tests on hosts whose last run failed, or that have no pass on a commit between this release and the checkout.
+pub(crate) fn untested_since(release: &str) -> Result<Vec<String>> {
+    let commits = run::output("git", &["rev-list", &format!("{release}..HEAD")])?;
+    let passes = Passes::read();
+    ensure!(!passes.is_empty(), "{} is missing or empty", passes::FILE);
+    Ok(passes.lacking(&commits.lines().collect::<Vec<_>>(), &Record::read()))
 }
 
 fn text(commit: &str, ids: &[String], record: &Record) -> String {

@@ -14,7 +14,7 @@ use clap::{Args, ValueEnum};
 
 use self::key::Key;
 use crate::build::{ARCHITECTURES, Build, Compression, Profile, Revision};
-use crate::{deb, packages, rpm, run};
+use crate::{deb, packages, releases, rpm, run};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -41,6 +41,9 @@ pub(crate) struct Options {
     /// Leave these parts out.
     #[arg(long, value_enum, value_delimiter = ',')]
     skip: Vec<Part>,
+    /// Go on although tests on hosts have not passed since the previous release.
+    #[arg(long)]
+    untested: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -78,6 +81,9 @@ fn parse_maintainer(text: &str) -> Result<String, &'static str> {
 
 /// `started_in`: the folder to which the paths of the options are relative.
 pub(crate) fn everything(options: &Options, started_in: &Path) -> Result<()> {
+    if !options.untested {
+        check_tests()?;
+    }
     let tools = [
         (Part::Dnf, packages::DNF_REPOSITORY),
         (Part::Lint, packages::PACKAGE_LINTERS),
@@ -123,6 +129,18 @@ pub(crate) fn everything(options: &Options, started_in: &Path) -> Result<()> {
     manual::write_notices(&folder)?;
     manual.map(|pages| manual::publish(&pages, &folder)).transpose()?;
     println!("{} new packages; serve {} at {}", debs.len() + rpms.len(), folder.display(), options.url);
+    Ok(())
+}
+
+fn check_tests() -> Result<()> {
+    let tests = crate::gate::report::untested_since(releases::PREVIOUS)?;
+    ensure!(
+        tests.is_empty(),
+        "{}\nThese {} tests on hosts have no pass since release {}. Run `cargo xtask long-run`, or add --untested.",
+        tests.join("\n"),
+        tests.len(),
+        releases::PREVIOUS
+    );
     Ok(())
 }
 

@@ -39,7 +39,7 @@ impl Publisher {
     fn sh(&self, script: &str) -> (bool, String) {
         // One at a time, because it may install its tools with apt.
         let release = format!(
-            "release() {{ flock --close '{0}/release.lock' '{0}/xtask' release --url {URL} \
+            "release() {{ flock --close '{0}/release.lock' '{0}/xtask' release --untested --url {URL} \
              --maintainer 'The lab <release@ricci.example>' --key ${{KEY:-release}}@ricci.example \"$@\"; }}",
             built_programs().unwrap().display()
         );
