@@ -710,8 +710,8 @@ pub const ELEMENTS: &[Element] = &[
             switch("disabled", "The cluster runs no services."),
             switch(
                 "central_processing",
-                "Run exclusive becomes a priority: a service can be stopped to free its node for a service with \
-                    higher priority.",
+                "Treat the number in exclusive as a priority: a service is stopped if one with a higher \
+                    priority needs its node.",
             ),
             attribute(
                 "log_level",
