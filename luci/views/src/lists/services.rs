@@ -107,8 +107,9 @@ pub fn pending(status: &ServiceStatus, applied: &Service, drafted: Option<&Servi
     }
     let started = status.resources.iter().filter(|it| it.state == ResourceState::Started);
     let started = BTreeSet::from_iter(started.map(|it| &it.name));
-    // Copies report no resources, and a partial service has its own flag.
-    if !status.copies && !status.partial && start_order(applied).iter().any(|it| !started.contains(&it.name)) {
+    // Copies report no resources, nor does a service that was found running. A partial service has its own flag.
+    let is_comparable = !status.copies && !status.partial && !status.resources.is_empty();
+    if is_comparable && start_order(applied).iter().any(|it| !started.contains(&it.name)) {
         return Some("resources pending");
     }
     drafted.is_none_or(|drafted| drafted.tree != applied.tree).then_some("draft not applied")

@@ -53,6 +53,14 @@ fn started_service_is_flagged_while_its_new_script_waits() {
 }
 
 #[test]
+fn service_without_reported_resources_is_not_flagged() {
+    let mut web = status("started", Some("node1")).services.remove(0);
+    web.resources.clear();
+    let own = conf(2, WEB).services.remove(0);
+    assert_eq!(pending(&web, &own, Some(&own)), None);
+}
+
+#[test]
 fn resources_of_a_lost_node_are_not_shown_as_running() {
     let shown = |status: ClusterStatus| {
         let snapshot = Snapshot {
