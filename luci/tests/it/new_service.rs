@@ -160,3 +160,16 @@ async fn failure_names_its_node_before_its_cause() {
     let page = stage.browser.wait_for("/clusters/alpha/services/service:web", "/etc/init.d/httpd").await.text();
     assert!(page.contains("on node2: /etc/init.d/httpd") && !page.contains("on this node on"), "{page}");
 }
+
+#[tokio::test]
+async fn settings_keep_the_priority_of_an_exclusive_service() {
+    let mut stage = cluster().await;
+    assert_saved(&send(&mut stage, PAGE, &["name=web&exclusive=on"]).await);
+    let text = stage.conf("node1").replace("exclusive=\"1\"", "exclusive=\"2\"");
+    let editor = "/clusters/alpha/configure/text";
+    stage.done(editor, editor, &[("text", text.as_str()), ("message", "priority")]).await;
+    let edit = "/clusters/alpha/services/service:web/edit";
+    assert_saved(&send(&mut stage, edit, &["exclusive=on&recovery=disable"]).await);
+    let conf = stage.conf("node1");
+    assert!(conf.contains("exclusive=\"2\"") && conf.contains("recovery=\"disable\""), "{conf}");
+}

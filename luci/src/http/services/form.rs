@@ -169,9 +169,17 @@ pub(crate) async fn edit(
     let name = ServiceName::parse(&service);
     let result = async {
         let (base, attributes) = (fields.base()?, service_attributes(&fields)?);
-        let edit = Edit::SetService { name: name.clone(), attributes, resources: None };
+        let make = |current: &Current| {
+            let mut attributes = attributes.clone();
+            let stored = current.loaded.conf.as_ref().and_then(|conf| conf.service(&name));
+            // The checkbox cannot show a priority.
+            if fields.checked("exclusive") && stored.is_some_and(|it| it.exclusive > 1) {
+                attributes.remove("exclusive");
+            }
+            Ok(vec![Edit::SetService { name: name.clone(), attributes, resources: None }])
+        };
         let message = sentence!("properties of {name} changed", name);
-        let done = app.change_placement(&who, &cluster, base, &message, |_| Ok(vec![edit.clone()])).await?;
+        let done = app.change_placement(&who, &cluster, base, &message, make).await?;
         Ok(Next::placement(&cluster, service_address(&cluster, name.as_str()), "Properties changed", base, done))
     };
     let next = result.await;
