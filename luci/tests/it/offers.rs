@@ -22,10 +22,19 @@ async fn service_is_not_offered_a_node_in_standby() {
 
 #[tokio::test]
 async fn alarm_offers_the_diagnosis() {
+    expect_diagnosis(AlarmKind::ChangeWaits).await;
+}
+
+#[tokio::test]
+async fn alarm_of_a_folder_offers_the_diagnosis() {
+    expect_diagnosis(AlarmKind::Folder).await;
+}
+
+async fn expect_diagnosis(kind: AlarmKind) {
     let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
     let (version, node) = ("2", "node2");
     let cause = sentence!("Configuration version {version} waits for {node}, which has not saved it", version, node);
-    let alarm = Alarm::new(AlarmKind::ChangeWaits, cause, sentence!("Find the cause with: clustat --diagnose"), now());
+    let alarm = Alarm::new(kind, cause, sentence!("Find the cause with: clustat --diagnose"), now());
     stage.fake.change(|world| world.alarms.insert(node.into(), vec![alarm]));
     stage.browser.wait_for("/clusters/alpha", "/diagnosis\" data-test=\"remedy\"").await;
 }

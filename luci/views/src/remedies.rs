@@ -112,6 +112,7 @@ fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> 
         }
         // That page asks the nodes again, and has the command that repairs the fault.
         Kind::Alarm => Remedy::page("Diagnose", cluster, "/diagnosis"),
+        Kind::Replication if is_alarm(problem, snapshot) => Remedy::page("Diagnose", cluster, "/diagnosis"),
         Kind::Backup | Kind::Upkeep if let Some(remedy) = of_backups(cluster, problem, who) => remedy,
         Kind::Backup | Kind::Upkeep | Kind::NoEvidence => {
             let service = problem.services.first()?;
@@ -123,6 +124,13 @@ fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> 
         }
         _ => return None,
     })
+}
+
+/// The alarm of a folder has the same kind as a copy that catches up by itself.
+fn is_alarm(problem: &Problem, snapshot: &Snapshot) -> bool {
+    let node = problem.nodes.first().and_then(|name| snapshot.live()?.node(name));
+    let summary = problem.summary.to_string();
+    node.is_some_and(|node| node.alarms.iter().any(|alarm| alarm.cause.text() == summary))
 }
 
 /// Repeats what has failed, or opens the settings of a repository that cannot be written.
