@@ -73,6 +73,13 @@ fn ends_with_incident(key: &str, now: i64, incidents: &[Incident]) -> bool {
     outages_of(key, incidents).any(|(_, outage)| outage.until.is_none_or(|until| now - until < HOLD_MS))
 }
 
+/// Whether incidents already report these services, as they do for one that failed before its deletion.
+fn have_open_outages(services: &[ServiceName], incidents: &[Incident]) -> bool {
+    let reported = incidents.iter().filter(|incident| !incident.is_only_of_clients());
+    let open = Vec::from_iter(reported.flat_map(|incident| &incident.outages).filter(|it| it.until.is_none()));
+    services.iter().all(|name| open.iter().any(|outage| outage.service.as_str() == name.as_str()))
+}
+
 /// Runs until luci stops.
 pub async fn run(app: App) {
     let mut reporter = Reporter::default();
@@ -150,6 +157,7 @@ impl Seen {
         if has_ended || !problems.is_empty() {
             let incidents = app.recent_incidents(cluster).await?;
             problems.retain(|one| !begins_with_incident(&one.key, self.since[&one.key], &incidents));
+            problems.retain(|one| !(is_down(one) && have_open_outages(&one.services, &incidents)));
             over.retain(|one| !ends_with_incident(&one.name, now, &incidents));
         }
         let subject = Subject { cluster: &cluster.name, console: &app.console };
@@ -190,6 +198,14 @@ mod tests {
             "by_clients": true, "reported": reported });
         let incident = json!({ "from": 100_000, "until": until, "losses": [], "outages": [outage], "events": [1] });
         [serde_json::from_value(incident).unwrap()]
+    }
+
+    #[test]
+    fn service_that_failed_before_its_deletion_has_no_second_message() {
+        let (web, failure) = ([ServiceName::parse("web")], json!({ "from": 101_000, "until": 103_000 }));
+        assert!(have_open_outages(&web, &incident(&failure, None)));
+        assert!(!have_open_outages(&web, &incident(&failure, Some(200_000))));
+        assert!(!have_open_outages(&[ServiceName::parse("db")], &incident(&failure, None)));
     }
 
     #[test]
