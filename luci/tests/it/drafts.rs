@@ -153,6 +153,20 @@ async fn outdated_draft_is_predicted_as_after_its_update() {
 }
 
 #[tokio::test]
+async fn lists_show_an_outdated_draft_as_after_its_update() {
+    let (luci, fake, _nodes, mut anna) = stage().await;
+    add_service(&mut anna, "web").await;
+    begin(&mut anna).await;
+    add_service(&mut anna, "mail").await;
+    let text = conf_of(&fake, "node1").replace("config_version=\"2\"", "config_version=\"3\"");
+    let added = "<service name=\"db\"><ip address=\"10.0.0.77\"/></service></rm>";
+    save_on_a_node(&luci, &fake, text.replace("</rm>", added)).await;
+
+    let list = anna.get("/clusters/alpha/services").await.text();
+    assert!(list.contains("mail") && list.contains("10.0.0.77") && !list.contains("draft not applied"), "{list}");
+}
+
+#[tokio::test]
 async fn mine_is_made_again_over_theirs_when_that_is_wanted() {
     let (luci, fake, _nodes, mut anna) = stage().await;
     add_service(&mut anna, "web").await;

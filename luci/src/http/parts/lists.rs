@@ -31,9 +31,8 @@ pub(in crate::http) async fn sources<'a>(
     snapshot: &'a Snapshot,
 ) -> Result<Sources<'a>, PageError> {
     let applied = known_conf(app, cluster).await?;
-    let has_draft = app.repo.draft(cluster.id, who.id).await?.is_some();
-    let draft = if has_draft { app.working_conf(who, cluster).await? } else { None };
-    Ok(Sources::new(&cluster.name, who, snapshot, applied, draft.and_then(|draft| load_view(&draft.text))))
+    let draft = Box::pin(app.updated_draft(who, cluster)).await?;
+    Ok(Sources::new(&cluster.name, who, snapshot, applied, draft.and_then(|text| load_view(&text))))
 }
 
 /// The list of a tab.
@@ -51,7 +50,10 @@ pub(in crate::http) async fn list(
         "fence-devices" => fence_devices::list(&sources, &app.method_standings(cluster, None).await?),
         "failover-domains" => domains::list(&sources),
         "resources" => {
-            let text = app.working_conf(who, cluster).await?.map(|stored| stored.text).unwrap_or_default();
+            let text = match Box::pin(app.updated_draft(who, cluster)).await? {
+                Some(text) => text,
+                None => app.working_conf(who, cluster).await?.map(|stored| stored.text).unwrap_or_default(),
+            };
             resources::list(&sources, &Document::parse(&text).0)
         }
         "services" => services::list(&sources, tag),

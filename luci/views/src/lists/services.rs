@@ -91,7 +91,10 @@ pub(super) fn row(sources: &Sources<'_>, name: &ServiceName, from: &str) -> Row 
     };
     if let Some(status) = status {
         let applied = sources.snapshot.live().and(sources.applied.as_deref()).and_then(|conf| conf.service(name));
-        row.flags.extend(applied.and_then(|applied| pending(status, applied, own)));
+        // A draft with a conflict also differs by what others have changed since.
+        let both = sources.conf.as_deref().zip(sources.applied.as_deref());
+        let drafted = if both.is_some_and(|(draft, newest)| draft.version < newest.version) { applied } else { own };
+        row.flags.extend(applied.and_then(|applied| pending(status, applied, drafted)));
         row.link("open-why", "Show all checks", "/why");
     }
     if own.is_some() {

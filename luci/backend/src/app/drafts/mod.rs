@@ -210,6 +210,18 @@ impl App {
         }
     }
 
+    /// The text of the user's draft, for comparing it with the cluster. An outdated draft counts as updated, unless it
+    /// has a conflict. Queries no node.
+    pub async fn updated_draft(&self, who: &Who, cluster: &Cluster) -> Result<Option<String>, AppError> {
+        let Some(draft) = self.repo.draft(cluster.id, who.id).await? else { return Ok(None) };
+        let base = self.base_of(cluster, &draft).await?;
+        let after = after_steps(&base.text, &draft.steps)?;
+        let newer = self.repo.newest_conf(cluster.id).await?.filter(|newest| newest.version != draft.base);
+        let Some(newest) = newer else { return Ok(Some(after)) };
+        let updated = self.moved(cluster, (&base, &draft.steps), &after, &newest).await?.updated;
+        Ok(Some(updated.unwrap_or(after)))
+    }
+
     async fn base_of(&self, cluster: &Cluster, draft: &Draft) -> Result<StoredConf, AppError> {
         let base = self.repo.conf(cluster.id, draft.base).await?;
         base.ok_or_else(|| AppError::NoSuch { what: "version", name: draft.base.to_string() })
