@@ -110,7 +110,7 @@ pub fn pending(status: &ServiceStatus, applied: &Service, drafted: Option<&Servi
     }
     let started = status.resources.iter().filter(|it| it.state == ResourceState::Started);
     let started = BTreeSet::from_iter(started.map(|it| &it.name));
-    // Copies report no resources, nor does a service that was found running. A partial service has its own flag.
+    // Copies report no resources, and a new owner reports them later. A partial service has its own flag.
     let is_comparable = !status.copies && !status.partial && !status.resources.is_empty();
     if is_comparable && start_order(applied).iter().any(|it| !started.contains(&it.name)) {
         return Some("resources pending");
