@@ -95,9 +95,17 @@
     });
   };
 
+  // The rows exist only in this page, and the Back button does not restore them.
+  let isFinished = false;
+  form.querySelector(".saving a").addEventListener("click", () => (isFinished = true));
+  addEventListener("beforeunload", (event) => {
+    if (!isFinished && outline.children.length > 0) event.preventDefault();
+  });
+
   form.addEventListener("submit", (event) => {
     const button = event.submitter;
-    if (button.name !== "step" && !waiting.some((step) => step.includes(":"))) return;
+    isFinished = button.name !== "step" && !waiting.some((step) => step.includes(":"));
+    if (isFinished) return;
     event.preventDefault();
     event.stopPropagation();
     button.closest(".menu")?.removeAttribute("open");

@@ -148,3 +148,17 @@ async fn steps_keep_a_password_and_name_a_missing_script_at_once() {
     assert_complete(&user.window, "everyday-service-group-types").await;
     user.window.driver.quit().await.expect("the window closes");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leaving_unsaved_resources_needs_a_confirmation() {
+    let mut user = User::log_in().await;
+    user.begin(2).await;
+    user.click(&["@matrix @new-service"]).await;
+    user.has_focus("#name").await;
+    let leaves = "dispatchEvent(new Event('beforeunload', { cancelable: true }))";
+    user.holds(leaves).await;
+    user.click(&["@add-ip"]).await;
+    user.has_focus("#r1-a-address").await;
+    user.holds(&format!("!{leaves}")).await;
+    user.window.driver.quit().await.expect("the window closes");
+}
