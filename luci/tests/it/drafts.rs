@@ -159,11 +159,12 @@ async fn lists_show_an_outdated_draft_as_after_its_update() {
     begin(&mut anna).await;
     add_service(&mut anna, "mail").await;
     let text = conf_of(&fake, "node1").replace("config_version=\"2\"", "config_version=\"3\"");
-    let added = "<service name=\"db\"><ip address=\"10.0.0.77\"/></service></rm>";
+    let added = "<service name=\"db\"><ip address=\"10.0.0.77\"/><ip address=\"10.0.0.78\"/></service></rm>";
     save_on_a_node(&luci, &fake, text.replace("</rm>", added)).await;
 
     let list = anna.get("/clusters/alpha/services").await.text();
     assert!(list.contains("mail") && list.contains("10.0.0.77") && !list.contains("draft not applied"), "{list}");
+    assert!(list.contains("10.0.0.78"), "the filter needs every address: {list}");
 }
 
 #[tokio::test]

@@ -62,8 +62,13 @@ fn program(resource: &Resource) -> Option<&str> {
     whole?.rsplit(['/', ':']).next()?.split(['@', '.']).next()
 }
 
-/// The first address, without its prefix length.
+/// Without their prefix lengths.
+pub(crate) fn addresses(service: &Service) -> impl Iterator<Item = &str> {
+    let ips = flatten(&service.tree).into_iter().filter(|resource| resource.kind == "ip");
+    ips.filter_map(|ip| ip.attributes.get("address")?.split('/').next())
+}
+
+/// The first one.
 pub(crate) fn address(service: &Service) -> Option<&str> {
-    let ip = flatten(&service.tree).into_iter().find(|resource| resource.kind == "ip")?;
-    ip.attributes.get("address")?.split('/').next()
+    addresses(service).next()
 }

@@ -23,7 +23,7 @@ use crate::badge::{self, Kind};
 use crate::head::HeadPanel;
 use crate::named::{Named, bare};
 use crate::offers::Offers;
-use crate::service_type::{address, service_type};
+use crate::service_type::{addresses, service_type};
 use crate::services::{flags, owner_text};
 
 const SUBJECT: Subject = Subject {
@@ -145,7 +145,7 @@ fn cells(sources: &Sources<'_>, name: &ServiceName) -> Vec<Cell> {
     let word = |word: &str| Item::text(language::plain(word));
     vec![
         Cell::new("Owner", Room::Phone, owners),
-        Cell::new("Address", Room::Phone, own.and_then(address).map(Item::text)),
+        Cell::new("Address", Room::Phone, own.into_iter().flat_map(addresses).map(Item::text)),
         Cell::new("Failover domain", Room::Laptop, own.and_then(|it| it.domain.as_ref()).map(|it| sources.domain(it))),
         Cell::new("Used by", Room::Laptop, sources.service_items(dependents)),
         Cell::new("Autostart", Room::Desktop, own.map(|it| word(if it.autostart { "yes" } else { "no" }))),
