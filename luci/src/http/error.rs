@@ -73,9 +73,12 @@ pub(super) fn tell(error: &AppError) -> Told {
         AppError::LimitedToken => {
             told(StatusCode::FORBIDDEN, "Permission denied", text, "Create a token for all clusters under Preferences.")
         }
-        AppError::NoSuch { .. } => {
-            told(StatusCode::NOT_FOUND, "Not found", text, "It may have been removed or renamed. Check the list.")
-        }
+        AppError::NoSuch { .. } => told(
+            StatusCode::NOT_FOUND,
+            "Not found",
+            text,
+            "It may have been removed or renamed. If the list still shows it, update your draft.",
+        ),
         AppError::Invalid { .. } => {
             told(StatusCode::UNPROCESSABLE_ENTITY, "Invalid input", text, "Go back, correct the input and try again.")
         }
