@@ -60,7 +60,7 @@ request() { call POST "clusters/lab/services/service:$service/actions/$1" "$2"; 
 # Like `call`, for a route that starts a task. Waits for its end, and gives it up with exit code 3 if it fails.
 api() {
     call "$@"
-    task=$(field id <<<"$response")
+    task=$(field id <<<"$response" 2>/dev/null || field task <<<"$response")
     while call GET "tasks/$task"; do
         case $(field state <<<"$response") in
         done) return ;;
