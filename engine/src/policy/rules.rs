@@ -54,6 +54,16 @@ impl ServiceView<'_> {
         }
     }
 
+    /// Partners follow a move from its preparation on, so it outlasts its cause. Otherwise each would in turn end its
+    /// own preparation and follow that of the other.
+    pub(super) fn finish_followed_move(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> Decided {
+        let (state, conf) = (self.state, self.conf);
+        let to = state.heading(conf, self.record).filter(|_| state.lost.is_empty() && !state.locked)?;
+        let other = conf.partners(self.name).find(|it| state.position(conf, &it.name) == Position::Movable(owner))?;
+        let reason = Reason::Together { service: other.name.clone() };
+        self.move_to(service, to, reason).filter(|_| load.veto(to, service).is_none())
+    }
+
     /// The first earlier service of its `<together>` that stays on a node.
     fn first_partner(&self) -> Option<(NodeId, &ServiceName)> {
         let precedence = |name: &ServiceName| self.conf.precedence(name);

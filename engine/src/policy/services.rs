@@ -241,7 +241,9 @@ impl ServiceView<'_> {
             let stop = || self.stop(AfterStop::Recover, reason.clone()).filter(|_| self.state.lost.is_empty());
             return self.await_fencing().or_do(|| self.migrate_away(service, load, &reason).or_else(stop));
         }
-        self.move_by_itself(service, owner, load, now).into()
+        self.move_by_itself(service, owner, load, now)
+            .or_else(|| self.finish_followed_move(service, owner, load))
+            .into()
     }
 
     fn carry_out_order(&self, service: &Service, owner: NodeId, load: &Load<'_>, now: Time) -> Next {
