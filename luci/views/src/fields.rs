@@ -104,17 +104,21 @@ impl Field {
     pub fn options(&self) -> Option<Vec<(&str, Text, bool)>> {
         let fixed =
             |options: &[(&'static str, &str)]| options.iter().map(|&(value, text)| (value, text.into())).collect();
-        let options: Vec<(&str, Text)> = match self.widget {
+        let mut options: Vec<(&str, Text)> = match self.widget {
             Widget::Switch => fixed(&[("", "default"), ("1", "on"), ("0", "off")]),
             Widget::Choice(options) => fixed(options),
             Widget::Options => self.choices.iter().map(|(value, text)| (value.as_str(), text.clone())).collect(),
             _ => return None,
         };
-        let value = match (self.widget, self.value.as_str()) {
+        let value = match (self.widget, self.value.to_ascii_lowercase().as_str()) {
             (Widget::Switch, "yes" | "on" | "true") => "1",
             (Widget::Switch, "no" | "off" | "false") => "0",
-            (_, value) => value,
+            _ => self.value.as_str(),
         };
+        // Without a selected option, the browser sends the first one, which removes the attribute.
+        if self.widget != Widget::Options && !value.is_empty() && options.iter().all(|(option, _)| *option != value) {
+            options.push((value, Text::from(value)));
+        }
         Some(options.into_iter().map(|(option, text)| (option, text, option == value)).collect())
     }
 

@@ -113,6 +113,17 @@ pub const ISOLATION: &[&str] = &[
     "__overlap",
 ];
 
+/// The option that has the same effect as a value in cluster.conf.
+fn isolation_value<'v>(name: &str, value: &'v str) -> &'v str {
+    match (name, value.trim().to_ascii_lowercase().as_str()) {
+        ("__independent_subtree", "0") => "",
+        // Only 0 and no turn the timeouts off.
+        ("__independent_subtree", "yes") | ("__enforce_timeouts", "off" | "false") => "1",
+        ("__independent_subtree", "non-critical") => "2",
+        _ => value,
+    }
+}
+
 /// Fields for failures and planned moves of a resource in a tree.
 pub fn isolation_fields(kind: &str, attributes: &Attributes) -> Vec<Field> {
     let make = |name: &str, label: &str, help: &'static str, widget| Field {
@@ -121,7 +132,7 @@ pub fn isolation_fields(kind: &str, attributes: &Attributes) -> Vec<Field> {
         help: Cow::Borrowed(help),
         unit: if name.ends_with("_time") { "s" } else { "" },
         widget,
-        value: attributes.get(name).cloned().unwrap_or_default(),
+        value: attributes.get(name).map(|value| isolation_value(name, value).to_owned()).unwrap_or_default(),
         ..Field::default()
     };
     let mut fields = vec![

@@ -4,6 +4,7 @@ use shared::agents::metadata::AgentSchema;
 use shared::agents::metadata::{AgentClass, parse};
 use shared::conf::edit::Attributes;
 use views::fields::Field;
+use views::resources::fields::isolation_fields;
 use views::resources::form::{actions, resource};
 
 fn attributes(given: &[(&str, &str)]) -> Attributes {
@@ -76,4 +77,22 @@ fn action_rows_show_agent_defaults() {
         })
         .collect();
     assert_eq!(shown, ["status 10 5m(30) (40)", "start  () (60)", "stop  () (60)", "status 0 (20) (40)", "  () ()"]);
+}
+
+#[test]
+fn selected_option_keeps_the_effect_of_a_hand_written_value() {
+    for (name, written, sent) in [
+        ("__independent_subtree", "non-critical", "2"),
+        ("__independent_subtree", "yes", "1"),
+        ("__enforce_timeouts", "off", "1"),
+        ("self_fence", "Yes", "1"),
+        ("self_fence", "OFF", "0"),
+        ("self_fence", "y", "y"),
+    ] {
+        let given = attributes(&[(name, written)]);
+        let (form, isolation) = (resource("fs", None, &given), isolation_fields("fs", &given));
+        let field = form.all().chain(&isolation).find(|field| field.name == name).unwrap();
+        let selected = field.options().unwrap().into_iter().find(|option| option.2).map(|option| option.0);
+        assert_eq!(selected, Some(sent), "{name}={written}");
+    }
 }
