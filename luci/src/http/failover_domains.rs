@@ -6,6 +6,7 @@ use axum::extract::{Path, Query, State};
 use backend::app::conf::Current;
 use backend::app::{App, AppError, Who, detach};
 use backend::repo::clusters::Cluster;
+use shared::conf::Document;
 use shared::conf::edit::{DomainNodeSpec, DomainSpec, Edit};
 use shared::conf::model::{Conf, Domain};
 use shared::ids::{DomainName, NodeName, ServiceName};
@@ -226,6 +227,25 @@ pub(super) async fn domain(
     render(&DomainPage { status, ..page })
 }
 
+/// Keeps what the form cannot show: the priorities of an unordered domain, and missing or invalid ones, shown as 0.
+fn with_written_priorities(document: &Document, name: &str, mut domain: DomainSpec) -> DomainSpec {
+    let all = document.select("/cluster/rm/failoverdomains/failoverdomain");
+    let stored =
+        all.into_iter().find(|id| document.attribute(*id, "name").is_some_and(|it| it.eq_ignore_ascii_case(name)));
+    let Some(stored) = stored else { return domain };
+    for element in document.children_named(stored, "failoverdomainnode") {
+        let written = document.attribute(element, "priority").and_then(|text| text.trim().parse::<u32>().ok());
+        let is_valid = written.is_some_and(|priority| (1..=100).contains(&priority));
+        let member = document.attribute(element, "name");
+        if let Some(node) = domain.nodes.iter_mut().find(|node| Some(node.name.as_str()) == member)
+            && (!domain.ordered || (node.priority == Some(0) && !is_valid))
+        {
+            node.priority = written;
+        }
+    }
+    domain
+}
+
 pub(super) async fn edit_domain(
     State(app): State<App>,
     cluster: Cluster,
@@ -237,9 +257,12 @@ pub(super) async fn edit_domain(
     }
     let result = async {
         let (base, domain) = (fields.base()?, sent_domain(&fields)?);
-        let edit = Edit::SetDomain { name: name.as_str().into(), domain };
+        let make = |current: &Current| {
+            let domain = with_written_priorities(&current.loaded.document, &name, domain.clone());
+            Ok(vec![Edit::SetDomain { name: name.as_str().into(), domain }])
+        };
         let message = sentence!("failover domain {name} changed", name);
-        let done = app.change_placement(&who, &cluster, base, &message, |_| Ok(vec![edit.clone()])).await?;
+        let done = app.change_placement(&who, &cluster, base, &message, make).await?;
         let what = sentence!("Failover domain {name} changed", name);
         Ok(Next::placement(&cluster, at(&cluster, "/failover-domains"), what, base, done))
     };

@@ -173,3 +173,16 @@ async fn settings_keep_the_priority_of_an_exclusive_service() {
     let conf = stage.conf("node1");
     assert!(conf.contains("exclusive=\"2\"") && conf.contains("recovery=\"disable\""), "{conf}");
 }
+
+#[tokio::test]
+async fn domain_keeps_the_priorities_that_its_form_cannot_show() {
+    let mut stage = cluster().await;
+    let (east, members) = ("/clusters/alpha/failover-domains/east", "name=east&node=node1&node=node2");
+    let add = "/clusters/alpha/add-failover-domain";
+    assert_saved(&send(&mut stage, add, &[members, "ordered=on&priority-node1=7"]).await);
+    for rest in ["ordered=on&nofailback=on&priority-node1=7&priority-node2=0", "priority-node1=1&priority-node2=1"] {
+        assert_saved(&send(&mut stage, east, &[members, rest]).await);
+        let conf = stage.conf("node1");
+        assert!(conf.contains(" priority=\"7\"") && conf.matches(" priority=").count() == 1, "{conf}");
+    }
+}
