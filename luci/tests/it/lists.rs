@@ -6,11 +6,11 @@ use std::path::Path;
 use axum::http::StatusCode;
 use backend::language::Language;
 use backend::repo::users::Role;
-use shared::status::Reason;
+use shared::status::{Reason, ResourceState};
 use shared::text::ServiceState;
 
 use crate::api::Script;
-use crate::fake::{Fake, FakeService, now};
+use crate::fake::{Fake, FakeService, StatusEdit, now};
 use crate::pages::file_name;
 use crate::stage::{Stage, stage};
 use crate::window::{Look, Window, save_page};
@@ -224,4 +224,19 @@ async fn proven_device_fails_with_a_scheduled_check() {
     stage.done("/clusters/alpha/checks", "/clusters/alpha/checks", &[]).await;
     stage.browser.wait_for("/clusters/alpha/fence-devices", "data-state=\"failed\"").await;
     assert_eq!(rows(&mut stage, "fence-devices").await[0], "fence-device-apc: failed");
+}
+
+#[tokio::test]
+async fn failed_non_critical_resource_is_listed_first_as_a_problem() {
+    let mut stage = empty().await;
+    fill(&mut stage, 3).await;
+    let edit = StatusEdit(Box::new(|status| {
+        status.services[2].partial = true;
+        for resource in &mut status.services[2].resources {
+            resource.state = ResourceState::Stopped;
+        }
+    }));
+    stage.fake.change(|world| world.edits.push(edit));
+    stage.browser.wait_for(&format!("{HERE}/services"), "without some of its resources").await;
+    assert_eq!(rows(&mut stage, "resources").await[0], "resource-ip-10.0.0.3: stopped");
 }

@@ -9,6 +9,7 @@ use management::formats::secret_marks::is_secret;
 use shared::conf::Document;
 use shared::conf::model::GlobalResource;
 use shared::ids::ServiceName;
+use shared::status::ResourceState;
 
 use super::row::{Cell, Item, Room, Row};
 use super::sources::{DOWN, Sources, UNUSED};
@@ -70,7 +71,12 @@ fn row(sources: &Sources<'_>, resource: &GlobalResource, users: &BTreeSet<Servic
     let settings = attributes.iter().filter(|(key, value)| key != "name" && value != name);
     let settings = settings.filter(|(key, value)| !is_secret(key) && !value.contains('\n')).take(3);
     let path = sources.path(&format!("resources/{}", part(kind)), name);
+    // A non-critical resource is reported as stopped after its failure.
+    let is_affected = states.iter().any(|(user, state)| {
+        *state == badge::resource(ResourceState::Stopped) && sources.services.get(*user).is_some_and(|it| it.partial)
+    });
     let mut row = Row {
+        is_affected,
         kind: language::plain_told(&kind_title(kind)),
         cells: vec![
             Cell::new("Used by", Room::Phone, sources.service_items(users)),
