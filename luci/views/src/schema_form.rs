@@ -2,6 +2,7 @@
 //! as help. Used for fence devices, their use by nodes, and resources. Pure functions from schema and attributes to
 //! fields.
 
+use backend::app::agents::listed_spelling;
 use backend::language::{Language, spoken};
 use management::formats::secret_marks::is_secret;
 use shared::agents::kinds::Kind;
@@ -71,7 +72,8 @@ impl Drawing<'_> {
 
     /// The field for a parameter, named after the attribute in cluster.conf.
     pub fn field(self, parameter: &Parameter, attribute: &str) -> Field {
-        let value = self.attributes.get(attribute).cloned().unwrap_or_default();
+        let written = self.attributes.get(attribute).map_or("", String::as_str);
+        let value = listed_spelling(self.schema, &parameter.name, written);
         let (widget, choices) = widget(parameter, &value);
         let value = match (&parameter.kind, widget) {
             (ParameterType::Boolean, Widget::Options) => choices_value(&choices, &value),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use management::judgement::agent_differences::{Distributions, Installed, differences};
-use shared::agents::metadata::{AgentClass, AgentSchema, Given, check};
+use shared::agents::metadata::{AgentClass, AgentSchema, Given, ParameterType, check};
 use shared::conf::edit::Attributes;
 use shared::conf::{self, Finding, Loaded};
 use shared::sentence::Text;
@@ -130,6 +130,18 @@ impl App {
     }
 }
 
+/// A value as the agent's metadata spells it. Fence agents ignore the case of a choice.
+pub fn listed_spelling(schema: &AgentSchema, name: &str, value: &str) -> String {
+    if schema.class == AgentClass::Fence
+        && let Some(parameter) = schema.parameter(name)
+        && let ParameterType::Select { options } = &parameter.kind
+        && let Some(option) = options.iter().find(|option| option.eq_ignore_ascii_case(value))
+    {
+        return option.clone();
+    }
+    value.to_owned()
+}
+
 /// Validates attributes against the agent's metadata and returns errors for form fields. `whole`: also report missing
 /// required parameters. Values stored as secrets cannot be checked.
 pub fn check_attributes(
@@ -137,7 +149,8 @@ pub fn check_attributes(
     attributes: &Attributes,
     whole: impl Fn(Given) -> bool,
 ) -> Result<(), AppError> {
-    let given: Vec<(String, String)> = attributes.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
+    let given: Vec<(String, String)> =
+        attributes.iter().map(|(name, value)| (name.clone(), listed_spelling(schema, name, value))).collect();
     let is_missing = |name: &str| attributes.get(name).is_none_or(String::is_empty);
     let counts = |name: &str| match schema.parameter(name) {
         Some(parameter) => !is_missing(name) || whole(parameter.given),

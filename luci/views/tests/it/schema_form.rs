@@ -1,5 +1,6 @@
 //! Tests of `views::schema_form`.
 
+use backend::app::agents::check_attributes;
 use shared::agents::metadata::{AgentClass, parse};
 use views::fields::{AttributeForm, Field, Widget};
 use views::schema_form::{Drawing, Place, folded};
@@ -75,4 +76,15 @@ fn a_value_that_is_not_offered_stays_visible_and_a_secret_does_not() {
     assert_eq!((value, text.as_str(), chosen), ("other", "other (not supported by the agent)", true));
     let password = form.fields.iter().find(|field| field.name == "password").unwrap();
     assert_eq!((password.shown(), password.placeholder.as_str()), ("", ""));
+}
+
+#[test]
+fn choice_of_a_fence_agent_is_accepted_in_upper_case() {
+    let form = render(&[("method", "CYCLE")]);
+    assert_eq!(form.all().find(|field| field.name == "method").unwrap().value, "cycle");
+    let schema = parse(AgentClass::Fence, METADATA).unwrap();
+    for (value, is_valid) in [("CYCLE", true), ("other", false)] {
+        let given = shared::conf::edit::Attributes::from([("method".to_owned(), value.to_owned())]);
+        assert_eq!(check_attributes(&schema, &given, |_| false).is_ok(), is_valid, "{value}");
+    }
 }
