@@ -83,9 +83,7 @@ pub(super) fn caution(app: &App, cluster: &Cluster, commands: &[Command]) -> Opt
     let has_failed = |name: &ServiceName| status.service(name).is_some_and(|it| it.state == ServiceState::Failed);
     let resets = |command: &Command| matches!(command, Command::Disable { service } if has_failed(service));
     commands.iter().any(resets).then(|| {
-        "This service failed to stop. Make sure that it is no longer running on its last owner, then disable it. You \
-            can start it again afterwards."
-            .into()
+        "This service failed to stop. Make sure that it is no longer running on its last owner, then disable it.".into()
     })
 }
 
