@@ -26,11 +26,11 @@ impl Engine {
     }
 
     /// A finding is kept until it has been delivered, so that it applies from its first moment. It is sent again after
-    /// each membership change.
-    pub(super) fn send_findings(&mut self, out: &mut Out) {
+    /// each membership change, once it is known whose history continues.
+    pub(super) fn send_findings(&mut self, now: Time, out: &mut Out) {
         let Some(joined) = self.joined.as_ref().filter(|_| !self.findings.is_empty()) else { return };
         self.findings.retain(|_, (_, finding)| joined.state.method_of_finding(&joined.conf, finding).is_some());
-        if !joined.state.supports(Feature::FenceDoubts) || !self.is_quorate() {
+        if !joined.state.supports(Feature::FenceDoubts) || !self.is_quorate() || self.awaits_histories(now) {
             return;
         }
         for (at, finding) in self.findings.values() {

@@ -237,6 +237,7 @@ impl Engine {
     fn enter_state(&mut self, state: Replicated, conf: Arc<Conf>, out: &mut Out) {
         self.joining.repeat_at = None;
         self.outbox = Outbox::default();
+        self.findings_sent.clear();
         self.joining.is_turned_away = false;
         self.dirty = true;
         // A version never decreases: a newer one on this node was active once, or an administrator saved it here. It

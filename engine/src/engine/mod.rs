@@ -640,7 +640,7 @@ impl Engine {
             self.dirty = true;
             out.actions.push(Action::JoinGroup);
         }
-        self.send_findings(out);
+        self.send_findings(now, out);
         self.follow_databases(now, out);
         self.follow_state(now, out);
         self.remember_losses(now);

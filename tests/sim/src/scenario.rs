@@ -423,6 +423,7 @@ impl<'a> Stage<'a> {
                     sim.params.token_loss_ms = (2 * token_ms, 2 * token_ms);
                 }
             }
+            ["quorum", "early"] => sim.params.quorum_ms = (0, 0),
             ["kernel", "silent"] => sim.params.notices = false,
             ["kernel", "certain"] => sim.params.notices_certain = true,
             ["at", moment, blow] => sim.ambush = Some(parse_ambush(moment, blow, None)?),
