@@ -337,6 +337,10 @@ async fn move_to_a_node_whose_port_is_taken_is_one_incident_with_its_cause_every
         ensure!(moved.stderr.contains(&format!("on {target}: {CAUSE}")), "{moved:?}");
 
         lab.sh_ok(Place::Host(taken), "systemctl stop apache2")?;
+        // Only a start on that node ends the problem of the failed one.
+        for node in [taken, free] {
+            lab.sh_ok(Place::Host(first), &format!("clusvcadm -r web -m {}", host_name(node)))?;
+        }
 
         // The short form of the troubles: without the wait for a notification.
         let owner = owner(stage).await?;
