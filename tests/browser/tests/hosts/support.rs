@@ -13,7 +13,9 @@ const STORED: &str = "stored-7Hq2";
 /// Unknown to the cluster.
 const LABELLED: &str = "labelled-4Zt9";
 
-const UNIT: &str = "[Service]\nSyslogIdentifier=talker\nExecStart=/usr/bin/tail -n +1 -F /etc/talker.txt\n";
+/// As an argument, the file would count as settings, and the cluster would know its passwords.
+const UNIT: &str =
+    "[Service]\nSyslogIdentifier=talker\nStandardInput=file:/srv/lines.txt\nExecStart=/usr/bin/tail -n +1 -f\n";
 
 /// The names and the contents of all files of an archive on a host, which must be free of passwords.
 fn unpack(lab: &Lab, host: usize, archive: &str) -> Result<String> {
@@ -34,7 +36,7 @@ fn expect_all(text: &str, wanted: &[&str]) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
     let hosts = LabOptions::hosts(3).file("/etc/systemd/system/talker.service", UNIT, 0o644);
-    let hosts = hosts.file("/etc/talker.txt", format!("connects with {BMC_PASSWORD} today\n"), 0o644);
+    let hosts = hosts.file("/srv/lines.txt", format!("connects with {BMC_PASSWORD} today\n"), 0o644);
     let stage = Stage::with_service_on(hosts, Script::On, |options| {
         options.rm = options.rm.replace("    </service>\n", "      <systemd unit=\"talker\"/>\n    </service>\n");
     });
@@ -54,7 +56,7 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
         window.go("[data-test=open-logs]").await?;
         window.wait_text("connects with (secret) today").await?;
         lab.put(owner, "/etc/cluster/secrets/talker.1", format!("{STORED}\n"), 0o600)?;
-        lab.sh_ok(Place::Host(owner), &format!("echo 'later {STORED} password={LABELLED}' >> /etc/talker.txt"))?;
+        lab.sh_ok(Place::Host(owner), &format!("echo 'later {STORED} password={LABELLED}' >> /srv/lines.txt"))?;
         window.wait_text("later (secret) password=(secret)").await?;
         window.pictures("logs").await?;
         let journal = lab.sh_ok(Place::Host(owner), "journalctl -u talker")?;
@@ -112,7 +114,7 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
 
         // Without the cluster, and without one ricci. The unit has logged more than a bundle holds.
         let flood =
-            "head -c 4000000 /dev/urandom | base64 -w 4000 >> /etc/talker.txt; echo 'last word' >> /etc/talker.txt";
+            "head -c 4000000 /dev/urandom | base64 -w 4000 >> /srv/lines.txt; echo 'last word' >> /srv/lines.txt";
         lab.sh_ok(Place::Host(owner), flood)?;
         let logged = async || lab.sh_ok(Place::Host(owner), "journalctl -u talker -n 1 | grep 'last word'").ok();
         until("the last line in the journal", SOON, logged).await?;
