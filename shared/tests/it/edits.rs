@@ -426,6 +426,27 @@ fn saving_unchanged_service_preserves_file() {
 }
 
 #[test]
+fn attributes_that_an_edit_cannot_describe_are_kept() {
+    let text = r#"<cluster name="a" config_version="1"><clusternodes><clusternode name="n1" nodeid="1"><fence>
+<method name="power" ticket="1"/></fence></clusternode></clusternodes>
+<qdevice host="w"><heuristic name="up" program="/bin/true" ticket="2"/></qdevice><rm>
+<connectivity><target name="gateway" address="10.0.0.1" port="22" ticket="3"/></connectivity><failoverdomains>
+<failoverdomain name="d" ordered="1"><failoverdomainnode name="n1" priority="1" ticket="4"/></failoverdomain>
+</failoverdomains></rm></cluster>"#;
+    let (mut document, _) = Document::parse(text);
+    for change in [
+        r#"{"edit":"set-fence-methods","node":"n1","methods":[{"name":"power","devices":[]}]}"#,
+        r#"{"edit":"set-qdevice","attributes":{},"heuristics":[{"name":"up","program":"/bin/false"}]}"#,
+        r#"{"edit":"set-connectivity","attributes":{},"targets":[{"name":"gateway","address":"10.0.0.1"}]}"#,
+        r#"{"edit":"set-domain","name":"d","domain":{"name":"d","ordered":true,"nodes":[{"name":"n1"}]}}"#,
+    ] {
+        edit::apply(&mut document, &edit(change)).unwrap();
+    }
+    let expected = text.replace("/bin/true", "/bin/false").replace(" port=\"22\"", "").replace(" priority=\"1\"", "");
+    assert_eq!(document.print(), expected);
+}
+
+#[test]
 fn timeouts_of_a_shared_resource_are_set_and_taken_away() {
     let text = r#"<cluster name="a" config_version="1"><rm><resources><!-- ours --><ip address="10.0.0.1"><action name="stop" timeout="9"/></ip></resources></rm></cluster>"#;
     let (mut document, _) = Document::parse(text);

@@ -130,6 +130,26 @@ impl Editor {
         Ok(())
     }
 
+    /// An edit that can describe only the attributes `described` keeps the others of the child with the same name.
+    pub(super) fn with_other_attributes(
+        &self,
+        parent: Option<ElementId>,
+        mut wanted: Vec<NewElement>,
+        described: &[&str],
+    ) -> Vec<NewElement> {
+        let mut present = Vec::from_iter(parent.into_iter().flat_map(|parent| self.document.children(parent)));
+        for new in &mut wanted {
+            let key = key_by_name(&new.name, &new.attributes);
+            let is_same = |id: &ElementId| {
+                self.document.name(*id) == new.name && key_by_name(&new.name, self.document.attributes(*id)) == key
+            };
+            let Some(index) = present.iter().position(is_same) else { continue };
+            let written = self.document.attributes(present.remove(index));
+            new.attributes.extend(written.iter().filter(|(name, _)| !described.contains(&name.as_str())).cloned());
+        }
+        wanted
+    }
+
     pub(super) fn append(&mut self, parent: ElementId, element: &NewElement) -> Result<ElementId, EditError> {
         check_element(element)?;
         Ok(self.document.append(parent, element))
@@ -336,6 +356,7 @@ impl Editor {
         for method in methods {
             self.check_devices_exist(&method.devices)?;
         }
+        let wanted = self.with_other_attributes(self.document.child(node, "fence"), wanted, &["name"]);
         self.reconcile_below(node, "fence", &wanted)
     }
 
@@ -417,7 +438,7 @@ impl Editor {
                 self.document.set_attribute(domain, flag, if on { "1" } else { "0" });
             }
         }
-        let wanted = domain_nodes(spec);
+        let wanted = self.with_other_attributes(Some(domain), domain_nodes(spec), &["name", "priority"]);
         wanted.iter().try_for_each(check_element)?;
         self.document.reconcile(domain, &wanted, |name| name == "failoverdomainnode", key_by_name);
         Ok(())

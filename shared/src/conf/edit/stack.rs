@@ -24,7 +24,8 @@ impl Editor {
         let device = self.ensure(&["qdevice"])?;
         self.change(device, changes)?;
         if let Some(heuristics) = heuristics {
-            let wanted: Vec<NewElement> = heuristics.iter().map(new_heuristic).collect();
+            let wanted = heuristics.iter().map(new_heuristic).collect();
+            let wanted = self.with_other_attributes(Some(device), wanted, &["name", "program"]);
             wanted.iter().try_for_each(check_element)?;
             self.document.reconcile(device, &wanted, |name| name == "heuristic", key_by_name);
         }
@@ -53,7 +54,9 @@ impl Editor {
         let section = self.ensure(&["rm", "connectivity"])?;
         self.change(section, changes)?;
         if let Some(targets) = targets {
-            let wanted: Vec<NewElement> = targets.iter().map(|spec| self.new_target(section, spec)).collect();
+            let wanted = targets.iter().map(|spec| self.new_target(section, spec)).collect();
+            let described = ["name", "address", "port", "probe", "command", "user", "weight"];
+            let wanted = self.with_other_attributes(Some(section), wanted, &described);
             wanted.iter().try_for_each(check_element)?;
             self.document.reconcile(section, &wanted, |name| name == "target", key_by_name);
         }
