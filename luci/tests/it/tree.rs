@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::api::Script;
 use crate::fake::Fake;
 use crate::stage::{Stage, stage};
 use axum::http::StatusCode;
 use backend::repo::users::Role;
+use serde_json::json;
 
 const SERVICE: &str = "/clusters/alpha/services/service:web";
 const ADD: &str = "/clusters/alpha/services/service:web/add-resource";
@@ -381,6 +383,25 @@ async fn what_a_service_thinks_of_a_resource_is_kept_apart_from_the_resource() {
         assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY, "{field}");
         assert!(refused.text().contains(text), "{field}: {}", refused.text());
     }
+}
+
+#[tokio::test]
+async fn action_is_removed_only_if_its_times_are_cleared() {
+    let mut stage = with_tree().await;
+    let actions = [[("name", "start"), ("note", "ours")], [("name", "stop"), ("timeout", "9")]];
+    let actions = actions.map(BTreeMap::from);
+    let edit =
+        json!({ "edit": "set-resource", "kind": "ip", "name": "10.0.0.8", "attributes": {}, "actions": actions });
+    let mut script = Script::new(&stage.luci, Role::Administrator).await;
+    let base = shared::conf::load(&stage.conf("node1")).conf.unwrap().version;
+    let sent = json!({ "base": base, "message": "actions added", "edits": [edit] });
+    let (status, body) = script.ask("POST", "/api/v1/clusters/alpha/config/edits", sent).await;
+    assert!(status.is_success(), "{body}");
+    let page = "/clusters/alpha/resources/ip/10.0.0.8";
+    stage.done(page, page, &[("a-address", "10.0.0.8"), ("action-0-name", "start"), ("action-1-name", "stop")]).await;
+    stage.apply().await;
+    let conf = stage.conf("node1");
+    assert!(conf.contains(r#"<action name="start" note="ours"/>"#) && !conf.contains(r#"name="stop""#), "{conf}");
 }
 
 #[tokio::test]

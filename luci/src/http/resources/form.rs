@@ -184,7 +184,9 @@ pub(super) fn merged_actions(stored: &[Attributes], sent: &[Attributes]) -> Vec<
         text(one, "name") == text(other, "name") && text(one, "depth") == text(other, "depth")
     };
     let says = |action: &&Attributes| ["interval", "timeout"].iter().any(|name| !text(action, name).is_empty());
-    let merged = sent.iter().filter(says).map(|action| {
+    // A row that was shown without times has not been cleared.
+    let had_no_times = |action: &&Attributes| stored.iter().any(|known| same(known, action) && !says(&known));
+    let merged = sent.iter().filter(|action| says(action) || had_no_times(action)).map(|action| {
         let mut merged = stored.iter().find(|known| same(known, action)).cloned().unwrap_or_default();
         merged.extend(action.iter().map(|(name, value)| (name.clone(), value.clone())));
         merged.retain(|_, value| !value.is_empty());
