@@ -108,6 +108,10 @@ impl DatabaseView<'_> {
         if !nodes.is_empty() {
             return Some(DatabaseReason::Saving { nodes });
         }
+        let nodes = self.names(self.first_savers_missing(roster));
+        if !nodes.is_empty() {
+            return Some(DatabaseReason::FirstStart { nodes });
+        }
         let stays_sole =
             roster.is_sole() && *sole == Some(roster.primary) && saved_by.get(&roster.primary) == Some(&true);
         if stays_sole || *ignores_votes || self.has_votes() {

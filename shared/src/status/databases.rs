@@ -50,6 +50,11 @@ impl DatabaseStatus {
     pub fn has_lost_roles(&self) -> bool {
         self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::MissingCopies { .. }))
     }
+
+    /// No copy has data, and the nodes on which the database may have served have lost their record of its roles.
+    pub fn has_lost_data(&self) -> bool {
+        self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::NewerRecord { .. }))
+    }
 }
 
 /// Where acknowledged commits are.

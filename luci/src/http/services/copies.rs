@@ -134,6 +134,10 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
         texts.push("One copy with data becomes the primary. The others keep their data until you discard it.".into());
         return texts;
     }
+    if database.is_some_and(DatabaseStatus::has_lost_data) {
+        texts.push("No copy has the data of this database. A new database starts, without earlier commits.".into());
+        return texts;
+    }
     texts.push(
         "The most advanced available copy becomes the primary. Commits that only a missing node has are lost, although \
             clients were told that they were saved. How many there are cannot be known."

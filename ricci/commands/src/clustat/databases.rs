@@ -33,9 +33,12 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
             line(out, &format!("  Open restore : {}", backups::words::open_restore(node, open)));
         }
         if database.can_accept_loss {
-            let advice = match database.has_lost_roles() {
-                true => "The saved roles of the copies are lost. To continue with the remaining data",
-                false => "Bring the missing nodes back, or continue and possibly lose commits",
+            let advice = if database.has_lost_roles() {
+                "The saved roles of the copies are lost. To continue with the remaining data"
+            } else if database.has_lost_data() {
+                "No copy has its data. Restore a backup, or start with a new database"
+            } else {
+                "Bring the missing nodes back, or continue and possibly lose commits"
             };
             line(out, &format!("  What to do   : {advice}: clusvcadm --accept-loss {name}"));
         }

@@ -96,8 +96,6 @@ pub struct Databases {
     is_writing: bool,
     /// A data folder was lost, so an operator may have to accept a loss.
     is_damaged: bool,
-    /// A node could not save its first roster, so it looks like one that has lost it.
-    lacks_roster: bool,
     /// Two nodes have a quorum device instead of `two_node`.
     pub has_device: bool,
     /// The node that has the vote of the device while it is alone.
@@ -135,7 +133,6 @@ impl Sim {
         let saves = self.databases.saves.get_mut(&id).filter(|_| is_alive);
         let Some((database, saved)) = saves.and_then(VecDeque::pop_front) else { return };
         let result = if self.full_disks.contains(&id) || self.suffers("failed-saves") {
-            self.databases.lacks_roster |= !self.databases.rosters.contains_key(&(id, database.clone()));
             Err("no space left on device".to_owned())
         } else {
             self.databases.rosters.insert((id, database.clone()), saved);

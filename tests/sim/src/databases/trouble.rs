@@ -347,7 +347,10 @@ impl Sim {
     /// When the faults have ended. An operator answers only if data was really lost; otherwise the cluster must not
     /// need one.
     pub(crate) fn maintain_database(&mut self) {
-        let may_ask = self.databases.is_damaged || self.databases.lacks_roster || self.databases.habits.forgets;
+        // An earlier release starts a database before all nodes have a roster. They look like nodes that have lost it.
+        let lacks_roster = |id: &NodeId| !self.databases.rosters.contains_key(&(*id, DATABASE.to_owned()));
+        let looks_damaged = self.had_older_member && self.nodes.keys().any(lacks_roster);
+        let may_ask = self.databases.is_damaged || looks_damaged || self.databases.habits.forgets;
         let is_whole = self.nodes.values().all(|node| node.daemon.is_some());
         let Some((on, status)) = self.database_status().filter(|_| may_ask && is_whole) else { return };
         let service = self.database_service();

@@ -37,6 +37,10 @@ fn offer_loss(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut
             "The saved roles of the copies are lost. To continue with the remaining data: clusvcadm --accept-loss {name}",
             name
         ),
+        _ if database.has_lost_data() => sentence!(
+            "No copy has its data. Restore a backup, or start with a new database: clusvcadm --accept-loss {name}",
+            name
+        ),
         nodes if nodes.is_empty() => {
             sentence!("To continue now and possibly lose commits: clusvcadm --accept-loss {name}", name)
         }
