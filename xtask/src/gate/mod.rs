@@ -92,7 +92,7 @@ impl Gate<'_> {
     /// Prints the tests in their order.
     pub(crate) fn list(&self, hosts: &Hosts) -> Result<()> {
         let table = Table::read()?;
-        let tests = self.tests(&table)?;
+        let tests = host_tests(self.programs, self.suite, &table)?;
         let chosen = choose(&table, tests.clone(), hosts, &History::read(&Record::read()))?;
         chosen.iter().for_each(|(test, reason)| println!("{}: {reason}", test.id()));
         check(&table, &tests)
@@ -100,7 +100,7 @@ impl Gate<'_> {
 
     pub(crate) fn run(&self, hosts: &Hosts) -> Result<Counts> {
         let table = Table::read()?;
-        let tests = self.tests(&table)?;
+        let tests = host_tests(self.programs, self.suite, &table)?;
         let mut counts = Counts::default();
         // The quick command builds only the program of its story.
         let knows_all = !matches!(hosts, Hosts::MainStory);
@@ -140,32 +140,32 @@ impl Gate<'_> {
         }
         Ok(counts)
     }
+}
 
-    /// Every test, and the stories of the capabilities once more on Debian 13.
-    fn tests(&self, table: &Table) -> Result<Vec<HostTest>> {
-        let mut tests = Vec::new();
-        for program in self.programs.iter().filter(|program| program.needs_hosts()) {
-            let ignored = program.tests(&["--ignored"])?;
-            tests.extend(program.tests(&[])?.into_iter().map(|name| HostTest {
-                path: format!("{}/{}/{name}", program.package(), program.name),
-                is_ignored: ignored.contains(&name),
-                is_emulated: program.name == "kernel",
-                name,
-                program: program.clone(),
-                suite: self.suite,
-            }));
-        }
-        for test in &mut tests {
-            test.is_emulated |= test.is_in(&table.with_kernels);
-        }
-        tests.sort_by(|one, other| one.path.cmp(&other.path));
-        if self.suite != Suite::Trixie {
-            let stories: Vec<String> = table.capabilities.iter().filter_map(|one| one.debian13.clone()).collect();
-            let again = tests.iter().filter(|test| test.is_in(&stories));
-            tests.extend(again.map(|test| HostTest { suite: Suite::Trixie, ..test.clone() }).collect::<Vec<_>>());
-        }
-        Ok(tests)
+/// Every test, and the stories of the capabilities once more on Debian 13.
+fn host_tests(programs: &[Program], suite: Suite, table: &Table) -> Result<Vec<HostTest>> {
+    let mut tests = Vec::new();
+    for program in programs.iter().filter(|program| program.needs_hosts()) {
+        let ignored = program.tests(&["--ignored"])?;
+        tests.extend(program.tests(&[])?.into_iter().map(|name| HostTest {
+            path: format!("{}/{}/{name}", program.package(), program.name),
+            is_ignored: ignored.contains(&name),
+            is_emulated: program.name == "kernel",
+            name,
+            program: program.clone(),
+            suite,
+        }));
     }
+    for test in &mut tests {
+        test.is_emulated |= test.is_in(&table.with_kernels);
+    }
+    tests.sort_by(|one, other| one.path.cmp(&other.path));
+    if suite != Suite::Trixie {
+        let stories: Vec<String> = table.capabilities.iter().filter_map(|one| one.debian13.clone()).collect();
+        let again = tests.iter().filter(|test| test.is_in(&stories));
+        tests.extend(again.map(|test| HostTest { suite: Suite::Trixie, ..test.clone() }).collect::<Vec<_>>());
+    }
+    Ok(tests)
 }
 
 fn check(table: &Table, tests: &[HostTest]) -> Result<()> {

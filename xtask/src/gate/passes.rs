@@ -70,16 +70,11 @@ impl Passes {
         self
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// The tests without a pass on one of these commits, and those that have failed since.
-    pub(super) fn lacking(self, commits: &[&str], record: &Record) -> Vec<String> {
+    pub(super) fn lacking(&self, mut ids: Vec<String>, commits: &[&str], record: &Record) -> Vec<String> {
         let is_recent = |pass: &Pass| commits.contains(&pass.commit.as_str());
-        let lacks =
-            |(id, pass): &(String, Option<Pass>)| record.has_failed(id) || !pass.as_ref().is_some_and(is_recent);
-        self.0.into_iter().filter(lacks).map(|(id, _)| id).collect()
+        ids.retain(|id| record.has_failed(id) || !self.0.get(id).and_then(Option::as_ref).is_some_and(is_recent));
+        ids
     }
 
     fn text(&self) -> Result<String> {
@@ -129,10 +124,12 @@ mod tests {
 
     #[test]
     fn release_needs_a_recent_pass_and_no_later_failure() {
-        let text = [("failed", 7), ("good", 7), ("old", 5)].map(|(test, at_s)| line(test, at_s)).concat();
+        let text =
+            [("deleted", 5), ("failed", 7), ("good", 7), ("old", 5)].map(|(test, at_s)| line(test, at_s)).concat();
         let record = Record([("failed".to_owned(), LastRun { has_failed: true, ..run(9) })].into());
         let passes = Passes::from_text(&(text + "{\"test\":\"never\"}\n"));
-        assert_eq!(passes.lacking(&["c9", "c7"], &record), ["failed", "never", "old"]);
+        let ids = ["added", "failed", "good", "never", "old"].map(String::from).into();
+        assert_eq!(passes.lacking(ids, &["c9", "c7"], &record), ["added", "failed", "never", "old"]);
     }
 
     #[test]

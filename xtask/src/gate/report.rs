@@ -3,11 +3,15 @@
 use std::fs;
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
+use super::HostTest;
+use super::capabilities::Table;
 use super::history::{Checkout, Record};
-use super::passes::{self, Passes};
-use crate::run;
+use super::passes::Passes;
+use crate::image::Suite;
+use crate::programs::{self, Compiler, OnHosts, Targets};
+use crate::{packages, run};
 
 fn folder() -> PathBuf {
     run::target().join("tested")
@@ -30,11 +34,14 @@ pub(crate) fn read() -> String {
 }
 
 /// The tests on hosts whose last run failed, or that have no pass on a commit between this release and the checkout.
+/// Builds their programs, because the record lacks the tests that were added since it was written.
 pub(crate) fn untested_since(release: &str) -> Result<Vec<String>> {
     let commits = run::output("git", &["rev-list", &format!("{release}..HEAD")])?;
-    let passes = Passes::read();
-    ensure!(!passes.is_empty(), "{} is missing or empty", passes::FILE);
-    Ok(passes.lacking(&commits.lines().collect::<Vec<_>>(), &Record::read()))
+    packages::install(packages::BUILD)?;
+    let targets = Targets { compiler: Compiler::Rustc, without_hosts: false, on_hosts: OnHosts::All };
+    let tests = super::host_tests(&programs::build_tests(targets)?.programs, Suite::default(), &Table::read()?)?;
+    let ids = tests.iter().map(HostTest::id).collect();
+    Ok(Passes::read().lacking(ids, &commits.lines().collect::<Vec<_>>(), &Record::read()))
 }
 
 fn text(commit: &str, ids: &[String], record: &Record) -> String {
