@@ -1,4 +1,5 @@
-//! Finds the commit of the source. The dev profile omits it, because every commit would rebuild all programs.
+//! Finds the commit of the source. The dev profile and builds with `OMIT_COMMIT` omit it, because every commit would
+//! rebuild all programs.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,8 +8,10 @@ const DIGITS: usize = 8;
 
 fn main() {
     println!("cargo:rerun-if-changed=commit.txt");
+    println!("cargo:rerun-if-env-changed=OMIT_COMMIT");
+    let has_commit = std::env::var_os("OMIT_COMMIT").is_none();
     let build = match std::env::var("PROFILE").as_deref() {
-        Ok("release") => of_archive().or_else(of_repository).unwrap_or_else(|| "unknown".to_owned()),
+        Ok("release") if has_commit => of_archive().or_else(of_repository).unwrap_or_else(|| "unknown".to_owned()),
         _ => "dev".to_owned(),
     };
     println!("cargo:rustc-env=BUILD={build}");

@@ -20,6 +20,8 @@ const LOCAL_MAINTAINER: &str = "Local build <root@localhost>";
 pub(crate) enum Profile {
     /// The debug build that the tests use anyway.
     Dev,
+    /// As `Dist`, but without the commit in its version, so that a commit between two runs of tests compiles nothing.
+    Optimised,
     /// The optimised build that is shipped.
     Dist,
 }
@@ -96,6 +98,9 @@ impl Build {
         }
         let mut cargo = dist()?;
         cargo.args(["--package", "ricci", "--package", "luci", "--bins"]);
+        if profile == Profile::Optimised {
+            cargo.env("OMIT_COMMIT", "1");
+        }
         let architecture = architecture.unwrap_or(&native.architecture).to_owned();
         let programs = if architecture == native.architecture {
             run::command(&mut cargo).map(|()| run::target().join("dist"))?

@@ -155,7 +155,7 @@ fn run_task() -> Result<()> {
     let started_in = std::env::current_dir()?;
     std::env::set_current_dir(run::root())?;
     let Arguments { debian, optimised, task } = Arguments::parse();
-    let profile = if optimised { Profile::Dist } else { Profile::Dev };
+    let profile = if optimised { Profile::Optimised } else { Profile::Dev };
     match task {
         Task::Setup => setup(),
         Task::Demo(options) => demo::start(debian, &options),
@@ -267,7 +267,7 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
         "engine" => return bench_engine(arguments),
         _ => {}
     }
-    let profile = if debug { Profile::Dev } else { Profile::Dist };
+    let profile = if debug { Profile::Dev } else { Profile::Optimised };
     let image = image::build_with_rivals(debian, profile)?;
     if what == "application" {
         image::install_with_docker(&deb::build(profile)?)?;

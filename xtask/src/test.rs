@@ -91,7 +91,7 @@ pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<(Suite, Profile)>, targe
     axe::fetch()?;
     let Some((suite, profile)) = hosts else { return Ok(Prepared { built, ..Prepared::default() }) };
     let mut build = Build::debug()?;
-    if profile == Profile::Dist {
+    if profile != Profile::Dev {
         // Tests that install our packages expect the folder and the revision of the debug packages.
         build.programs = timed("optimised build", || Build::compile(profile, None))?.programs;
     }
