@@ -126,7 +126,12 @@ fn is_taken_from(reason: &Reason, failed: &NodeName) -> bool {
 fn failed(node: &NodeStatus, fencing: &FencingStatus, records: &Records) -> Problem {
     let name = &node.name;
     let problem = |summary| Problem::of_node(Kind::NodeFailed, name, summary).since(fencing.since);
-    let silent = || problem(sentence!("{name} stopped responding", name));
+    let silent = || match node.member {
+        Membership::Grace => {
+            problem(sentence!("rgmanager on {name} is not running; its services are not checked", name))
+        }
+        _ => problem(sentence!("{name} stopped responding", name)),
+    };
     let failure = fencing.last.as_ref().filter(|last| !last.succeeded);
     let run = failure.and_then(|attempt| attempt.devices.last());
     let explained = |problem: Problem| {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{ClusterStatus, Failure, Reason, ServiceStatus};
+use shared::status::{ClusterStatus, Failure, Membership, Reason, ServiceStatus};
 use shared::text::ServiceState;
 
 use super::nodes::telling_line;
@@ -68,7 +68,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
     let of_cluster = problems.len();
     let by_name: BTreeMap<&ServiceName, &ServiceStatus> = status.services.iter().map(|one| (&one.name, one)).collect();
     let mut by_cause: BTreeMap<String, usize> = BTreeMap::new();
-    for service in &status.services {
+    for service in status.services.iter().filter(|service| !awaits_daemon(service, status)) {
         let owner_failed = service.owner.as_ref().and_then(|owner| failure_of(owner, &problems[..of_cluster]));
         // While only rgmanager is missing, the node is online and its services keep running.
         let is_gone =
@@ -102,6 +102,12 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
             several => sentence!("{count} services are down: {cause}", count = several.len(), cause).into(),
         };
     }
+}
+
+/// Whether only the daemon of its owner is missing, as during a reload. The problem of that node says so.
+fn awaits_daemon(service: &ServiceStatus, status: &ClusterStatus) -> bool {
+    let (ServiceState::Recoverable, Reason::NodeLost { node }) = (service.state, &service.reason) else { return false };
+    status.quorum.quorate && status.node(node).is_some_and(|node| node.member == Membership::Grace)
 }
 
 /// The service at the end of a chain of dependencies that are down.

@@ -94,6 +94,23 @@ fn node_that_cannot_be_fenced_is_one_problem_with_its_services_its_ricci_and_its
 }
 
 #[test]
+fn services_are_not_called_down_while_their_daemon_restarts() {
+    for (member, expected) in [
+        ("grace", (Severity::Warning, "rgmanager on node3 is not running; its services are not checked")),
+        ("victim", (Severity::Error, "db is down: node3 stopped responding")),
+    ] {
+        let fencing = json!({ "since": 7, "attempt": 0, "step": "waiting", "advice": "" });
+        let waits = json!({ "state": "recoverable", "owner": null, "reason": { "code": "node-lost", "node": "node3" },
+                            "waits_for": { "code": "fencing-pending", "nodes": ["node3"] } });
+        let status = status(|all| {
+            set(&mut all["nodes"][2], &json!({ "member": member, "fencing": fencing }));
+            set(&mut all["services"][0], &waits);
+        });
+        assert_eq!(summaries(&evaluate(&status, &[], &Records::default())), [expected]);
+    }
+}
+
+#[test]
 fn messages_of_fence_agents_are_explained() {
     const NO_PLUG: &str = "Failed: Unable to obtain correct plug status or plug is not available";
     for (agent, output, meaning) in [
