@@ -192,10 +192,10 @@ impl ServiceView<'_> {
         let ranked = self.ranked(service, load);
         let Some(view) = self.state.database(self.conf, self.name) else { return Ok(ranked) };
         if let Some(why) = view.obstacle() {
-            let is_brief = matches!(
-                why,
-                DatabaseReason::Reports { .. } | DatabaseReason::Saving { .. } | DatabaseReason::OldPrimary { .. }
-            );
+            let is_brief = match why {
+                DatabaseReason::Saving { .. } => !view.is_first_save_failing(),
+                _ => matches!(why, DatabaseReason::Reports { .. } | DatabaseReason::OldPrimary { .. }),
+            };
             let is_due = self.record.order.is_some() || self.record.state == ServiceState::Recovering;
             let settled = self.settle(ServiceState::Stopped, because(why.clone())).filter(|_| is_due && !is_brief);
             return Err(Box::new(Wait::Obstacle(because(why)).unless(settled)));

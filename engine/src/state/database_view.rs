@@ -52,7 +52,7 @@ impl DatabaseView<'_> {
         nodes.into_iter().map(|node| node_name(self.conf, node)).collect()
     }
 
-    fn is_member(&self, node: NodeId) -> bool {
+    pub(super) fn is_member(&self, node: NodeId) -> bool {
         self.state.members.contains_key(&node)
     }
 
@@ -108,9 +108,8 @@ impl DatabaseView<'_> {
         if !nodes.is_empty() {
             return Some(DatabaseReason::Saving { nodes });
         }
-        let nodes = self.names(self.first_savers_missing(roster));
-        if !nodes.is_empty() {
-            return Some(DatabaseReason::FirstStart { nodes });
+        if let Some(why) = self.first_roster_unsaved(roster) {
+            return Some(why);
         }
         let stays_sole =
             roster.is_sole() && *sole == Some(roster.primary) && saved_by.get(&roster.primary) == Some(&true);
@@ -233,7 +232,7 @@ impl DatabaseView<'_> {
             Some(DatabaseReason::NewerRecord { .. } | DatabaseReason::MissingCopies { .. }) => {
                 self.replication.best().is_some()
                     || self.replication.best_stray().is_some()
-                    || self.survivor().is_some()
+                    || self.survivor().is_some_and(|node| self.wants_copy(node))
             }
             _ => false,
         };

@@ -43,21 +43,35 @@ impl DatabaseView<'_> {
         if unknown.iter().any(is_other) {
             return Some(DatabaseReason::FirstStart { nodes: unknown });
         }
-        // A roster gets a version only after `first_savers_missing` is empty, so these nodes have lost theirs.
+        // A roster gets a version only when `first_roster_unsaved` is `None`, so these nodes have lost theirs.
         let has_begun = self.replication.newest().is_some_and(|roster| roster.version.round > 0);
         let nodes = self.names(self.conf.nodes.iter().map(|node| node.id).filter(|node| lacks_roster(*node)));
-        (has_begun && holders.is_empty()).then_some(DatabaseReason::NewerRecord { nodes })
+        has_begun.then_some(DatabaseReason::NewerRecord { nodes })
     }
 
-    /// The nodes that have not saved the first roster, if they could have quorum. Without this wait, the database could
-    /// serve with its only roster on one disk, and would look new after the loss of that disk.
-    pub(super) fn first_savers_missing(&self, roster: &Roster) -> Vec<NodeId> {
+    /// The first roster waits for all nodes that a later first start would ask: the members, the copies, and nodes that
+    /// could have quorum. Otherwise the database could serve, and would look new after the loss of one disk.
+    pub(super) fn first_roster_unsaved(&self, roster: &Roster) -> Option<DatabaseReason> {
         let is_first = roster.term == 0 && roster.version.forced == 0 && self.replication.sole.is_none();
-        let has_not_saved = |node: NodeId| self.replication.saved_by.get(&node) != Some(&true);
-        if !is_first || !self.state.supports(Feature::LostRosters) || !could_have_quorum(self.conf, has_not_saved) {
-            return Vec::new();
+        if !is_first || !self.state.supports(Feature::LostRosters) {
+            return None;
         }
-        self.conf.nodes.iter().map(|node| node.id).filter(|node| has_not_saved(*node)).collect()
+        let answer = |node: NodeId| self.replication.saved_by.get(&node).copied();
+        let nodes = || self.conf.nodes.iter().map(|node| node.id);
+        let failed = self.names(nodes().filter(|node| answer(*node) == Some(false) && self.is_member(*node)));
+        if !failed.is_empty() {
+            return Some(DatabaseReason::Saving { nodes: failed });
+        }
+        let lacks_it = |node: NodeId| answer(node) != Some(true);
+        let may_have_quorum = could_have_quorum(self.conf, lacks_it);
+        let absent =
+            self.names(nodes().filter(|node| lacks_it(*node) && (may_have_quorum || self.is_copy_node(*node))));
+        (!absent.is_empty()).then_some(DatabaseReason::FirstStart { nodes: absent })
+    }
+
+    /// Whether a member has failed to save a roster before the first start, which needs a repair.
+    pub(crate) fn is_first_save_failing(&self) -> bool {
+        self.replication.term() == 0 && self.replication.saved_by.values().any(|is_saved| !is_saved)
     }
 
     /// The copy with which the database continues if an operator accepts the loss of its rosters. Positions cannot be

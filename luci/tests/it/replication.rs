@@ -279,10 +279,10 @@ async fn loss_and_discard_need_a_typed_name_and_problems_offer_them_in_every_lan
         it.copies.iter_mut().for_each(|copy| copy.role = CopyRole::Empty);
         it.waits_for = Some(DatabaseReason::NewerRecord { nodes: vec!["node1".into()] });
     });
-    let overview = stage.browser.wait_for("/clusters/alpha", "No copy has its data. Restore a backup").await.text();
+    let overview = stage.browser.wait_for("/clusters/alpha", "has run on node1, restore a backup").await.text();
     assert!(!overview.contains("Bring node1 back"), "{overview}");
     let question = stage.browser.get(&format!("{DB}/accept-loss")).await.text();
-    assert!(question.contains("A new database starts, without earlier commits."), "{question}");
+    assert!(question.contains("or starts empty. Later commits are lost."), "{question}");
 }
 
 #[tokio::test]

@@ -51,8 +51,8 @@ impl DatabaseStatus {
         self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::MissingCopies { .. }))
     }
 
-    /// No copy has data, and the nodes on which the database may have served have lost their record of its roles.
-    pub fn has_lost_data(&self) -> bool {
+    /// The nodes on which the database may have had its first start have lost their record of its roles.
+    pub fn has_lost_first_start(&self) -> bool {
         self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::NewerRecord { .. }))
     }
 }

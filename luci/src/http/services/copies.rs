@@ -134,8 +134,10 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
         texts.push("One copy with data becomes the primary. The others keep their data until you discard it.".into());
         return texts;
     }
-    if database.is_some_and(DatabaseStatus::has_lost_data) {
-        texts.push("No copy has the data of this database. A new database starts, without earlier commits.".into());
+    if database.is_some_and(DatabaseStatus::has_lost_first_start) {
+        texts.push(
+            "The database continues with the data of its source, or starts empty. Later commits are lost.".into(),
+        );
         return texts;
     }
     texts.push(

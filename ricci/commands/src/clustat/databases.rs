@@ -35,8 +35,8 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
         if database.can_accept_loss {
             let advice = if database.has_lost_roles() {
                 "The saved roles of the copies are lost. To continue with the remaining data"
-            } else if database.has_lost_data() {
-                "No copy has its data. Restore a backup, or start with a new database"
+            } else if database.has_lost_first_start() {
+                "If the database has run before, restore a backup. Otherwise continue with the data that is left, if any"
             } else {
                 "Bring the missing nodes back, or continue and possibly lose commits"
             };

@@ -37,8 +37,10 @@ fn offer_loss(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut
             "The saved roles of the copies are lost. To continue with the remaining data: clusvcadm --accept-loss {name}",
             name
         ),
-        _ if database.has_lost_data() => sentence!(
-            "No copy has its data. Restore a backup, or start with a new database: clusvcadm --accept-loss {name}",
+        nodes if database.has_lost_first_start() => sentence!(
+            "If the database has run on {nodes}, restore a backup. Otherwise continue with the data that is left, if \
+                any: clusvcadm --accept-loss {name}",
+            nodes,
             name
         ),
         nodes if nodes.is_empty() => {
