@@ -113,7 +113,8 @@ impl ServiceView<'_> {
         let here = standing(self.conf, service, owner, load);
         let to = rank(self.conf, service, self.record, self.eligible_nodes, load)
             .into_iter()
-            .filter(|rank| rank.standing.neighbours == 0 && rank.standing.unmet <= here.unmet)
+            .filter(|rank| rank.standing.neighbours == 0 || self.ignores_neighbours(rank.node))
+            .filter(|rank| rank.standing.unmet <= here.unmet)
             .map(|rank| rank.node)
             .find(|node| newcomers.contains(node) && self.may_return_to(service, *node, owner, load, now))?;
         self.move_to(service, to, Reason::GivesWay { service: other.clone() })
@@ -121,8 +122,15 @@ impl ServiceView<'_> {
 
     /// Whether `<prefer>`, `<apart>` and the promotion score rate the node at least as well as the owner.
     pub(super) fn suits(&self, service: &Service, node: NodeId, owner: NodeId, load: &Load<'_>) -> bool {
-        standing(self.conf, service, node, load) <= standing(self.conf, service, owner, load)
+        let [there, here] = [node, owner].map(|node| standing(self.conf, service, node, load));
+        (there <= here || (self.ignores_neighbours(node) && there.unmet <= here.unmet))
             && score(service, owner, load).is_ok_and(|here| score(service, node, load).is_ok_and(|there| there >= here))
+    }
+
+    /// A new neighbour does not end a prepared move. It may have started there only because that move keeps a third
+    /// service away; it would then give way to that one, and all would begin again.
+    fn ignores_neighbours(&self, node: NodeId) -> bool {
+        self.record.copies.next.is_some_and(|next| next.on == node)
     }
 
     /// Removes the nodes that earlier services need for their start. Returns the wait for one of those.
