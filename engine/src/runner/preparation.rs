@@ -18,6 +18,8 @@ impl LocalService {
     /// Starts the overlapping resources of a service that will move here.
     pub(crate) fn prepare(&mut self, now: Time, epoch: Epoch, ask: Ask<'_>, agents: &mut Agents<'_>) {
         let may_start = match &mut self.work {
+            // The policy cannot end the preparation of a frozen service while its owner waits to be fenced.
+            Work::Stopped { .. } | Work::Ready(_) if ask.is_frozen() && ask.quorum == QuorumHere::Yes => return,
             Work::Stopped { .. } => ask.quorum == QuorumHere::Yes,
             Work::Ready(_) if ask.quorum == QuorumHere::Unknown => return,
             Work::Ready(ready) => ask.quorum == QuorumHere::Yes && !ready.has_failed(),
