@@ -287,16 +287,17 @@ impl Runner {
             Some((state, conf)) => assignment(state, conf, name, me),
         };
         let ask = Ask { assignment, record: grants.record(name), conf: state.map(|(_, conf)| conf), quorum, me };
-        let had_sequence = entry.work.sequence().is_some();
+        let (had_sequence, earlier) = (entry.work.sequence().is_some(), reports.len());
         entry.follow(now, ask, &mut Agents { runs: &mut self.runs, actions }, reports);
         if let Some(left) =
             state.and_then(|(state, _)| state.leftovers.get(name)).filter(|_| grants.granted(name).is_some())
         {
             entry.report_cleared(left, reports);
         }
-        // The next change of a running service starts when the previous one is complete. A change that has just begun
-        // may have altered the stopped parts, which must be reported.
-        if entry.work.sequence().map_or(had_sequence, |sequence| !had_sequence || sequence.is_waiting()) {
+        // The next change of a running service starts when the previous one is complete. One that needs no agent leaves
+        // only its progress. A change that has just begun may have altered the stopped parts, which must be reported.
+        let has_ended = had_sequence || reports[earlier..].iter().any(|it| matches!(it, LocalReport::Progress { .. }));
+        if entry.work.sequence().map_or(has_ended, |sequence| !had_sequence || sequence.is_waiting()) {
             self.noted.insert(name.clone());
         }
         // Resources that wait for their next attempt are kept.
