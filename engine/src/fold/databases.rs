@@ -350,7 +350,8 @@ impl Consequence {
             return view.unsaved(roster).is_none().then(|| Self::Saved { has_votes: view.has_votes() });
         }
         let may_change = roster.term == 0 && view.state.lost.is_empty() && !view.keeps_survivor(roster);
-        view.source().filter(|source| may_change && *source != roster.primary).map(Self::Source)
+        let is_new = |source: &NodeId| *source != roster.primary && view.source_without_copy().is_none();
+        view.source().filter(|source| may_change && is_new(source)).map(Self::Source)
     }
 }
 

@@ -189,6 +189,9 @@ impl DatabaseView<'_> {
             return self.unsaved(roster);
         }
         self.replication.vacancy.as_ref()?;
+        if let Some(why) = self.source_without_copy() {
+            return Some(why);
+        }
         if self.is_member(roster.primary) && !self.replication.has_stepped_down(roster.primary) {
             return Some(DatabaseReason::OldPrimary { node: node_name(self.conf, roster.primary) });
         }

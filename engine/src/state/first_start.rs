@@ -46,7 +46,15 @@ impl DatabaseView<'_> {
         // A roster gets a version only when `first_roster_unsaved` is `None`, so these nodes have lost theirs.
         let has_begun = self.replication.newest().is_some_and(|roster| roster.version.round > 0);
         let nodes = self.names(self.conf.nodes.iter().map(|node| node.id).filter(|node| lacks_roster(*node)));
-        has_begun.then_some(DatabaseReason::NewerRecord { nodes })
+        has_begun.then_some(DatabaseReason::NewerRecord { nodes }).or_else(|| self.source_without_copy())
+    }
+
+    /// An operator has named the node with the data, but it gets no copy. Another source would start empty beside it.
+    pub(crate) fn source_without_copy(&self) -> Option<DatabaseReason> {
+        let name = self.database.source.as_ref().filter(|_| self.state.supports(Feature::LostRosters))?;
+        let has_copy = self.conf.node(name).is_some_and(|node| self.is_copy_node(node.id));
+        let is_chosen = self.replication.roster.as_ref().is_some_and(|it| it.term > 0 || self.keeps_survivor(it));
+        (!has_copy && !is_chosen).then(|| DatabaseReason::FirstStart { nodes: vec![name.clone()] })
     }
 
     /// The first roster waits for all nodes that a later first start would ask: the members, the copies, and nodes that

@@ -2,7 +2,9 @@
 
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{ClusterStatus, CopyRole, CopyStatus, DatabaseStatus, Protection, ServiceStatus};
+use shared::status::{
+    ClusterStatus, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Membership, Protection, ServiceStatus,
+};
 
 use super::problem::{Kind, Problem, Remedy};
 use crate::setup::databases::words;
@@ -13,6 +15,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
         if database.can_accept_loss {
             offer_loss(service, database, problems);
         }
+        advise_on_source(status, service, database, problems);
         problems.extend(unprotected(service, database));
         problems.extend(warning(service, database));
         problems.extend(refused_rules(service, database));
@@ -23,10 +26,36 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
     }
 }
 
+fn is_outage(service: &ServiceStatus, problem: &Problem) -> bool {
+    problem.kind == Kind::ServiceDown && problem.services.contains(&service.name)
+}
+
+/// The first start waits for a node that is neither away nor failing: a named source without a copy.
+fn advise_on_source(
+    status: &ClusterStatus,
+    service: &ServiceStatus,
+    database: &DatabaseStatus,
+    problems: &mut [Problem],
+) {
+    let Some(DatabaseReason::FirstStart { nodes }) = &database.waits_for else { return };
+    let [node] = nodes.as_slice() else { return };
+    let is_away = status.node(node).is_some_and(|it| it.member != Membership::Member || it.standby);
+    if is_away || database.copies.iter().any(|copy| copy.node == *node && copy.failure.is_some()) {
+        return;
+    }
+    if let Some(problem) = problems.iter_mut().find(|problem| is_outage(service, problem)) {
+        let advice = sentence!(
+            "Check that {node} is in the failover domain of {name}, or name another source for its database.",
+            node,
+            name = service.name.bare()
+        );
+        problem.advice = Some(advice.into());
+    }
+}
+
 fn offer_loss(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
     let (name, nodes) = (service.name.bare(), database.waits_for.as_ref().map_or(&[][..], |why| why.nodes()));
-    let is_own = |problem: &Problem| problem.kind == Kind::ServiceDown && problem.services.contains(&service.name);
-    let place = problems.iter().position(is_own).unwrap_or_else(|| {
+    let place = problems.iter().position(|problem| is_outage(service, problem)).unwrap_or_else(|| {
         let problem = Problem::new(Kind::Replication, service.name.as_str(), sentence!("{name} has no primary", name));
         let cause = database.waits_for.as_ref().map(|why| Text::from(why.sentence())).unwrap_or_default();
         problems.push(Problem { services: vec![service.name.clone()], ..problem.error().cause(cause) });

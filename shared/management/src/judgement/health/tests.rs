@@ -178,6 +178,25 @@ fn services_that_wait_for_the_same_thing_are_one_problem() {
 }
 
 #[test]
+fn first_start_that_waits_for_a_member_advises_on_the_source() {
+    let why = json!({ "cause": "first-start", "nodes": ["node2"] });
+    let database = json!({ "name": "db", "kind": "postgresql", "mode": "sync", "term": 0, "protection": "no-primary",
+                           "waits_for": why, "can_accept_loss": false, "copies": [] });
+    let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "database", "why": why },
+                        "database": database });
+    let is_advised = |member: &str| {
+        let status = status(|all| {
+            set(&mut all["services"][0], &waits);
+            all["nodes"][1]["member"] = member.into();
+        });
+        let health = evaluate(&status, &[], &Records::default());
+        let mut advice = health.problems.iter().filter_map(|problem| problem.advice.as_deref());
+        advice.any(|text| text.starts_with("Check that node2 is in the failover domain of db"))
+    };
+    assert_eq!(["member", "absent"].map(is_advised), [true, false]);
+}
+
+#[test]
 fn faults_beside_running_services_are_warnings() {
     let alarm =
         json!({ "kind": "other", "cause": { "id": "disk of node2 is full" }, "remedy": { "id": "x" }, "since": 3 });
