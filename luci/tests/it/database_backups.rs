@@ -52,6 +52,11 @@ async fn one_form_sets_up_a_bucket_and_its_key_stays_on_the_nodes() {
     stage.fake.change(|world| world.databases.backups.has_other_archiver = true);
     let refused = stage.browser.submit(&form, &form, &bucket).await;
     assert!(refused.body.contains("name=\"replace_archive_command\"") && !stage.conf("node1").contains("backup_"));
+    assert!(!refused.text().contains("SELinux"));
+    stage.fake.change(|world| world.databases.backups.is_confined = true);
+    let warned = stage.browser.submit(&form, &form, &bucket).await.text();
+    assert!(warned.contains("SELinux on node1, node2"), "{warned}");
+    stage.fake.change(|world| world.databases.backups.is_confined = false);
 
     let done = stage
         .run_task(

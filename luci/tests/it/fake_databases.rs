@@ -34,6 +34,7 @@ pub struct Databases {
 #[derive(Debug, Default)]
 pub struct Backups {
     pub has_other_archiver: bool,
+    pub is_confined: bool,
     pub work: Vec<WorkKind>,
     /// A restore does not end.
     pub is_slow: bool,
@@ -73,6 +74,7 @@ async fn inspect_repository(State(server): State<Server>) -> Json<RepositoryFact
         free_bytes: 90 << 30,
         has_other_archiver: backups.has_other_archiver,
         has_options: true,
+        is_confined: backups.is_confined,
         now: now(),
         ..RepositoryFacts::default()
     })

@@ -144,6 +144,10 @@ pub(super) fn has_selinux() -> bool {
     ["/sys/fs/selinux/enforce", "/etc/selinux/config"].into_iter().all(|path| Path::new(path).exists())
 }
 
+pub(super) fn is_selinux_enforcing() -> bool {
+    has_selinux() && std::fs::read_to_string("/sys/fs/selinux/enforce").is_ok_and(|mode| mode.trim() == "1")
+}
+
 /// Gives a folder the SELinux labels of its path. What this daemon creates has a label that servers may not write to.
 pub(super) async fn relabel(folder: &Path) -> Outcome<()> {
     if has_selinux() {

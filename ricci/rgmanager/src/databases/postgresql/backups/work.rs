@@ -28,6 +28,7 @@ use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::session::Row;
 use crate::databases::postgresql::{ANSWER_WAIT, SLOW_POLL, open};
 use crate::databases::server::Outcome;
+use crate::databases::unit::is_selinux_enforcing;
 
 /// How long a call waits for the end of its work.
 const CALL_WAIT: Duration = Duration::from_secs(3);
@@ -105,6 +106,7 @@ impl BackupWork {
             has_other_archiver: subject.ask(&others).await.is_ok_and(|row| row.is_true(0)),
             lineage: folder::lineage(&files.layout.data),
             has_options: true,
+            is_confined: is_selinux_enforcing(),
             ..RepositoryFacts::default()
         };
         if facts.program.is_some() {

@@ -151,6 +151,19 @@ fn check_archive(database: &Database, setup: &Setup, reports: &[RepositoryReport
     (finding, changes)
 }
 
+/// The nodes have reached the repository, but not from the SELinux domain of the server.
+fn check_confinement(reports: &[RepositoryReport]) -> impl Iterator<Item = Finding> {
+    let confined = answers(reports).filter(|(_, facts)| facts.is_confined).map(|(node, _)| (node, ()));
+    grouped(confined).into_iter().map(|((), nodes)| {
+        warning(
+            sentence!("SELinux on {nodes} may keep PostgreSQL from archiving its log, which then fills the disk", nodes),
+            sentence!(
+                "The standard policy allows neither S3, NFS nor /mnt, and SSH only with the boolean postgresql_can_rsync. Extend it first."
+            ),
+        )
+    })
+}
+
 fn expiry(days: u32) -> Sentence {
     sentence!("Delete backups that a restore of the last {days} days does not need", days)
 }
@@ -167,6 +180,7 @@ pub fn review_setup(
     let mut findings = check_nodes(setup, reports);
     let (archiver, mut changes) = check_archive(database, setup, reports);
     findings.extend(archiver);
+    findings.extend(check_confinement(reports).filter(|_| !setup.is_repository_of(database)));
     let primary = reports.first().and_then(|report| report.facts.as_ref().ok());
     let is_other = |own: &RepositoryFacts| {
         own.catalog.as_ref().is_some_and(|it| Some(&it.system) != own.system.as_ref() || it.version != own.version)

@@ -43,6 +43,8 @@ pub struct RepositoryFacts {
     pub lineage: Option<u64>,
     /// Its ricci knows `RestoreOptions` and passphrases.
     pub has_options: bool,
+    /// SELinux enforces its policy. It confines the server's archive command, but not the check behind `failure`.
+    pub is_confined: bool,
 }
 
 /// What a repository has of one database.
