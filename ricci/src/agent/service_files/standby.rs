@@ -121,6 +121,10 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
     // What an upgrade has changed on one node is no edit.
     let upgrade = upgrade(owner, &offer, &plan.take).await;
     if !plan.is_whole() && (upgrade.is_none() || plan.conflict == Some(Conflict::Newer)) {
+        // The service may have arrived since the status of this look. Then the edits are those of its owner.
+        if ctx.renewed().await?.owner() != Some(owner) {
+            return Ok(Seen::Later);
+        }
         let owner = owner.clone();
         return ctx.replica(move |replica, ctx| decline(replica, ctx, &owner, &taking, offer)).await;
     }
