@@ -3,6 +3,7 @@
 use std::fmt;
 use std::fs;
 use std::net::IpAddr;
+use std::path::Path;
 use std::time::Duration;
 
 /// A resource that at most one host may hold.
@@ -42,11 +43,18 @@ impl Holding {
             }
             Self::Process(name) => {
                 let processes = fs::read_dir(format!("/proc/{init}/root/proc")).into_iter().flatten().flatten();
-                let named =
-                    |path: std::path::PathBuf| fs::read_to_string(path).is_ok_and(|comm| comm.trim_end() == name);
-                processes.map(|process| process.path().join("comm")).any(named)
+                processes.map(|process| process.path()).any(|process| is_server(&process, name))
             }
         }
+    }
+}
+
+/// Standbys test the configuration with the server's program and `-t`. A process that has ended has no arguments.
+fn is_server(process: &Path, name: &str) -> bool {
+    let read = |file: &str| fs::read_to_string(process.join(file)).unwrap_or_default();
+    read("comm").trim_end() == name && {
+        let arguments = read("cmdline");
+        !arguments.is_empty() && !arguments.split('\0').any(|word| word == "-t")
     }
 }
 
