@@ -65,9 +65,14 @@ impl Folder {
             Contents::Managed { database } if is_ours(database) && beside(&path, "unfinished").exists() => {
                 Holds::Unfinished
             }
-            Contents::Managed { database } if is_ours(database) && !path.join(BACKUP_LABEL).exists() => {
-                if restored(&path) < job.database.restored() { Holds::Former } else { Holds::Copy }
+            Contents::Managed { .. } if path.join(BACKUP_LABEL).exists() => Holds::Foreign,
+            // Of any lineage: a restore after the loss of all rosters begins a new one.
+            Contents::Managed { database }
+                if *database == job.database.name && restored(&path) < job.database.restored() =>
+            {
+                Holds::Former
             }
+            Contents::Managed { database } if is_ours(database) => Holds::Copy,
             Contents::Managed { .. } | Contents::Data => Holds::Foreign,
         };
         Self { path, holds }

@@ -151,6 +151,23 @@ fn backup_of_a_history_that_was_left_before_a_switchover_is_not_used() -> Result
 }
 
 #[test]
+fn restore_after_the_loss_of_all_rosters_keeps_the_data_of_each_node() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
+    let first = insert(&db, 1)?;
+    insert(&db, 2)?;
+    archive(&db, db.healthy()?)?;
+    (1..=2).try_for_each(|host| db.sh(host, "systemctl stop rgmanager").map(drop))?;
+    (1..=2).try_for_each(|host| db.sh(host, "rm -r /var/lib/cluster/databases").map(drop))?;
+    (1..=2).try_for_each(|host| db.sh(host, "systemctl start --no-block rgmanager").map(drop))?;
+    wait_sh(&db, 1, "clustat --problems | grep 'saved roles of the copies are lost'")?;
+    ccs(&db, 1, &format!("--restoredatabase db {first}"))?;
+    db.healthy()?;
+    (1..=2).try_for_each(|host| db.sh(host, &format!("test -f {DATA}.before-restore/PG_VERSION")).map(drop))?;
+    expect_rows(&db, &[1])
+}
+
+#[test]
 fn change_of_the_repository_waits_for_the_lock_of_a_backup() -> Result<()> {
     let (_folder, db) = boot_with_folder(2)?;
     back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
