@@ -131,7 +131,7 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
         texts.push(sentence!("{node}: {role}", node = copy.node, role = state).into());
     }
     if database.is_some_and(DatabaseStatus::has_lost_roles) {
-        texts.push("One copy with data becomes the primary. The others keep their data until you discard it.".into());
+        texts.push("The cluster cannot compare the copies: first set source in cluster.conf to the last primary. The others keep their data until you discard it.".into());
         return texts;
     }
     if database.is_some_and(DatabaseStatus::has_lost_first_start) {

@@ -34,7 +34,7 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
         }
         if database.can_accept_loss {
             let advice = if database.has_lost_roles() {
-                "The saved roles of the copies are lost. To continue with the remaining data"
+                "The saved roles of the copies are lost. Set source in cluster.conf to the last primary, then continue with its data"
             } else if database.has_lost_first_start() {
                 "If the database has run before, restore a backup. Otherwise continue with the data that is left, if any"
             } else {

@@ -45,7 +45,8 @@ fn advise_on_source(
     }
     if let Some(problem) = problems.iter_mut().find(|problem| is_outage(service, problem)) {
         let advice = sentence!(
-            "Check that {node} is in the failover domain of {name}, or name another source for its database.",
+            "Check that {node} is in the failover domain of {name}, and that source in cluster.conf names the node with \
+                the data.",
             node,
             name = service.name.bare()
         );
@@ -63,7 +64,8 @@ fn offer_loss(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut
     });
     let advice = match super::problem::list(nodes) {
         _ if database.has_lost_roles() => sentence!(
-            "The saved roles of the copies are lost. To continue with the remaining data: clusvcadm --accept-loss {name}",
+            "The saved roles of the copies are lost. Set source in cluster.conf to the last primary, then continue \
+                with its data: clusvcadm --accept-loss {name}",
             name
         ),
         nodes if database.has_lost_first_start() => sentence!(
