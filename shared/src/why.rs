@@ -45,6 +45,17 @@ pub struct TargetMoves {
 }
 
 impl Explanation {
+    /// The reason for the state. An owner whose daemon restarts has not stopped responding.
+    pub fn cause(&self) -> Sentence {
+        let awaits_daemon = self.tests.iter().any(|test| matches!(test, Test::AllFenced { awaits_daemon: true, .. }));
+        match &self.reason {
+            Reason::NodeLost { node: name } if awaits_daemon && self.state == ServiceState::Recoverable => {
+                sentence!("rgmanager on {name} is not running; its services are not checked", name)
+            }
+            reason => reason.sentence(),
+        }
+    }
+
     /// All checks of the service.
     pub fn checks(&self) -> Vec<Test> {
         let mut tests = self.tests.clone();
@@ -135,6 +146,9 @@ pub enum Test {
     /// Whether all failed nodes are fenced. No service starts before.
     AllFenced {
         waits_for: Vec<NodeName>,
+        /// On all of them, only rgmanager is missing, and it may still return.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        awaits_daemon: bool,
     },
     /// Whether the service is disabled, by an operator or by `autostart`.
     Enabled {
@@ -250,7 +264,7 @@ impl Test {
         let passes = |holds: bool| if holds { Outcome::Passes } else { Outcome::Blocks };
         match self {
             Self::Quorate { quorate, .. } => quorate.map_or(Outcome::Unknown, passes),
-            Self::AllFenced { waits_for } => passes(waits_for.is_empty()),
+            Self::AllFenced { waits_for, .. } => passes(waits_for.is_empty()),
             Self::Enabled { disabled, .. } => passes(!disabled),
             Self::Frozen { frozen } => passes(!frozen),
             Self::Locked { locked } => passes(!locked),
@@ -324,12 +338,16 @@ impl Test {
     pub fn sentence(&self) -> Sentence {
         match self {
             Self::Quorate { quorate, votes, votes_expected } => quorum_check(*quorate, *votes, *votes_expected),
-            Self::AllFenced { waits_for } if waits_for.is_empty() => sentence!("no node is waiting to be fenced"),
-            Self::AllFenced { waits_for } if waits_for.len() > 1 => sentence!(
+            Self::AllFenced { waits_for, .. } if waits_for.is_empty() => sentence!("no node is waiting to be fenced"),
+            Self::AllFenced { waits_for, awaits_daemon: true } => sentence!(
+                "rgmanager on {nodes} is not running; the node is fenced only if it does not restart in time",
+                nodes = list(waits_for)
+            ),
+            Self::AllFenced { waits_for, .. } if waits_for.len() > 1 => sentence!(
                 "{nodes} stopped responding and must be fenced first (status: fence_tool ls; if the nodes are off, run fence_ack_manual for each)",
                 nodes = list(waits_for)
             ),
-            Self::AllFenced { waits_for } => sentence!(
+            Self::AllFenced { waits_for, .. } => sentence!(
                 "{nodes} stopped responding and must be fenced first (status: fence_tool ls; if the node is off, run fence_ack_manual)",
                 nodes = list(waits_for)
             ),

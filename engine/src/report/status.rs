@@ -163,7 +163,7 @@ impl Engine {
         })
     }
 
-    fn in_grace(&self, id: NodeId) -> bool {
+    pub(super) fn in_grace(&self, id: NodeId) -> bool {
         self.ring.members.contains(&id) && self.losses.get(&id).is_some_and(|loss| loss.reason != LeftReason::NodeDown)
     }
 

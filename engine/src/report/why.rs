@@ -31,7 +31,7 @@ impl Engine {
         let (state, conf) = (&joined.state, &*joined.conf);
         let record = state.services.get(service)?;
         let shown = self.service(state, conf, service, record);
-        let mut tests = vec![self.quorum_test()];
+        let mut tests = vec![self.quorum_test(), self.fencing_test(state, conf)];
         tests.extend(service_tests(state, conf, service, record, now));
         Some(Explanation {
             service: service.clone(),
@@ -73,6 +73,13 @@ impl Engine {
             votes: report.and_then(|report| report.votes),
             votes_expected: report.and_then(|report| report.votes_expected),
         }
+    }
+
+    fn fencing_test(&self, state: &Replicated, conf: &Conf) -> Test {
+        let waits_for: Vec<_> = state.lost.keys().map(|&id| node_name(conf, id)).collect();
+        let awaits_daemon =
+            !waits_for.is_empty() && state.lost.iter().all(|(&id, lost)| self.in_grace(id) && !lost.victim);
+        Test::AllFenced { waits_for, awaits_daemon }
     }
 
     fn explain_nodes(
@@ -120,7 +127,7 @@ fn target_moves(conf: &Conf, name: &ServiceName, record: &Record, now: Time) -> 
 
 /// Checks that do not depend on the node, in the order of the law and of `policy::obstacles`.
 fn service_tests(state: &Replicated, conf: &Conf, name: &ServiceName, record: &Record, now: Time) -> Vec<Test> {
-    let mut tests = vec![Test::AllFenced { waits_for: state.lost.keys().map(|&id| node_name(conf, id)).collect() }];
+    let mut tests = Vec::new();
     if record.state == ServiceState::Failed
         && let Some(owner) = record.owner
     {

@@ -549,7 +549,7 @@ impl World {
                     votes: status.quorum.votes,
                     votes_expected: status.quorum.votes_expected,
                 },
-                Test::AllFenced { waits_for: status.waits_for_fencing_of.clone() },
+                Test::AllFenced { waits_for: status.waits_for_fencing_of.clone(), awaits_daemon: false },
                 Test::Enabled { disabled: service.state == ServiceState::Disabled, autostart: true },
                 Test::Frozen { frozen: service.frozen },
                 Test::Locked { locked: status.locked },

@@ -88,12 +88,12 @@ pub struct ServiceWhy {
 
 impl ServiceWhy {
     pub fn new(told: &Told<Explanation>) -> Self {
-        let Explanation { service, state, owner, reason, nodes, .. } = &told.what;
+        let Explanation { service, state, owner, nodes, .. } = &told.what;
         Self {
             service: service.to_string(),
             state: badge::service(*state),
             owner: owner.as_ref().map(ToString::to_string),
-            reason: reason.sentence().into(),
+            reason: told.what.cause().into(),
             tests: lines(&told.what.checks()),
             nodes: nodes.iter().map(NodeVerdict::new).collect(),
             source: Source::of(told),

@@ -19,7 +19,7 @@ fn explanation() -> Explanation {
         state: ServiceState::Recovering,
         owner: None,
         reason: Reason::OwnerFenced { node: NodeName("n1".into()) },
-        tests: vec![Test::AllFenced { waits_for: vec![NodeName("n1".into())] }],
+        tests: vec![Test::AllFenced { waits_for: vec![NodeName("n1".into())], awaits_daemon: false }],
         nodes: Vec::new(),
     }
 }

@@ -71,10 +71,10 @@ fn refuse(sentence: &str) -> u8 {
 }
 
 fn render(explanation: &Explanation) -> String {
-    let Explanation { service, state, owner, reason, nodes, .. } = explanation;
+    let Explanation { service, state, owner, nodes, .. } = explanation;
     let place = owner.as_ref().map(|owner| format!(" on {owner}")).unwrap_or_default();
     // Writing to a String cannot fail.
-    let mut text = format!("{service} is {}{place}: {}\n", state.name(), reason.text());
+    let mut text = format!("{service} is {}{place}: {}\n", state.name(), explanation.cause().text());
     render_tests(&mut text, &explanation.checks());
     for node in nodes {
         let verdict = match node.verdict {
@@ -111,14 +111,14 @@ mod tests {
 
     #[test]
     fn explanation_lists_every_check() {
-        let explanation = Explanation {
+        let mut explanation = Explanation {
             service: ServiceName::parse("web"),
             state: ServiceState::Recoverable,
             owner: None,
             reason: Reason::NodeLost { node: NodeName("node1".into()) },
             tests: vec![
                 Test::Quorate { quorate: Some(true), votes: Some(2), votes_expected: Some(3) },
-                Test::AllFenced { waits_for: vec![NodeName("node1".into())] },
+                Test::AllFenced { waits_for: vec![NodeName("node1".into())], awaits_daemon: false },
             ],
             nodes: vec![NodeExplanation {
                 node: NodeName("node2".into()),
@@ -144,5 +144,10 @@ node2 is the next choice
   -   connectivity           does not reach gateway
 ";
         assert_eq!(render(&explanation), expected);
+
+        explanation.tests[1] = Test::AllFenced { waits_for: vec![NodeName("node1".into())], awaits_daemon: true };
+        let text = render(&explanation);
+        assert!(text.starts_with("service:web is recoverable: rgmanager on node1 is not running"), "{text}");
+        assert!(!text.contains("stopped responding") && !text.contains("fence_ack_manual"), "{text}");
     }
 }
