@@ -383,7 +383,10 @@ impl Model {
             (Process::Standby { .. }, _) if may_restart && server.settings != job.database.settings => {
                 self.halt(id, around.habits);
             }
-            (Process::Standby { .. }, Some((_, theirs))) if !theirs.starts_with(server.entries()) => {
+            // The keeper replaces a stray without a comparison, also if the primary has continued its history.
+            (Process::Standby { .. }, Some((_, theirs)))
+                if (server.is_stray && may_repair) || !theirs.starts_with(server.entries()) =>
+            {
                 (server.process, server.is_diverged) = (Process::Standby { source }, !may_repair);
                 if may_repair {
                     server.process = Process::Repairing { until };
