@@ -320,6 +320,9 @@ pub enum PartRemedy {
 pub struct FenceReport {
     pub at: Time,
     pub victim: NodeId,
+    /// The boot that was lost when the attempt began. Every loss counts its attempts from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot: Option<BootId>,
     pub attempt: u32,
     pub succeeded: bool,
     pub devices: Vec<FenceDeviceRun>,

@@ -97,6 +97,8 @@ pub enum Feature {
     SkippedContainers,
     /// A database whose rosters are lost does not begin anew beside a copy that has its data.
     LostRosters,
+    /// The result of a fence agent names the boot against which it was started.
+    FencedBoot,
     /// A service stops if a copy that it needs cannot start before another service has.
     DelayedCopies,
     /// A request that meets a move or a recovery continues until its own goal is reached.
@@ -155,6 +157,7 @@ impl Feature {
             | Self::NetworkWork
             | Self::ProbePort => 10,
             Self::LostRosters
+            | Self::FencedBoot
             | Self::DelayedCopies
             | Self::RequestGoals
             | Self::LateFailback

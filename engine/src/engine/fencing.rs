@@ -1,7 +1,7 @@
 //! Fencing attempts that this node makes because the shared state assigns them to it.
 
 use shared::conf::model::{Conf, FenceMethod};
-use shared::ids::{NodeId, NodeName, Time};
+use shared::ids::{BootId, NodeId, NodeName, Time};
 use shared::status::FenceDeviceRun;
 
 use crate::engine::{Engine, Out};
@@ -11,6 +11,16 @@ use crate::policy::plan::LossSeen;
 use crate::runner::assignment::QuorumHere;
 use crate::state::guests::may_be_paused;
 use crate::types::GuestPower;
+
+/// An attempt that this node makes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct OwnAttempt {
+    /// The boot that was lost.
+    boot: Option<BootId>,
+    pub(super) is_running: bool,
+    /// The loss has ended since. The agent may have acted before the node booted, so it proves nothing about a new loss.
+    is_outdated: bool,
+}
 
 impl Engine {
     /// A loss is remembered for as long as it is in the shared state, so that a later membership change does not
@@ -32,10 +42,12 @@ impl Engine {
     pub(crate) fn follow_fencing(&mut self, now: Time, quorum: QuorumHere, out: &mut Out) {
         let Some(joined) = &self.joined else { return };
         let me = self.me;
-        self.fences.retain(|id, running| {
-            let lost = joined.state.lost.get(&id.victim);
-            *running
-                || lost.is_some_and(|lost| lost.attempt == id.attempt && lost.running.is_some_and(|(by, _)| by == me))
+        self.fences.retain(|id, own| {
+            let lost = joined.state.lost.get(&id.victim).filter(|lost| lost.boot == own.boot);
+            own.is_outdated |= lost.is_none();
+            let is_assigned =
+                lost.is_some_and(|lost| lost.attempt == id.attempt && lost.running.is_some_and(|(by, _)| by == me));
+            own.is_running || (is_assigned && !own.is_outdated)
         });
         for (&victim, lost) in &joined.state.lost {
             let id = FenceId { victim, attempt: lost.attempt };
@@ -52,8 +64,9 @@ impl Engine {
                 let doubt = self.doubt(victim, method).filter(|doubt| !doubt.allows_use(&joined.conf, lost.ordered))?;
                 Some(not_run(method, &doubt.sentence(name, method).text()))
             });
+            let own = |is_running| OwnAttempt { boot: lost.boot.clone(), is_running, is_outdated: false };
             if let Some((victim, method)) = configured.filter(|_| watchdog.is_none() && doubted.is_none()) {
-                self.fences.insert(id, true);
+                self.fences.insert(id, own(true));
                 out.actions.push(Action::RunFence { id, victim: victim.clone(), method: method.clone() });
             } else {
                 // The method is disproved, the watchdog does not count, or cluster.conf no longer has the method.
@@ -61,10 +74,11 @@ impl Engine {
                     true => not_run(method, &may_be_paused(name, GuestPower::On)),
                     false => not_run(method, &format!("{name} has not reported an armed watchdog")),
                 };
-                self.fences.insert(id, false);
+                self.fences.insert(id, own(false));
                 out.multicast(Message::FenceReport(Box::new(FenceReport {
                     at: now,
                     victim,
+                    boot: lost.boot.clone(),
                     attempt: id.attempt,
                     succeeded: false,
                     devices: doubted.or_else(|| watchdog.map(unarmed)).unwrap_or_default(),
@@ -83,18 +97,22 @@ impl Engine {
         devices: Vec<FenceDeviceRun>,
         out: &mut Out,
     ) {
+        let Some(own) = self.fences.get_mut(&id).filter(|own| own.is_running) else { return };
         // Kept until the report is delivered, so that the attempt is not repeated.
-        if self.fences.insert(id, false) == Some(true) {
-            let witnessed_gone = !self.ring.stale && !self.ring.members.contains(&id.victim);
-            out.multicast(Message::FenceReport(Box::new(FenceReport {
-                at: now,
-                victim: id.victim,
-                attempt: id.attempt,
-                succeeded,
-                devices,
-                witnessed_gone,
-            })));
+        own.is_running = false;
+        if own.is_outdated && self.joined.as_ref().is_some_and(|joined| joined.state.lost.contains_key(&id.victim)) {
+            return;
         }
+        let witnessed_gone = !self.ring.stale && !self.ring.members.contains(&id.victim);
+        out.multicast(Message::FenceReport(Box::new(FenceReport {
+            at: now,
+            victim: id.victim,
+            boot: own.boot.clone(),
+            attempt: id.attempt,
+            succeeded,
+            devices,
+            witnessed_gone,
+        })));
     }
 }
 

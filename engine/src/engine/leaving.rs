@@ -87,7 +87,7 @@ impl Engine {
             }
             return;
         }
-        let fencing = self.fences.values().any(|running| *running);
+        let fencing = self.fences.values().any(|attempt| attempt.is_running);
         if !self.runner.is_steady() || fencing || !self.unanswered.is_empty() || !self.lease_allows_restart() {
             return;
         }

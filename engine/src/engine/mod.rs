@@ -120,8 +120,8 @@ pub struct Engine {
     pub(crate) pending_decisions: PendingDecisions,
     /// When the policy must run again even if no event occurs.
     plan_at: Option<Time>,
-    /// Fencing attempts of this node, and whether they are still running. Kept until the state contains their result.
-    fences: BTreeMap<FenceId, bool>,
+    /// Fencing attempts of this node. Kept until the state contains their result.
+    fences: BTreeMap<FenceId, fencing::OwnAttempt>,
     by_hand: BTreeMap<NodeId, ByHand>,
     /// By node and target, until the shared state has them.
     findings: BTreeMap<(NodeId, String), (Time, MethodFinding)>,

@@ -49,11 +49,12 @@ impl Replicated {
     /// A fencing attempt has ended.
     pub(crate) fn fold_fence_report(&mut self, conf: &Conf, from: NodeId, report: &FenceReport, folded: &mut Folded) {
         let is_on = self.supports(Feature::GuestFencing) && report.devices.iter().any(FenceDeviceRun::left_guest_on);
+        let names_boot = self.supports(Feature::FencedBoot);
         let Some(lost) = self.lost.get_mut(&report.victim) else {
             return self.credit_reboot(conf, from, report, folded);
         };
         let Some((by, method)) = lost.running else { return };
-        if by != from || lost.attempt != report.attempt {
+        if by != from || lost.attempt != report.attempt || (names_boot && lost.boot != report.boot) {
             return;
         }
         let configured = conf.node_by_id(report.victim).and_then(|node| node.methods.get(method as usize));

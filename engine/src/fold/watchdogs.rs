@@ -70,7 +70,8 @@ impl Replicated {
         if let Some(method) = node.methods.get(index as usize).filter(|method| method.is_watchdog()) {
             let why = may_be_paused(&node.name, power);
             let devices = method.devices.iter().map(|one| FenceDeviceRun::refused(one, &why)).collect();
-            let failure = FenceReport { at, victim, attempt, succeeded: false, devices, witnessed_gone: false };
+            let boot = lost.boot.clone();
+            let failure = FenceReport { at, victim, boot, attempt, succeeded: false, devices, witnessed_gone: false };
             self.fold_fence_report(conf, by, &failure, folded);
         }
     }
@@ -109,8 +110,9 @@ impl Replicated {
             return self.account(at, conf, victim, FencedHow::Agent { by: name, method }, true, folded);
         }
         let Some(lost) = self.lost.get_mut(&victim) else { return };
-        let attempt = lost.attempt;
-        let report = FenceReport { at, victim, attempt, succeeded: true, devices: Vec::new(), witnessed_gone: true };
+        let (attempt, boot) = (lost.attempt, lost.boot.clone());
+        let report =
+            FenceReport { at, victim, boot, attempt, succeeded: true, devices: Vec::new(), witnessed_gone: true };
         tell_unwitnessed(conf, by, &method, &report, folded);
         (lost.running, lost.unwitnessed) = (None, true);
         lost.last = Some(FenceAttempt { at, by: name, method, attempt, succeeded: true, devices: Vec::new() });

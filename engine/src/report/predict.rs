@@ -373,9 +373,9 @@ impl<'a> Simulation<'a> {
             };
             let succeeded = works(method);
             let is_hopeless = !succeeded && !(0..).take(methods.len()).any(works);
-            let (attempt, devices) = (lost.attempt, Vec::new());
+            let (boot, attempt, devices) = (lost.boot.clone(), lost.attempt, Vec::new());
             (!is_hopeless)
-                .then_some((by, FenceReport { at, victim, attempt, succeeded, devices, witnessed_gone: true }))
+                .then_some((by, FenceReport { at, victim, boot, attempt, succeeded, devices, witnessed_gone: true }))
         });
         let attempts: Vec<(NodeId, FenceReport)> = attempts.collect();
         for (by, report) in &attempts {

@@ -77,6 +77,7 @@ impl Fitting<'_> {
                 };
                 let from = running.map(|(by, _)| by).filter(|_| !self.rng.chance(200)).unwrap_or(from);
                 (report.victim, report.attempt) = (victim, self.nearly(attempt));
+                report.boot = self.state.lost.get(&victim).and_then(|lost| lost.boot.clone());
                 one(from, Message::FenceReport(report))
             }
             Message::GuestReport(mut report) => {
