@@ -117,7 +117,9 @@ fn power_cut_is_checked_early_and_not_recorded_as_a_pause() {
     let cluster = Cluster::boot(options).unwrap();
     cluster.formed().unwrap();
     // An idle token rests for 0.94 s, so this delays it by 0.3 to 1.5 s.
-    cluster.lab.sh_ok(Place::Host(3), "pkill -STOP -x corosync; sleep 1.5; pkill -CONT -x corosync; sleep 1").unwrap();
+    cluster.lab.sh_ok(Place::Host(3), "pkill -STOP -x corosync; sleep 1.5; pkill -CONT -x corosync").unwrap();
+    // A request needs the token. Without its return, the pause would be a part of the loss.
+    cluster.lab.sh_ok(Place::Host(2), "clusvcadm -l && clusvcadm -u").unwrap();
     cluster.lab.power_off(1).unwrap();
     let log = lab::wait_for("fencing", SOON, || Some(cluster.log(2)).filter(|log| log.contains("fence node1 success")));
     let log = log.unwrap();
