@@ -116,8 +116,9 @@ fn power_cut_is_checked_early_and_not_recorded_as_a_pause() {
     options.fence_daemon += " fast_detection=\"0\"";
     let cluster = Cluster::boot(options).unwrap();
     cluster.formed().unwrap();
-    // An idle token rests for 0.94 s, so this delays it by 0.3 to 1.5 s.
-    cluster.lab.sh_ok(Place::Host(3), "pkill -STOP -x corosync; sleep 1.5; pkill -CONT -x corosync").unwrap();
+    // An idle token rests for 0.94 s, so this delays it by 0.3 to 1.5 s. Only the next node in the ring sees all of that:
+    // the others receive retransmissions.
+    cluster.lab.sh_ok(Place::Host(1), "pkill -STOP -x corosync; sleep 1.5; pkill -CONT -x corosync").unwrap();
     // A request needs the token. Without its return, the pause would be a part of the loss.
     cluster.lab.sh_ok(Place::Host(2), "clusvcadm -l && clusvcadm -u").unwrap();
     cluster.lab.power_off(1).unwrap();
