@@ -1,9 +1,11 @@
 //! `clustat --detection`: how soon a failed node is noticed, and which token timeout the record of this node allows.
-//! The token passes all nodes, so the record includes their pauses.
+//! Only the next node in the ring sees the whole pause of a node: the others receive retransmissions of the token.
 
 use shared::conf::load_view;
+use shared::conf::model::Conf;
 use shared::delays::BUCKETS;
-use shared::pauses::Detection;
+use shared::ids::NodeName;
+use shared::pauses::{Detection, Pauses};
 use shared::socket::{Ask, Reply};
 
 use super::LIMIT;
@@ -54,5 +56,35 @@ fn read() -> Result<Detection, String> {
     let conf = load_view(&text).ok_or("cluster.conf is invalid")?;
     let node = conf.nodes.iter().find(|node| node.id == local).ok_or("this node is not in cluster.conf")?;
     let record = pauses::read(&Paths::default().pauses);
-    Ok(Detection::new(&conf, &[(node.name.clone(), record.as_ref())]))
+    Ok(of_one_record(&conf, &node.name, record.as_ref()))
+}
+
+fn of_one_record(conf: &Conf, node: &NodeName, record: Option<&Pauses>) -> Detection {
+    let mut detection = Detection::new(conf, &[(node.clone(), record)]);
+    if conf.nodes.len() > 1 && detection.advised_token_ms.is_some() {
+        let caveat =
+            "That holds for the record of this node. Run the command on every node, and use the longest timeout.";
+        detection.explanation.push(caveat.into());
+    }
+    detection
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use shared::pauses::Day;
+
+    #[test]
+    fn advice_from_one_record_points_to_the_other_nodes() {
+        let nodes = (1..=3).map(|id| format!("<clusternode name='n{id}' nodeid='{id}'/>")).collect::<Vec<_>>().concat();
+        let text = format!("<cluster name='c' config_version='1'><clusternodes>{nodes}</clusternodes></cluster>");
+        let conf = load_view(&text).unwrap();
+        let said = |minutes| {
+            let record = Pauses { days: vec![Day { day: 1, minutes, longest_ms: 150 }], ..Pauses::default() };
+            render(&of_one_record(&conf, &"n1".into(), Some(&record)), false).unwrap()
+        };
+        let (early, later) = (said(5), said(2000));
+        assert!(!early.contains("every node"), "{early}");
+        assert!(later.contains("1.5 s is safe") && later.ends_with("use the longest timeout."), "{later}");
+    }
 }
