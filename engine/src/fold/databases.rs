@@ -286,6 +286,8 @@ enum Consequence {
     },
     /// cluster.conf names another node as the source before the first promotion.
     Source(NodeId),
+    /// A sole guarantor has begun this term without the others, whose roster has a later version.
+    SoleTerm(u64),
 }
 
 impl Consequence {
@@ -346,6 +348,9 @@ impl Consequence {
         let Some(roster) = &view.replication.roster else {
             return view.source().filter(|_| view.doubts_roster().is_none()).map(Self::Takeover);
         };
+        if let Some(term) = view.replication.term_of_sole().filter(|_| view.state.supports(Feature::LostRosters)) {
+            return Some(Self::SoleTerm(term));
+        }
         if !view.replication.is_in_force {
             return view.unsaved(roster).is_none().then(|| Self::Saved { has_votes: view.has_votes() });
         }
@@ -379,12 +384,28 @@ impl Replication {
                     }
                 }
             }
+            Consequence::SoleTerm(term) => self.adopt_term(term),
             Consequence::Source(primary) => {
                 self.vacancy.iter_mut().for_each(|vacancy| vacancy.positions.clear());
                 if let Some(roster) = self.roster.clone() {
                     self.write(Roster { primary, guarantors: BTreeSet::from([primary]), ..roster });
                 }
             }
+        }
+    }
+
+    /// The term on the disk of the sole guarantor, if the roster that was taken over lacks it.
+    fn term_of_sole(&self) -> Option<u64> {
+        let roster = self.roster.as_ref().filter(|roster| roster.is_sole() && self.vacancy.is_some())?;
+        let own = &self.disks.get(&roster.primary)?.as_ref().filter(|saved| saved.is_sole)?.roster;
+        let history = |it: &Roster| (it.lineage, it.version.forced, it.primary);
+        (history(own) == history(roster) && own.term > roster.term).then_some(own.term)
+    }
+
+    fn adopt_term(&mut self, term: u64) {
+        self.vacancy.iter_mut().for_each(|vacancy| vacancy.timeline = None);
+        if let Some(roster) = self.roster.clone() {
+            self.propose(Roster { term, timeline: None, ..roster });
         }
     }
 
@@ -464,8 +485,7 @@ impl Replication {
                 self.propose(roster);
             } else if *is_sole && roster.is_sole() && self.vacancy.is_some() && theirs.term > roster.term {
                 // A sole guarantor starts new terms without the others.
-                self.vacancy.iter_mut().for_each(|vacancy| vacancy.timeline = None);
-                self.propose(Roster { term: theirs.term, timeline: None, ..roster });
+                self.adopt_term(theirs.term);
             }
         }
         self.disks.insert(from, saved);
