@@ -142,6 +142,8 @@ impl Replicated {
                 record.started(step, from);
             }
             (ReportOutcome::Migrated, ServiceState::Migrating) if record.migration.arriving.is_some() => {
+                let is_lost = record.migration.arriving.is_some_and(|to| self.lost.contains_key(&to));
+                record.migration.may_outlive_loss = is_lost && step.supports(Feature::FencedBoot);
                 record.migrated(step, is_known);
             }
             (ReportOutcome::MigrationFailed { failure }, ServiceState::Migrating) => {

@@ -7,6 +7,7 @@ use shared::sentence;
 use shared::status::{
     Command, FactKind, FactSeverity, FenceAttempt, FenceDeviceRun, FencedHow, Outcome, Reason, Subject,
 };
+use shared::text::ServiceState;
 
 use crate::fold::proof::tell_unwitnessed;
 use crate::fold::step::{Folded, Step, done, is_told};
@@ -137,6 +138,13 @@ impl Replicated {
         let protocol = self.protocol();
         for service in &self.owned_by(node).cloned().collect::<Vec<_>>() {
             let Some(mut record) = self.services.get_mut(service) else { continue };
+            let may_run = std::mem::take(&mut record.migration.may_outlive_loss) && witnessed_reboot.is_some();
+            if may_run && record.state == ServiceState::Migrating {
+                // The new daemon may have looked before the guest arrived: it checks again under a new epoch.
+                let reason = record.reason.clone();
+                record.enter(ServiceState::Migrating, at, reason);
+                continue;
+            }
             record.lose_owner(&mut Step { at, conf, service, protocol, folded }, is_known, reason.clone());
         }
         self.finish_fence_requests(&name, &done(None), folded);

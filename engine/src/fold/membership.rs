@@ -355,6 +355,15 @@ impl Replicated {
         let Some(lost) = self.lost.get(&node) else { return };
         if lost.boot.as_ref().is_some_and(|boot| *boot != hello.boot) && hello.claims.is_empty() {
             let how = lost.claimed().unwrap_or(FencedHow::Rebooted);
+            // It will not check a guest that has arrived.
+            for name in
+                self.services.select(|_, record| record.owner == Some(node) && record.migration.may_outlive_loss)
+            {
+                self.services
+                    .get_mut(&name)
+                    .into_iter()
+                    .for_each(|mut record| record.migration.may_outlive_loss = false);
+            }
             self.account(at, conf, node, how, true, folded);
         } else if hello.claims.is_empty() && !(lost.victim && lost.boot.is_some()) && self.owes(node).is_none() {
             self.forgive(at, conf, node, hello, folded);

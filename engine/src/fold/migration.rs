@@ -38,7 +38,7 @@ impl Record {
     pub(crate) fn migrate(&mut self, step: &mut Step<'_>, to: NodeId, reason: Reason) {
         self.remember_home(&reason);
         self.remember_target_move(step, to, &reason);
-        self.migration.arriving = Some(to);
+        (self.migration.arriving, self.migration.may_outlive_loss) = (Some(to), false);
         self.enter(ServiceState::Migrating, step.at, reason.clone());
         // A request to stop that arrived after the decision is carried out after the migration.
         if let Some(order) = &mut self.order

@@ -156,6 +156,9 @@ pub struct Migration {
     pub arriving: Option<NodeId>,
     /// Its agent failed to migrate it; until it is started again, it migrates only on request.
     pub immobile: bool,
+    /// It arrived while its new owner was lost, and so possibly after a reboot of that node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub may_outlive_loss: bool,
 }
 
 /// What decides whether a running service moves by itself.

@@ -296,10 +296,11 @@ impl Sim {
         }
         let duration = match behaviour {
             crate::sim::Behaviour::Hangs => self.params.timeout_ms,
-            crate::sim::Behaviour::Slow => SLOW_MS,
+            crate::sim::Behaviour::Slow | crate::sim::Behaviour::Late => SLOW_MS,
             _ => self.rng.between(self.params.run_ms),
         };
-        let effect_at = self.rng.between((0, duration));
+        let effect_at =
+            if behaviour == crate::sim::Behaviour::Late { duration } else { self.rng.between((0, duration)) };
         if let Some(daemon) = self.daemon_mut(id) {
             daemon.runs.insert(run_id, key);
         }

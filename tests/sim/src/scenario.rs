@@ -597,8 +597,11 @@ fn behave(sim: &mut Sim, operation: &str, resource: &str, how: &str, on: Option<
         "works" => Behaviour::Works,
         "fails" => Behaviour::Fails,
         "slow" => Behaviour::Slow,
+        "late" => Behaviour::Late,
         "hangs" => Behaviour::Hangs,
-        code => Behaviour::Says(code.parse().context("an agent works, fails, is slow, hangs or returns a number")?),
+        code => {
+            Behaviour::Says(code.parse().context("an agent works, fails, is slow or late, hangs or returns a number")?)
+        }
     };
     sim.behaviours.insert(key, behaviour);
     Ok(())

@@ -240,6 +240,8 @@ pub enum Behaviour {
     FailsAfterEffect,
     /// Succeeds after a few seconds.
     Slow,
+    /// As slow, and has its effect only at its end.
+    Late,
     /// Runs until it times out.
     Hangs,
 }

@@ -40,12 +40,12 @@ impl Sim {
             asked_by: Some((pid, run_id)),
             only_released: run.still_used_by.is_some(),
             takes_effect: match behaviour {
-                Behaviour::Works | Behaviour::Slow | Behaviour::FailsAfterEffect => true,
+                Behaviour::Works | Behaviour::Slow | Behaviour::Late | Behaviour::FailsAfterEffect => true,
                 Behaviour::Fails | Behaviour::Says(_) => false,
                 Behaviour::Hangs => hang_has_effect,
             },
             code: match behaviour {
-                Behaviour::Works | Behaviour::Slow => Some(0),
+                Behaviour::Works | Behaviour::Slow | Behaviour::Late => Some(0),
                 Behaviour::Fails | Behaviour::FailsAfterEffect => Some(1),
                 Behaviour::Says(code) => Some(code),
                 Behaviour::Hangs => None,
