@@ -97,7 +97,8 @@ pub enum Feature {
     SkippedContainers,
     /// A database whose rosters are lost does not begin anew beside a copy that has its data.
     LostRosters,
-    /// The result of a fence agent names the boot against which it was started.
+    /// The result of a fence agent names the boot against which it was started. A reboot does not release a guest that
+    /// has arrived during the loss.
     FencedBoot,
     /// A service stops if a copy that it needs cannot start before another service has.
     DelayedCopies,
