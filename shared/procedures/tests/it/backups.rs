@@ -103,6 +103,21 @@ fn time_that_cannot_be_restored_is_refused_in_the_review() {
 }
 
 #[test]
+fn restore_to_the_shown_end_of_a_period_names_the_last_commit_before_its_hole() {
+    let fake = Fake::new(with_backups());
+    let minute = (fake.now().0 / 60_000 - 10) * 60_000;
+    let remedies = |at_ms: u64| {
+        let findings = review(&fake, &at_ms.to_string(), false).0.review.findings;
+        let of_hole = findings.iter().filter(|finding| finding.text.as_str().contains("hole"));
+        of_hole.map(|finding| finding.remedy.as_str().to_owned()).collect::<Vec<_>>()
+    };
+    assert!(remedies(minute).is_empty());
+    fake.world().backups.hole_after = Some(Time(minute + 436));
+    assert!(matches!(&remedies(minute)[..], [remedy] if remedy.ends_with(":00.437 UTC.")));
+    assert!(remedies(minute + 437).is_empty() && remedies(minute - 1).is_empty());
+}
+
+#[test]
 fn earlier_task_cannot_undo_a_later_restore() {
     let fake = Fake::new(with_backups());
     let (earlier, later) = (Job::new(&fake, "earlier", restore(&fake)), Job::new(&fake, "later", restore(&fake)));

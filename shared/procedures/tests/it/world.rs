@@ -80,6 +80,8 @@ pub(crate) struct Node {
 pub(crate) struct Backups {
     pub(crate) is_prepared: bool,
     pub(crate) last: Option<StoredBackup>,
+    /// The last commit before a hole.
+    pub(crate) hole_after: Option<Time>,
     pub(crate) tests: usize,
     /// The node and the number of restored data that is released.
     pub(crate) released: Option<(NodeName, u64)>,
@@ -481,9 +483,15 @@ impl World {
     fn repository(&self) -> RepositoryFacts {
         let (system, version, now) = ("77".to_owned(), "15".to_owned(), Time(self.now));
         let backups = Vec::from_iter(self.backups.last.clone());
-        let periods = backups.iter().map(|backup| RestorablePeriod { from: backup.finished, until: now }).collect();
-        let catalog =
-            Catalog { system: system.clone(), version: version.clone(), backups, periods, ..Catalog::default() };
+        let periods = |until| backups.iter().map(|backup| RestorablePeriod { from: backup.finished, until }).collect();
+        let catalog = Catalog {
+            system: system.clone(),
+            version: version.clone(),
+            periods: periods(self.backups.hole_after.unwrap_or(now)),
+            archived_periods: periods(now),
+            backups,
+            ..Catalog::default()
+        };
         let (program, catalog) = (Some("2.45".into()), self.backups.is_prepared.then_some(catalog));
         RepositoryFacts {
             program,

@@ -225,6 +225,7 @@ fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<
     // Otherwise a new backup would follow the hole at once.
     let no_backups = COUNTER.replace("' restore '*) echo >> /tmp/restores", "' backup '*) exit 1");
     db.cluster.lab.put(1, "/usr/local/bin/pgbackrest", no_backups, 0o755)?;
+    client(&db, "select pg_sleep(1);")?;
     let files = (3..=6).map(|number| insert(&db, number).and_then(|_| archive(&db, 1))).collect::<Result<Vec<_>>>()?;
     db.sh(1, &format!("rm {FOLDER}/archive/db/*/*/{0}-* {DATA}/pg_wal/{0}", files[2]))?;
     refused(&db, 1, "--testrestore db", &format!("hole: {}", files[2]))?;
@@ -232,7 +233,14 @@ fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<
     damage(&format!("archive/db/*/*/{}-*", files[1]))?;
     refused(&db, 1, "--testrestore db", &format!("hole: {}", files[1]))?;
     wait_problem(&db, 1, "The archive of db has a hole", true)?;
+    let end = db.wait(1, "the end of the period", |it| Some(it.backup()?.periods.last()?.until))?;
+    let review = ccs(&db, 1, &format!("--restoredatabase db time={}000 --dry-run", end.0 / 1000))?;
+    let advised = review.split_once("To include it, enter ").and_then(|(_, rest)| rest.split_once(" UTC"));
+    let advised = advised.context("no advice on the last commit")?.0;
     ensure!(ccs(&db, 1, "--restoredatabase db time=latest")?.contains("The commits after the hole are left out"));
+    expect_rows(&db, &[1, 3])?;
+    insert(&db, 7)?;
+    ccs(&db, 1, &format!("--restoredatabase db time='{advised} UTC'"))?;
     expect_rows(&db, &[1, 3])
 }
 

@@ -219,7 +219,7 @@ fn of_target(restoring: Restoring<'_>, catalog: &Catalog, now: Time) -> Option<F
     if at > now {
         Some(error(sentence!("{time} is in the future", time), sentence!("Check the time zone, or enter latest.")))
     } else if covers(&catalog.periods) {
-        None
+        just_before_last_commit(catalog, at)
     } else if covers(&catalog.archived_periods) {
         Some(hole_warning(restoring, catalog))
     } else if at > last.until {
@@ -229,6 +229,18 @@ fn of_target(restoring: Restoring<'_>, catalog: &Catalog, now: Time) -> Option<F
     } else {
         Some(error(sentence!("{time} cannot be restored", time), possible))
     }
+}
+
+/// A period is shown in whole seconds, so a restore to its end leaves out the last commit before a hole.
+fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
+    let ends_at_hole = |until| catalog.archived_periods.iter().any(|it| it.from < until && until < it.until);
+    let mut ends = catalog.periods.iter().map(|period| period.until);
+    let until = ends.find(|&until| target.0 / 1000 == until.0 / 1000 && target <= until && ends_at_hole(until))?;
+    let time = words::exact_time(until.plus_ms(1).0.saturating_mul(1000));
+    Some(warning(
+        sentence!("The last commit before the hole in the archive is later in this second"),
+        sentence!("To include it, enter {time}.", time),
+    ))
 }
 
 fn hole_warning(restoring: Restoring<'_>, catalog: &Catalog) -> Finding {
