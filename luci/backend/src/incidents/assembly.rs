@@ -130,7 +130,7 @@ impl Scan {
         // After the marks of the loss, which caused any events in the same millisecond.
         marks.extend(&down.marks);
         let is_disabled = down.marks.last().is_some_and(|(phase, _)| *phase == Phase::Disabled);
-        let Span { from, until } = down.measured.map_or(reported, |measured| measured.correct(reported, is_disabled));
+        let Span { from, until } = down.measured.map_or(reported, |measured| measured.correct(reported, &down.marks));
         if down.measured.is_some() && !is_disabled {
             marks.extend(until.map(|at| (Phase::Answered, at)));
         }

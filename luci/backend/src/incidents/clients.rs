@@ -10,8 +10,8 @@ use shared::sentence::Text;
 use shared::status::{self, ClientCheckState, ClusterStatus, ServiceStatus};
 use shared::text::ServiceState;
 
-use super::Span;
 use super::scan::{Down, Scan};
+use super::{Phase, Span};
 use crate::clock::ms;
 use crate::repo::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
 use crate::repo::events::{Event, EventData};
@@ -53,12 +53,13 @@ impl Gap {
 }
 
 impl Measured {
-    /// The cluster's estimate of the beginning stays if it lies between two requests. `is_disabled`: an operator ended
-    /// the outage.
-    pub(super) fn correct(self, reported: Span, is_disabled: bool) -> Span {
-        let from = reported.from.max(self.last_answer).min(self.first_failure);
+    /// The cluster's estimate of the beginning stays if it lies between two requests. `marks`: the phases of the outage.
+    pub(super) fn correct(self, reported: Span, marks: &[(Phase, i64)]) -> Span {
+        // An answer during a start that failed hides the earlier gap, because the status has only the latest one.
+        let is_hidden = marks.iter().any(|&(phase, at)| phase == Phase::Waited && at < self.last_answer);
+        let from = if is_hidden { reported.from } else { reported.from.max(self.last_answer) }.min(self.first_failure);
         let until = reported.until.and_then(|until| match self.end {
-            _ if is_disabled => Some(until),
+            _ if matches!(marks.last(), Some((Phase::Disabled, _))) => Some(until),
             End::Open => None,
             End::Answered(at) => Some(at),
             End::AtLeast(at) => Some(at.max(until)),

@@ -244,18 +244,18 @@ fn service_that_an_operator_must_repair_does_not_join_later_incidents() {
     assert!(told[1].starts_with("service:db 6000-: Noticed 3000, Fenced 1000"), "{}", told[1]);
 }
 
+const FAILED_MOVE: &str = "1600 service:web service-started Service service:web is now running on n1
+    10000 service:web service-stopping Stopping service service:web on n1 [relocate was requested by root]
+    11000 service:web service-recovering Service service:web is recovering [relocate was requested by root]
+    11000 service:web service-starting Starting service service:web on n2
+    13900 service:web resource-failed start returned 1 [nginx failed to start on n2]
+    14400 service:web service-recovering Service service:web is recovering
+    14400 service:web service-starting Starting service service:web on n1
+    15400 service:web service-started Service service:web is now running on n1";
+
 #[test]
 fn failed_move_is_one_outage_from_the_stop_to_the_return() {
-    let events = events(
-        "1600 service:web service-started Service service:web is now running on n1
-        10000 service:web service-stopping Stopping service service:web on n1 [relocate was requested by root]
-        11000 service:web service-recovering Service service:web is recovering [relocate was requested by root]
-        11000 service:web service-starting Starting service service:web on n2
-        13900 service:web resource-failed start returned 1 [nginx failed to start on n2]
-        14400 service:web service-recovering Service service:web is recovering
-        14400 service:web service-starting Starting service service:web on n1
-        15400 service:web service-started Service service:web is now running on n1",
-    );
+    let events = events(FAILED_MOVE);
     let expected = "service:web 10000-15400: Stopped 1000, Failed 2900, Stopped 500, Started 1000";
     assert_eq!(told(&events, None, 99_000), [expected]);
 }
@@ -429,6 +429,16 @@ fn client_check_bounds_the_beginning_and_gives_the_end_of_a_failover() {
         assert_eq!(store.pass(Some(&answered), 40_000 + QUIET_MS), [expected]);
         let moved = checked("started", "passed", json!([200_000, 200_100, 200_900]));
         assert_eq!((store.pass(Some(&moved), 201_000), store.settled.len()), (vec![expected.to_owned()], 1));
+    }
+}
+
+#[test]
+fn answers_during_a_failed_start_do_not_postpone_the_beginning() {
+    for (gap, expected) in [([13_900, 14_000, 15_300], "10000-15300"), ([10_200, 10_300, 15_300], "10200-15300")] {
+        let mut store = Store::default();
+        store.happen(FAILED_MOVE);
+        let told = store.pass(Some(&checked("started", "passed", json!(gap))), 16_000);
+        assert!(told.len() == 1 && told[0].contains(expected), "{told:?}");
     }
 }
 
