@@ -1,7 +1,7 @@
 //! Keeps the evidence of all members: predictions, trials, and the answers of fence devices. It says which trial is
 //! due, and adds the evidence to the status. It runs nothing and has no clock; `driver::evidence` feeds it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engine::Outlook;
 use management::judgement::diagnosis::facts::NodeFacts;
@@ -227,6 +227,25 @@ impl Ledger {
             || (is_owner && self.standbys(service).any(has_problem))
             || self.report(service, me, now).is_none();
         Some(at.plus_ms(self.period_ms() / if has_failed { RETRIES_PER_PERIOD } else { 1 }))
+    }
+
+    /// Takes the next trial that is still due from `queue`. Only an empty queue costs a look at all services.
+    pub(crate) fn next_due(
+        &self,
+        queue: &mut Vec<ServiceName>,
+        status: &ClusterStatus,
+        me: &NodeName,
+        now: Time,
+    ) -> Option<ServiceName> {
+        let due = |service: &ServiceStatus| self.due(service, me, now).filter(|at| *at <= now);
+        while let Some(name) = queue.pop() {
+            if status.service(&name).and_then(due).is_some() {
+                return Some(name);
+            }
+        }
+        let all: BTreeSet<_> = status.services.iter().filter_map(|it| Some((due(it)?, &it.name))).collect();
+        queue.extend(all.into_iter().rev().map(|(_, name)| name.clone()));
+        queue.pop()
     }
 
     pub(crate) fn note_attempt(&mut self, service: &ServiceName, role: Role, now: Time) {

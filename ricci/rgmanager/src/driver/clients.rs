@@ -42,7 +42,7 @@ pub(super) struct Clients {
     /// When the changed status is published.
     pub(super) status_due: Option<Instant>,
     /// How long the next change waits.
-    gathering: Duration,
+    pub(super) gathering: Duration,
     pub(super) stop: CancellationToken,
     pub(super) server: Option<JoinHandle<()>>,
     /// Allows one search for weak points at a time.

@@ -32,6 +32,9 @@ const REFRESH: Duration = Duration::from_secs(60);
 const REFRESH_WAITING: Duration = Duration::from_secs(5);
 /// The next prediction waits this many times as long as the last one took, up to `REFRESH`.
 const PAUSE_PER_COST: u32 = 20;
+/// Trials that nobody waits for reach the status after so many times the wait of other changes. That matters only with
+/// hundreds of services, where a status is expensive and the first trials take a while.
+const GATHERING_OF_TRIALS: u32 = 10;
 /// How often the node looks for hazards, and how often while the cluster has one.
 const GATHER_EVERY: Duration = Prober::Hazards.period();
 const GATHER_AGAIN: Duration = Duration::from_secs(10);
@@ -98,6 +101,9 @@ pub(super) struct Evidence {
     gathered: Option<Instant>,
     refreshed: Option<Instant>,
     has_news: bool,
+    has_new_trials: bool,
+    /// The services whose trials were due at the last look, the most urgent one last.
+    queue: Vec<ServiceName>,
     running: Option<(ServiceName, CancellationToken)>,
     /// Trials that members wait for.
     asked: BTreeMap<ServiceName, Vec<String>>,
@@ -211,8 +217,10 @@ impl Driver {
         }
         self.share_fence_answers();
         let period = if self.evidence.ledger.is_waiting() { REFRESH_WAITING } else { REFRESH };
+        let of_trials = self.evidence.has_new_trials.then(|| self.clients.gathering * GATHERING_OF_TRIALS);
+        let period = of_trials.unwrap_or(period).min(period);
         if std::mem::take(&mut self.evidence.has_news) || self.evidence.refreshed.is_none_or(|at| now >= at + period) {
-            self.evidence.refreshed = Some(now);
+            (self.evidence.refreshed, self.evidence.has_new_trials) = (Some(now), false);
             self.status_changes();
         }
         if self.is_undisturbed()
@@ -226,6 +234,7 @@ impl Driver {
                 let _ = done.send(Beside::Evidence(News::Predicted(outlooks, now.elapsed()))).await;
             });
         }
+        self.evidence.queue.clear();
         self.begin_trial();
         self.gather_facts(now);
         if self.is_undisturbed() && self.evidence.calm_after <= Some(now) {
@@ -288,14 +297,12 @@ impl Driver {
     fn begin_trial(&mut self) -> Option<()> {
         (self.evidence.running.is_none() && self.is_undisturbed()).then_some(())?;
         let (status, me, at) = (self.clients.feed.status(), self.own_name(), self.clock.now());
-        let Evidence { ledger, asked, calm_after, conf, running, served, .. } = &mut self.evidence;
+        let Evidence { ledger, asked, calm_after, conf, running, served, queue, .. } = &mut self.evidence;
         let is_started = |name: &&ServiceName| status.service(name).is_some_and(|it| it.state == ServiceState::Started);
         let first = asked.keys().find(is_started).cloned();
         let (name, answers) = first.and_then(|name| asked.remove_entry(&name)).or_else(|| {
             calm_after.is_none_or(|after| Instant::now() >= after).then_some(())?;
-            let (due, name) =
-                status.services.iter().filter_map(|it| Some((ledger.due(it, &me, at)?, &it.name))).min()?;
-            (due <= at).then(|| (name.clone(), Vec::new()))
+            Some((ledger.next_due(queue, &status, &me, at)?, Vec::new()))
         })?;
         let (conf, shown) = (conf.clone()?, status.service(&name)?);
         let last =
@@ -412,7 +419,12 @@ impl Driver {
 
     fn take_message(&mut self, from: &NodeName, message: Message) {
         let (me, now) = (self.own_name(), self.clock.now());
-        self.evidence.has_news = true;
+        match &message {
+            Message::Trials { answers, .. } | Message::Unchanged { answers, .. } if answers.is_empty() => {
+                self.evidence.has_new_trials = true;
+            }
+            _ => self.evidence.has_news = true,
+        }
         let member = self.evidence.ledger.members.entry(from.clone()).or_default();
         match message {
             Message::Fencing(fencing) => {
