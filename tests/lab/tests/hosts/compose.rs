@@ -7,6 +7,7 @@ mod paired;
 mod projects;
 mod real;
 mod running;
+mod upgrade;
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};

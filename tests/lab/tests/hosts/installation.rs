@@ -18,6 +18,12 @@ const SOON: Duration = Duration::from_secs(300);
 const URL: &str = "http://10.77.0.200:8000";
 const PASSWORD: &str = "westos-2012";
 
+/// Path and content of a drop-in. This build must not see a cluster before the earlier release has created it.
+pub(crate) const HOLD: (&str, &str) =
+    ("/etc/systemd/system/rgmanager.service.d/hold.conf", "[Unit]\nConditionPathExists=/nonexistent\n");
+pub(crate) const RUNS_INSTALLED: &str =
+    "cmp -s /proc/$(systemctl show --value -p MainPID rgmanager)/exe /usr/sbin/rgmanager";
+
 /// A folder with a keyring, in which releases are made.
 struct Publisher(tempfile::TempDir);
 
@@ -236,26 +242,30 @@ fn apt_upgrade_from_release_0_4_0_fences_nobody_and_loses_no_commit() -> anyhow:
     upgrade_with_apt("535cb9a9")
 }
 
+/// Replaces our packages by `/opt/ricci.deb` on hosts with `HOLD`, and starts the cluster. Returns the primary.
+pub(crate) fn install_release(db: &Replicated) -> anyhow::Result<usize> {
+    let install = format!(
+        "dpkg --purge heartbeat-compat pacemaker-compat cluster-witness luci && dpkg -i /opt/ricci.deb && \
+        rm -rf {} /etc/apt/sources.list /etc/apt/sources.list.d/* && systemctl daemon-reload",
+        HOLD.0
+    );
+    for script in [install.as_str(), "systemctl start --no-block rgmanager"] {
+        (1..=db.cluster.options.hosts).try_for_each(|host| db.sh(host, script).map(drop))?;
+    }
+    db.healthy()
+}
+
 fn upgrade_with_apt(commit: &str) -> anyhow::Result<()> {
-    const HOLD: &str = "/etc/systemd/system/rgmanager.service.d/hold.conf";
-    const RUNS_INSTALLED: &str = "cmp -s /proc/$(systemctl show --value -p MainPID rgmanager)/exe /usr/sbin/rgmanager";
     let publisher = Publisher::new();
     publisher.release_build(2);
     let package = released_daemon(commit)?.with_file_name("ricci.deb");
     let mut options = ClusterOptions { fencing: Fencing::Both, ..POSTGRESQL.options(3) };
-    // This build must not see the cluster before the release has created it.
-    options.files.push((HOLD.into(), "[Unit]\nConditionPathExists=/nonexistent\n".into(), 0o644));
+    options.files.push((HOLD.0.into(), HOLD.1.into(), 0o644));
     let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(package, "/opt/ricci.deb"))?;
     let db = Replicated::new(cluster, POSTGRESQL);
     let (lab, hosts) = (&db.cluster.lab, [1, 2, 3]);
     let _server = publisher.serve(lab);
-    let install = format!(
-        "dpkg --purge heartbeat-compat pacemaker-compat cluster-witness luci && dpkg -i /opt/ricci.deb && \
-        rm -rf {HOLD} /etc/apt/sources.list /etc/apt/sources.list.d/* && systemctl daemon-reload"
-    );
-    hosts.iter().try_for_each(|host| db.sh(*host, &install).map(drop))?;
-    hosts.iter().try_for_each(|host| db.sh(*host, "systemctl start --no-block rgmanager").map(drop))?;
-    let primary = db.healthy()?;
+    let primary = install_release(&db)?;
     let (watch, writer) = (lab.watch_address(SERVICE_ADDRESS.parse()?), db.writer()?);
     let are_armed = |host| {
         let armed = || db.cluster.status(host).filter(|it| it.nodes.iter().all(|node| node.watchdog.is_some()));
