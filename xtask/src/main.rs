@@ -133,7 +133,8 @@ enum Task {
     Uninstall(install::Part),
     /// Add this commit to a folder for a web server: signed apt and dnf repositories, checksums, notes, the manual.
     Release(release::Options),
-    /// Run a benchmark: `failover`, `relocate`, `detect`, `database`, `application`, `folder`, `commands`, `console`, `engine`.
+    /// Run a benchmark: `failover`, `relocate`, `detect`, `services`, `database`, `application`, `folder`, `commands`,
+    /// `console`, `engine`.
     Bench {
         /// Use debug builds on the hosts: ready sooner, but the times are longer.
         #[arg(long)]
@@ -275,16 +276,15 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
         kernel::build()?;
         kernel::make_disks(&image)?;
     }
-    if debug {
-        run::cargo(&["build", "--package", "lab", "--bins"])?;
-    } else {
+    // Only this benchmark times programs outside of the hosts.
+    let is_optimised = what == "commands" && !debug;
+    if is_optimised {
         run::cargo(&["build", "--release", "--package", "lab", "--bins"])?;
-    }
-    if what == "commands" && !debug {
-        // This benchmark also runs clustat outside of the hosts.
         run::cargo(&["build", "--release", "--package", "ricci", "--bins"])?;
+    } else {
+        run::cargo(&["build", "--workspace", "--bin=lab", "--bin=bench"])?;
     }
-    let mut bench = Command::new(run::target().join(if debug { "debug" } else { "release" }).join("bench"));
+    let mut bench = Command::new(run::target().join(if is_optimised { "release" } else { "debug" }).join("bench"));
     bench.arg(what).args(arguments).env("LAB_IMAGE", image);
     // All hosts share one disk, and a host is off only when its writes have reached it. That takes seconds.
     let scratch = if what == "database" { Scratch::new()? } else { None };

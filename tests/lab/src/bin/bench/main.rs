@@ -18,6 +18,7 @@ mod patroni;
 mod phases;
 mod relocate;
 mod restore;
+mod services;
 mod stamps;
 
 use anyhow::{Context, Result};
@@ -42,6 +43,8 @@ enum What {
     Failover(Cuts),
     /// Planned moves of a web server under load: failed requests and the longest gap.
     Relocate(Runs),
+    /// Twenty services: the cost of an idle cluster, and the time until all are back after a power cut.
+    Services(Runs),
     /// Wall time of `clustat`, beside that of other suites' commands.
     Commands(commands::Wanted),
     /// Takes one series of times, on the host where it is started.
@@ -67,7 +70,7 @@ struct Count {
     runs: usize,
 }
 
-/// Options of `detect` and `relocate`.
+/// Options of `detect`, `relocate` and `services`.
 #[derive(Args)]
 struct Runs {
     /// Runs per kind of failure or move.
@@ -123,6 +126,12 @@ fn main() -> Result<()> {
         What::Failover(wanted) => failover(&wanted),
         What::Relocate(wanted) => relocate(&wanted),
         What::Detect(wanted) => detect(&wanted),
+        What::Services(wanted) => {
+            println!("20 services of an address and a unit on one of 3 hosts; defaults; min / median / max.");
+            services::measure(wanted.runs, !wanted.without_pacemaker && pacemaker::installed())?;
+            println!("{}", load());
+            Ok(())
+        }
         What::Commands(wanted) => {
             commands::measure(&wanted)?;
             println!("{}", load());

@@ -16,7 +16,7 @@ use crate::phases::{Contender, Failover};
 use crate::stamps::{Clock, Line, first, must};
 
 /// The value that luci and ccs write.
-const NEW_CLUSTER_TOKEN_MS: u64 = 3000;
+pub(crate) const NEW_CLUSTER_TOKEN_MS: u64 = 3000;
 const FORMING: Duration = Duration::from_secs(60);
 const FAILOVER: Duration = Duration::from_secs(90);
 

@@ -3,7 +3,7 @@
 //! Configured by `cibadmin` alone; read from its log of facts. Used when the package is installed, never required.
 
 use std::fmt::Write;
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
@@ -41,7 +41,37 @@ pub(crate) fn installed() -> bool {
 pub(crate) fn boot_web(hosts: usize, token_ms: Option<u64>, layout: Layout, fencing: &[(&str, &str)]) -> Result<Lab> {
     let lab = boot_with(hosts, token_ms)?;
     online(&lab, hosts, 1)?;
-    configure(&lab, hosts, layout, fencing)?;
+    let with_site = "<rsc_colocation id=\"with-site\" rsc=\"vip\" with-rsc=\"sites\" score=\"INFINITY\"/>";
+    let constraints = if layout == Layout::Clone { with_site } else { "" };
+    configure(&lab, fencing, web(layout), constraints.to_owned())?;
+    Ok(lab)
+}
+
+/// Hosts with these files, and a group of an address and a unit for each name, with the checks that pcs would add. All
+/// prefer node1.
+pub(crate) fn boot_units(
+    hosts: usize,
+    files: &[(String, String, u32)],
+    groups: impl Iterator<Item = (String, Ipv4Addr)>,
+    fencing: &[(&str, &str)],
+) -> Result<Lab> {
+    let lab = boot_with(hosts, None)?;
+    for host in 1..=hosts {
+        files.iter().try_for_each(|(path, content, mode)| lab.put(host, path, content, *mode))?;
+        lab.sh_ok(Place::Host(host), "systemctl daemon-reload")?;
+    }
+    online(&lab, hosts, 1)?;
+    let (mut resources, mut constraints) = (String::new(), String::new());
+    for (name, ip) in groups {
+        write!(
+            resources,
+            "<group id=\"{name}\">{}<primitive id=\"unit-{name}\" class=\"systemd\" type=\"{name}\"><operations>\
+             <op id=\"unit-{name}-m\" name=\"monitor\" interval=\"60s\" timeout=\"100s\"/></operations></primitive></group>",
+            address(&format!("vip-{name}"), &ip.to_string())
+        )?;
+        write!(constraints, "<rsc_location id=\"l-{name}\" rsc=\"{name}\" score=\"1000\" node=\"node1\"/>")?;
+    }
+    configure(&lab, fencing, resources, constraints)?;
     Ok(lab)
 }
 
@@ -82,13 +112,7 @@ pub(crate) fn boot_for_detection(source: &str, mountpoint: &str) -> Result<Lab> 
          <op id=\"disk-m\" name=\"monitor\" interval=\"10s\" timeout=\"40s\"/></operations></primitive>",
         attributes("disk", &mount)
     )?;
-    let lone = [("ip", detect::ADDRESS.to_owned()), ("cidr_netmask", "24".to_owned()), ("nic", "eth0".to_owned())];
-    write!(
-        resources,
-        "<primitive id=\"lone\" class=\"ocf\" provider=\"heartbeat\" type=\"IPaddr2\">{}<operations>\
-         <op id=\"lone-m\" name=\"monitor\" interval=\"10s\"/></operations></primitive>",
-        attributes("lone", &lone)
-    )?;
+    resources += &address("lone", detect::ADDRESS);
     let place = |id: &str| format!("<rsc_location id=\"l-{id}\" rsc=\"{id}\" score=\"1000\" node=\"node1\"/>");
     let options = "<crm_config><cluster_property_set id=\"cib-bootstrap-options\">\
          <nvpair id=\"p1\" name=\"stonith-enabled\" value=\"false\"/>\
@@ -171,9 +195,9 @@ pub(crate) fn configure_dummies(lab: &Lab, count: usize) -> Result<()> {
     Ok(())
 }
 
-fn configure(lab: &Lab, hosts: usize, layout: Layout, fencing: &[(&str, &str)]) -> Result<()> {
-    let mut resources = String::new();
-    let mut constraints = String::new();
+/// Adds a fence device for each host.
+fn configure(lab: &Lab, fencing: &[(&str, &str)], mut resources: String, mut constraints: String) -> Result<()> {
+    let hosts = lab.hosts();
     for host in 1..=hosts {
         let (name, address) = (host_name(host), bmc_address(host));
         let mut values = vec![
@@ -196,10 +220,6 @@ fn configure(lab: &Lab, hosts: usize, layout: Layout, fencing: &[(&str, &str)]) 
             "<rsc_location id=\"l-{name}\" rsc=\"fence-{name}\" score=\"-INFINITY\" node=\"{name}\"/>"
         )?;
     }
-    resources += &web(layout);
-    if layout == Layout::Clone {
-        constraints += "<rsc_colocation id=\"with-site\" rsc=\"vip\" with-rsc=\"sites\" score=\"INFINITY\"/>";
-    }
     let policy = if hosts == 2 { "ignore" } else { "stop" };
     // Without a load threshold, Pacemaker does not throttle its actions on a busy machine.
     let options = format!(
@@ -219,14 +239,18 @@ fn configure(lab: &Lab, hosts: usize, layout: Layout, fencing: &[(&str, &str)]) 
     steps.iter().try_for_each(|(scope, xml)| put(lab, scope, xml))
 }
 
+fn address(id: &str, ip: &str) -> String {
+    let values = [("ip", ip.to_owned()), ("cidr_netmask", "24".to_owned()), ("nic", "eth0".to_owned())];
+    format!(
+        "<primitive id=\"{id}\" class=\"ocf\" provider=\"heartbeat\" type=\"IPaddr2\">{}<operations>\
+         <op id=\"{id}-m\" name=\"monitor\" interval=\"10s\"/></operations></primitive>",
+        attributes(id, &values)
+    )
+}
+
 /// The resources of the address and the web server.
 fn web(layout: Layout) -> String {
-    let address = [("ip", SERVICE_ADDRESS.to_owned()), ("cidr_netmask", "24".to_owned()), ("nic", "eth0".to_owned())];
-    let address = format!(
-        "<primitive id=\"vip\" class=\"ocf\" provider=\"heartbeat\" type=\"IPaddr2\">{}<operations>\
-         <op id=\"vip-m\" name=\"monitor\" interval=\"10s\"/></operations></primitive>",
-        attributes("vip", &address)
-    );
+    let address = address("vip", SERVICE_ADDRESS);
     let site = [
         ("configfile", "/etc/apache2/apache2.conf".to_owned()),
         ("statusurl", "http://127.0.0.1/server-status".to_owned()),
