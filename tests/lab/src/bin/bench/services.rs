@@ -58,10 +58,13 @@ impl Suite {
 
     /// Returns the seconds until every service has answered from another host.
     fn fail(&self) -> Result<f64> {
-        let lab = self.lab();
+        let (lab, unit) = (self.lab(), if matches!(self, Self::Ours(_)) { "rgmanager" } else { "pacemaker" });
+        let systemctl = |verb: &str| lab.sh_ok(Place::Host(OWNER), &format!("systemctl {verb} corosync {unit}"));
+        // These hosts boot so quickly that the owner would be back before its services.
+        systemctl("disable --no-reload")?;
         let moment = lab.power_off(OWNER)?;
         let took = wait_pages(lab, |page| page != host_name(OWNER))?.duration_since(moment)?;
-        lab::wait_for("the agent to switch the node on", LIMIT, || lab.is_up(OWNER).then_some(()))?;
+        lab::wait_for("the agent to switch the node on", LIMIT, || systemctl("start --no-block").ok())?;
         self.settle().map(|()| took.as_secs_f64())
     }
 
