@@ -116,7 +116,7 @@ fn two_thousand_checks_cost_little() {
     cluster.formed().unwrap();
     // In hundredths of a second.
     let used = |cluster: &Cluster| -> u64 {
-        let script = "awk '{ print $14 + $15 }' /proc/$(pidof rgmanager)/stat";
+        let script = "awk '{ print $14 + $15 }' /proc/$(systemctl show --value -p MainPID rgmanager)/stat";
         cluster.lab.sh_ok(Place::Host(1), script).unwrap().trim().parse().unwrap()
     };
     let check = format!("<clientcheck type=\"http\" address=\"{SERVICE_ADDRESS}\"/>");
