@@ -60,8 +60,8 @@ rm -rf initrd package extra below ./*.deb
 mv initrd.new initrd
 units=tree/etc/systemd/system
 mkdir -p tree/lab "$units/sockets.target.wants" "$units/systemd-udev-trigger.service.d" tree/etc/systemd/system-generators
-install "$files/run" tree/lab/run
-cp "$files/lab.socket" "$files/lab@.service" "$units"
+install "$files/run.py" tree/lab/run
+cp "$files/lab.socket" "$files/lab.service" "$units"
 cp "$files/udev.conf" "$units/systemd-udev-trigger.service.d/lab.conf"
 ln -s ../lab.socket "$units/sockets.target.wants"
 for unit in $(cat "$files/masked"); do ln -s /dev/null "$units/$unit"; done

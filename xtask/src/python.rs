@@ -1,5 +1,5 @@
 //! Tools that are written in Python: pip installs them in `target/python` when they are first needed. Also runs the
-//! linter and the type checker on the Ansible collection and on the script of the trials,
+//! linter and the type checker on the Ansible collection and on the scripts of the trials and of emulated hosts,
 //! and the linter on the mocks of tests.
 
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ pub(crate) fn check() -> Result<()> {
     run::program(&tool("ruff"), &["check", "--quiet", "--no-cache", COLLECTION, TRIALS, "tests/lab"])?;
     run::program(&tool("ruff"), &["format", "--check", "--quiet", "--no-cache", COLLECTION, TRIALS, "tests/lab"])?;
     let (path, cache) = (format!("MYPYPATH={COLLECTION}"), format!("--cache-dir={}", tools.join("cache").display()));
-    run::program(&tool("mypy"), &["--strict", "--no-error-summary", &cache, TRIALS])?;
+    run::program(&tool("mypy"), &["--strict", "--no-error-summary", &cache, TRIALS, "tests/lab/kernel"])?;
     // Ansible has no type annotations.
     let options = ["--strict", "--ignore-missing-imports", "--no-error-summary", &cache, "--package", "plugins"];
     run::program("env", &[&[path.as_str(), &tool("mypy")], &options[..]].concat())

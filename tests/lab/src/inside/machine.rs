@@ -15,7 +15,6 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use rustix::mount::MountPropagationFlags;
 
-use super::enter::TIMED_OUT;
 use super::init::{NOTIFY_OUTSIDE, bind_given, mount_disk};
 use crate::netns;
 use crate::options::LabOptions;
@@ -25,8 +24,6 @@ use crate::plan::{self, Nic};
 const PORT: u16 = 514;
 /// Index of the bridge to the management interface, used as the scope of the link-local address.
 const BRIDGE: u32 = 102;
-/// Exit code of timeout(1) when it had to kill the command.
-const KILLED: i32 = 137;
 /// Delay between connection attempts while a host boots.
 const PAUSE: Duration = Duration::from_millis(200);
 /// The timeout for commands that specify none.
@@ -92,7 +89,7 @@ pub(super) fn boot(folder: &Path, host: usize, options: &LabOptions, kernel: &Pa
 
 /// Waits for the end of the boot and reports it to the keeper, as systemd does on other hosts.
 pub(super) fn report_boot(folder: &Path, host: usize) -> Result<()> {
-    while run(host, Duration::ZERO, "systemctl is-system-running --wait").is_err() {
+    while run(host, Duration::ZERO, &["systemctl", "is-system-running", "--wait"].map(String::from)).is_err() {
         std::thread::sleep(PAUSE);
     }
     let notices = folder.join("hosts").join(plan::host_name(host)).join(NOTIFY_OUTSIDE);
@@ -102,20 +99,19 @@ pub(super) fn report_boot(folder: &Path, host: usize) -> Result<()> {
 
 /// Runs a command and forwards its output; the caller is in the network namespace of the host.
 pub(super) fn run_command(host: usize, limit: Duration, words: &[String]) -> Result<i32> {
-    let words: Vec<String> = words.iter().map(|word| format!("'{}'", word.replace('\'', r"'\''"))).collect();
-    let (code, stdout, stderr) = run(host, limit, &format!("exec {}", words.join(" ")))?;
+    let (code, stdout, stderr) = run(host, limit, words)?;
     std::io::stdout().write_all(&stdout)?;
     std::io::stderr().write_all(&stderr)?;
-    Ok(if code == KILLED && !limit.is_zero() { TIMED_OUT } else { code })
+    Ok(code)
 }
 
-/// Exit code, output and errors of a shell script.
-fn run(host: usize, limit: Duration, script: &str) -> Result<(i32, Vec<u8>, Vec<u8>)> {
+/// Exit code, output and errors of a command.
+fn run(host: usize, limit: Duration, words: &[String]) -> Result<(i32, Vec<u8>, Vec<u8>)> {
     let limit_s = if limit.is_zero() { LONG_S } else { limit.as_secs().max(1) };
     let address = SocketAddrV6::new(link_address(host), PORT, 0, BRIDGE);
     let mut stream =
         TcpStream::connect_timeout(&address.into(), Duration::from_secs(5)).context("the host does not answer")?;
-    write!(stream, "{limit_s}\n{script}\n")?;
+    stream.write_all(format!("{limit_s}\0{}", words.join("\0")).as_bytes())?;
     stream.shutdown(Shutdown::Write)?;
     let mut answer = BufReader::new(stream);
     let mut head = String::new();

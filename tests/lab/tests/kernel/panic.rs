@@ -12,6 +12,9 @@ fn host_panics_and_is_power_cycled_by_its_bmc() {
     let lab = Lab::create(options.with_kernels().unwrap()).unwrap();
     let first = lab.boot_id(1).unwrap();
     assert_ne!(first, lab.boot_id(2).unwrap());
+    let ended = lab.sh(NODE1, "sleep 600 & echo out; echo error >&2; exit 3").unwrap();
+    assert_eq!((ended.ok(), &*ended.stdout, &*ended.stderr), (false, "out\n", "error\n"));
+    assert!(!lab.exec_within(Duration::from_secs(1), NODE1, &["sleep", "3600"]).is_ok_and(|ended| ended.ok()));
     lab.put(1, "/etc/kept", "it's kept\n", 0o600).unwrap();
     lab.sh_ok(NODE1, "sync -f /etc/kept; echo 'by node1' | dd of=/dev/disk/by-id/virtio-shared conv=sync oflag=direct")
         .unwrap();
