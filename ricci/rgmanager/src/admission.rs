@@ -26,7 +26,7 @@ const ATTEMPTS: u32 = 30;
 /// A failed corosync is started at every such attempt. systemd allows five starts in 10 s.
 const ATTEMPTS_PER_START: u32 = 3;
 /// Timeout for each query.
-const DEADLINE: Duration = Duration::from_secs(2);
+pub(super) const DEADLINE: Duration = Duration::from_secs(2);
 const UNIT: &str = "corosync.service";
 /// Written when corosync starts.
 const PID_FILE: &str = "/run/corosync.pid";

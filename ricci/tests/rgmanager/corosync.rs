@@ -142,7 +142,10 @@ async fn questions_are_answered() {
     assert!(links[0].is_local && links[0].node == NodeId(7), "{links:?}");
     assert_eq!(links[0].name.as_ref().unwrap().as_str(), "alone");
 
-    for value in [Value::U64(u64::MAX), Value::I8(-3), Value::Text("集群一号".into()), Value::F64(0.5)] {
+    let texts = [511, 512, 16_000].map(|bytes| Value::Text("x".repeat(bytes)));
+    for value in
+        [Value::U64(u64::MAX), Value::I8(-3), Value::Text("集群一号".into()), Value::F64(0.5)].into_iter().chain(texts)
+    {
         query::set_value("story.value", value.clone(), DEADLINE).await.unwrap();
         let found = query::values("story.", DEADLINE).await.unwrap();
         assert_eq!(found, [("story.value".to_owned(), value)]);

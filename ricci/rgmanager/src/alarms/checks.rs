@@ -4,11 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use node::corosync::Running;
 use node::files::off_loop;
 use node::managers::{self, Manager};
 use shared::agents::sbd::SbdUse;
 use shared::conf::model::Conf;
-use shared::ids::Time;
+use shared::ids::{NodeId, Time};
 use shared::sentence;
 use shared::status::{Alarm, AlarmKind};
 use tokio::sync::watch;
@@ -29,7 +30,7 @@ pub(crate) fn other_manager(node: &str, Manager { name, unit, .. }: Manager, at:
 }
 
 /// Runs until the driver ends.
-pub(super) async fn run(context: Context, paths: Paths, conf: watch::Receiver<Option<Arc<Conf>>>) {
+pub(super) async fn run(context: Context, local: NodeId, paths: Paths, conf: watch::Receiver<Option<Arc<Conf>>>) {
     let (node, key) = (context.node.as_str(), paths.corosync_key());
     let first_key = read(&key).await;
     let (mut different_checks, mut of_corosync) = (0, Vec::new());
@@ -38,7 +39,7 @@ pub(super) async fn run(context: Context, paths: Paths, conf: watch::Receiver<Op
         let active = conf.borrow().clone();
         let of_sbd = check_sbd(node, active.as_deref(), now).await;
         // While corosync does not respond, the last result counts.
-        if let (Some(conf), Ok((local, running))) = (active, admission::ask().await) {
+        if let (Some(conf), Ok(running)) = (active, Running::query(admission::DEADLINE).await) {
             let difference = identity::difference(&conf, &running, local)
                 .map(|it| it.alarm(node, (&conf, &running), &paths.corosync_conf, now))
                 .or_else(|| identity::other_times(node, &conf, &running, now));

@@ -116,7 +116,7 @@ impl Alarms {
             self.context.node.clone_from(&own.name.0);
         }
         let context = &self.context;
-        self.tasks.spawn(checks::run(context.clone(), options.paths.clone(), self.conf.subscribe()));
+        self.tasks.spawn(checks::run(context.clone(), local, options.paths.clone(), self.conf.subscribe()));
         self.tasks.spawn(balancers::run(context.clone(), self.conf.subscribe()));
         self.tasks.spawn(disks::run(context.clone(), options.paths.clone()));
         self.tasks.spawn(exchange::run(self.sent.subscribe(), context.reports.clone()));

@@ -9,6 +9,11 @@ use super::{CallError, Connections, check, guard, raw};
 
 static CONNECTIONS: Connections = Connections::new();
 
+/// Most values fit, and so does every statistic, for which corosync does not check the length.
+const USUAL_BYTES: usize = 512;
+/// `ICMAP_MAX_VALUE_LEN`, and the zero that ends a text.
+const VALUE_BYTES_MAX: usize = 16 * 1024 + 1;
+
 /// Which of corosync's two stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::corosync) enum Map {
@@ -119,17 +124,17 @@ impl Cmap {
     /// `Ok(None)` if there is no such key, or its type is unknown to this release.
     pub(in crate::corosync) fn value(&self, key: &str) -> Result<Option<Value>, CallError> {
         let key = CString::new(key).map_err(|_| CallError::invalid("cmap_get"))?;
-        let (mut len, mut kind) = (0, 0);
-        // SAFETY: a null value asks for length and type only; the other pointers are valid.
-        let get =
-            || unsafe { raw::cmap_get(self.handle, key.as_ptr(), std::ptr::null_mut(), &raw mut len, &raw mut kind) };
-        match self.guard.request("cmap_get", get) {
-            Err(error) if error.is_absent() => return Ok(None),
-            other => other?,
-        }
-        let mut bytes = vec![0_u8; len];
-        // SAFETY: the buffer has `len` bytes and that length is passed to the library; a value that has grown since is
-        // refused with "invalid parameter" instead of being written past the end.
+        let value = match self.read(&key, USUAL_BYTES) {
+            Err(error) if error.code == raw::CS_ERR_INVALID_PARAM => self.read(&key, VALUE_BYTES_MAX),
+            other => other,
+        };
+        value.or_else(|error| if error.is_absent() { Ok(None) } else { Err(error) })
+    }
+
+    fn read(&self, key: &CStr, mut len: usize) -> Result<Option<Value>, CallError> {
+        let (mut bytes, mut kind) = (vec![0_u8; len], 0);
+        // SAFETY: the buffer has `len` bytes and that length is passed to the library; a longer value is refused with
+        // "invalid parameter" instead of being written past the end.
         let get = || unsafe {
             raw::cmap_get(self.handle, key.as_ptr(), bytes.as_mut_ptr().cast(), &raw mut len, &raw mut kind)
         };
