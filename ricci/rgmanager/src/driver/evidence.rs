@@ -32,8 +32,8 @@ const REFRESH: Duration = Duration::from_secs(60);
 const REFRESH_WAITING: Duration = Duration::from_secs(5);
 /// The next prediction waits this many times as long as the last one took, up to `REFRESH`.
 const PAUSE_PER_COST: u32 = 20;
-/// Trials that nobody waits for reach the status after so many times the wait of other changes. That matters only with
-/// hundreds of services, where a status is expensive and the first trials take a while.
+/// First and unchanged results of trials reach the status after so many times the wait of other changes. That matters
+/// only with hundreds of services, where a status is expensive and the first trials take a while.
 const GATHERING_OF_TRIALS: u32 = 10;
 /// How often the node looks for hazards, and how often while the cluster has one.
 const GATHER_EVERY: Duration = Prober::Hazards.period();
@@ -449,6 +449,9 @@ impl Driver {
                     for held in self.evidence.held.iter_mut().filter(|held| answers.contains(&held.id)) {
                         held.wanted.remove(&(from.clone(), service.clone()));
                     }
+                    // It may end a "yes", so it does not wait for further trials.
+                    self.evidence.has_news |=
+                        member.trials.get(&service).is_some_and(|(last, _)| last.outcome != report.outcome);
                     member.trials.insert(service, (report, now));
                 }
                 self.release_held();
