@@ -234,6 +234,9 @@ impl Inner {
             Ok(program) => program,
             Err(refused) => return refused.finished(&spec),
         };
+        if self.places.sets_addresses && address::is_in_place(&spec) {
+            return with_link(&spec, spec.refused(OCF_SUCCESS, String::new()));
+        }
         let earlier = self.living(&spec);
         let agent = Box::pin(process::run(program, abort.clone()));
         let ended = Box::pin(mounts::around(&spec, self.cgroups.as_ref(), agent)).await;
@@ -248,6 +251,12 @@ impl Inner {
         }
         if finished.code != Some(OCF_SUCCESS) {
             return with_earlier(finished, &earlier, &self.living(&spec));
+        }
+        if self.places.sets_addresses
+            && spec.operation == Operation::Stop
+            && let Err(error) = address::remove_leftover(&spec)
+        {
+            return spec.refused(OCF_ERR_GENERIC, format!("cannot remove the address: {error}"));
         }
         self.end_leftovers(&spec, finished).await
     }

@@ -3,7 +3,8 @@
 //! Used by `agents` before and after IPaddr2 runs. `place` sets and announces the address immediately, before the
 //! agent has started its shell; the agent then finds it in place. `hand_over` moves an address to a node where its
 //! service is ready: new connections wait, the server completes its responses, the address is removed, and the next
-//! owner gets the waiting connections. In all other cases the agent does the work.
+//! owner gets the waiting connections. `is_in_place` spares a regular check the processes of the agent. In all other
+//! cases the agent does the work.
 
 mod connections;
 mod latecomers;
@@ -15,11 +16,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use engine::Operation;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use self::latecomers::Latecomers;
-use super::agents::{AGENT_STATE, RunSpec, essentials};
+use super::agents::{AGENT_STATE, RunSpec, Runner, essentials};
 use super::{address_probe, netlink};
 use node::process::{self, How, Program};
 
@@ -67,6 +69,34 @@ pub(super) fn place(spec: &RunSpec) {
         Ok(None) => {}
         Err(error) => tracing::debug!("cannot move {address} without interruption; its agent moves it: {error}"),
     }
+}
+
+/// Whether a regular check has passed. `false`: the agent decides.
+pub(super) fn is_in_place(spec: &RunSpec) -> bool {
+    let is_regular = spec.operation == Operation::Monitor && !spec.is_probe() && spec.action.is_none();
+    let is_packaged =
+        matches!(&spec.runner, Runner::Ocf { provider, kind } if provider == "heartbeat" && kind == "IPaddr2");
+    let Some(address) = address_of(spec).filter(|_| is_regular && is_packaged) else { return false };
+    matches!(place::find_as_added(address), Ok(Some((link, prefix))) if is_as_configured(spec, &link, prefix))
+}
+
+fn is_as_configured(spec: &RunSpec, link: &str, prefix: u8) -> bool {
+    let agrees = |name: &str, found: &str| spec.parameters.get(name).is_none_or(|wanted| wanted == found);
+    agrees("nic", link) && agrees("cidr_netmask", &prefix.to_string())
+}
+
+/// After the agent's stop. Without a route to the subnet, as on a link that is set down, IPaddr2 reports success and
+/// leaves the address. A primary address stays, because the kernel would remove the others of its subnet with it.
+pub(super) fn remove_leftover(spec: &RunSpec) -> std::io::Result<()> {
+    let Some(address) = address_of(spec) else { return Ok(()) };
+    for own in netlink::addresses()?.iter().filter(|own| own.address == address && own.is_secondary) {
+        let link = netlink::links()?.into_iter().find(|link| link.index == own.index && link.has_neighbours());
+        if let Some(link) = link.filter(|link| is_as_configured(spec, &link.name, own.prefix)) {
+            tracing::warn!("removing {address} from {}, because its agent has left it there", link.name);
+            netlink::remove(own)?;
+        }
+    }
+    Ok(())
 }
 
 /// Announces an address of this node again, after another node has answered for it.

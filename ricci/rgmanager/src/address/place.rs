@@ -15,6 +15,23 @@ pub(super) fn find(address: Ipv4Addr) -> io::Result<Option<OwnAddress>> {
     Ok(with_it.next().filter(|_| with_it.next().is_none()))
 }
 
+/// The link and the prefix of an address that is where `add` would put it, while its subnet still has its route.
+pub(super) fn find_as_added(address: Ipv4Addr) -> io::Result<Option<(String, u8)>> {
+    let all = netlink::addresses()?;
+    let (same, others): (Vec<_>, Vec<_>) = all.iter().copied().partition(|own| own.address == address);
+    let [found] = &same[..] else { return Ok(None) };
+    if subnet_of(address, &others) != Some((found.index, found.prefix)) {
+        return Ok(None);
+    }
+    // The route to an own address is always local.
+    let network = u32::from(address) & !(u32::MAX >> found.prefix);
+    let neighbor = (network + 1..=u32::MAX).map(Ipv4Addr::from).find(|it| all.iter().all(|own| own.address != *it));
+    match neighbor.filter(|neighbor| found.is_in_subnet((*neighbor).into())) {
+        Some(neighbor) if is_direct(neighbor, found.index)? => Ok(ethernet(found.index)?.zip(Some(found.prefix))),
+        _ => Ok(None),
+    }
+}
+
 /// The name of a link on which `send_arp` can announce addresses.
 pub(super) fn ethernet(index: u32) -> io::Result<Option<String>> {
     let link = netlink::links()?.into_iter().find(|link| link.index == index && link.is_ethernet() && link.works());

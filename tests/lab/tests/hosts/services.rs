@@ -115,3 +115,29 @@ fn address_of_another_machine_is_reported_even_if_it_ignores_pings() {
     };
     assert!(findings.iter().any(|it| it.text.starts_with("the address 10.77.0.200 may be in use")), "{findings:?}");
 }
+
+#[test]
+fn address_is_checked_without_its_agent_and_leaves_a_node_that_has_lost_its_route() {
+    let rm = format!(
+        r#"<service name="web" recovery="relocate"><ip address="{SERVICE_ADDRESS}/24">
+        <action name="status" depth="*" interval="1"/></ip><script name="clock" file="/usr/local/bin/clock">
+        <action name="status" depth="*" interval="1"/></script></service>"#
+    );
+    let clock = "#!/bin/sh\ncase $1 in start) : >/run/ticks;; stop) rm -f /run/ticks;;\n\
+        status) [ -e /run/ticks ] || exit 3; echo >>/run/ticks;; esac\n";
+    let files = vec![("/usr/local/bin/clock".to_owned(), clock.to_owned(), 0o755)];
+    let cluster = Cluster::boot(ClusterOptions { rm, files, ..ClusterOptions::web(2) }).unwrap();
+    let owner = cluster.formed().unwrap();
+    let sh = |host, script: &str| cluster.lab.sh_ok(Place::Host(host), script);
+    let wait = |host, script: &str| lab::wait_for(script, FAILOVER, || sh(host, script).ok()).unwrap();
+    sh(owner, "sed -i '1a touch /run/agent-$1' /usr/lib/ocf/resource.d/heartbeat/IPaddr2; : >/run/ticks").unwrap();
+    wait(owner, "[ $(wc -l </run/ticks) -ge 3 ]");
+    sh(owner, "test ! -e /run/agent-monitor").unwrap();
+
+    let holders = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    // corosync keeps its route, but clients get no answer.
+    sh(owner, &format!("ip route add 10.77.0.1{} dev eth0; ip route del 10.77.0.0/24", 3 - owner)).unwrap();
+    wait(3 - owner, "test -e /run/ticks");
+    sh(owner, "test -e /run/agent-monitor").unwrap();
+    holders.finish().unwrap();
+}
