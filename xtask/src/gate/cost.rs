@@ -62,7 +62,7 @@ impl HostTest {
     }
 
     pub(super) fn runs_alone(&self, table: &Table) -> bool {
-        self.is_emulated || self.is_ignored || self.is_in(&table.alone) || self.is_in(&table.quick)
+        self.is_emulated || self.is_in(&table.alone) || self.is_in(&table.quick)
     }
 
     fn stated(&self, table: &Table) -> Duration {
