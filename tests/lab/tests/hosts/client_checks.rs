@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Place, wait_for};
-use shared::status::{ClientCheckState, ClientCheckStatus, Reaction};
+use shared::status::{ClientCheckState, ClientCheckStatus, Reaction, ServiceEvidence};
 
 use crate::support::SOON;
 
@@ -136,6 +136,14 @@ fn two_thousand_checks_cost_little() {
         let state = |host| cluster.lab.sh(Place::Host(host), state).map(|said| said.stdout).unwrap_or_default();
         assert!(passing.is_ok(), "{}\n{}\n{:?}", state(1), state(2), cluster.fencings());
         println!("all checks of {services} services passed after {:.1?}", begun.elapsed());
+        // The first trial of each new service costs more than its checks.
+        wait_for("the first trials", Duration::from_secs(600), || {
+            let is_tried = |it: &ServiceEvidence| {
+                it.owner.iter().chain(&it.standbys).filter(|trial| trial.at.is_some()).count() == 2
+            };
+            cluster.status(1)?.services.iter().all(|it| it.evidence.as_deref().is_some_and(is_tried)).then_some(())
+        })
+        .unwrap();
         let before = used(&cluster);
         std::thread::sleep(Duration::from_secs(MEASURED_S));
         let percent = (used(&cluster) - before) as f64 / MEASURED_S as f64;
