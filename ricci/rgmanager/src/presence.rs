@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use node::corosync::{Steady, query};
+use node::corosync::{Steady, forced_gather, query, token_rotates};
 use shared::ids::NodeId;
 use tokio::sync::watch;
 
@@ -65,11 +65,15 @@ impl Presence {
     async fn hear(&self, grace: Duration) -> bool {
         tokio::time::sleep(grace).await;
         loop {
-            // The first token may have waited for this node during a pause.
+            // No requests while corosync forms a ring. These tokens prove nothing yet: they can be repetitions.
             let first = self.next_token(Instant::now()).await;
             let second = self.next_token(first.token_at).await;
-            // The driver may not have seen the latest ring yet.
-            if let Some(votes) = query::votes(QUERY_LIMIT).await.ok().filter(|_| first.rings == second.rings) {
+            if first.rings == second.rings
+                && token_rotates(QUERY_LIMIT).await.unwrap_or(false)
+                && let Ok(votes) = query::votes(QUERY_LIMIT).await
+                && forced_gather::is_unchanged(first.rings, QUERY_LIMIT).await.unwrap_or(false)
+            {
+                // The driver may not have seen the latest ring yet.
                 return votes.nodes.iter().any(|node| node.node == self.node && node.is_member);
             }
         }

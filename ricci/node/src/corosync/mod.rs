@@ -12,6 +12,7 @@ mod event;
 mod ffi;
 pub mod forced_gather;
 pub mod query;
+mod rotation;
 mod running;
 mod token;
 
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 pub use actor::{Corosync, Handle, MAX_MESSAGE_BYTES, MulticastError, Outcome, SpawnError};
 pub use event::{Event, JoinReason, LeftReason, Member, RingId};
 pub use ffi::{CallError, Value};
+pub use rotation::token_rotates;
 pub use running::{Listed, Running};
 pub use token::{Steady, TokenSeen, TokenWatch};
 

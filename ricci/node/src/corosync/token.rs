@@ -30,7 +30,8 @@ pub struct TokenWatch {
     steady: Option<Steady>,
 }
 
-/// The last time that the token went round a complete ring.
+/// The last time that a token arrived in a complete ring. It can be a repetition, except at the node that follows a
+/// failed one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Steady {
     /// As in [`TokenSeen`]. While it stays the same, no membership change is under way.

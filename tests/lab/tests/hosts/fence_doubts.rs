@@ -95,3 +95,28 @@ fn swapped_boards_are_a_lasting_problem_and_are_not_used_if_a_node_can_read_its_
     wait_for("the new addresses", Duration::from_secs(60), || cluster.put_conf(2, 2).ok()).unwrap();
     no_problem(&cluster);
 }
+
+/// Until the token timeout, node3 repeats its last token to node1.
+#[test]
+fn device_that_reports_a_dead_node_as_off_stays_believed_while_corosync_repeats_its_token() {
+    let mut options = ClusterOptions { token_ms: 12_000, ..ClusterOptions::web(3) };
+    options.fence_daemon += " fast_detection=\"0\"";
+    let cluster = Cluster::boot(options).unwrap();
+    cluster.formed().unwrap();
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    for is_fenced_by_hand in [false, true] {
+        sh(&cluster, 1, "clusvcadm -r web -m node2");
+        watch.wait_holder(2, SOON).unwrap();
+        if is_fenced_by_hand {
+            sh(&cluster, 1, "fence_node node2");
+        } else {
+            cluster.lab.power_off(2).unwrap();
+            let said = sh(&cluster, 1, "fence_node -S -vv node2 2>&1 || true");
+            assert!(!said.contains("while it was running"), "{said}");
+        }
+        watch.wait_holder(1, SOON).unwrap();
+        cluster.formed().unwrap();
+        sh(&cluster, 1, "fence_check");
+    }
+    watch.finish().unwrap();
+}
