@@ -74,6 +74,13 @@ impl OwnAddress {
         is_in_subnet(other, self.address, self.prefix)
     }
 
+    /// Whether the kernel would remove other addresses with this one, unless `promote_secondaries` is set.
+    pub(super) fn has_secondaries(&self, all: &[Self]) -> bool {
+        let follows =
+            |other: &Self| other.is_secondary && other.index == self.index && self.is_in_subnet(other.address);
+        !self.is_secondary && all.iter().any(follows)
+    }
+
     fn message(&self) -> Vec<u8> {
         let mut body = vec![if self.address.is_ipv4() { AF_INET } else { AF_INET6 }, self.prefix, 0, 0];
         body.extend(self.index.to_ne_bytes());

@@ -8,6 +8,7 @@
 
 mod connections;
 mod latecomers;
+mod leftover;
 mod place;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use self::latecomers::Latecomers;
+pub(super) use self::leftover::remove_leftover;
 use super::agents::{AGENT_STATE, RunSpec, Runner, essentials};
 use super::{address_probe, netlink};
 use node::process::{self, How, Program};
@@ -83,20 +85,6 @@ pub(super) fn is_in_place(spec: &RunSpec) -> bool {
 fn is_as_configured(spec: &RunSpec, link: &str, prefix: u8) -> bool {
     let agrees = |name: &str, found: &str| spec.parameters.get(name).is_none_or(|wanted| wanted == found);
     agrees("nic", link) && agrees("cidr_netmask", &prefix.to_string())
-}
-
-/// After the agent's stop. Without a route to the subnet, as on a link that is set down, IPaddr2 reports success and
-/// leaves the address. A primary address stays, because the kernel would remove the others of its subnet with it.
-pub(super) fn remove_leftover(spec: &RunSpec) -> std::io::Result<()> {
-    let Some(address) = address_of(spec) else { return Ok(()) };
-    for own in netlink::addresses()?.iter().filter(|own| own.address == address && own.is_secondary) {
-        let link = netlink::links()?.into_iter().find(|link| link.index == own.index && link.has_neighbours());
-        if let Some(link) = link.filter(|link| is_as_configured(spec, &link.name, own.prefix)) {
-            tracing::warn!("removing {address} from {}, because its agent has left it there", link.name);
-            netlink::remove(own)?;
-        }
-    }
-    Ok(())
 }
 
 /// Announces an address of this node again, after another node has answered for it.

@@ -168,14 +168,10 @@ impl Duplicates {
         Some(alarm(cause, sentence!("Unless the node itself needs it, run on {node}: {command}", node, command)))
     }
 
-    /// Whether the node would lose a cluster link, or other addresses: the kernel deletes the secondary addresses of a
-    /// subnet with its primary one.
+    /// Whether the node would lose a cluster link, or other addresses.
     fn is_needed(&self, found: &OwnAddress, own: &[OwnAddress]) -> bool {
         let known = Addresses::read(&self.corosync_dir);
-        let follows =
-            |other: &OwnAddress| other.is_secondary && other.index == found.index && found.is_in_subnet(other.address);
-        self.links.iter().any(|name| known.of(name) == Some(found.address))
-            || (!found.is_secondary && own.iter().any(follows))
+        self.links.iter().any(|name| known.of(name) == Some(found.address)) || found.has_secondaries(own)
     }
 
     /// Another node had an address of a service. If the service runs here, directs its clients back to this node.

@@ -141,3 +141,31 @@ fn address_is_checked_without_its_agent_and_leaves_a_node_that_has_lost_its_rout
     sh(owner, "test -e /run/agent-monitor").unwrap();
     holders.finish().unwrap();
 }
+
+#[test]
+fn addresses_of_every_form_leave_a_node_that_has_lost_its_routes() {
+    let rm = r#"<service name="web" autostart="0"><ip address="fd00:88::5/64"/>
+        <ocf type="IPaddr2" name="first" ip="10.88.0.5" cidr_netmask="24"/>
+        <ocf type="IPaddr2" name="dotted" ip="10.88.0.6" cidr_netmask="255.255.255.0"/>
+        <ocf type="IPaddr2" name="label" ip="10.88.0.7" iflabel="web"/>
+        <ocf type="IPaddr2" name="alias" ip="10.88.0.8" nic="eth0:old"/>
+        <ocf type="IPaddr2" name="inner" ip="10.89.0.5" network_namespace="inner"/></service>"#;
+    let cluster = Cluster::boot(ClusterOptions { rm: rm.to_owned(), ..ClusterOptions::web(2) }).unwrap();
+    let sh = |host, script: &str| cluster.lab.sh_ok(Place::Host(host), script);
+    let addresses = |host| sh(host, "ip -o address | awk '$4 ~ /^(10.88|fd00:88)/ {print $4}' | sort | xargs").unwrap();
+    for host in [1, 2] {
+        sh(host, "cd /proc/sys/net; echo 0 | tee ipv4/conf/*/promote_secondaries ipv6/conf/eth0/disable_ipv6").unwrap();
+        sh(host, "ip route add 10.88.0.0/24 dev eth0 metric 9 && ip route add fd00:88::/64 dev eth0").unwrap();
+        sh(host, "ip netns add inner && ip link add outer up type veth peer name inner netns inner").unwrap();
+        sh(host, "ip -n inner link set inner up && ip -n inner address add 10.89.0.1/24 dev inner").unwrap();
+    }
+    let start = "clustat -m node2 | grep -q rgmanager && clusvcadm -e web -m node1";
+    lab::wait_for(start, FAILOVER, || sh(1, start).ok()).unwrap();
+    // This address of the administrator depends on the first one.
+    sh(1, "ip address add 10.88.0.99/24 dev eth0").unwrap();
+    sh(1, "ip -n inner link set inner down").unwrap();
+    sh(1, "ip route flush 10.88.0.0/24 && ip -6 route flush fd00:88::/64 && clusvcadm -r web -m node2").unwrap();
+    assert_eq!(addresses(1).trim(), "10.88.0.99/24");
+    assert_eq!(addresses(2).trim(), "10.88.0.5/24 10.88.0.6/24 10.88.0.7/24 10.88.0.8/24 fd00:88::5/64");
+    assert_eq!([1, 2].map(|host| sh(host, "ip -n inner address").unwrap().contains("10.89.0.5/")), [false, true]);
+}
