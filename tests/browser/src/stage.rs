@@ -28,9 +28,10 @@ pub const SERVICE: &str = "service:web";
 pub const FAILOVER: Duration = Duration::from_secs(120);
 
 /// ricci runs every installed agent once for its metadata, which costs more processor time than most tests. Tests that
-/// begin with [`Stage::empty`] keep all agents.
+/// begin with [`Stage::empty`] keep all agents. An emulated host gets them back at each boot, hence the rule.
 const REMOVE_UNUSED_AGENTS: &str = "{ grep -lE '^#!.*python' /usr/sbin/fence_* -I; ls -d /usr/lib/ocf/resource.d/heartbeat/*; } | \
-    grep -vE '/(fence_ipmilan|IPaddr2|apache|Filesystem|LVM-activate|nfsserver|exportfs)$' | xargs rm";
+    grep -vE '/(fence_ipmilan|IPaddr2|apache|Filesystem|LVM-activate|nfsserver|exportfs)$' | \
+    sed 's/^/r /' >/etc/tmpfiles.d/agents.conf && cut -c3- /etc/tmpfiles.d/agents.conf | xargs rm";
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 

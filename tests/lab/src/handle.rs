@@ -43,7 +43,6 @@ pub struct Lab {
     console: bool,
     /// Layers of the system that the hosts boot.
     image: Vec<PathBuf>,
-    /// The hosts run their own kernels.
     /// The hosts are emulated, which makes them much slower.
     pub has_kernels: bool,
     /// The keeper, whose input this handle keeps open, if the handle owns the lab.

@@ -22,6 +22,8 @@ use crate::plan::Place;
 
 /// Time from one request to the next.
 const ASK_EVERY: Duration = Duration::from_millis(10);
+/// More requests would leave an emulated host no time for anything else.
+const ASK_EMULATED_EVERY: Duration = Duration::from_millis(500);
 /// Default request timeout.
 const GIVE_UP: Duration = Duration::from_secs(1);
 
@@ -115,9 +117,10 @@ impl Lab {
         let namespace = self.namespace(Place::Client)?;
         let shared = Arc::new(shared);
         let request = format!("GET {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", target.ip());
+        let every = if self.has_kernels { ASK_EMULATED_EVERY } else { ASK_EVERY };
         let theirs = Arc::clone(&shared);
         let thread = std::thread::spawn(move || match netns::enter(namespace) {
-            Ok(()) => poll(&theirs, target, request.as_bytes()),
+            Ok(()) => poll(&theirs, target, request.as_bytes(), every),
             Err(e) => theirs.record(SystemTime::now(), Outcome::Nothing(format!("{e:#}"))),
         });
         Ok(HttpPoller { shared, thread: Some(thread) })
@@ -223,7 +226,7 @@ struct Request {
     received: Vec<u8>,
 }
 
-fn poll(shared: &Shared, target: SocketAddrV4, request: &[u8]) {
+fn poll(shared: &Shared, target: SocketAddrV4, request: &[u8], every: Duration) {
     let mut under_way: BTreeMap<u64, Request> = BTreeMap::new();
     let mut next = Instant::now();
     let mut number = 0;
@@ -235,7 +238,7 @@ fn poll(shared: &Shared, target: SocketAddrV4, request: &[u8]) {
         let now = Instant::now();
         let is_next = !shared.one_by_one || under_way.is_empty();
         if now >= next && !ending && is_next {
-            next = (next + ASK_EVERY).max(now);
+            next = (next + every).max(now);
             number += 1;
             let sent = SystemTime::now();
             match begin(target) {
