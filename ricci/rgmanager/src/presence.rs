@@ -69,7 +69,7 @@ impl Presence {
             let first = self.next_token(Instant::now()).await;
             let second = self.next_token(first.token_at).await;
             if first.rings == second.rings
-                && token_rotates(QUERY_LIMIT).await.unwrap_or(false)
+                && token_rotates(LIMIT).await.unwrap_or(false)
                 && let Ok(votes) = query::votes(QUERY_LIMIT).await
                 && forced_gather::is_unchanged(first.rings, QUERY_LIMIT).await.unwrap_or(false)
             {

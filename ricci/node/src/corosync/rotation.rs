@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::Event;
 use super::ffi::Cpg;
 use super::query::{QueryError, ask};
+use super::{Event, patiently};
 
 /// A process can join a group only once.
 static GROUPS: AtomicU64 = AtomicU64::new(0);
 
 /// Whether the token has made a whole rotation since the call. Joins a group of its own, and sends a message once that
-/// is confirmed. Each step needs a new token.
+/// is confirmed. Each step needs a new token. If the ring breaks, the token of the next one counts.
 pub async fn token_rotates(deadline: Duration) -> Result<bool, QueryError> {
     let end = Instant::now() + deadline;
     ask("a rotation of the token", deadline, move || {
@@ -24,7 +24,7 @@ pub async fn token_rotates(deadline: Duration) -> Result<bool, QueryError> {
         cpg.join(&format!("rotation-{}-{}-{number}", cpg.local_node()?, std::process::id()))?;
         while let Some(left) = end.checked_duration_since(Instant::now()) {
             match cpg.dispatch()? {
-                Some(Event::MembershipChanged { .. }) => cpg.multicast(&[0])?,
+                Some(Event::MembershipChanged { .. }) => patiently(left, || cpg.multicast(&[0]))?,
                 Some(Event::Delivered { .. }) => return Ok(true),
                 Some(_) => {}
                 None => {

@@ -7,7 +7,8 @@ use std::os::fd::{BorrowedFd, RawFd};
 
 use shared::ids::NodeId;
 
-use super::{CallError, Connections, Queue, borrow_fd, check, copied, enqueue, raw};
+use super::stall::Guard;
+use super::{CallError, Connections, Queue, borrow_fd, check, copied, enqueue, guard, raw};
 use crate::corosync::event::{Event, JoinReason, LeftReason, Member, RingId};
 
 static CONNECTIONS: Connections = Connections::new();
@@ -17,6 +18,7 @@ pub(in crate::corosync) struct Cpg {
     handle: u64,
     fd: RawFd,
     queue: Box<Queue>,
+    guard: Guard,
     not_send: PhantomData<*const ()>,
 }
 
@@ -39,7 +41,7 @@ impl Cpg {
             raw::cpg_model_initialize(&raw mut handle, raw::CPG_MODEL_V1, &raw mut model, context)
         });
         check("cpg_model_initialize", code)?;
-        let mut cpg = Self { handle, fd: -1, queue, not_send: PhantomData };
+        let mut cpg = Self { handle, fd: -1, queue, guard: guard(handle, raw::cpg_fd_get), not_send: PhantomData };
         // SAFETY: the handle is open and the target valid.
         check("cpg_fd_get", unsafe { raw::cpg_fd_get(handle, &raw mut cpg.fd) })?;
         Ok(cpg)
@@ -55,7 +57,7 @@ impl Cpg {
     pub(in crate::corosync) fn local_node(&self) -> Result<NodeId, CallError> {
         let mut node = 0;
         // SAFETY: the handle is open and the target valid.
-        check("cpg_local_get", unsafe { raw::cpg_local_get(self.handle, &raw mut node) })?;
+        self.guard.request("cpg_local_get", || unsafe { raw::cpg_local_get(self.handle, &raw mut node) })?;
         Ok(NodeId(node))
     }
 
@@ -63,7 +65,7 @@ impl Cpg {
     pub(in crate::corosync) fn join(&self, group: &str) -> Result<(), CallError> {
         let name = group_name(group)?;
         // SAFETY: the handle is open and the name valid for the call.
-        check("cpg_join", unsafe { raw::cpg_join(self.handle, &raw const name) })
+        self.guard.request("cpg_join", || unsafe { raw::cpg_join(self.handle, &raw const name) })
     }
 
     /// Requests to leave. A membership event confirms the leave.
@@ -99,7 +101,9 @@ impl Drop for Cpg {
     fn drop(&mut self) {
         // SAFETY: finalised exactly once, and before the queue behind the context goes away. The result does not
         // matter: a dead corosync has already dropped the connection.
-        CONNECTIONS.change(|| unsafe { raw::cpg_finalize(self.handle) });
+        let finalize = || unsafe { raw::cpg_finalize(self.handle) };
+        // Unlike the other libraries, this one sends a request here.
+        CONNECTIONS.change(|| self.guard.finish(finalize));
     }
 }
 

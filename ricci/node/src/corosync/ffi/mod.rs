@@ -89,7 +89,7 @@ impl Connections {
         Self(Mutex::new(()))
     }
 
-    /// Opens or closes connections while no other thread does. Never use it for a watched request: a stalled one blocks
+    /// Opens or closes connections while no other thread does. Avoid it for a watched request: a stalled one blocks
     /// for 2 s, and its retry could not connect meanwhile.
     fn change<T>(&self, call: impl FnOnce() -> T) -> T {
         let _guard = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -85,6 +85,15 @@ impl Guard {
         }
         Err(CallError { call, code: raw::CS_ERR_TIMEOUT })
     }
+
+    /// Sends the last request. It frees the connection, so it is needed after a stall too.
+    pub(super) fn finish(&self, send: impl FnOnce() -> c_int) {
+        if self.is_closed.get() {
+            send();
+        } else {
+            let _ = self.request("finalize", send);
+        }
+    }
 }
 
 fn add(pending: Pending) -> u64 {
