@@ -32,11 +32,16 @@ pub(crate) fn remove_leftover(spec: &RunSpec) -> io::Result<()> {
 fn remove(spec: &RunSpec, address: IpAddr) -> io::Result<()> {
     let all = netlink::addresses()?;
     for own in all.iter().filter(|own| own.address == address && has_prefix(spec, own.prefix)) {
-        let is_its_link = |link: &Link| link.index == own.index && may_be_on(spec, link);
+        let is_its_link = |link: &Link| link.index == own.index && may_be_on(spec, own, link);
         let Some(link) = netlink::links()?.into_iter().find(is_its_link) else { continue };
         tracing::warn!("removing {address} from {}, because its agent has left it there", link.name);
         keep_secondaries(own, &all, &link)?;
-        netlink::remove(own)?;
+        // A network manager can remove it at the same time.
+        if let Err(error) = netlink::remove(own)
+            && netlink::addresses()?.iter().any(|other| (other.address, other.index) == (address, own.index))
+        {
+            return Err(error);
+        }
     }
     Ok(())
 }
@@ -51,9 +56,12 @@ fn has_prefix(spec: &RunSpec, prefix: u8) -> bool {
     mask.and_then(length).is_none_or(|wanted| wanted == u32::from(prefix))
 }
 
-/// The real server of a balancer keeps the address on a link without neighbours. `nic` can end with a label.
-fn may_be_on(spec: &RunSpec, link: &Link) -> bool {
-    parameter(spec, "nic").map_or(link.has_neighbours(), |nic| nic.split(':').next() == Some(&link.name))
+/// The real server of a balancer keeps the address, without a subnet, on a link without neighbours.
+fn may_be_on(spec: &RunSpec, own: &OwnAddress, link: &Link) -> bool {
+    let has_subnet = own.prefix < if own.address.is_ipv4() { 32 } else { 128 };
+    let is_likely = link.has_neighbours() || (has_subnet && link.name != "lo");
+    // `nic` can end with a label.
+    parameter(spec, "nic").map_or(is_likely, |nic| nic.split(':').next() == Some(&link.name))
 }
 
 /// The setting stays, because another stop may rely on it at the same time.

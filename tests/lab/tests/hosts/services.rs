@@ -163,7 +163,7 @@ fn addresses_of_every_form_leave_a_node_that_has_lost_its_routes() {
     lab::wait_for(start, FAILOVER, || sh(1, start).ok()).unwrap();
     // This address of the administrator depends on the first one.
     sh(1, "ip address add 10.88.0.99/24 dev eth0").unwrap();
-    sh(1, "ip -n inner link set inner down").unwrap();
+    sh(1, "ip -n inner link set inner down arp off").unwrap();
     sh(1, "ip route flush 10.88.0.0/24 && ip -6 route flush fd00:88::/64 && clusvcadm -r web -m node2").unwrap();
     assert_eq!(addresses(1).trim(), "10.88.0.99/24");
     assert_eq!(addresses(2).trim(), "10.88.0.5/24 10.88.0.6/24 10.88.0.7/24 10.88.0.8/24 fd00:88::5/64");
