@@ -12,8 +12,8 @@ use shared::tree::start_order;
 
 use super::own_test::lacks_network;
 use super::read_only::{NotRun, Tested, WITHOUT_NETWORK, judge};
-use super::{LIMIT, Step, fails};
-use crate::agents::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, RunSpec};
+use super::{LIMIT, Step, fails, run};
+use crate::agents::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, RunSpec, Runner};
 use crate::cause::cause;
 use crate::masking::mask;
 use crate::withheld::withhold_quotes;
@@ -102,7 +102,7 @@ impl Step<'_> {
                 let is_tag = path.starts_with("UUID=") || path.starts_with("LABEL=");
                 if !self.is_preceded
                     && ((is_tag && fails("findfs", &[path]).await)
-                        || (path.starts_with("/dev/") && fails("test", &["-e", path]).await))
+                        || (path.starts_with("/dev/") && lacks_device(spec, path).await))
                 {
                     self.find(CheckCode::Requirement, sentence!("{path} does not exist", path));
                 }
@@ -121,4 +121,14 @@ impl Step<'_> {
         }
         self.inputs(agent, None, &[&[agent][..], &files].concat()).await;
     }
+}
+
+/// The agent of `<clusterfs>` activates a shared volume itself, and only then does it have a device.
+async fn lacks_device(spec: &RunSpec, path: &str) -> bool {
+    let activates = matches!(&spec.runner, Runner::Ocf { provider, .. } if provider == "ricci");
+    let is_shared = async {
+        let listed = run("lvm", &["lvs", "--shared", "--readonly", "--noheadings", "-o", "vg_lock_type", path]).await;
+        listed.is_some_and(|it| it.stdout.trim() == "dlm")
+    };
+    fails("test", &["-e", path]).await && !(activates && is_shared.await)
 }

@@ -83,6 +83,9 @@ fn nfs_client_keeps_its_lock_on_gfs2() {
         assert!(ccs(&cluster, 1, "--sharevolume old/data").contains("old/data has 3 journals"));
     }
     fail_over_and_back(&cluster);
+    sh(&cluster, 2, "test ! -e /dev/old/data");
+    let ready = sh(&cluster, 1, "clustat --ready --try || true");
+    assert!(ready.contains("node2") && !ready.contains("/dev/old/data does not exist"), "{ready}");
     let journals = sh(&cluster, 1, "gfs2_edit -p journals /dev/old/data");
     assert!(journals.contains("journal2") && !journals.contains("journal3"), "{journals}");
 }
