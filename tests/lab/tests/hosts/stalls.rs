@@ -5,40 +5,74 @@ use lab::{Cut, Nic, Place, wait_for};
 
 use crate::advice::{SOON, cause, follow, no_problem, sh, shows};
 
-const DROP_NODE1: &str = "nft 'add table inet lab; add chain inet lab in { type filter hook input priority 0; }; \
-    add rule inet lab in ip saddr 10.77.0.11 drop'";
+/// The others can form the cluster and start the service before node1 has booted.
+fn form_with_web_on_node1(cluster: &Cluster) {
+    if cluster.formed().unwrap() != 1 {
+        sh(cluster, 1, "clusvcadm -r web -m node1");
+    }
+}
+
+/// The third node then follows the one of these two whose consensus timeout expires first. That is usually `host`, but
+/// only by some milliseconds, so corosync can leave out either.
+fn drop_packets(cluster: &Cluster, host: usize, from: usize) {
+    let chain = "add table inet lab; add chain inet lab in { type filter hook input priority 0; }";
+    sh(cluster, host, &format!("nft '{chain}; add rule inet lab in ip saddr 10.77.0.1{from} drop'"));
+}
 
 #[test]
 fn node_that_reaches_only_one_of_two_others_withdraws_and_returns() {
-    let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
-    assert_eq!(cluster.formed().unwrap(), 1);
-    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
-    // A node of an earlier release does not withdraw, and neither does one whose rgmanager hangs.
-    sh(&cluster, 1, "clusvcadm -r web -m node3 && systemctl kill --kill-who=main -s STOP rgmanager");
-    sh(&cluster, 2, DROP_NODE1);
-    shows(&cluster, 2, "clustat", "corosync on node2 cannot complete a membership, and does not reach node1");
-    shows(&cluster, 3, "clustat", "Inquorate");
-    let stuck = cause(&cluster, 2, "membership-stuck");
-    assert_eq!((&stuck["run_on"], &stuck["command"]), (&"node1".into(), &"systemctl stop corosync".into()));
-    sh(&cluster, 1, "systemctl kill --kill-who=main -s CONT rgmanager");
+    one_pair_is_cut(2, 1);
+}
 
-    // node1 is fenced, boots, and withdraws again.
-    wait_for("the fencing of node1", SOON, || cluster.log(2).contains("node1 is switched on again").then_some(()))
-        .unwrap();
-    shows(&cluster, 1, "clustat", "it reaches node3 but not node2");
+#[test]
+fn node_withdraws_also_if_the_coordinator_stays() {
+    one_pair_is_cut(1, 2);
+}
+
+fn one_pair_is_cut(deaf: usize, unheard: usize) {
+    let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
+    form_with_web_on_node1(&cluster);
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    let signal = |host, name| sh(&cluster, host, &format!("systemctl kill --kill-who=main -s {name} rgmanager"));
+    sh(&cluster, 1, "clusvcadm -r web -m node3");
+    // A node of an earlier release does not withdraw, and neither does one whose rgmanager hangs.
+    signal(unheard, "STOP");
+    signal(deaf, "STOP");
+    drop_packets(&cluster, deaf, unheard);
+    let is_alone =
+        |host| sh(&cluster, host, "journalctl -u corosync | grep '] Members.[0-9].:' | tail -1").contains("[1]:");
+    let roles = || [(1, 2), (2, 1)].into_iter().find(|&(host, _)| is_alone(host));
+    let (left_out, kept) = wait_for("a ring of one node", SOON, roles).unwrap();
+    // The other node loses its rules when it is fenced.
+    drop_packets(&cluster, kept, left_out);
+    signal(kept, "CONT");
+    let alarm = format!("corosync on node{kept} cannot complete a membership, and does not reach node{left_out}");
+    shows(&cluster, kept, "clustat", &alarm);
+    shows(&cluster, 3, "clustat", "Inquorate");
+    let stuck = cause(&cluster, kept, "membership-stuck");
+    assert_eq!(stuck["run_on"], format!("node{left_out}"));
+    assert_eq!(stuck["command"], "systemctl stop corosync");
+    signal(left_out, "CONT");
+
+    // It is fenced, boots, and withdraws again.
+    let is_fenced = |host| (1..=3).any(|on| cluster.log(on).contains(&format!("node{host} is switched on again")));
+    wait_for("the fencing", SOON, || is_fenced(left_out).then_some(())).unwrap();
+    shows(&cluster, left_out, "clustat", &format!("it reaches node3 but not node{kept}"));
     let withdrawn = cause(&cluster, 3, "withdrawn");
-    assert_eq!(withdrawn["run_on"], "node1");
-    sh(&cluster, 2, "clusvcadm -r web -m node2");
-    watch.wait_holder(2, SOON).unwrap();
-    sh(&cluster, 2, "nft delete table inet lab");
-    sh(&cluster, 1, withdrawn["command"].as_str().unwrap());
+    assert_eq!(withdrawn["run_on"], format!("node{left_out}"));
+    sh(&cluster, kept, &format!("clusvcadm -r web -m node{kept}"));
+    watch.wait_holder(kept, SOON).unwrap();
+    sh(&cluster, kept, "nft delete table inet lab");
+    sh(&cluster, left_out, withdrawn["command"].as_str().unwrap());
     no_problem(&cluster);
 
-    sh(&cluster, 1, "clusvcadm -r web -m node1");
-    sh(&cluster, 2, DROP_NODE1);
-    let is_recovered = || (cluster.owner(2, "web")? != 1).then_some(());
-    wait_for("another owner", SOON, is_recovered).unwrap_or_else(|error| panic!("{error}\n{}", cluster.log(1)));
-    watch.wait_holder(cluster.owner(2, "web").unwrap(), SOON).unwrap();
+    // Either the service leaves its owner, or the other node is fenced.
+    sh(&cluster, 3, &format!("clusvcadm -r web -m node{left_out}"));
+    drop_packets(&cluster, kept, left_out);
+    let settled = || cluster.owner(3, "web").filter(|&owner| owner != left_out || is_fenced(kept));
+    let owner =
+        wait_for("a new membership", SOON, settled).unwrap_or_else(|error| panic!("{error}\n{}", cluster.log(3)));
+    watch.wait_holder(owner, SOON).unwrap();
     watch.finish().unwrap();
 }
 
@@ -70,7 +104,7 @@ fn node_with_an_old_list_of_nodes_withdraws_and_one_command_repairs_it() {
 #[test]
 fn lost_reserves_and_waiting_changes_are_named_and_repaired() {
     let mut cluster = Cluster::boot(ClusterOptions { two_links: true, ..ClusterOptions::web(3) }).unwrap();
-    assert_eq!(cluster.formed().unwrap(), 1);
+    form_with_web_on_node1(&cluster);
     sh(&cluster, 2, "ip link set eth1 down");
     shows(&cluster, 3, "clustat --problems", "Link 1 from node2 to node1, node3 is down");
     follow(&cluster, 1, "link-down");
