@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use browser::person::{SOON, until};
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, host_of, tell};
 use browser::suite::LUCI_PORT;
-use lab::{Place, Running, host_name};
+use lab::{BmcMode, Place, Running, host_name};
 use serde_json::Value;
 
 const CONFIGURATION: &str = "
@@ -93,8 +93,11 @@ async fn an_alert_fires_on_a_power_cut_and_ends_on_recovery() -> Result<()> {
         );
 
         let owner = host_of(&stage.wait_matrix("web runs", |row| row.state == "started").await?.owner)?;
+        // Otherwise the failover can end between two scrapes.
+        stage.suite.lab.set_bmc(owner, BmcMode::Silent)?;
         stage.suite.lab.power_off(owner)?;
         until("an alert", FAILOVER, async || failures.iter().find(|alert| fires(alert) == Some(true))).await?;
+        stage.suite.lab.set_bmc(owner, BmcMode::Works)?;
         let moved = |row: &browser::stage::Told| row.state == "started" && row.owner != host_name(owner);
         stage.wait_matrix("web runs elsewhere", moved).await?;
         stage.wait_badge(owner, "Cluster member").await?;
