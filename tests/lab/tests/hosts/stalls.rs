@@ -1,15 +1,17 @@
 //! Faults that stop no node, but leave the cluster without progress or without a reserve.
 
+use anyhow::{Context, Result};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
 use lab::{Cut, Nic, Place, wait_for};
 
 use crate::advice::{SOON, cause, follow, no_problem, sh, shows};
 
 /// The others can form the cluster and start the service before node1 has booted.
-fn form_with_web_on_node1(cluster: &Cluster) {
-    if cluster.formed().unwrap() != 1 {
+fn form_with_web_on_node1(cluster: &Cluster) -> Result<()> {
+    if cluster.formed()? != 1 {
         sh(cluster, 1, "clusvcadm -r web -m node1");
     }
+    Ok(())
 }
 
 /// The third node then follows the one of these two whose consensus timeout expires first. That is usually `host`, but
@@ -21,18 +23,18 @@ fn drop_packets(cluster: &Cluster, host: usize, from: usize) {
 
 #[test]
 fn node_that_reaches_only_one_of_two_others_withdraws_and_returns() {
-    one_pair_is_cut(2, 1);
+    one_pair_is_cut(2, 1).unwrap();
 }
 
 #[test]
 fn node_withdraws_also_if_the_coordinator_stays() {
-    one_pair_is_cut(1, 2);
+    one_pair_is_cut(1, 2).unwrap();
 }
 
-fn one_pair_is_cut(deaf: usize, unheard: usize) {
-    let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
-    form_with_web_on_node1(&cluster);
-    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+fn one_pair_is_cut(deaf: usize, unheard: usize) -> Result<()> {
+    let cluster = Cluster::boot(ClusterOptions::web(3))?;
+    form_with_web_on_node1(&cluster)?;
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse()?);
     let signal = |host, name| sh(&cluster, host, &format!("systemctl kill --kill-who=main -s {name} rgmanager"));
     sh(&cluster, 1, "clusvcadm -r web -m node3");
     // A node of an earlier release does not withdraw, and neither does one whose rgmanager hangs.
@@ -42,7 +44,7 @@ fn one_pair_is_cut(deaf: usize, unheard: usize) {
     let is_alone =
         |host| sh(&cluster, host, "journalctl -u corosync | grep '] Members.[0-9].:' | tail -1").contains("[1]:");
     let roles = || [(1, 2), (2, 1)].into_iter().find(|&(host, _)| is_alone(host));
-    let (left_out, kept) = wait_for("a ring of one node", SOON, roles).unwrap();
+    let (left_out, kept) = wait_for("a ring of one node", SOON, roles)?;
     // The other node loses its rules when it is fenced.
     drop_packets(&cluster, kept, left_out);
     signal(kept, "CONT");
@@ -56,24 +58,23 @@ fn one_pair_is_cut(deaf: usize, unheard: usize) {
 
     // It is fenced, boots, and withdraws again.
     let is_fenced = |host| (1..=3).any(|on| cluster.log(on).contains(&format!("node{host} is switched on again")));
-    wait_for("the fencing", SOON, || is_fenced(left_out).then_some(())).unwrap();
+    wait_for("the fencing", SOON, || is_fenced(left_out).then_some(()))?;
     shows(&cluster, left_out, "clustat", &format!("it reaches node3 but not node{kept}"));
     let withdrawn = cause(&cluster, 3, "withdrawn");
     assert_eq!(withdrawn["run_on"], format!("node{left_out}"));
     sh(&cluster, kept, &format!("clusvcadm -r web -m node{kept}"));
-    watch.wait_holder(kept, SOON).unwrap();
+    watch.wait_holder(kept, SOON)?;
     sh(&cluster, kept, "nft delete table inet lab");
-    sh(&cluster, left_out, withdrawn["command"].as_str().unwrap());
+    sh(&cluster, left_out, withdrawn["command"].as_str().context("no command")?);
     no_problem(&cluster);
 
     // Either the service leaves its owner, or the other node is fenced.
     sh(&cluster, 3, &format!("clusvcadm -r web -m node{left_out}"));
     drop_packets(&cluster, kept, left_out);
     let settled = || cluster.owner(3, "web").filter(|&owner| owner != left_out || is_fenced(kept));
-    let owner =
-        wait_for("a new membership", SOON, settled).unwrap_or_else(|error| panic!("{error}\n{}", cluster.log(3)));
-    watch.wait_holder(owner, SOON).unwrap();
-    watch.finish().unwrap();
+    let owner = wait_for("a new membership", SOON, settled).with_context(|| cluster.log(3))?;
+    watch.wait_holder(owner, SOON)?;
+    watch.finish().map(drop)
 }
 
 #[test]
@@ -104,7 +105,7 @@ fn node_with_an_old_list_of_nodes_withdraws_and_one_command_repairs_it() {
 #[test]
 fn lost_reserves_and_waiting_changes_are_named_and_repaired() {
     let mut cluster = Cluster::boot(ClusterOptions { two_links: true, ..ClusterOptions::web(3) }).unwrap();
-    form_with_web_on_node1(&cluster);
+    form_with_web_on_node1(&cluster).unwrap();
     sh(&cluster, 2, "ip link set eth1 down");
     shows(&cluster, 3, "clustat --problems", "Link 1 from node2 to node1, node3 is down");
     follow(&cluster, 1, "link-down");
