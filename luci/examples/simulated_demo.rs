@@ -48,10 +48,12 @@ The console is real, but no service runs and no node can fail. Try: move a servi
 draft, or start a rolling maintenance. Ctrl-C ends it."
     );
     let mut terminated = signal(SignalKind::terminate())?;
+    let mut hung_up = signal(SignalKind::hangup())?;
     tokio::select! {
         served = server.serve(pages) => served?,
         interrupted = tokio::signal::ctrl_c() => interrupted?,
         _ = terminated.recv() => {}
+        _ = hung_up.recv() => {}
     }
     app.background.stop().await;
     app.repo.close().await;

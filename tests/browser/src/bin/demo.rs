@@ -30,6 +30,8 @@ struct Arguments {
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments = Arguments::parse();
+    std::net::TcpListener::bind(("127.0.0.1", arguments.port))
+        .with_context(|| format!("cannot listen on port {}; choose another one with --port", arguments.port))?;
     lab::sweep().context("what an earlier lab left behind could not be removed")?;
     println!("starting {} hosts and luci …", arguments.hosts);
     let suite = Suite::start(arguments.hosts, arguments.port)?;
@@ -54,6 +56,7 @@ async fn main() -> Result<()> {
 
 fn explain(suite: &Suite, hosts: usize) {
     let name = suite.lab.name();
+    let programs = std::env::current_exe().unwrap_or_default().with_file_name("");
     println!(
         "
 luci      {}   (its certificate is its own; accept it)
@@ -62,7 +65,7 @@ cluster   demo, {hosts} nodes
 services  web (Apache), api (nginx), cache (Redis), files (Samba), each with a client check
 database  reports (PostgreSQL, with a copy on each node; needs two nodes)
 
-Try, in another terminal (programs are in target/debug):
+Try, as root in another terminal, after PATH=$PATH:{}
   who serves:                 lab --name {name} exec client curl -s http://{SERVICE_ADDRESS}/
   what the cluster says:      lab --name {name} exec node1 clustat
   cut the power of node1:     lab --name {name} off node1      then look at the page, at clustat, and ask who serves
@@ -73,6 +76,7 @@ Try, in another terminal (programs are in target/debug):
   switch the primary:         lab --name {name} exec node1 clusvcadm -r reports -m node3
 
 Ctrl-C ends it.",
-        suite.url()
+        suite.url(),
+        programs.display()
     );
 }
