@@ -96,6 +96,7 @@ pub(crate) fn everything(suite: Suite, profile: Profile, options: &Options) -> R
         let targets = Targets { compiler: Compiler::Rustc, without_hosts: false, on_hosts };
         prepared = test::prepare(packages::EVERYTHING, Some((suite, profile)), targets)?;
     }
+    let checkout = &checkout.after_build();
     let Prepared { built, archives, image } = &prepared;
     if options.has(Part::Simulation) {
         programs::build_simulator()?;

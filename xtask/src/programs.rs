@@ -184,7 +184,7 @@ impl Program {
             counts.messages.retain(|line| line.starts_with(LEFT_OUT));
         }
         println!("== {} {}: {:.0} s\n{printed}", self.package(), self.name, began.elapsed().as_secs_f64());
-        counts.note_bad_end(succeeded);
+        counts.note_bad_end(&format!("{} {}", self.package(), self.name), succeeded);
         Ok(counts)
     }
 }

@@ -44,10 +44,10 @@ impl Counts {
     }
 
     /// A program that was killed counts as a failure, too.
-    pub(crate) fn note_bad_end(&mut self, succeeded: bool) {
+    pub(crate) fn note_bad_end(&mut self, program: &str, succeeded: bool) {
         if !succeeded && self.failed == 0 {
             self.failed += 1;
-            println!("FAILED: a test program failed without reporting a failed test");
+            self.messages.push(format!("FAILED: {program} ended without reporting a failed test"));
         }
     }
 

@@ -56,6 +56,7 @@ pub(crate) fn everything(suite: Suite, profile: Profile, selection: &Selection) 
         }
         Ok(prepared)
     })?;
+    let checkout = &checkout.after_build();
     let gate = Gate { programs: &built.programs, archives: &archives, suite, image: &image, scratch, checkout, began };
     if selection.list {
         return gate.list(&hosts);

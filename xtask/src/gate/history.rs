@@ -17,6 +17,10 @@ const COMMITS_MAX: &str = "300";
 /// For a test that has no record, the commits of this period before the newest one count as the change.
 const RECENT: Duration = Duration::from_hours(12);
 
+/// With one of these variables, a test on hosts may check less than usual.
+const OVERRIDES: [&str; 7] =
+    ["CASES", "LAB_PAUSES", "LAB_ROUNDS", "LAB_SECONDS", "POWER_CUTS", "SERVERS", "UPDATE_EXPECT"];
+
 /// The last run of a test.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -42,6 +46,14 @@ impl Checkout {
         Self { commit: git(&["rev-parse", "HEAD"]).trim().to_owned(), is_edited }
     }
 
+    /// Edits during the build count, too, and so do variables that change tests.
+    pub(crate) fn after_build(&self) -> Self {
+        let is_edited = self.is_edited
+            || OVERRIDES.iter().any(|name| std::env::var_os(name).is_some())
+            || !git(&["diff", "--name-only", &self.commit, "--", &format!(":!{}", passes::FILE)]).is_empty();
+        Self { commit: self.commit.clone(), is_edited }
+    }
+
     /// The files that differ from the commit, without the record, which the tests write themselves.
     pub(crate) fn edits() -> Result<String> {
         run::output("git", &["status", "--porcelain", "--untracked-files=no", "--", &format!(":!{}", passes::FILE)])
@@ -65,11 +77,18 @@ impl Record {
         record
     }
 
+    /// Runs side by side take turns to read, change and save both records.
+    pub(super) fn lock() -> Result<fs::File> {
+        let file = fs::File::create(Self::path().with_extension("lock"))?;
+        file.lock()?;
+        Ok(file)
+    }
+
     pub(super) fn save(&self) -> Result<()> {
         run::save_json(&Self::path(), &self.0)
     }
 
-    /// `took`: `None` for a failure, whose time says nothing about the next run.
+    /// `took`: `None` for a failure, whose time says nothing about the next run. Only a pass that counts ends a failure.
     pub(super) fn note(&mut self, id: String, took: Option<Duration>, checkout: &Checkout) {
         let last = self.0.entry(id).or_default();
         *last = LastRun {
@@ -77,7 +96,7 @@ impl Record {
             took_s: took.map_or(last.took_s, |took| took.as_secs().max(1)),
             commit: checkout.commit.clone(),
             is_edited: checkout.is_edited,
-            has_failed: took.is_none(),
+            has_failed: took.is_none() || (last.has_failed && checkout.is_edited),
         };
     }
 
@@ -156,5 +175,20 @@ mod tests {
         let record = Record([passed("c"), passed("b"), passed("rebased away")].into());
         let history = History { changes, record, head: "c".into() };
         assert_eq!(["c", "b", "rebased away", "never"].map(|id| history.unseen_by(id)), [0, 1, 2, 2]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pass_with_edited_files_does_not_end_a_failure() {
+        let mut record = Record::default();
+        let passed = Some(Duration::from_secs(9));
+        for (took, is_edited, has_failed) in [(None, false, true), (passed, true, true), (passed, false, false)] {
+            record.note("a".into(), took, &Checkout { commit: "c".into(), is_edited });
+            assert_eq!(record.has_failed("a"), has_failed);
+        }
     }
 }

@@ -115,10 +115,12 @@ impl Gate<'_> {
         };
         let chosen = choose(&table, tests.clone(), hosts, &history)?;
         let ids: Vec<String> = tests.iter().map(HostTest::id).collect();
-        let (mut record, mut ran) = (history.record.clone(), Vec::new());
+        let mut ran = Vec::new();
         // The quick command and the merge gate leave the checkout unchanged.
         let writes_passes = !matches!(hosts, Hosts::MainStory | Hosts::Budget(_));
         counts.add(Schedule::new(self, &table, &history.record, deadline).run(chosen, |test, took| {
+            let _lock = Record::lock()?;
+            let mut record = Record::read();
             record.note(test.id(), took, self.checkout);
             ran.push(test);
             record.save()?;

@@ -62,6 +62,7 @@ impl Passes {
     pub(super) fn updated(mut self, ids: &[String], record: &Record) -> Self {
         self.0
             .retain(|kept, _| ids.iter().any(|id| id.trim_end_matches(DEBIAN_13) == kept.trim_end_matches(DEBIAN_13)));
+        self.0.retain(|_, pass| pass.is_some());
         for id in ids {
             let last = record.0.get(id).filter(|last| !last.has_failed && !last.is_edited && !last.commit.is_empty());
             let pass = last.map(|last| Pass { at_s: last.at_s, took_s: last.took_s, commit: last.commit.clone() });
@@ -120,6 +121,12 @@ mod tests {
         let after = before.updated(&Vec::from_iter(record.0.keys().cloned()), &record);
         assert_eq!(after.text().unwrap(), kept + &line("later", 9) + "{\"test\":\"without git\"}\n");
         assert!(after.summary().ends_with("5 of 6 tests have a pass; they take 5 min together"));
+    }
+
+    #[test]
+    fn line_without_a_pass_stays_only_for_a_planned_test() {
+        let before = Passes::from_text("{\"test\":\"a\"}\n{\"test\":\"a (Debian 13)\"}\n");
+        assert_eq!(before.updated(&["a".into()], &Record::default()).text().unwrap(), "{\"test\":\"a\"}\n");
     }
 
     #[test]
