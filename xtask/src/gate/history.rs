@@ -176,11 +176,6 @@ mod tests {
         let history = History { changes, record, head: "c".into() };
         assert_eq!(["c", "b", "rebased away", "never"].map(|id| history.unseen_by(id)), [0, 1, 2, 2]);
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
 
     #[test]
     fn pass_with_edited_files_does_not_end_a_failure() {
