@@ -333,6 +333,9 @@ impl Driver {
         (self.watchdog, self.reported.node) = (watchdog, Some(node));
         self.fence_checks = FenceChecks::new(Note::take(&self.options.paths.fence_note(), &boot));
         self.fencing.boot = boot.clone();
+        if is_successor {
+            self.agents.runs.servers().drop_ins.pause();
+        }
         self.use_conf(&conf);
         let late = self.beside.clone();
         self.restore_consensus();

@@ -77,8 +77,12 @@ impl Driver {
 
     /// Runs in the loop on a fresh status, so it never races with a start here.
     pub(super) fn follow_permits(&mut self, status: &ClusterStatus) {
+        if !matches!(status.phase, Phase::Member | Phase::Leaving) {
+            return;
+        }
+        self.agents.runs.servers().drop_ins.resume();
         let state = &mut self.servers;
-        if state.units.is_empty() || !matches!(status.phase, Phase::Member | Phase::Leaving) {
+        if state.units.is_empty() {
             return;
         }
         let local = status.nodes.iter().find(|node| node.local).map(|node| &node.name);

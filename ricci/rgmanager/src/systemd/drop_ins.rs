@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use node::files::{self, FileError, off_loop};
@@ -56,10 +57,23 @@ pub(crate) struct DropIns {
     progress: watch::Sender<Progress>,
     /// The units of the last round.
     covered: Mutex<BTreeSet<String>>,
+    is_paused: AtomicBool,
     wake: Notify,
 }
 
 impl DropIns {
+    /// systemd answers no probe while it reloads its units, and a successor that joins too late is fenced. It keeps the
+    /// drop-ins of the previous daemon until it is a member.
+    pub(crate) fn pause(&self) {
+        self.is_paused.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn resume(&self) {
+        if self.is_paused.swap(false, Ordering::Relaxed) {
+            self.wake.notify_one();
+        }
+    }
+
     pub(crate) fn follow(&self, conf: &Conf, may_guard: bool) {
         let servers = servers::all_of(conf);
         let wanted = Some(Wanted { may_guard: may_guard && servers.iter().any(|it| it.is_guarded), servers });
@@ -82,6 +96,7 @@ impl DropIns {
 
     /// Waits until systemd has the drop-ins of the active configuration.
     pub(super) async fn written(&self) {
+        self.resume();
         let mut progress = self.progress.subscribe();
         let _ = tokio::time::timeout(ANSWER_WAIT, progress.wait_for(|progress| !progress.is_outdated)).await;
     }
@@ -90,6 +105,9 @@ impl DropIns {
         let mut needs_reload = false;
         loop {
             let _ = tokio::time::timeout(RENEW_EVERY, self.wake.notified()).await;
+            if self.is_paused.load(Ordering::Relaxed) {
+                continue;
+            }
             let Some(wanted) = self.progress.borrow().wanted.clone() else { continue };
             // Otherwise systemd does not run here, and the folder would tell other programs that it does.
             if places.unit_drop_ins.is_dir() {

@@ -1,4 +1,4 @@
-//! systemd orders the jobs of managed units behind the stop of rgmanager, which must not wait for them.
+//! rgmanager must not wait for systemd: for jobs that are ordered behind its stop, or for a reload of the units.
 
 use lab::cluster::{Cluster, ClusterOptions};
 
@@ -37,5 +37,29 @@ fn rgmanager_stops_while_the_start_or_stop_of_a_unit_is_queued() {
     sh(&cluster, owner, "clusvcadm -e web");
     sh(&cluster, owner, "systemctl start late");
     stop_during(owner, "stop");
+    assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
+}
+
+#[test]
+fn successor_joins_before_systemd_reloads_its_units() {
+    let script = |path: &str, line: &str| (path.to_owned(), format!("#!/bin/sh\n{line}\n"), 0o755);
+    let slow = "case $1 in start) touch /run/up;; stop) rm -f /run/up;; *) test -e /run/up || exit 3; sleep 4;; esac";
+    let files = vec![
+        ("/etc/systemd/system/job.service".to_owned(), "[Service]\nExecStart=/bin/sleep infinity\n".to_owned(), 0o644),
+        script("/opt/slow", slow),
+        script("/etc/systemd/system-generators/look", "! rm /run/look || /usr/sbin/clustat >/run/seen 2>&1"),
+    ];
+    let rm = r#"<service name="web"><script name="slow" file="/opt/slow"/><systemd unit="job"/></service>"#.to_owned();
+    let cluster = &Cluster::boot(ClusterOptions { rm, files, token_ms: 10_000, ..ClusterOptions::web(2) }).unwrap();
+    let owner = cluster.formed().unwrap();
+    let before = sh(cluster, owner, "systemctl show -p InvocationID job");
+    // As after an upgrade from a release with other drop-ins.
+    let drop_in = "/run/systemd/system/job.service.d/zz-rgmanager.conf";
+    sh(cluster, owner, &format!("rm {drop_in} && touch /run/look && systemctl reload rgmanager"));
+    shows(cluster, owner, "cat /run/seen", "Member Status");
+    // systemd answers when its generators have ended.
+    assert_eq!(sh(cluster, owner, &format!("test -e {drop_in} && systemctl show -p InvocationID job")), before);
+    let seen = sh(cluster, owner, "cat /run/seen");
+    assert!(seen.contains("service:web"), "{seen}");
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
 }
