@@ -51,6 +51,8 @@ impl Step<'_> {
     }
 
     pub(super) async fn own_test(&mut self, name: &str, launch: &Launch, start: &Command) {
+        let known = server_tests::behind_shell(start);
+        let start = known.as_ref().unwrap_or(start);
         let program = start.program.rsplit('/').next().unwrap_or_default();
         let test = match server_tests::find(start, self.trial.is_of_edit) {
             Some(test) => test,

@@ -45,7 +45,7 @@ const ROWS: &[Row] = &[
     strict(&["unbound"], Line(r#"c=$(value -c); unbound-checkconf ${c:+"$c"}"#)),
     strict(&["squid"], Line(SQUID)),
     strict(&["rsyslogd"], Flag("-N1")),
-    strict(&["/etc/init.d/slapd"], Line(SLAPD)),
+    strict(&[SLAPD_SCRIPT], Line(SLAPD)),
 ];
 
 const BIND: &str = r#"t=$(value -t) c=$(value -c); named-checkconf ${t:+-t "$t"} ${c:+"$c"}"#;
@@ -63,6 +63,7 @@ const DHCP: &str = r#". /etc/default/isc-dhcp-server || :; four=$INTERFACESv4$IN
     [[ -z $INTERFACESv6 ]] || dhcpd -t -6 -cf "${DHCPDv6_CONF:-/etc/dhcp/dhcpd6.conf}""#;
 const SQUID: &str = r#"f=$(value -f); "$0" -k parse ${f:+-f "$f"} 2>&1 |
     sed -E '/\| (Processing|Startup|Initializing)/d; s/\(([0-9]+)\):/:\1:/'"#;
+const SLAPD_SCRIPT: &str = "/etc/init.d/slapd";
 /// slaptest writes a file into the folder of each database, and its PID file, so it gets empty folders.
 const SLAPD: &str = r#". /etc/default/slapd || :; [ -d "$SLAPD_CONF" ] && kind=-F || kind=-f
     folders=$(grep -rhoP '^(olcDbDirectory:|directory)\s+"?\K[^"\s]+' "${SLAPD_CONF:-/etc/ldap}" || :)
@@ -85,6 +86,12 @@ pub(super) struct ServerTest {
     pub(super) words: Vec<String>,
     /// The server may start although it fails.
     pub(super) is_strict: bool,
+}
+
+/// The known start that a line for the shell stands for. Debian 13 starts slapd so, with the variables of its init script.
+pub(super) fn behind_shell(start: &Command) -> Option<Command> {
+    let is_slapd = start.arguments.iter().any(|line| line.contains("/usr/sbin/slapd ") && line.contains("SLAPD_CONF"));
+    is_slapd.then(|| Command { program: SLAPD_SCRIPT.into(), arguments: Vec::new(), may_fail: false })
 }
 
 /// `prefers_strict`: for an edit that is about to be copied.
