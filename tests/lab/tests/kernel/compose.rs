@@ -53,7 +53,7 @@ fn shop_of_release_d291225a_gets_a_store_and_survives_a_deployment() -> anyhow::
         );
         let added = cluster.lab.exec_within(shop.limit, Place::Client, &["sh", "-c", &add])?;
         anyhow::ensure!(added.ok(), "{added:?}");
-        // An emulated host needs longer for a reload than the other member waits.
+        // On an emulated host, the checks of Docker can make a reload take longer than the other member waits.
         for host in [2, 1] {
             shop.sh(host, &format!("systemctl stop rgmanager; umount -l /usr/sbin/ricci; rm {FIRST_DAEMON}"))?;
             shop.sh(host, "systemctl daemon-reload; systemctl restart ricci")?;
