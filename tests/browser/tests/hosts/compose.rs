@@ -10,10 +10,15 @@ use lab::LabOptions;
 use lab::shop::{self, ADDRESS, DIRECTORY, Shop};
 
 /// Docker is very slow on emulated hosts.
-const LIMIT: Duration = Duration::from_mins(12);
+const LIMIT: Duration = Duration::from_mins(20);
 
 fn two_nodes(hosts: LabOptions, token_ms: u64) -> impl Future<Output = Result<Stage>> {
+    let is_emulated = hosts.kernel.is_some();
     Stage::with_service_on(hosts, Script::On, move |options| {
+        if is_emulated {
+            // Heartbeats take much of an emulated processor.
+            options.fence_daemon += " fast_detection=\"0\"";
+        }
         options.token_ms = token_ms;
         options.rm = "<service name=\"web\"/>\n".to_owned();
     })

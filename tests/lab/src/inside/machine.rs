@@ -31,9 +31,10 @@ const LONG_S: u64 = 24 * 3600;
 
 /// With less, the programs of Docker do not stay in the page cache.
 const MEMORY_MB: &str = "1280";
-/// Use a basic CPU model, because every feature slows down emulation without KVM.
+/// Use a basic CPU model, because every feature slows down emulation without KVM. QEMU discards all translated
+/// code when it exceeds `tb-size`, and a boot with Docker already fills 256 MB.
 const ARGUMENTS: &str = "-nodefaults -no-user-config -display none -machine q35,usb=off,sata=off,smbus=off,vmport=off,hpet=off \
-    -accel tcg,thread=multi,tb-size=256 -cpu Nehalem,+rdrand -smp 1 -device i6300esb";
+    -accel tcg,thread=multi,tb-size=1024 -cpu Nehalem,+rdrand -smp 1 -device i6300esb";
 /// With `norandmaps`, QEMU reuses translated code when a program runs again, which halves the time of agents.
 const KERNEL_OPTIONS: &str = "console=ttyS0 quiet loglevel=4 mitigations=off nokaslr tsc=reliable no_timer_check \
     random.trust_cpu=on audit=0 selinux=0 apparmor=0 nowatchdog net.ifnames=0 cryptomgr.notests norandmaps init_on_alloc=0";

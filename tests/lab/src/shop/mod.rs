@@ -40,6 +40,13 @@ for number in itertools.count(1):
     time.sleep(min(max(0.2, 2 * (time.monotonic() - begun)), 3))
 "#;
 
+const FSTAB: &str = "/dev/disk/docker /var/lib/docker ext4 x-systemd.makefs,x-systemd.device-timeout=600
+debugfs /run/debug debugfs defaults\n";
+/// The threads of Docker's programs wake very often, and each switch between processes empties the emulator's caches.
+const FEW_SWITCHES: &str = "w /run/debug/sched/features - - - - NO_WAKEUP_PREEMPTION
+w /run/debug/sched/min_granularity_ns - - - - 12000000
+w /run/debug/sched/latency_ns - - - - 48000000\n";
+
 /// Hosts with Docker that share the parent of the directory.
 pub fn on_shared_folder(options: LabOptions, folder: &Path) -> Result<LabOptions> {
     fs::create_dir_all(folder.join("shop"))?;
@@ -54,11 +61,8 @@ pub fn on_kernels(options: LabOptions) -> Result<LabOptions> {
         .with_kernels()?
         .local_disks(300)
         .file("/etc/udev/rules.d/90-docker.rules", rule, 0o644)
-        .file(
-            "/etc/fstab",
-            "/dev/disk/docker /var/lib/docker ext4 x-systemd.makefs,x-systemd.device-timeout=600\n",
-            0o644,
-        );
+        .file("/etc/fstab", FSTAB, 0o644)
+        .file("/etc/tmpfiles.d/scheduler.conf", FEW_SWITCHES, 0o644);
     let disk = |host| DiskOptions { serial: format!("docker{host}"), size_mb: 200, host: Some(host) };
     options.disks.extend((1..=options.hosts).map(disk));
     Ok(options)
