@@ -557,7 +557,11 @@ fn the_watchdog_is_fed_by_the_loop_alone(daemon: &Daemon) {
     grows(1);
     grows(fed());
     // No other process has the watchdog open, so nothing else could feed it.
-    assert_eq!(holders_of(Path::new(WATCHDOG)), [daemon.child.id()]);
+    // A new child has it between fork and exec, so only those count that still have it at a later feeding.
+    let mut holders = holders_of(Path::new(WATCHDOG));
+    grows(fed() + 1);
+    holders.retain(|pid| holders_of(Path::new(WATCHDOG)).contains(pid));
+    assert_eq!(holders, [daemon.child.id()]);
 }
 
 /// The processes that have the file open.
