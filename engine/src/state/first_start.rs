@@ -23,6 +23,14 @@ impl DatabaseView<'_> {
         self.copies_where(|it| !matches!(it, None | Some(Condition::Empty | Condition::Foreign | Condition::Failed(_))))
     }
 
+    /// Whether only absent nodes may have the roster of an earlier start. The node of a single copy counts among them:
+    /// after the loss of its disk, no other copy would show that the database has served.
+    pub(super) fn may_have_started_with_absent_nodes(&self) -> bool {
+        let copies = self.copy_nodes();
+        let is_only_copy = |node: NodeId| copies == [node] && self.state.supports(Feature::LostRosters);
+        could_have_quorum(self.conf, |node| !self.is_member(node) || is_only_copy(node))
+    }
+
     /// Why the database may not be new, although all its nodes are members and none has the roster of a promotion.
     pub(super) fn doubts_first_start(&self) -> Option<DatabaseReason> {
         let lacks_roster = |node: NodeId| self.replication.disks.get(&node).is_none_or(Option::is_none);
