@@ -105,7 +105,8 @@ async fn witness_is_set_up_replaced_and_removed_while_a_client_is_served() -> Re
         let owner = stage.clustat_x(1)?.owner;
         let (watch, client) = (stage.watch_address(), stage.poll_service()?);
         client.wait_page(SystemTime::UNIX_EPOCH, FAILOVER, |page| page == owner)?;
-        let daemons = || [1, 2].map(|host| lab.sh_ok(Place::Host(host), "pidof corosync rgmanager").ok());
+        let daemons =
+            || [1, 2].map(|host| lab.sh_ok(Place::Host(host), "pidof corosync && pgrep -o -x rgmanager").ok());
         let before = daemons();
         wait_votes(stage, TWO_NODE)?;
         set_up_in_luci(stage).await?;

@@ -64,9 +64,9 @@ fn hidden_faults_raise_alarms_and_a_failing_node_gives_its_service_away() {
     let manager = raised(owner, "Pacemaker is running");
     assert_eq!(raised(owner, "does not count votes").kind, AlarmKind::CorosyncDiffers);
     // The successor of a member is not refused.
-    let daemon = sh(owner, "pidof rgmanager; systemctl reload rgmanager");
+    let daemon = sh(owner, "pgrep -o -x rgmanager; systemctl reload rgmanager");
     let is_replaced =
-        || cluster.lab.sh(Place::Host(owner), "pidof rgmanager").is_ok_and(|it| it.ok() && it.stdout != daemon);
+        || cluster.lab.sh(Place::Host(owner), "pgrep -o -x rgmanager").is_ok_and(|it| it.ok() && it.stdout != daemon);
     wait_for("the next daemon", SOON, || is_replaced().then_some(())).unwrap();
     assert_eq!(cluster.formed().unwrap(), owner);
     assert!(raised(owner, "Pacemaker is running").since > manager.since);

@@ -39,8 +39,11 @@ fn switch_is_off_for_two_minutes_during_planned_work() {
     fresh.add_web();
     fresh.sh(1, "ccs -h node1 --adddatabase db type=postgresql address=10.77.0.101/24");
     fresh.wait_armed();
-    let servers =
-        || [1, 2].map(|host| fresh.run(host, "pgrep -o nginx; pgrep -o -x postgres; pidof corosync rgmanager").1);
+    let servers = || {
+        [1, 2].map(|host| {
+            fresh.run(host, "pgrep -o nginx; pgrep -o -x postgres; pidof corosync; pgrep -o -x rgmanager").1
+        })
+    };
     let times = || fresh.sh(2, "corosync-cmapctl runtime.config.totem");
     let (before, usual) = (servers(), times());
 

@@ -72,10 +72,14 @@ fn node_is_reinstalled_restored_renamed_and_cloned() {
 
     // The files of a member are repaired while it runs, and a wrong node cannot overwrite the members.
     sh(cluster, 3, "tar -C / -cf /root/old.tar etc/cluster etc/corosync var/lib/cluster var/lib/corosync");
-    sh(cluster, 3, "pidof corosync rgmanager > /run/before; rm /etc/corosync/authkey /etc/cluster/cluster.conf");
+    sh(
+        cluster,
+        3,
+        "(pidof corosync && pgrep -o -x rgmanager) > /run/before; rm /etc/corosync/authkey /etc/cluster/cluster.conf",
+    );
     ccs("-h node1 --sync");
     wait_healthy(cluster, "node3");
-    sh(cluster, 3, "pidof corosync rgmanager | cmp - /run/before");
+    sh(cluster, 3, "(pidof corosync && pgrep -o -x rgmanager) | cmp - /run/before");
     sh(cluster, 3, &format!("{STOP} && head -c 256 /dev/urandom > /etc/corosync/authkey"));
     sh(cluster, 1, "ccs -h node3 --sync 2>&1 | grep 'is running on node2 with another key; nothing was changed'");
 

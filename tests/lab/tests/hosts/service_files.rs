@@ -372,7 +372,7 @@ fn five_thousand_unchanged_files_cost_little() {
     std::thread::sleep(PERIOD / 4);
     // In hundredths of a second. ricci has no other work here.
     let ticks = |host| {
-        sh(cluster, host, "awk '{print $14 + $15 + $16 + $17}' /proc/$(pidof ricci)/stat")
+        sh(cluster, host, "awk '{print $14 + $15 + $16 + $17}' /proc/$(pgrep -o -x ricci)/stat")
             .trim()
             .parse::<f64>()
             .unwrap()
