@@ -100,6 +100,15 @@ impl Replicated {
         }
     }
 
+    /// Sets `Replication::may_have_roster` of every database.
+    pub(crate) fn expect_rosters(&mut self, conf: &Conf, nodes: &BTreeSet<NodeId>) {
+        for name in conf.services_with_database() {
+            if let Some(replication) = self.services.get_mut(name).as_mut().and_then(|it| it.database.as_mut()) {
+                replication.may_have_roster.clone_from(nodes);
+            }
+        }
+    }
+
     /// Draws the consequences of a change for the databases. Called after every change.
     pub(crate) fn note_databases(&mut self, conf: &Conf, folded: &mut Folded) {
         for name in conf.services_with_database() {
@@ -443,6 +452,7 @@ impl Replication {
         let own = self.disks.get(&roster.primary).and_then(Option::as_ref);
         self.sole = own.filter(|saved| saved.is_sole).map(|_| roster.primary);
         self.propose(Roster { round, ..roster });
+        self.may_have_roster.clear();
         // Copies that reported before were not counted.
         let reporters: Vec<NodeId> = self.reports.keys().copied().collect();
         reporters.into_iter().for_each(|node| self.count_position(node));
@@ -487,6 +497,9 @@ impl Replication {
                 // A sole guarantor starts new terms without the others.
                 self.adopt_term(theirs.term);
             }
+        }
+        if saved.as_ref().is_none_or(|saved| saved.roster.term == 0) {
+            self.may_have_roster.remove(&from);
         }
         self.disks.insert(from, saved);
     }

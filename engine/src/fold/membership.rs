@@ -1,6 +1,6 @@
 //! Forming the shared state, and nodes that join, leave, fail or return.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use shared::attributes::Attributes;
 use shared::conf::model::{Conf, Service};
@@ -83,6 +83,9 @@ impl Replicated {
         }
         state.adopt_running(at, conf, folded);
         state.match_databases(conf);
+        if state.supports(Feature::LostRosters) {
+            state.expect_rosters(conf, &conf.nodes.iter().map(|node| node.id).collect());
+        }
         state.branch = next_branch(Branch(state.history), view, &state.members);
         folded.fact(
             at,
@@ -339,6 +342,9 @@ impl Replicated {
         }
         if !self.supports(Feature::GuestFencing) {
             self.forget_guests_and_votes();
+        }
+        if !self.supports(Feature::LostRosters) {
+            self.expect_rosters(conf, &BTreeSet::new());
         }
         if !self.supports(Feature::Renaming) {
             self.renamed.clear();

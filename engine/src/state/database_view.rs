@@ -65,7 +65,7 @@ impl DatabaseView<'_> {
         }
         let Some(newest) = self.replication.newest().filter(|roster| roster.term > 0) else {
             // A node that no longer has a copy may have started the database without the present ones.
-            let may_have_continued = self.may_have_started_with_absent_nodes();
+            let may_have_continued = could_have_quorum(self.conf, |node| !self.is_member(node));
             let source = self.replication.newest().map(|roster| roster.primary);
             let is_needed = |node: &NodeId| {
                 !self.is_member(*node) && (may_have_continued || source == Some(*node) || self.is_copy_node(*node))
@@ -73,7 +73,8 @@ impl DatabaseView<'_> {
             let nodes = self.names(self.conf.nodes.iter().map(|node| node.id).filter(is_needed));
             return (!nodes.is_empty())
                 .then_some(DatabaseReason::FirstStart { nodes })
-                .or_else(|| self.doubts_first_start());
+                .or_else(|| self.doubts_first_start())
+                .or_else(|| self.doubts_absent_nodes());
         };
         // A node without a roster may have lost the newest one.
         let is_absent = |node: NodeId| disks.get(&node).is_none_or(Option::is_none);

@@ -23,17 +23,24 @@ impl DatabaseView<'_> {
         self.copies_where(|it| !matches!(it, None | Some(Condition::Empty | Condition::Foreign | Condition::Failed(_))))
     }
 
-    /// Whether only absent nodes may have the roster of an earlier start. The node of a single copy counts among them:
-    /// after the loss of its disk, no other copy would show that the database has served.
-    pub(super) fn may_have_started_with_absent_nodes(&self) -> bool {
-        let copies = self.copy_nodes();
-        let is_only_copy = |node: NodeId| copies == [node] && self.state.supports(Feature::LostRosters);
-        could_have_quorum(self.conf, |node| !self.is_member(node) || is_only_copy(node))
+    fn lacks_roster(&self, node: NodeId) -> bool {
+        self.replication.disks.get(&node).is_none_or(Option::is_none)
+    }
+
+    /// The database may have served on absent nodes and one member, which has lost its disk since. Which nodes have a
+    /// copy today says nothing about that, and neither does the removal of a node.
+    pub(super) fn doubts_absent_nodes(&self) -> Option<DatabaseReason> {
+        let absent = Vec::from_iter(self.replication.may_have_roster.iter().copied().filter(|it| !self.is_member(*it)));
+        let is_removed = absent.iter().any(|node| self.conf.node_by_id(*node).is_none());
+        let had_quorum = |member| could_have_quorum(self.conf, |node| node == member || absent.contains(&node));
+        let may_have_lost_it = |member: &NodeId| self.lacks_roster(*member) && (is_removed || had_quorum(*member));
+        let may_have_served = !absent.is_empty() && self.state.members.keys().any(may_have_lost_it);
+        may_have_served.then(|| DatabaseReason::NewerRecord { nodes: self.names(absent) })
     }
 
     /// Why the database may not be new, although all its nodes are members and none has the roster of a promotion.
     pub(super) fn doubts_first_start(&self) -> Option<DatabaseReason> {
-        let lacks_roster = |node: NodeId| self.replication.disks.get(&node).is_none_or(Option::is_none);
+        let lacks_roster = |node: NodeId| self.lacks_roster(node);
         if !self.state.supports(Feature::LostRosters) || !could_have_quorum(self.conf, lacks_roster) {
             return None;
         }

@@ -16,6 +16,10 @@ pub struct Replication {
     pub roster: Option<Roster>,
     /// What each member had on its disk when it joined.
     pub disks: BTreeMap<NodeId, Option<SavedRoster>>,
+    /// Until there is a `roster`: the nodes that may have one of a promotion on their disk. Empty for a database that was
+    /// added after the cluster had formed.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub may_have_roster: BTreeSet<NodeId>,
     /// The members that have tried to save `roster`, and whether they succeeded.
     pub saved_by: BTreeMap<NodeId, bool>,
     /// `roster` is saved on enough nodes, and may be acted on.
