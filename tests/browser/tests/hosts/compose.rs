@@ -61,9 +61,6 @@ async fn adopt(stage: &Stage, shop: Shop<'_>, size: Option<&str>) -> Result<()> 
     }
     review(stage).await?;
     window.pictures("application-form").await?;
-    if size.is_some() {
-        window.illustrate("application-form", 860).await?;
-    }
     finish_task(stage, "accept-review").await?;
     see(stage, "task-done", "A client got an answer").await?;
     window.pictures("application-task").await?;
