@@ -125,7 +125,9 @@ impl DatabaseView<'_> {
                 report.conf_version == self.conf.version
                     && matches!(report.observation.condition, Condition::Standby { .. })
             });
-            runs && (is_spare || (roster.acknowledgers.contains(node) && self.is_current(*node)))
+            // An earlier report of the primary may still show the link from before the restart of this standby.
+            let confirms = roster.acknowledgers.contains(node) && replication.is_settled() && self.is_current(*node);
+            runs && (is_spare || confirms)
         };
         standbys.iter().filter(|node| **node != next).all(is_ready).then_some(next)
     }
