@@ -68,7 +68,9 @@ pub(crate) async fn store_secrets(
     let nodes = missed.iter().map(|node| node.as_str()).collect::<Vec<_>>().join(", ");
     Ok(match missed.is_empty() {
         true => "password stored on all nodes".into(),
-        false => sentence!("{nodes} did not receive the password; luci or ccs --sync copies it later", nodes).into(),
+        false => {
+            sentence!("{nodes} did not receive the password; luci or ccs -h NODE --sync copies it later", nodes).into()
+        }
     })
 }
 

@@ -83,7 +83,8 @@ pub(super) const CONFIGURATION: Topic = Topic {
                 "It also copies the key and the passwords, whatever the files of the nodes hold. A node without \
                  quorum is restarted for this. A node that has quorum in another cluster is left alone, and only a \
                  quorate cluster replaces a higher version. Replaced files that were not just an earlier version \
-                 are kept with the suffix .before-sync. On a running node, it needs -h to reach more than the members. \
+                 are kept with the suffix .before-sync. On a running node, it copies nothing without -h: the members \
+                 have cluster.conf already. \
                  On a stopped node, it needs -h if another node may have newer files.",
             )
             .examples(&["ccs -h node1 --sync"]),
