@@ -1,5 +1,6 @@
 //! The lines of `clustat` about replicated databases. They follow the columns that scripts parse.
 
+use management::judgement::health::advice_on_loss;
 use management::setup::databases::{backups, words};
 use shared::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
 
@@ -33,14 +34,7 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
             line(out, &format!("  Open restore : {}", backups::words::open_restore(node, open)));
         }
         if database.can_accept_loss {
-            let advice = if database.has_lost_roles() {
-                "The saved roles of the copies are lost. Set source in cluster.conf to the last primary, then continue with its data"
-            } else if database.has_lost_first_start() {
-                "If the database has run before, restore a backup. Otherwise continue with the data that is left, if any"
-            } else {
-                "Bring the missing nodes back, or continue and possibly lose commits"
-            };
-            line(out, &format!("  What to do   : {advice}: clusvcadm --accept-loss {name}"));
+            line(out, &format!("  What to do   : {}", advice_on_loss(page.status, service, database)));
         }
     }
 }

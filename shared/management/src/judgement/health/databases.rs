@@ -1,7 +1,8 @@
 //! Problems of replicated databases: commits that are on one node only or cannot complete, and unusable copies.
 
+use shared::ids::NodeName;
 use shared::sentence;
-use shared::sentence::Text;
+use shared::sentence::{Sentence, Text};
 use shared::status::{
     ClusterStatus, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Membership, Protection, ServiceStatus,
 };
@@ -13,7 +14,9 @@ use crate::setup::databases::words;
 pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) {
     for (service, database) in status.services.iter().filter_map(|it| Some((it, it.database.as_deref()?))) {
         if database.can_accept_loss {
-            offer_loss(service, database, problems);
+            offer_loss(status, service, database, problems);
+        } else {
+            advise_without_data(service, database, problems);
         }
         advise_on_source(status, service, database, problems);
         problems.extend(unprotected(service, database));
@@ -30,6 +33,23 @@ fn is_outage(service: &ServiceStatus, problem: &Problem) -> bool {
     problem.kind == Kind::ServiceDown && problem.services.contains(&service.name)
 }
 
+fn is_away(status: &ClusterStatus, node: &NodeName) -> bool {
+    status.node(node).is_some_and(|it| it.member != Membership::Member || it.standby)
+}
+
+/// The database has served, and no copy is left with which it could continue.
+fn advise_without_data(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut [Problem]) {
+    let has_no_data = matches!(database.waits_for, Some(DatabaseReason::MissingCopies { .. }))
+        && database.copies.iter().all(|copy| copy.role == CopyRole::Empty);
+    if let Some(problem) = problems.iter_mut().find(|problem| has_no_data && is_outage(service, problem)) {
+        let advice = sentence!(
+            "No copy has data: check that its disk is mounted, or restore a backup. To begin anew, remove the database \
+                and add it again."
+        );
+        problem.advice = Some(advice.into());
+    }
+}
+
 /// The first start waits for a node that is neither away nor failing: a named source without a copy.
 fn advise_on_source(
     status: &ClusterStatus,
@@ -39,8 +59,7 @@ fn advise_on_source(
 ) {
     let Some(DatabaseReason::FirstStart { nodes }) = &database.waits_for else { return };
     let [node] = nodes.as_slice() else { return };
-    let is_away = status.node(node).is_some_and(|it| it.member != Membership::Member || it.standby);
-    if is_away || database.copies.iter().any(|copy| copy.node == *node && copy.failure.is_some()) {
+    if is_away(status, node) || database.copies.iter().any(|copy| copy.node == *node && copy.failure.is_some()) {
         return;
     }
     if let Some(problem) = problems.iter_mut().find(|problem| is_outage(service, problem)) {
@@ -54,37 +73,46 @@ fn advise_on_source(
     }
 }
 
-fn offer_loss(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
-    let (name, nodes) = (service.name.bare(), database.waits_for.as_ref().map_or(&[][..], |why| why.nodes()));
+fn offer_loss(status: &ClusterStatus, service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
+    let name = service.name.bare();
     let place = problems.iter().position(|problem| is_outage(service, problem)).unwrap_or_else(|| {
         let problem = Problem::new(Kind::Replication, service.name.as_str(), sentence!("{name} has no primary", name));
         let cause = database.waits_for.as_ref().map(|why| Text::from(why.sentence())).unwrap_or_default();
         problems.push(Problem { services: vec![service.name.clone()], ..problem.error().cause(cause) });
         problems.len() - 1
     });
-    let advice = match super::problem::list(nodes) {
-        _ if database.has_lost_roles() => sentence!(
+    problems[place].advice = Some(advice_on_loss(status, service, database).into());
+    problems[place].remedies.push(Remedy::AcceptLoss { service: service.name.clone() });
+}
+
+/// What to do while a database waits, and an operator can accept a loss.
+pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database: &DatabaseStatus) -> Sentence {
+    let (name, nodes) = (service.name.bare(), database.waits_for.as_ref().map_or(&[][..], |why| why.nodes()));
+    let is_offline =
+        |node: &NodeName| database.copies.iter().any(|copy| copy.node == *node && copy.role == CopyRole::Offline);
+    let away = Vec::from_iter(nodes.iter().filter(|node| is_away(status, node) || is_offline(node)).cloned());
+    if database.has_lost_roles() {
+        sentence!(
             "The saved roles of the copies are lost. Set source in cluster.conf to the last primary, then continue \
                 with its data: clusvcadm --accept-loss {name}",
             name
-        ),
-        nodes if database.has_lost_first_start() => sentence!(
+        )
+    } else if !away.is_empty() {
+        sentence!(
+            "Bring {nodes} back. To continue now and possibly lose commits: clusvcadm --accept-loss {name}",
+            nodes = super::problem::list(&away),
+            name
+        )
+    } else if database.has_lost_first_start() {
+        sentence!(
             "If the database has run on {nodes}, restore a backup. Otherwise continue with the data that is left, if \
                 any: clusvcadm --accept-loss {name}",
-            nodes,
+            nodes = super::problem::list(nodes),
             name
-        ),
-        nodes if nodes.is_empty() => {
-            sentence!("To continue now and possibly lose commits: clusvcadm --accept-loss {name}", name)
-        }
-        nodes => sentence!(
-            "Bring {nodes} back. To continue now and possibly lose commits: clusvcadm --accept-loss {name}",
-            nodes,
-            name
-        ),
-    };
-    problems[place].advice = Some(advice.into());
-    problems[place].remedies.push(Remedy::AcceptLoss { service: service.name.clone() });
+        )
+    } else {
+        sentence!("To continue now and possibly lose commits: clusvcadm --accept-loss {name}", name)
+    }
 }
 
 fn unprotected(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {

@@ -26,6 +26,7 @@ use shared::status::{ClusterStatus, trial_key};
 use shared::text::ServiceState;
 
 pub(crate) use client_checks::advice as client_check_advice;
+pub use databases::advice_on_loss;
 pub use fence_failures::with_login_advice;
 pub use latent::{FailingChannel, Records, UnprovenMethod, awaits_reboot};
 pub use nodes::telling_line;

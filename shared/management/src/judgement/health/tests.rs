@@ -197,6 +197,34 @@ fn first_start_that_waits_for_a_member_advises_on_the_source() {
 }
 
 #[test]
+fn advice_for_a_waiting_database_fits_its_nodes() {
+    for (cause, term, member, role, can_accept_loss, expected) in [
+        ("newer-record", 0, "absent", "empty", true, "Bring node2 back."),
+        ("newer-record", 0, "member", "empty", true, "If the database has run on node2,"),
+        ("newer-record", 1, "member", "waiting", true, "To continue now"),
+        ("missing-copies", 1, "member", "empty", false, "No copy has data"),
+    ] {
+        let why = json!({ "cause": cause, "nodes": ["node2"] });
+        let copies = [shared::status::CopyStatus {
+            node: "node1".into(),
+            role: serde_json::from_value(role.into()).unwrap(),
+            ..Default::default()
+        }];
+        let database = json!({ "name": "db", "kind": "postgresql", "mode": "sync", "term": term, "copies": copies,
+                               "protection": "no-primary", "waits_for": why, "can_accept_loss": can_accept_loss });
+        let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "database", "why": why },
+                            "database": database });
+        let status = status(|all| {
+            set(&mut all["services"][0], &waits);
+            all["nodes"][1]["member"] = member.into();
+        });
+        let health = evaluate(&status, &[], &Records::default());
+        let advice = Vec::from_iter(health.problems.iter().filter_map(|problem| problem.advice.as_deref()));
+        assert!(advice.iter().any(|text| text.starts_with(expected)), "{expected}: {advice:?}");
+    }
+}
+
+#[test]
 fn faults_beside_running_services_are_warnings() {
     let alarm =
         json!({ "kind": "other", "cause": { "id": "disk of node2 is full" }, "remedy": { "id": "x" }, "since": 3 });
