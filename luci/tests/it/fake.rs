@@ -773,6 +773,7 @@ fn client_check(
         target: check.address.zip(check.port).map(|at| SocketAddr::from(at).to_string()).unwrap_or_default(),
         state: if is_started { failed.unwrap_or(ClientCheckState::Passed) } else { ClientCheckState::Idle },
         cause: failed.filter(|_| is_started).map(|_| "connection refused".into()),
+        unsent: None,
         since: None,
         reaction: None,
         probes: Vec::new(),

@@ -20,6 +20,9 @@ pub struct ClientCheckStatus {
     /// Why the check fails, as a clause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Text>,
+    /// Why a node cannot send its requests, as a clause. `state` does not depend on that node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsent: Option<Text>,
     /// When the failure began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,

@@ -50,11 +50,12 @@ impl CheckResult {
             at: time(backend::clock::ms(probe.at)),
             response: probe.response_time().unwrap_or_else(|| "–".to_owned()),
         };
+        let reaction = check.reaction.map(|it| Text::from(it.sentence()));
         Self {
             name: check.name.clone(),
             target: check.target.clone(),
             badge: Badge { kind, word },
-            notes: check.cause.iter().cloned().chain(check.reaction.map(|it| Text::from(it.sentence()))).collect(),
+            notes: [check.cause.clone(), reaction, check.unsent.clone()].into_iter().flatten().collect(),
             probes: check.probes.iter().map(probe).collect(),
         }
     }

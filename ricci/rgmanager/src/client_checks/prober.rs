@@ -157,7 +157,7 @@ impl Prober {
         if self.secret.as_ref().is_none_or(|(known, _)| *known != name) {
             let (secrets, wanted) = (self.context.secrets.clone(), name.clone());
             let value = off_loop(move || secrets.read(&wanted)).await;
-            let missing = |_| Fault::error(sentence!("the secret {name} is missing on this node", name));
+            let missing = |_| Fault::unsent(sentence!("the secret {name} is missing on this node", name));
             let value = value.map_err(missing)?;
             self.secret = Some((name, value));
         }

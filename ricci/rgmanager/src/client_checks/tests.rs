@@ -128,6 +128,27 @@ fn other_failures_are_only_reported() {
 }
 
 #[test]
+fn node_that_cannot_send_requests_says_nothing_about_the_server() {
+    let unsent = Some(FaultKind::Unsent);
+    for (answers, state, node) in
+        [([None, unsent], Passed, "n2"), ([unsent, None], Passed, "n1"), ([unsent, unsent], Waiting, "n1")]
+    {
+        for mut story in [Story::new("on_error='recover'"), Story::passing("on_error='recover'")] {
+            let status = story.run(60, answers);
+            assert_eq!((status.state, status.cause, status.gap, story.recovered), (state, None, None, None));
+            assert!(status.unsent.unwrap().as_str().contains(&format!(" from {node}: ")), "{answers:?}");
+            let status = story.run(2, [None, None]);
+            assert_eq!((status.state, status.unsent), (Passed, None), "{answers:?}");
+            assert!(!story.states.iter().any(|state| state.is_failed()), "{:?}", story.states);
+        }
+    }
+    let mut story = Story::passing("");
+    assert_eq!(story.run(40, [SILENT, unsent]).state, NoAnswer);
+    assert!(story.recovered.is_some());
+    assert_eq!(Story::passing("").run(40, [unsent, SILENT]).state, NoAnswer);
+}
+
+#[test]
 fn error_answer_recovers_if_the_check_says_so() {
     let mut story = Story::passing("on_error='recover'");
     story.run(40, [ERROR, ERROR]);

@@ -159,6 +159,13 @@ impl Tracker {
 
     /// Takes the result of a request that was sent under the present duty.
     pub(super) fn take(&mut self, Sample { begun, ended, response_us, result }: Sample) {
+        if result.as_ref().is_err_and(|fault| fault.kind == FaultKind::Unsent) {
+            self.restart(self.changed);
+            // This node cannot measure the end of a gap, or the begin of the next.
+            self.report.gap.take_if(|gap| gap.first_answer.is_none());
+            (self.report.at, self.report.fault, self.last_answer) = (Some(ended), result.err(), None);
+            return;
+        }
         let (was_in_gap, duty, report) = (self.is_in_gap(), &self.duty, &mut self.report);
         report.at = Some(ended);
         report.response_us = Some(response_us);
@@ -199,6 +206,7 @@ impl Tracker {
         let is_changing = self.duty.phase == Phase::Changing;
         let pause_ms = match report.fault.as_ref().map(|fault| fault.kind) {
             Some(FaultKind::Denied) => check.interval_ms,
+            Some(FaultKind::Unsent) => BRISK_MS,
             Some(FaultKind::Silent | FaultKind::Refused) => hurried,
             _ if is_changing => hurried,
             None if self.is_in_gap() => hurried,
@@ -229,6 +237,6 @@ pub(super) fn counts(check: &ClientCheck, kind: FaultKind) -> bool {
     match kind {
         FaultKind::Silent | FaultKind::Refused => check.recovers,
         FaultKind::Error | FaultKind::Denied => check.recovers_errors,
-        FaultKind::Loopback => false,
+        FaultKind::Loopback | FaultKind::Unsent => false,
     }
 }

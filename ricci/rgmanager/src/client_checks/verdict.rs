@@ -38,6 +38,12 @@ fn failure(found: Option<NodeReport<'_>>) -> Option<(NodeReport<'_>, &Fault)> {
     Some(((node, report), report.fault.as_ref()?))
 }
 
+/// Why a node cannot send requests.
+fn unsent(found: Option<NodeReport<'_>>) -> Option<(NodeReport<'_>, &Fault)> {
+    let (node, report) = found?;
+    Some(((node, report), report.fault.as_ref().filter(|fault| fault.kind == FaultKind::Unsent)?))
+}
+
 /// Whether the first node got a good answer after the check began to fail on the second.
 fn passes_despite(passing: Option<NodeReport<'_>>, failing: NodeReport<'_>) -> bool {
     passing
@@ -55,13 +61,14 @@ pub(super) fn judge(
     // Clients are served even if the owner cannot reach its own address.
     let own_failure = failure(own).filter(|(failing, _)| !passes_despite(other, *failing));
     let failed = own_failure.or(failure(other));
+    let is_observed = situation.observer.is_some() && unsent(other).is_none();
     let state = match failed {
         _ if situation.owner.is_none() => ClientCheckState::Idle,
         Some((_, fault)) if fault.kind == FaultKind::Loopback => ClientCheckState::LoopbackOnly,
         Some((_, fault)) if !fault.kind.is_silence() => ClientCheckState::ErrorAnswer,
         Some((failing, _)) if own_failure.is_none() && passes_despite(own, failing) => ClientCheckState::OwnerOnly,
         Some(_) => ClientCheckState::NoAnswer,
-        None if has_passed(other) || has_passed(own) && situation.observer.is_none() => ClientCheckState::Passed,
+        None if has_passed(other) || has_passed(own) && !is_observed => ClientCheckState::Passed,
         None => ClientCheckState::Waiting,
     };
     // Only the owner reacts, and it may have failed.
@@ -78,15 +85,16 @@ pub(super) fn judge(
         let failure = report.fault.clone().map(|fault| fault.text.into());
         Some(ProbeStatus { node: node.clone(), at: report.at?, response_us: report.response_us, failure })
     };
-    let cause = failed.map(|((node, _), fault)| {
+    let describe = |((node, _), fault): (NodeReport<'_>, &Fault)| {
         sentence!("{target} from {node}: {fault}", target = check.target(), node, fault = fault.text).into()
-    });
+    };
     let status = ClientCheckStatus {
         name: check.name.clone(),
         kind: check.kind.name().to_owned(),
         target: check.target(),
         state,
-        cause,
+        cause: failed.map(describe),
+        unsent: unsent(own).or(unsent(other)).map(describe),
         since: failed.and_then(|((_, report), _)| report.failing_since),
         reaction,
         probes: own.into_iter().chain(other).filter_map(probe).collect(),

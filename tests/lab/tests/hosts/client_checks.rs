@@ -84,6 +84,29 @@ fn hanging_server_is_repaired_and_unreachable_one_is_only_reported() {
 }
 
 #[test]
+fn node_without_the_program_of_a_check_is_a_warning_and_no_outage() {
+    let mut options = options("");
+    options.rm =
+        options.rm.replace("type=\"http\" text=\"hello\"", "type=\"program\" program=\"/opt/ask\" interval=\"1\"");
+    let script = "#!/bin/sh\ncurl -sm1 $CHECK_ADDRESS | grep hello\n";
+    options.files.push(("/opt/ask".to_owned(), script.to_owned(), 0o755));
+    let cluster = Cluster::boot(options).unwrap();
+    let owner = cluster.formed().unwrap();
+    let problems = || cluster.lab.sh(Place::Host(owner), "clustat --problems").unwrap().stdout;
+    let warning = "A node cannot run a client check of web";
+    wait_check(&cluster, ClientCheckState::Passed);
+
+    for host in [owner, 3 - owner] {
+        cluster.lab.sh_ok(Place::Host(host), "mv /opt/ask /opt/away").unwrap();
+        let said = wait_for("the problem", SOON, || Some(problems()).filter(|said| said.contains("/opt/ask"))).unwrap();
+        assert!(said.contains(warning) && !said.contains("with an error"), "{said}");
+        assert!(is_served(&cluster) && cluster.service(owner, "web").unwrap().is_served());
+        cluster.lab.sh_ok(Place::Host(host), "mv /opt/away /opt/ask").unwrap();
+        wait_for("the end of the problem", SOON, || (!problems().contains(warning)).then_some(())).unwrap();
+    }
+}
+
+#[test]
 fn default_check_repairs_within_a_minute_and_measures_a_move_as_a_client_does() {
     let cluster = Cluster::boot(options("")).unwrap();
     let owner = cluster.formed().unwrap();

@@ -52,6 +52,8 @@ pub(crate) enum FaultKind {
     Loopback,
     /// The server refused the login. Quick retries could lock the account.
     Denied,
+    /// This node lacks the password or the program. That says nothing about the server.
+    Unsent,
     #[serde(other)]
     Error,
 }
@@ -66,6 +68,10 @@ impl FaultKind {
 impl Fault {
     pub(super) fn error(text: Sentence) -> Self {
         Self { kind: FaultKind::Error, text }
+    }
+
+    pub(super) fn unsent(text: Sentence) -> Self {
+        Self { kind: FaultKind::Unsent, text }
     }
 
     fn silent(text: Sentence) -> Self {

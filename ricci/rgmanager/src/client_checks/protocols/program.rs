@@ -27,7 +27,7 @@ pub(super) async fn run(request: Request<'_>) -> Result<(), Fault> {
         Ok(ended) => ended,
         Err(ProcessError::TooSlow { .. }) => return Err(no_answer(wait)),
         Err(error) => {
-            return Err(Fault::error(sentence!("the request failed: {error}", error = shared::chain(&error))));
+            return Err(Fault::unsent(sentence!("the request failed: {error}", error = shared::chain(&error))));
         }
     };
     let end = match ended.code {

@@ -1,4 +1,4 @@
-//! Problems of services that run, but fail a client check.
+//! Problems of services that run, but fail a client check, or have one that a node cannot send.
 
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
@@ -8,7 +8,21 @@ use shared::status::{ClientCheckState, ClientCheckStatus, ClusterStatus, Reactio
 use super::problem::{Kind, Problem, Severity};
 
 pub(super) fn problems(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
-    status.services.iter().filter_map(problem)
+    status.services.iter().flat_map(|service| problem(service).into_iter().chain(unsent(service)))
+}
+
+fn unsent(service: &ServiceStatus) -> Option<Problem> {
+    let cause = service.checks.iter().find_map(|check| check.unsent.clone())?;
+    let summary = sentence!("A node cannot run a client check of {name}", name = service.name.bare());
+    let advice = sentence!(
+        "Install the program of the check on every node. To copy its password, run ccs -h NODE --sync with a node that has it."
+    );
+    Some(Problem {
+        services: vec![service.name.clone()],
+        cause: Some(cause),
+        advice: Some(advice.into()),
+        ..Problem::new(Kind::Upkeep, &format!("{}/client-check", service.name), summary)
+    })
 }
 
 /// One problem for all checks of a service: they usually have one cause.

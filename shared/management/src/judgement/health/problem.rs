@@ -78,7 +78,8 @@ pub enum Kind {
     Backup,
     /// rgmanager on a node has found something that needs repair.
     Alarm,
-    /// The job of a timer has failed, a served certificate expires soon, or old backups cannot be deleted.
+    /// The job of a timer has failed, a served certificate expires soon, old backups cannot be deleted, or a node cannot
+    /// run a client check.
     Upkeep,
     /// ricci on a member does not respond, or is not paired with luci.
     Ricci,
