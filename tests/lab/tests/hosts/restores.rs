@@ -354,7 +354,8 @@ fn period_ends_at_the_last_commit_before_a_hole_as_soon_as_a_test_has_found_it()
 
     ensure!(ccs(&db, 1, &format!("--restoredatabase db {last}"))?.contains("no commit after that time"));
     expect_rows(&db, &[1, 2])?;
-    ensure!(!ccs(&db, 1, &format!("--restoredatabase db {until}"))?.contains("warning"));
+    let said = ccs(&db, 1, &format!("--restoredatabase db {until}"))?;
+    ensure!(said.contains("later in this second") && !said.contains("no commit after that time"), "{said}");
     expect_rows(&db, &[1])?;
 
     wait_backup(&db, 1, "the backup after the restore", |it| it.next > it.checked)?;
