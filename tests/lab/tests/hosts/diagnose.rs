@@ -180,7 +180,9 @@ fn diagnose_names_faults_of_corosync_and_of_the_network_and_its_command_repairs_
     day.sh(2, &format!("{STOP} && {renamed} && mv {CONF}.right {CONF}"));
     day.repair(&[2, 1], "corosync-outdated");
     day.damage("cp /etc/corosync/authkey /root && head -c 256 /dev/urandom > /etc/corosync/authkey");
-    day.sh(2, "until clustat 2>&1 | grep -q Inquorate; do sleep 0.3; done; cp /root/authkey /etc/corosync");
+    // rgmanager sets this after it has accepted the key file. It answers clustat before that.
+    day.sh(2, "until corosync-cmapctl -g rgmanager.joined | grep -q '= lab'; do sleep 0.3; done");
+    day.sh(2, "cp /root/authkey /etc/corosync");
     day.repair(&[2, 1], "key-replaced");
 
     day.sh(2, &format!("{STOP} ricci"));
