@@ -153,7 +153,11 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     lab.heal().unwrap();
     wait_disks(&cluster, survivor, "UpToDate/UpToDate");
     cluster.wait_members(fenced, &[1, 2], SOON).unwrap();
+    // A mistake in another file makes drbdadm fail. That is no outage, and the primary can still hand over.
+    let monitor = "OCF_RESKEY_resource=r0 /usr/lib/ocf/resource.d/ricci/drbd monitor";
+    sh(&cluster, survivor, &format!("echo 'resource {{' >/etc/drbd.d/typo.res; ! drbdadm role r0 && {monitor}"));
     sh(&cluster, survivor, "clusvcadm -r db");
+    sh(&cluster, survivor, &format!("grep ro:Secondary/Primary /proc/drbd; ! {monitor}"));
     assert_eq!(missing(&cluster, fenced), Vec::<usize>::new());
     assert_eq!(power_cuts(&cluster), cuts + 1, "{}", journal(&cluster));
 }
