@@ -111,10 +111,15 @@ fn restore_to_the_shown_end_of_a_period_names_the_last_commit_before_its_hole() 
         let of_hole = findings.iter().filter(|finding| finding.text.as_str().contains("hole"));
         of_hole.map(|finding| finding.remedy.as_str().to_owned()).collect::<Vec<_>>()
     };
-    assert!(remedies(minute).is_empty());
-    fake.world().backups.hole_after = Some(Time(minute + 436));
-    assert!(matches!(&remedies(minute)[..], [remedy] if remedy.ends_with(":00.437 UTC.")));
-    assert!(remedies(minute + 437).is_empty() && remedies(minute - 1).is_empty());
+    // The file of the commit is archived later, in the same second, or by a clock that is behind.
+    for archived in [minute + 60_000, minute, minute - 5000] {
+        fake.world().backups.archived = Some(Time(archived));
+        fake.world().backups.hole_after = None;
+        assert!(remedies(archived).is_empty());
+        fake.world().backups.hole_after = Some(Time(minute + 436));
+        assert!(matches!(&remedies(minute)[..], [remedy] if remedy.ends_with(":00.437 UTC.")), "{archived}");
+        assert!(remedies(minute + 437).is_empty() && remedies(minute - 1).is_empty());
+    }
 }
 
 #[test]

@@ -82,6 +82,8 @@ pub(crate) struct Backups {
     pub(crate) last: Option<StoredBackup>,
     /// The last commit before a hole.
     pub(crate) hole_after: Option<Time>,
+    /// The time of the last WAL file, unless that is the present.
+    pub(crate) archived: Option<Time>,
     pub(crate) tests: usize,
     /// The node and the number of restored data that is released.
     pub(crate) released: Option<(NodeName, u64)>,
@@ -484,11 +486,12 @@ impl World {
         let (system, version, now) = ("77".to_owned(), "15".to_owned(), Time(self.now));
         let backups = Vec::from_iter(self.backups.last.clone());
         let periods = |until| backups.iter().map(|backup| RestorablePeriod { from: backup.finished, until }).collect();
+        let archived = self.backups.archived.unwrap_or(now);
         let catalog = Catalog {
             system: system.clone(),
             version: version.clone(),
-            periods: periods(self.backups.hole_after.unwrap_or(now)),
-            archived_periods: periods(now),
+            periods: periods(self.backups.hole_after.unwrap_or(archived)),
+            archived_periods: periods(archived),
             backups,
             ..Catalog::default()
         };

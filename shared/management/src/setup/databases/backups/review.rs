@@ -233,8 +233,10 @@ fn of_target(restoring: Restoring<'_>, catalog: &Catalog, now: Time) -> Option<F
 
 /// A period is shown in whole seconds, so a restore to its end leaves out the last commit before a hole.
 fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
-    let ends_at_hole = |until| catalog.archived_periods.iter().any(|it| it.from < until && until < it.until);
-    let mut ends = catalog.periods.iter().map(|period| period.until);
+    let archived = &catalog.archived_periods;
+    // The commit can seem later than its file: the repository has whole seconds, and a clock of its own.
+    let ends_at_hole = |until| !archived.is_empty() && archived.iter().all(|it| it.until != until);
+    let mut ends = catalog.periods.iter().filter(|period| period.from < period.until).map(|period| period.until);
     let until = ends.find(|&until| target.0 / 1000 == until.0 / 1000 && target <= until && ends_at_hole(until))?;
     let time = words::exact_time(until.plus_ms(1).0.saturating_mul(1000));
     Some(warning(
