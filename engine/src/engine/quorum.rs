@@ -26,6 +26,19 @@ impl Engine {
         }
     }
 
+    /// Whether this node has quorum, or will keep it: corosync reports the quorum of a new ring only after it has
+    /// synchronized, which a failed merge delays for seconds.
+    pub fn expects_quorum(&self) -> bool {
+        match self.quorum_here() {
+            QuorumHere::Yes => true,
+            QuorumHere::No => false,
+            QuorumHere::Unknown => {
+                self.quorate.reported == Some(true)
+                    && self.conf().is_some_and(|conf| self.count_votes(conf, &self.ring.members).is_quorate())
+            }
+        }
+    }
+
     pub(crate) fn tell_quorum(&mut self, now: Time, out: &mut Out) {
         let quorate = match self.quorum_here() {
             QuorumHere::Yes => true,

@@ -797,6 +797,28 @@ fn an_offer_that_is_refused_at_once_says_what_to_do() {
     assert!(hint.contains("more nodes"), "{hint}");
 }
 
+#[test]
+fn majority_expects_quorum_until_corosync_has_counted_its_ring() {
+    let mut bus = Bus::boot(3);
+    let (now, first) = (bus.now, bus.ring);
+    let engine = bus.engines.get_mut(&NodeId(3)).expect("an engine");
+    let ring = |later: u64, nodes: &[u32]| Event::RingChanged {
+        ring_seq: first + later,
+        members: nodes.iter().copied().map(NodeId).collect(),
+    };
+    for (event, expects) in [
+        (ring(1, &[2, 3]), true),
+        (ring(2, &[2, 3]), true),
+        (ring(3, &[3]), false),
+        (quorum(first + 3, false), false),
+        (ring(4, &[2, 3]), false),
+    ] {
+        let said = format!("{event:?}");
+        engine.handle(now, event);
+        assert_eq!((engine.is_quorate(), engine.expects_quorum()), (false, expects), "{said}");
+    }
+}
+
 fn offer(text: &str, digest_of: &str) -> Event {
     let conf = ConfText { version: ConfVersion(2), digest: shared::conf::digest(digest_of), text: text.into() };
     let message = Box::new(Message::ConfOffer { at: Time(1_000_000), conf, origin: "test".into() });

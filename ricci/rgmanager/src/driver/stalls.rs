@@ -154,7 +154,7 @@ impl Driver {
     /// A ring that forms again with the same nodes, long after another node became reachable, is a failed merge. The
     /// side without quorum runs no services and gives way.
     fn withdraw_if_due(&mut self, conf: &Conf, local: &NodeName, (nodes, ring): (&[NodeLinks], &[NodeId])) {
-        if self.engine.is_quorate() {
+        if self.engine.expects_quorum() {
             self.stalls.outsider_since = None;
             return withdrawal::reset(&self.options);
         }
