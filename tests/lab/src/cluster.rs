@@ -20,6 +20,10 @@ pub const SERVICE_ADDRESS: &str = "10.77.0.100";
 /// Drop-in of rgmanager's unit on every host.
 pub const FIRST_DAEMON: &str = "/etc/systemd/system/rgmanager.service.d/lab.conf";
 
+/// A shell command that reloads rgmanager and waits for the old daemon to exit. Until then, that one still answers.
+pub const RELOAD: &str = "(old=$(systemctl show --value -p MainPID rgmanager) && systemctl reload rgmanager && \
+    while [ -e /proc/$old ]; do sleep 0.02; done)";
+
 /// Where hosts have the rgmanager of an earlier release.
 pub const OLD_DAEMON: &str = "/opt/release/rgmanager";
 

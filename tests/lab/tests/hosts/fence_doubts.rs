@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
+use lab::cluster::{Cluster, ClusterOptions, RELOAD, SERVICE_ADDRESS};
 use lab::{BmcMode, LabOptions, Place, bmc_address, wait_for};
 
 use crate::advice::{SOON, follow, no_problem, sh, shows};
@@ -86,7 +86,8 @@ fn swapped_boards_are_a_lasting_problem_and_are_not_used_if_a_node_can_read_its_
     );
     cluster.lab.put(1, "/root/ipmitool", local, 0o755).unwrap();
     sh(&cluster, 1, "mv /usr/bin/ipmitool /usr/bin/ipmitool.real && cp /root/ipmitool /usr/bin && touch /dev/ipmi0");
-    sh(&cluster, 1, "systemctl reload rgmanager");
+    sh(&cluster, 1, RELOAD);
+    cluster.wait_members(1, &[1, 2], SOON).unwrap();
     shows(&cluster, 2, "clustat --problems", "bmc-node2 has the address of the management board of node1");
     assert!(sh(&cluster, 1, "! fence_node node2 2>&1").contains("does not rely on fence method power of node2"));
     assert_eq!(cluster.fencings().unwrap(), fencings);

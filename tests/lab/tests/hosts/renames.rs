@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use lab::Place;
-use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
+use lab::cluster::{Cluster, ClusterOptions, RELOAD, SERVICE_ADDRESS};
 use shared::text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(120);
@@ -38,7 +38,7 @@ fn renamed_service_keeps_its_process_and_address_also_when_a_node_missed_the_ren
     sh(absent, "systemctl start rgmanager");
     cluster.wait_members(other, &[1, 2, 3], SOON).unwrap();
     // A new daemon checks every resource before it takes the service over.
-    sh(owner, "systemctl reload rgmanager");
+    sh(owner, RELOAD);
     cluster.wait_members(owner, &[1, 2, 3], SOON).unwrap();
     cluster.wait_state(owner, "www", ServiceState::Started, SOON).unwrap();
     client.wait_page(SystemTime::now(), SOON, |_| true).unwrap();

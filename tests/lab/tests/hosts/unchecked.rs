@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use lab::Place;
-use lab::cluster::{Cluster, ClusterOptions};
+use lab::cluster::{Cluster, ClusterOptions, RELOAD};
 
 use crate::advice::{SOON, sh, shows};
 use crate::trials::cluster_with;
@@ -91,7 +91,7 @@ const OF_SERVERS: [Case; 17] = [
         "interpreter everywhere",
         &[1, 2],
         "echo '#!/usr/bin/env gone' >/opt/prepare",
-        "systemctl reload rgmanager && until clustat --ready | grep -q 'Survives *: Yes'; do sleep 1; done; ! try && says app 'No: .*gone does not exist'",
+        "reload && until clustat --ready | grep -q 'Survives *: Yes'; do sleep 1; done; ! try && says app 'No: .*gone does not exist'",
         "echo '#!/bin/sh' >/opt/prepare",
     ),
     (
@@ -178,7 +178,7 @@ fn judge(cluster: &Cluster, cases: &[Case]) {
     let mut wrong = Vec::new();
     for (name, hosts, damage, expected, repair) in cases {
         hosts.iter().for_each(|host| drop(sh(cluster, *host, damage)));
-        let line = format!("{TOOLS}\n{expected}");
+        let line = format!("{TOOLS}\nreload() {RELOAD}\n{expected}");
         let done = cluster.lab.exec_within(2 * SOON, Place::Host(1), &["sh", "-c", &line]).unwrap();
         wrong.extend((!done.ok()).then(|| format!("WRONG {name}\n{}{}", done.stdout, done.stderr)));
         hosts.iter().for_each(|host| drop(sh(cluster, *host, repair)));

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, released_daemon};
+use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, RELOAD, released_daemon};
 use lab::{LabOptions, Place, wait_for};
 
 use crate::advice::{SOON, follow, no_problem, sh, shows};
@@ -276,7 +276,7 @@ fn only_the_cluster_starts_a_guarded_server() {
     sh(cluster, 2, "! journalctl -b _PID=1 | grep -E 'Started (wanted|old|postgresql@)|Listening on app'");
     no_problem(cluster);
 
-    sh(cluster, 1, "clusvcadm -Z wanted && systemctl reload rgmanager && systemctl restart wanted");
+    sh(cluster, 1, &format!("clusvcadm -Z wanted && {RELOAD} && systemctl restart wanted"));
     sh(cluster, 2, "systemctl start wanted app && /etc/init.d/old start");
     assert_eq!(sh(cluster, 2, NUMBERS).trim(), "==");
     shows(cluster, 2, "systemctl status wanted", "only-the-cluster-starts");
@@ -309,7 +309,7 @@ fn connections_shared_parts_and_starts_by_hand_have_one_owner() {
     enable(cluster, &programs[..3]);
     sh(cluster, 2, "clusvcadm -e b -m node2 && bash -c ': </dev/tcp/node1/7051'");
     runs(cluster, 1, "751 752 754 755");
-    sh(cluster, 1, "systemctl daemon-reload && clusvcadm -r echo && systemctl reload rgmanager");
+    sh(cluster, 1, &format!("systemctl daemon-reload && clusvcadm -r echo && {RELOAD}"));
     wait_lasting(cluster, 1);
     joined(cluster);
     no_problem(cluster);

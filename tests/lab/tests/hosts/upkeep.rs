@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, built_programs};
+use lab::cluster::{Cluster, ClusterOptions, RELOAD, SERVICE_ADDRESS, built_programs};
 use lab::{HolderWatch, Holding, HttpPoller, LabOptions, Place, wait_for};
 
 const SOON: Duration = Duration::from_secs(180);
@@ -36,7 +36,7 @@ enum Act {
 const CASES: [(&str, Act); 15] = [
     ("`systemctl restart apache2`, a unit of the service", Act::Run("systemctl restart apache2")),
     ("`systemctl restart ricci`", Act::Run("systemctl restart ricci")),
-    ("`systemctl reload rgmanager`", Act::Run("systemctl reload rgmanager")),
+    ("`systemctl reload rgmanager`", Act::Run(RELOAD)),
     ("package upgrade on all nodes", Act::Upgrade),
     ("`systemctl restart rgmanager`", Act::Run("systemctl restart rgmanager")),
     ("`systemctl restart corosync`", Act::Run("systemctl restart corosync")),
@@ -129,8 +129,7 @@ impl Scene {
             }
             Act::Upgrade => {
                 for host in 1..=self.cluster.options.hosts {
-                    lab.sh_ok(Place::Host(host), &format!("dpkg -i {NEXT}/ricci.deb && systemctl reload rgmanager"))
-                        .unwrap();
+                    lab.sh_ok(Place::Host(host), &format!("dpkg -i {NEXT}/ricci.deb && {RELOAD}")).unwrap();
                     self.cluster.formed().unwrap_or_else(|error| panic!("{error:#}\n{}", self.logs()));
                 }
             }

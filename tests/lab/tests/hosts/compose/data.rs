@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use lab::cluster::built_programs;
+use lab::cluster::{RELOAD, built_programs};
 
 use super::*;
 
@@ -251,7 +251,7 @@ fn shop_of_release_0_4_0_keeps_running_through_the_upgrade() -> Result<()> {
             shop.sh(host, &format!("docker wait shop-restore-1; rm {DIRECTORY}/data/restored"))?;
             let states = "docker inspect -f '{{.Id}} {{.State.StartedAt}}' $(docker ps -q)";
             let before = shop.sh(host, states)?;
-            shop.sh(host, "dpkg -i $(ls -t /opt/new/ricci_*.deb | head -n 1); systemctl reload rgmanager")?;
+            shop.sh(host, &format!("dpkg -i $(ls -t /opt/new/ricci_*.deb | head -n 1); {RELOAD}"))?;
             cluster.wait_members(host, &[1, 2], SOON)?;
             shop.shows(host, "cat /run/cluster/compose/shop.record", "\"project\":{")?;
             ensure!(shop.sh(host, states)? == before, "the upgrade of node{host} restarted a container");

@@ -1,6 +1,6 @@
 //! A deployment replaces the files of a project, and must not reach its volumes.
 
-use lab::cluster::built_programs;
+use lab::cluster::{RELOAD, built_programs};
 use lab::loop_folder::{BUILT, LoopFolder, RELEASED, unpack_release};
 
 use super::*;
@@ -103,7 +103,7 @@ fn shop_of_release_d291225a_keeps_its_paths_until_one_command_moves_them() -> Re
         shop.start_by_hand(1)?;
         adopt(shop)?;
         let upgrade = |host| {
-            shop.sh(host, "dpkg -i $(ls -t /opt/new/ricci_*.deb | head -n 1); systemctl reload rgmanager")?;
+            shop.sh(host, &format!("dpkg -i $(ls -t /opt/new/ricci_*.deb | head -n 1); {RELOAD}"))?;
             shop.shows(host, "clustat -o json", "\"protocol\"")?;
             cluster.wait_members(host, &[1, 2], SOON)
         };
