@@ -8,12 +8,14 @@ use management::setup::storage::drbd::{self, Condition, Definition, Resource};
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use super::{created, disk, end_of, facts, is_installed, refused, run};
+use super::{created, disk, end_of, facts, failure, is_installed, refused, run};
 use crate::agent::app::App;
 use crate::agent::problem::ApiError;
 use node::files;
 
 pub(super) const FOLDER: &str = node::folders::DEFINITIONS;
+/// What drbdmeta says about a disk without metadata.
+pub(super) const NO_METADATA: &str = "No valid meta data";
 /// DRBD tries to connect every 10 s.
 const CONNECT_WAIT_S: u32 = 45;
 
@@ -59,8 +61,7 @@ pub(super) async fn create(definition: &Definition, id: &str, erase: bool) -> Re
     }
     // drbdadm chooses the format of the metadata by the version of the loaded module.
     run("modprobe", &["drbd"]).await?;
-    let has_metadata = present.is_some() && run("drbdadm", &["dstate", name]).await.is_ok();
-    if !has_metadata {
+    if present.is_none() || !has_metadata(name).await? {
         disk::clear(&found, erase).await?;
         // create-md asks about leftover data. --force would answer that, and also override its test for a disk in use.
         disk::zero_start(&found).await?;
@@ -73,6 +74,17 @@ pub(super) async fn create(definition: &Definition, id: &str, erase: bool) -> Re
     }
     run("systemctl", &["enable", "--now", &format!("drbd@{name}.target")]).await?;
     Ok(sentence!("DRBD resource {name} started", name))
+}
+
+/// Fails if that is unknown: drbdadm also fails on a busy node, and at a mistake in any of its files.
+async fn has_metadata(name: &str) -> Result<bool, ApiError> {
+    let arguments = ["dstate", name];
+    let ended = end_of("drbdadm", &arguments).await?;
+    match ended.code {
+        Some(0) => Ok(true),
+        _ if ended.stderr.contains(NO_METADATA) => Ok(false),
+        _ => Err(failure("drbdadm", &arguments, &ended)),
+    }
 }
 
 pub(super) async fn format(name: &str, kind: FileSystem) -> Result<Sentence, ApiError> {

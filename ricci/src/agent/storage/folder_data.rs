@@ -34,7 +34,7 @@ pub(in crate::agent) async fn contents(name: &str) -> Result<Contents, ApiError>
     // DRBD gives a resource its first generation when it gets data. Without one, its number is 0 or 4.
     let generations = end_of("drbdadm", &["get-gi", name]).await?;
     let current = generations.stdout.split(':').next().and_then(|it| u64::from_str_radix(it.trim(), 16).ok());
-    let is_blank = current.map_or(generations.stderr.contains("No valid meta data"), |current| current <= 5);
+    let is_blank = current.map_or(generations.stderr.contains(super::drbd::NO_METADATA), |current| current <= 5);
     Ok(if is_blank { Contents::of(DataState::Blank) } else { found })
 }
 

@@ -7,9 +7,12 @@ use lab::cluster::{Cluster, ClusterOptions};
 use lab::{Cut, Nic, Place, Running, wait_for};
 use shared::text::ServiceState;
 
-use crate::{LISTENER, NODE1, NODE2, SOON, boot, ccs, pair, power_cuts, sh};
+use crate::{LISTENER, NODE1, NODE2, SOON, boot, ccs, pair, power_cuts, sh, try_ccs};
 
 const SERVICE: &str = r#"<service name="db" autostart="0" recovery="relocate"/>"#;
+
+/// A mistake in any file makes drbdadm fail for all resources.
+const TYPO: &str = "echo 'resource {' >/etc/drbd.d/typo.res";
 
 /// Writes a row, waits until it is on disk, and reports it to the client.
 const WRITER: &str = r#"
@@ -85,13 +88,30 @@ fn resolve_split_brain(cluster: &Cluster) {
     assert_eq!(with_data(1, "ls /mnt"), "by-node2\nlost+found\n");
 }
 
+/// The task fails after it has created the metadata. A retry keeps that, also while drbdadm cannot read it.
+fn create_with_retries(cluster: &Cluster) {
+    let fails = |words: &str, cause: &str| {
+        let done = try_ccs(cluster, 1, words);
+        let said = format!("{}{}", done.stdout, done.stderr);
+        assert!(!done.ok() && said.contains(cause), "ccs {words}: {said}");
+        said[said.rfind("--retry").unwrap()..].lines().next().unwrap().to_owned()
+    };
+    sh(cluster, 2, "mkfs.ext4 -q /dev/disk/by-id/virtio-local2; udevadm settle; systemctl mask drbd@r0.target");
+    let retry = fails("--adddrbd r0 disks=node1/local1,node2/local2 mountpoint=/srv service=db erase=local2", "masked");
+    sh(cluster, 2, &format!("systemctl unmask drbd@r0.target; {TYPO}"));
+    let retry = fails(&retry, "typo.res");
+    assert_eq!(sh(cluster, 2, "rm /etc/drbd.d/typo.res; drbdadm dstate r0"), "Inconsistent\n");
+    // As after a crash between the definition and the metadata.
+    sh(cluster, 2, "drbdadm -- --force wipe-md r0; udevadm settle");
+    ccs(cluster, 1, &retry);
+}
+
 #[test]
 fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     // DRBD uses the second link, so its connection can fail alone.
     let cluster = boot(ClusterOptions { two_links: true, ..pair(SERVICE) }, |lab| lab.local_disks(100));
     let lab = &cluster.lab;
-    sh(&cluster, 2, "mkfs.ext4 -q /dev/disk/by-id/virtio-local2; udevadm settle");
-    ccs(&cluster, 1, "--adddrbd r0 disks=node1/local1,node2/local2 mountpoint=/srv service=db erase=local2");
+    create_with_retries(&cluster);
     resolve_split_brain(&cluster);
     lab.exec_within(SOON, NODE1, &["clusvcadm", "-e", "db", "-m", "node1"]).unwrap();
     wait_owner(&cluster, 1);
@@ -153,11 +173,18 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     lab.heal().unwrap();
     wait_disks(&cluster, survivor, "UpToDate/UpToDate");
     cluster.wait_members(fenced, &[1, 2], SOON).unwrap();
-    // A mistake in another file makes drbdadm fail. That is no outage, and the primary can still hand over.
-    let monitor = "OCF_RESKEY_resource=r0 /usr/lib/ocf/resource.d/ricci/drbd monitor";
-    sh(&cluster, survivor, &format!("echo 'resource {{' >/etc/drbd.d/typo.res; ! drbdadm role r0 && {monitor}"));
+    // A failing drbdadm is no outage, and the primary can still hand over.
+    let agent = "OCF_RESKEY_resource=r0 /usr/lib/ocf/resource.d/ricci/drbd";
+    sh(&cluster, survivor, &format!("{TYPO}; ! drbdadm role r0 && {agent} monitor"));
+    // If drbdsetup fails too, the primary does not count as stopped.
+    let silent = |action| format!("PATH=/run/silent:$PATH {agent} {action}; echo $?");
+    sh(&cluster, survivor, "mkdir /run/silent; ln -s /bin/false /run/silent/drbdsetup");
+    assert_eq!(["monitor", "stop"].map(|action| sh(&cluster, survivor, &silent(action))), ["1\n"; 2]);
+    // The primary of one resource is not that of another.
+    assert_eq!(sh(&cluster, survivor, &format!("{} monitor; echo $?", agent.replace("r0", "r1"))), "7\n");
     sh(&cluster, survivor, "clusvcadm -r db");
-    sh(&cluster, survivor, &format!("grep ro:Secondary/Primary /proc/drbd; ! {monitor}"));
+    sh(&cluster, survivor, "grep ro:Secondary/Primary /proc/drbd");
+    assert_eq!(sh(&cluster, survivor, &silent("monitor")), "7\n");
     assert_eq!(missing(&cluster, fenced), Vec::<usize>::new());
     assert_eq!(power_cuts(&cluster), cuts + 1, "{}", journal(&cluster));
 }
