@@ -177,11 +177,11 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     let agent = "OCF_RESKEY_resource=r0 /usr/lib/ocf/resource.d/ricci/drbd";
     sh(&cluster, survivor, &format!("{TYPO}; ! drbdadm role r0 && {agent} monitor"));
     // If drbdsetup fails too, the primary does not count as stopped.
-    let silent = |action| format!("PATH=/run/silent:$PATH {agent} {action}; echo $?");
+    let silent = |action| format!("PATH=/run/silent:$PATH {agent} {action} || echo $?");
     sh(&cluster, survivor, "mkdir /run/silent; ln -s /bin/false /run/silent/drbdsetup");
     assert_eq!(["monitor", "stop"].map(|action| sh(&cluster, survivor, &silent(action))), ["1\n"; 2]);
     // The primary of one resource is not that of another.
-    assert_eq!(sh(&cluster, survivor, &format!("{} monitor; echo $?", agent.replace("r0", "r1"))), "7\n");
+    assert_eq!(sh(&cluster, survivor, &format!("{} monitor || echo $?", agent.replace("r0", "r1"))), "7\n");
     sh(&cluster, survivor, "clusvcadm -r db");
     sh(&cluster, survivor, "grep ro:Secondary/Primary /proc/drbd");
     assert_eq!(sh(&cluster, survivor, &silent("monitor")), "7\n");
