@@ -50,6 +50,7 @@ fn service_keeps_its_volume_when_its_node_panics_and_the_volume_grows_online() {
     // Logged in at boot, and the group belongs to the other node.
     lab.power_on(owner).unwrap();
     assert_eq!(lab.state().unwrap().hosts[owner - 1].boots, 2, "{}", lab.events().unwrap());
+    cluster.wait_members(owner, &[1, 2], SOON).unwrap();
     let back = ccs(&cluster, other, "--lsstorage");
     assert_eq!(back.matches("volume: web/data").count(), 2, "{back}");
     assert_eq!(back.matches(", active").count(), 1, "{back}");
