@@ -9,18 +9,19 @@ use anyhow::{Context, Result, bail};
 use crate::run;
 
 /// The version as the names of tests spell it, and the commit.
-const RELEASES: [(&str, &str); 5] = [
+const RELEASES: [(&str, &str); 6] = [
     ("0_1_0", "0862cde"),
     ("0_2_0", "7efc9eb8"),
     ("0_3_0", "0402d2d9"),
     ("0_4_0", "535cb9a9"),
     ("d291225a", "d291225a"),
+    ("53b4085d", "53b4085d"),
 ];
 
 pub(crate) const PREVIOUS: &str = RELEASES[RELEASES.len() - 1].1;
 
 /// Of these, the package for nodes is built as well.
-const PACKAGED: [&str; 3] = [RELEASES[2].1, RELEASES[3].1, RELEASES[4].1];
+const PACKAGED: [&str; 4] = [RELEASES[2].1, RELEASES[3].1, RELEASES[4].1, RELEASES[5].1];
 
 /// Leaves `rgmanager` and `ricci.deb` in `target/releases/COMMIT`, unless they are there already.
 pub(crate) fn build() -> Result<()> {

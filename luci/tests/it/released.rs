@@ -25,6 +25,13 @@ const PASSWORD: &str = "admin-of-the-demo";
 /// Their fixtures show the same cluster. That of 0.3.0 has databases, a drill and a maintenance.
 const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
 
+/// Pages of 0.4.0 and d291225a, with their words.
+const FOLDER_AND_APPLICATION: [(&str, &[&str]); 3] = [
+    ("/clusters/demo", &["files", "reports", "shop", "web"]),
+    ("/clusters/demo/services/service:files", &["10.77.0.103", "drbd"]),
+    ("/clusters/demo/services/service:shop", &["/srv/shop"]),
+];
+
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/released").join(release).join(name)
 }
@@ -106,7 +113,7 @@ async fn history_of_each_release_is_converted_to_incidents() {
 
 #[tokio::test]
 async fn api_of_each_release_is_still_there() {
-    for release in RELEASES.into_iter().chain(["0.3.0", "0.4.0", "d291225a"]) {
+    for release in RELEASES.into_iter().chain(["0.3.0", "0.4.0", "d291225a", "53b4085d"]) {
         let luci = TestApp::new().await;
         let answer = luci.browser().get("/api/v1/openapi.json").await;
         let now: Value = serde_json::from_str(&answer.body).expect("JSON");
@@ -163,15 +170,26 @@ async fn backup_of_0_3_0_opens_whole() {
 
 #[tokio::test]
 async fn backup_of_0_4_0_opens_whole() {
-    Box::pin(assert_backup_opens_whole("0.4.0")).await;
+    Box::pin(assert_backup_opens_whole("0.4.0", &FOLDER_AND_APPLICATION)).await;
 }
 
 #[tokio::test]
 async fn backup_of_d291225a_opens_whole() {
-    Box::pin(assert_backup_opens_whole("d291225a")).await;
+    Box::pin(assert_backup_opens_whole("d291225a", &FOLDER_AND_APPLICATION)).await;
 }
 
-async fn assert_backup_opens_whole(release: &str) {
+#[tokio::test]
+async fn backup_of_53b4085d_opens_whole() {
+    let pages = [
+        ("/clusters/demo", &["mailer", "reports", "web"][..]),
+        ("/clusters/demo/services/service:web", &["10.77.0.100", "/etc/shop"]),
+        ("/clusters/demo/services/service:mailer", &["mailer.service"]),
+    ];
+    Box::pin(assert_backup_opens_whole("53b4085d", &pages)).await;
+}
+
+/// `own_pages`: those of the services that not every release has, with their words.
+async fn assert_backup_opens_whole(release: &str, own_pages: &[(&str, &[&str])]) {
     let options = SqliteConnectOptions::new().filename(fixture(release, "luci-backup/luci.db")).immutable(true);
     let mut stored = SqliteConnection::connect_with(&options).await.expect("the fixture");
     let counts =
@@ -200,9 +218,6 @@ async fn assert_backup_opens_whole(release: &str) {
     let of_tasks: Vec<String> = tasks.iter().map(|task| format!("/tasks/{}", task.id)).collect();
     let mut pages = vec![
         ("/clusters", &["demo", "berlin"][..]),
-        ("/clusters/demo", &["files", "reports", "shop", "web"]),
-        ("/clusters/demo/services/service:files", &["10.77.0.103", "drbd"]),
-        ("/clusters/demo/services/service:shop", &["/srv/shop"]),
         ("/clusters/demo/services/service:reports", &["10.77.0.104"]),
         ("/clusters/demo/events", &["node3"]),
         ("/clusters/demo/draft", &["drafted"]),
@@ -210,6 +225,7 @@ async fn assert_backup_opens_whole(release: &str) {
         ("/users", &["viewer1"]),
         ("/account", &["fixture-admin"]),
     ];
+    pages.extend(own_pages);
     pages.extend(of_tasks.iter().map(|page| (page.as_str(), &[][..])));
     assert_pages_and_metrics(&luci, release, &pages).await;
 }

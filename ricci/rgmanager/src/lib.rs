@@ -67,6 +67,8 @@ mod presence;
 pub mod publish;
 mod qdevice;
 mod reboot;
+#[cfg(test)]
+mod released;
 mod reload;
 mod replicas;
 mod run;

@@ -6,12 +6,19 @@ use std::path::{Path, PathBuf};
 
 use engine::Intents;
 use engine::database::SavedRoster;
+use management::setup::databases::backups::Writer;
 use management::setup::folders::{self, Contents, DataState};
+use node::databases;
 use rgmanager::files::{Files, Paths};
+use rgmanager::service_files::replica::Replica;
+use rgmanager::service_files::store::Store;
+use rgmanager::service_files::version::Content;
 use rgmanager::started::Started;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared::conf::model::Service;
+use shared::agents::servers;
+use shared::conf::compose::Application;
+use shared::conf::model::{Conf, Service};
 use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
 use shared::risks::AcceptedRisk;
 use shared::status::ClusterStatus;
@@ -103,13 +110,15 @@ fn node_of_0_3_0_is_read_whole() {
 
 #[test]
 fn node_of_0_4_0_is_read_whole() {
-    assert_node_is_read_whole("0.4.0", "/var/files");
+    assert_node_is_read_whole("0.4.0", &["files", "reports", "shop", "web"]);
+    assert_folder_is_read("0.4.0", "/var/files");
 }
 
 #[test]
 fn node_of_d291225a_is_read_whole() {
     let release = "d291225a";
-    assert_node_is_read_whole(release, "/var/opt/files");
+    assert_node_is_read_whole(release, &["files", "reports", "shop", "web"]);
+    assert_folder_is_read(release, "/var/opt/files");
     read_whole::<node::compose::Record>(release, "node/run/cluster/compose/shop.record");
 
     let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
@@ -126,7 +135,78 @@ fn node_of_d291225a_is_read_whole() {
     assert_eq!((folder.id.as_str(), folder.state), ("de03ef76a52b4ac793ac7573a0b87a84", DataState::Served));
 }
 
-fn assert_node_is_read_whole(release: &str, mountpoint: &str) {
+#[test]
+fn node_of_53b4085d_is_read_whole() {
+    let release = "53b4085d";
+    assert_node_is_read_whole(release, &["reports", "web"]);
+    let servers = servers::all_of(&conf_of(release, "node"));
+    let guarded = Vec::from_iter(servers.iter().filter(|server| server.is_guarded).map(|server| &*server.unit));
+    assert_eq!(guarded, ["mailer.service", "nginx.service"]);
+
+    let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
+    let risks = AcceptedRisk::all(&intents.attributes.cluster, Time(0));
+    assert_eq!(
+        Vec::from_iter(risks.iter().map(|risk| (&*risk.key, &*risk.by, &*risk.reason, risk.until.0))),
+        [
+            (
+                "failover/service:mailer/node1/last-start-eace9327",
+                "root",
+                "node1 gets its spool next week",
+                1_824_902_280_575
+            ),
+            ("fencing-untested/node1, node2", "admin", "tested in the next window", 1_824_641_468_934),
+        ]
+    );
+
+    let data = databases::contents(&fixture(release, "node/var/lib/postgresql/15/main"), || false);
+    assert_eq!(data, databases::Contents::Managed { database: "reports".to_owned() });
+    let writer: Writer =
+        read_whole(release, "node/srv/backup/archive/reports/15-1/rgmanager-writer-1798981981989.json");
+    assert_eq!((writer.node.as_str(), writer.timeline), ("node1", 5));
+}
+
+#[test]
+fn file_versions_of_53b4085d_are_listed_and_readable() {
+    let node = fixture("53b4085d", "node");
+    let socket = node.join("run/cluster/rgmanager.sk");
+    let store = Store::new(&node.join("var/lib/cluster"), &socket, &ServiceName::parse("web"));
+    let replica = Replica::open(store.clone(), "node1".into()).unwrap();
+    let history = replica.history();
+    let mut listed = Vec::new();
+    for about in &history.versions {
+        let version = replica.version(&about.id).unwrap();
+        let stored = read("53b4085d", &format!("node/var/lib/cluster/files/service:web/versions/{}", about.id));
+        kept_json::assert_kept(&serde_json::from_str(&stored).unwrap(), &serde_json::to_value(&version).unwrap());
+        assert_eq!(version.tree["/etc/shop/current"].content, Content::Link("shop.conf".to_owned()));
+        let file = &version.tree["/etc/shop/shop.conf"];
+        assert_eq!((file.mode, &*file.user, &*file.group), (0o640, "root", "www-data"));
+        let text = String::from_utf8(store.content(file.digest().unwrap()).unwrap()).unwrap();
+        listed.push((about.id.as_str(), about.was_replaced, text));
+    }
+    let expected = [
+        ("3-8ee212fc", false, "greeting = first\n"),
+        ("2-c40e3f78", true, "greeting = second\n"),
+        ("2-dd218ae6", false, "greeting = second\n"),
+        ("1-59411510", false, "greeting = first\n"),
+        ("0-b8dada5a", true, "greeting = own\n"),
+    ];
+    assert_eq!(listed, expected.map(|(id, was_replaced, text)| (id, was_replaced, text.to_owned())));
+    assert_eq!(history.current.as_deref(), Some(expected[0].0));
+    let conf = conf_of("53b4085d", "node");
+    assert_eq!(replica.current().unwrap().files, conf.service(&ServiceName::parse("web")).unwrap().files);
+}
+
+#[test]
+fn application_of_53b4085d_keeps_its_store_and_record() {
+    let conf = conf_of("53b4085d", "application");
+    let shop = Application::all_of(conf.service(&ServiceName::parse("shop")).unwrap()).next().unwrap();
+    assert_eq!(shop.volumes_folder(), "/srv/shop.cluster/shop/volumes");
+    assert_eq!(read("53b4085d", &format!("application{}/shop_uploads/1", shop.volumes_folder())), "1\n");
+    let record: node::compose::Record = read_whole("53b4085d", "application/run/cluster/compose/shop.record");
+    assert_eq!(Vec::from_iter(record.parts.keys()), ["web", "worker"]);
+}
+
+fn assert_node_is_read_whole(release: &str, running: &[&str]) {
     let files = Files::open(Paths::below(&fixture(release, "node")));
     let stored = std::fs::read_dir(fixture(release, "node/var/lib/cluster/conf")).unwrap();
     assert_eq!(files.versions().len(), stored.count());
@@ -138,17 +218,25 @@ fn assert_node_is_read_whole(release: &str, mountpoint: &str) {
     let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
     assert!(intents.services[&ServiceName::parse("broken")].disabled && intents.standby.contains(&NodeId(3)));
     read_whole::<SavedRoster>(release, "node/var/lib/cluster/databases/reports.roster");
-    let status: ClusterStatus = read_whole(release, "status.json");
-    assert_eq!(status.service(&ServiceName::parse("files")).unwrap().folders.len(), 1);
+    read_whole::<ClusterStatus>(release, "status.json");
 
-    let conf = shared::conf::load(&read(release, "node/etc/cluster/cluster.conf")).conf.unwrap();
+    let conf = conf_of(release, "node");
     let started = Started::new(fixture(release, "node/run/cluster/started")).read();
-    for name in ["files", "reports", "shop", "web"].map(ServiceName::parse) {
+    for name in running.iter().copied().map(ServiceName::parse) {
         let tops = |service: &Service| Vec::from_iter(service.tree.iter().map(|resource| resource.name.to_string()));
         assert_eq!(tops(&started[&name][0]), tops(conf.service(&name).unwrap()));
     }
-    assert_eq!(folders::find(&conf, "files").unwrap().0.name.as_str(), "service:files");
+}
+
+fn assert_folder_is_read(release: &str, mountpoint: &str) {
+    let status: ClusterStatus = read_whole(release, "status.json");
+    assert_eq!(status.service(&ServiceName::parse("files")).unwrap().folders.len(), 1);
+    assert_eq!(folders::find(&conf_of(release, "node"), "files").unwrap().0.name.as_str(), "service:files");
     assert_eq!(folders::mountpoint_of(&read(release, "node/etc/drbd.d/files.res")), Some(mountpoint));
+}
+
+fn conf_of(release: &str, root: &str) -> Conf {
+    shared::conf::load(&read(release, &format!("{root}/etc/cluster/cluster.conf"))).conf.unwrap()
 }
 
 fn read(release: &str, name: &str) -> String {

@@ -18,7 +18,7 @@ pub const STORE: &str = "store";
 pub const BASE: &str = "base";
 
 /// The protocols that members of earlier releases report.
-const RELEASED_PROTOCOLS: [u8; 6] = [1, 2, 7, 8, 9, 10];
+const RELEASED_PROTOCOLS: [u8; 7] = [1, 2, 7, 8, 9, 10, 11];
 
 /// The model from which a cluster.conf is generated.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

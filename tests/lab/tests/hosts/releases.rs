@@ -39,6 +39,21 @@ fn cluster_with_members_of_release_d291225a_works() {
 }
 
 #[test]
+fn cluster_with_members_of_release_53b4085d_works() {
+    upgrade("53b4085d", ClusterOptions::web(3).with_overlap("always")).unwrap();
+}
+
+#[test]
+fn postgresql_of_release_53b4085d_keeps_its_commits() -> Result<()> {
+    upgrade_database("53b4085d", POSTGRESQL)
+}
+
+#[test]
+fn mariadb_of_release_53b4085d_keeps_its_commits() -> Result<()> {
+    upgrade_database("53b4085d", MARIADB)
+}
+
+#[test]
 fn postgresql_of_release_d291225a_keeps_its_commits() -> Result<()> {
     upgrade_database("d291225a", POSTGRESQL)
 }
