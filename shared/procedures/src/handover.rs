@@ -30,9 +30,9 @@ pub(crate) const MOVE_WAIT: Duration = Duration::from_secs(600);
 pub(crate) const CALM_MS: u64 = 5_000;
 /// How long a service has for its client checks after its start, unless their `recover_after` is longer.
 const PATIENCE_MS: u64 = 30_000;
-/// Beginnings of the names of agents and units whose package updates convert no data. Compose keeps its images.
-const KEEP_FORMAT: [&str; 10] =
-    ["apache", "compose", "exportfs", "haproxy", "httpd", "nfs", "nginx", "nmb", "php", "smb"];
+/// The agents, units and init scripts whose package updates convert no data. Compose keeps its images.
+const KEEP_FORMAT: &str = "apache apache2 apache-htcacheclean compose exportfs haproxy httpd nfs nfs-ganesha nfs-idmapd \
+    nfs-kernel-server nfs-mountd nfs-server nfslock nfsnotify nfsserver nginx nmb nmbd smb smbd";
 
 /// The services that were served before a move. It is saved with the task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +119,16 @@ pub(crate) fn has_given_up(service: &ServiceStatus) -> bool {
     service.state == ServiceState::Failed || service.next_attempt.is_some()
 }
 
+/// Only whole names count: `apacheds` is a directory server, and `apache-activemq` a message broker.
+fn keeps_format(program: &str) -> bool {
+    let file = program.rsplit('/').next().unwrap_or_default();
+    let name = [".service", ".socket", ".sh"].iter().find_map(|suffix| file.strip_suffix(suffix)).unwrap_or(file);
+    let name = name.split_once('@').map_or(name, |(template, _)| template);
+    // The name of PHP-FPM has its version, as in php8.2-fpm and php74-php-fpm.
+    let without_version = name.replace(|letter: char| letter.is_ascii_digit() || letter == '.', "");
+    KEEP_FORMAT.split(' ').any(|known| known == name) || ["php-fpm", "php-php-fpm"].contains(&without_version.as_str())
+}
+
 /// Whether newer packages may convert the data of the service, so that older ones cannot read it. The copies of a
 /// replicated database keep their major version.
 fn may_convert_data(service: &Service) -> bool {
@@ -127,9 +137,7 @@ fn may_convert_data(service: &Service) -> bool {
             Ok(Runner::Systemd { unit: name } | Runner::Lsb { script: name } | Runner::Ocf { agent: name, .. }) => name,
             Ok(Runner::Builtin) | Err(_) => return false,
         };
-        let name = program.rsplit('/').next().unwrap_or_default();
-        things(resource).iter().all(|thing| matches!(thing, Thing::Server { .. }))
-            && !KEEP_FORMAT.into_iter().any(|known| name.starts_with(known))
+        things(resource).iter().all(|thing| matches!(thing, Thing::Server { .. })) && !keeps_format(&program)
     };
     let resources = start_order(service);
     let mut used = resources.iter().copied().flat_map(things);

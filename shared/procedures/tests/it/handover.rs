@@ -89,18 +89,22 @@ fn check_that_failed_before_the_move_is_not_required() {
 
 #[test]
 fn data_that_updated_packages_may_have_converted_does_not_return() {
-    for (unit, words, expected) in [
+    let converting = "mariadb apacheds apache-activemq nginx-ui phpipam-db smbnetfs";
+    let keeping = "nginx apache2@shop httpd.service php8.2-fpm php-fpm nfs-server smbd";
+    for (units, words, expected) in [
         (
-            "mariadb",
+            converting,
             "converted the data of web. If the older packages can read it, run: clusvcadm --unstandby n1",
             "n2",
         ),
-        ("nginx", "Clients are served again", "n1"),
+        (keeping, "Clients are served again", "n1"),
     ] {
-        let fake = cluster(unit, |_, node| node == "n1");
-        let said = failure(&fake, &Job::new(&fake, "task", update(&["n2", "n1"])));
-        assert!(said.contains(words), "{said}");
-        assert_eq!(place(&fake), (expected.into(), expected == "n2"));
+        for unit in units.split(' ') {
+            let fake = cluster(unit, |_, node| node == "n1");
+            let said = failure(&fake, &Job::new(&fake, "task", update(&["n2", "n1"])));
+            assert!(said.contains(words), "{unit}: {said}");
+            assert_eq!(place(&fake), (expected.into(), expected == "n2"), "{unit}");
+        }
     }
 }
 
