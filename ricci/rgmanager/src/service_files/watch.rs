@@ -69,7 +69,7 @@ pub struct Look {
 #[serde(rename_all = "kebab-case")]
 pub enum Seen {
     Fine,
-    /// The service is changing. The last result stays.
+    /// The service is changing. The last problem stays.
     Later,
     /// The same for its files, which are copied as soon as they rest.
     Editing,
@@ -87,8 +87,16 @@ struct Watched {
     due: Option<Instant>,
     /// `clustat --try` waits.
     is_asked: bool,
-    /// With the time from which it is shown.
-    alarm: Option<(Alarm, Instant)>,
+    fault: Option<Fault>,
+}
+
+struct Fault {
+    alarm: Alarm,
+    shown_from: Instant,
+    /// The look has failed, so the alarm says nothing about the files.
+    is_unchecked: bool,
+    /// The looks had no result before it was shown. It is shown only when a look finds it again.
+    is_suspended: bool,
 }
 
 #[derive(Clone)]
@@ -114,7 +122,7 @@ impl Watch {
             let known = before.remove(&service.name).filter(|known| known.is_declared == is_declared);
             services.insert(
                 service.name.clone(),
-                known.unwrap_or(Watched { is_declared, due, is_asked: false, alarm: None }),
+                known.unwrap_or(Watched { is_declared, due, is_asked: false, fault: None }),
             );
         }
     }
@@ -165,7 +173,8 @@ impl Watch {
     async fn look(self, service: ServiceName, occasion: Occasion) {
         let (look, node) = (Look { service, occasion }, node::corosync_conf::hostname());
         let seen = tokio::time::timeout(LOOK_LIMIT, self.ask(&look)).await.ok().and_then(Result::ok);
-        self.note(&look, seen.unwrap_or_else(|| Seen::Unchecked(sentence!("ricci on {node} is not responding", node))));
+        let seen = seen.unwrap_or_else(|| Seen::Unchecked(sentence!("ricci on {node} is not responding", node)));
+        self.note(&look, seen, Instant::now());
         self.report().await;
     }
 
@@ -174,13 +183,13 @@ impl Watch {
         let occasion = Occasion::Move;
         if tokio::time::timeout(MOVE_LIMIT, self.clone().look(service.clone(), occasion)).await.is_err() {
             let why = sentence!("the move has waited {seconds} s for them", seconds = MOVE_LIMIT.as_secs());
-            self.note(&Look { service, occasion }, Seen::Unchecked(why));
+            self.note(&Look { service, occasion }, Seen::Unchecked(why), Instant::now());
             self.report().await;
         }
     }
 
-    fn note(&self, Look { service, occasion }: &Look, seen: Seen) {
-        let (mut services, now) = (lock(&self.services), Instant::now());
+    fn note(&self, Look { service, occasion }: &Look, seen: Seen, now: Instant) {
+        let mut services = lock(&self.services);
         let slow = COMPARE_EVERY.max(COMPARE_PER_SERVICE * u32::try_from(services.len()).unwrap_or_default());
         let Some(watched) = services.get_mut(service) else { return };
         watched.due = Some(
@@ -192,9 +201,17 @@ impl Watch {
             },
         );
         let grace = if *occasion == Occasion::Routine { GRACE } else { Duration::ZERO };
+        let is_unchecked = matches!(seen, Seen::Unchecked(_));
         let (cause, remedy, grace) = match seen {
-            Seen::Later | Seen::Editing => return,
-            Seen::Fine => return watched.alarm = None,
+            // These answers can last as long as the service has no owner.
+            Seen::Later | Seen::Editing => {
+                watched.fault.take_if(|fault| fault.is_unchecked);
+                if let Some(fault) = &mut watched.fault {
+                    fault.is_suspended |= now < fault.shown_from;
+                }
+                return;
+            }
+            Seen::Fine => return watched.fault = None,
             Seen::Problem { cause, remedy } => (cause, remedy, grace),
             Seen::Unchecked(why) => (
                 sentence!("The files of {name} are not compared or copied: {why}", name = service.bare(), why),
@@ -203,17 +220,64 @@ impl Watch {
             ),
         };
         let (since, shown) =
-            watched.alarm.take().map_or((self.clock.now(), now + grace), |(alarm, shown)| (alarm.since, shown));
+            watched.fault.take().map_or((self.clock.now(), now + grace), |fault| (fault.alarm.since, fault.shown_from));
         let alarm = Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Files, cause, remedy, since) };
-        watched.alarm = Some((alarm, shown.min(now + grace)));
+        watched.fault = Some(Fault { alarm, shown_from: shown.min(now + grace), is_unchecked, is_suspended: false });
+    }
+
+    fn shown_alarms(&self, now: Instant) -> Vec<Alarm> {
+        let services = lock(&self.services);
+        let faults = services.values().filter_map(|watched| watched.fault.as_ref());
+        let shown = faults.filter(|fault| fault.shown_from <= now && !fault.is_suspended);
+        shown.map(|fault| fault.alarm.clone()).take(ALARMS_MAX).collect()
     }
 
     async fn report(&self) {
-        let (mut sent, now) = (self.sent.lock().await, Instant::now());
-        let shown = |watched: &Watched| watched.alarm.clone().filter(|(_, from)| *from <= now).map(|(alarm, _)| alarm);
-        let alarms: Vec<Alarm> = lock(&self.services).values().filter_map(shown).take(ALARMS_MAX).collect();
+        let mut sent = self.sent.lock().await;
+        let alarms = self.shown_alarms(Instant::now());
         if *sent != alarms && self.alarms.send(Report::Found(Source::ServiceFiles, alarms.clone())).await.is_ok() {
             *sent = alarms;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether an alarm is shown after each look. The looks are 30 s apart.
+    fn shown_after(looks: &str) -> String {
+        let watch = Watch::new(Path::new("unused"), Clock::start(), mpsc::channel(1).0);
+        let look = Look { service: ServiceName::parse("web"), occasion: Occasion::Routine };
+        let watched = Watched { is_declared: true, due: None, is_asked: false, fault: None };
+        lock(&watch.services).insert(look.service.clone(), watched);
+        let text = || sentence!("their test has no result");
+        let mut now = Instant::now();
+        let shown = looks.split(' ').map(|word| {
+            let seen = match word {
+                "failed" => Seen::Unchecked(text()),
+                "problem" => Seen::Problem { cause: text(), remedy: text() },
+                "later" => Seen::Later,
+                "editing" => Seen::Editing,
+                _ => Seen::Fine,
+            };
+            now += Duration::from_secs(30);
+            watch.note(&look, seen, now);
+            if watch.shown_alarms(now).is_empty() { "-" } else { "alarm" }
+        });
+        Vec::from_iter(shown).join(" ")
+    }
+
+    #[test]
+    fn alarm_needs_a_fault_that_lasts() {
+        for (looks, expected) in [
+            ("failed later later later", "- - - -"),
+            ("failed editing editing", "- - -"),
+            ("failed failed failed later", "- - alarm -"),
+            ("problem later later problem", "- - - alarm"),
+            ("problem problem problem later fine", "- - alarm alarm -"),
+        ] {
+            assert_eq!(shown_after(looks), expected, "{looks}");
         }
     }
 }
