@@ -23,7 +23,7 @@ use tokio::sync::oneshot;
 
 use self::detector::{BEAT_MS, Detector};
 pub(crate) use self::detector::{Failure, Input, Output, Power, View};
-use self::packet::{Key, Message, PACKET_BYTES};
+use self::packet::{Key, Message, PACKET_BYTES, Packet};
 use crate::clock::Clock;
 
 /// The thread takes commands at once, and few are under way at a time.
@@ -50,6 +50,11 @@ impl Network {
             (node.node, pairs.collect())
         });
         Some(Self { key: Key::derive(corosync_key)?, port, routes: routes.collect() })
+    }
+
+    /// A member sends only from the addresses of its links. Revoked managers and deleted nodes may have the key too.
+    fn has_address(&self, node: NodeId, address: IpAddr) -> bool {
+        self.routes.get(&node).is_some_and(|routes| routes.iter().any(|(_, remote)| *remote == address))
     }
 }
 
@@ -180,9 +185,11 @@ impl Thread {
         let mut buffer = [0; PACKET_BYTES + 1];
         for socket in self.sockets.values() {
             for _ in 0..BATCH {
-                let Ok(bytes) = socket.recv(&mut buffer) else { break };
+                let Ok((bytes, source)) = socket.recv_from(&mut buffer) else { break };
+                let is_expected =
+                    |packet: Packet| network.has_address(packet.from, source.ip()) && !self.detector.is_old(&packet);
                 // The signature takes most of the time, so a copy is dropped first.
-                if packet::read(&buffer[..bytes]).is_some_and(|packet| !self.detector.is_old(&packet))
+                if packet::read(&buffer[..bytes]).is_some_and(is_expected)
                     && let Some(packet) = network.key.open(&buffer[..bytes])
                 {
                     self.detector.receive(now, packet);

@@ -66,7 +66,7 @@ impl Key {
         bytes
     }
 
-    /// `None` unless a member of this cluster has made the packet.
+    /// `None` unless the packet was made with the key of this cluster.
     pub(super) fn open(&self, bytes: &[u8]) -> Option<Packet> {
         let (body, signature) = bytes.split_at_checked(BODY_BYTES).filter(|_| bytes.len() == PACKET_BYTES)?;
         self.0.clone().chain_update(body).verify_truncated_left(signature).ok()?;

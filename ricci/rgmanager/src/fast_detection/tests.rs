@@ -1,13 +1,17 @@
 //! The detectors of a cluster, connected in memory.
 
 use std::collections::BTreeSet;
+use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 
+use rustix::event::{EventfdFlags, eventfd};
 use shared::fast_detection::Evidence;
 use shared::ids::{NodeId, Time};
 
 use super::detector::{BEAT_MS, Detector, Input, Output, Power, View};
-use super::packet::{Message, Packet};
+use super::packet::{Key, Message, Packet};
+use super::{Network, Thread};
+use crate::clock::Clock;
 
 struct Cluster {
     now: Time,
@@ -366,4 +370,28 @@ fn heartbeats_that_end_later_are_reported_once() {
     cluster.silent.insert(3);
     cluster.run(25_000);
     assert_eq!(cluster.count(|output| *output == Output::Unheard { node: NodeId(3) }), 1);
+}
+
+#[test]
+fn signed_packet_counts_only_from_an_address_of_its_sender() {
+    let address = |last: u8| IpAddr::from([127, 0, 0, last]);
+    let key = Key::derive(b"key").unwrap();
+    // node2 has two links. node3 is at 127.0.0.3, and no node at 127.0.0.9.
+    for (source, is_believed) in [(9, false), (3, false), (2, true), (22, true)] {
+        let mut cluster = Cluster::ready(3);
+        let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC).unwrap());
+        let detector = cluster.detectors.remove(0);
+        let mut thread = Thread { clock: Clock::start(), wake, detector, network: None, sockets: [].into() };
+        let links = |remote: &[u8]| Vec::from_iter(remote.iter().map(|last| (address(1), address(*last))));
+        let routes = [(NodeId(2), links(&[2, 22])), (NodeId(3), links(&[3]))].into();
+        thread.use_network(Some(Box::new(Network { key: key.clone(), port: 0, routes })));
+
+        let packet = Packet { from: NodeId(2), ring_seq: 5, serial: u64::MAX, message: Message::Died };
+        let target = thread.sockets[&address(1)].local_addr().unwrap();
+        UdpSocket::bind((address(source), 0)).unwrap().send_to(&key.seal(packet), target).unwrap();
+        thread.wait(thread.clock.now().plus_ms(60_000));
+        thread.receive(cluster.now);
+        let has_found = thread.detector.out.outputs.iter().any(|output| matches!(output, Output::Found(_)));
+        assert_eq!(has_found, is_believed, "127.0.0.{source}");
+    }
 }
