@@ -32,6 +32,9 @@ mod disk;
 mod driver;
 mod evidence;
 mod failed_runs;
+#[cfg(test)]
+#[path = "../../tests/rgmanager/fake_systemd.rs"]
+mod fake_systemd;
 mod fast_detection;
 pub mod fence;
 mod fence_attempt;

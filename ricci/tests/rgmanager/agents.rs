@@ -505,6 +505,28 @@ async fn unit_stop_is_cut_short_only_by_a_configured_timeout() {
     assert_eq!(stage.run(unit(Operation::Stop)).await.code, Some(0));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn socket_with_many_connections_passes_its_check_and_stops_with_all_of_them() {
+    let mut stage = Stage::new();
+    stage.systemd(
+        "printf '%s\\n' \"$@\" >DIR/stopped
+         grep -vxFf DIR/stopped DIR/connections >DIR/left; mv DIR/left DIR/connections
+         sed -i s/=active/=inactive/ DIR/state",
+    );
+    std::fs::write(stage.path("state"), "LoadState=loaded\nActiveState=active\nAccept=yes\n").unwrap();
+    let connections = String::from_iter((0..1100).map(|number| format!("echo@{number}.service\n")));
+    std::fs::write(stage.path("connections"), connections).unwrap();
+    let socket = |operation| RunSpec { runner: Runner::Systemd { unit: "echo.socket".into() }, ..unit(operation) };
+
+    let checked = stage.run(socket(Operation::Monitor)).await;
+    assert_eq!(checked.code, Some(0), "{checked:?}");
+    let calls = std::fs::read_to_string(stage.path("asked")).unwrap().lines().count();
+    assert!(calls < 200, "a check costs {calls} calls");
+    let stopped = stage.run(socket(Operation::Stop)).await;
+    assert_eq!(stopped.code, Some(0), "{stopped:?}");
+    assert_eq!(std::fs::read_to_string(stage.path("connections")).unwrap(), "");
+}
+
 /// No guests run here: the agent mimics VirtualDomain, which returns 1 for every error.
 #[tokio::test(flavor = "multi_thread")]
 async fn vm_is_checked_on_the_source_after_failed_migration() {

@@ -3,13 +3,14 @@
 //! Background tasks send reports to the driver, which passes them to [`Alarms`] and adds the result to the status.
 //! `checks` tests corosync and looks for other cluster managers, `disks` tests the folders that the node will need,
 //! `links` finds dead cluster links, `planned_work` shows servers that a restart or an upgrade interrupts,
-//! `balancers` finds load balancers without a real server,
+//! `balancers` finds load balancers without a real server, `drop_ins` shows units whose drop-ins are incomplete,
 //! `duplicates` finds resources of other nodes, `evacuation` moves services away from a node that is about to fail,
 //! and `exchange` carries the alarms between members. They do not pass through the engine.
 
 mod balancers;
 mod checks;
 mod disks;
+mod drop_ins;
 mod duplicates;
 mod evacuation;
 mod exchange;
@@ -33,6 +34,7 @@ pub(super) use self::links::DeadLinks;
 use super::clock::Clock;
 use super::kernel_events::Appeared;
 use super::options::Options;
+use super::systemd::Servers;
 
 /// Reports that wait for the driver. A full channel delays only the sender.
 const REPORTS_MAX: usize = 16;
@@ -44,6 +46,7 @@ pub(super) enum Source {
     Checks,
     Containers,
     Disks,
+    DropIns,
     Duplicates,
     Folders,
     FenceSwitches,
@@ -110,7 +113,7 @@ impl Alarms {
         local: NodeId,
         options: &Options,
         appeared: broadcast::Receiver<Appeared>,
-        down: planned_work::Down,
+        servers: &Servers,
     ) {
         if let Some(own) = self.conf.borrow().as_ref().and_then(|conf| conf.node_by_id(local)) {
             self.context.node.clone_from(&own.name.0);
@@ -120,7 +123,8 @@ impl Alarms {
         self.tasks.spawn(balancers::run(context.clone(), self.conf.subscribe()));
         self.tasks.spawn(disks::run(context.clone(), options.paths.clone()));
         self.tasks.spawn(exchange::run(self.sent.subscribe(), context.reports.clone()));
-        self.tasks.spawn(planned_work::run(context.clone(), down));
+        self.tasks.spawn(planned_work::run(context.clone(), servers.down.subscribe()));
+        self.tasks.spawn(drop_ins::run(context.clone(), servers.drop_ins.lasting_faults.subscribe()));
         self.tasks.spawn(self.duplicates.watch(
             options.places.systemd.clone(),
             self.conf.subscribe(),

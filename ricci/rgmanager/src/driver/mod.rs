@@ -351,7 +351,7 @@ impl Driver {
         if let Err(error) = node::refusal::clear(&self.options.socket) {
             tracing::warn!("{}", shared::chain(&error));
         }
-        self.alarms.start(node, &self.options, self.watched.appeared(), self.agents.runs.servers().down.subscribe());
+        self.alarms.start(node, &self.options, self.watched.appeared(), self.agents.runs.servers());
         self.start_evidence();
         // Its start at boot fails if that of corosync does.
         if self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some()) {

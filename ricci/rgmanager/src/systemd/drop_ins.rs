@@ -30,6 +30,7 @@ const OLD_FILE: &str = "50-rgmanager.conf";
 
 /// Packages and administrators add parts and triggers.
 const RENEW_EVERY: Duration = Duration::from_secs(60);
+const RETRY_EVERY: Duration = Duration::from_secs(5);
 
 /// Units that never report a start if their configuration gives them nothing to do: systemd would wait for 90 s,
 /// then end them.
@@ -37,6 +38,9 @@ const SILENT: [&str; 1] = ["keepalived.service"];
 
 /// The content of one drop-in for each unit.
 type Contents = BTreeMap<String, String>;
+
+/// The servers whose drop-ins may be incomplete, by their unit in cluster.conf, each with the cause.
+pub(crate) type Faults = BTreeMap<String, String>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Wanted {
@@ -49,12 +53,16 @@ struct Wanted {
 struct Progress {
     wanted: Option<Wanted>,
     is_outdated: bool,
+    /// Of the last round.
+    faults: Faults,
 }
 
 /// Keeps the drop-ins up to date while `run` is polled.
 #[derive(Debug, Default)]
 pub(crate) struct DropIns {
     progress: watch::Sender<Progress>,
+    /// The faults that a retry has not cured.
+    pub(crate) lasting_faults: watch::Sender<Faults>,
     /// The units of the last round.
     covered: Mutex<BTreeSet<String>>,
     is_paused: AtomicBool,
@@ -78,7 +86,10 @@ impl DropIns {
         let servers = servers::all_of(conf);
         let wanted = Some(Wanted { may_guard: may_guard && servers.iter().any(|it| it.is_guarded), servers });
         if self.progress.borrow().wanted != wanted {
-            self.progress.send_replace(Progress { wanted, is_outdated: true });
+            self.progress.send_modify(|progress| {
+                progress.wanted = wanted;
+                progress.is_outdated = true;
+            });
             self.wake.notify_one();
         }
     }
@@ -94,7 +105,7 @@ impl DropIns {
         }
     }
 
-    /// Waits until systemd has the drop-ins of the active configuration.
+    /// Waits until systemd has the drop-ins of the active configuration. `lasting_faults` shows what is missing.
     pub(super) async fn written(&self) {
         self.resume();
         let mut progress = self.progress.subscribe();
@@ -104,50 +115,81 @@ impl DropIns {
     pub(crate) async fn run(&self, places: &Places) {
         let mut needs_reload = false;
         loop {
-            let _ = tokio::time::timeout(RENEW_EVERY, self.wake.notified()).await;
+            let pause = if self.progress.borrow().faults.is_empty() { RENEW_EVERY } else { RETRY_EVERY };
+            let _ = tokio::time::timeout(pause, self.wake.notified()).await;
             if self.is_paused.load(Ordering::Relaxed) {
                 continue;
             }
             let Some(wanted) = self.progress.borrow().wanted.clone() else { continue };
+            let mut faults = Faults::new();
             // Otherwise systemd does not run here, and the folder would tell other programs that it does.
             if places.unit_drop_ins.is_dir() {
-                match Box::pin(self.renew(places, &wanted)).await {
-                    Ok(has_changed) => needs_reload |= has_changed,
-                    Err(error) => tracing::warn!("cannot prepare the units of the services: {error}"),
-                }
+                needs_reload |= Box::pin(self.renew(places, &wanted, &mut faults)).await;
             }
             needs_reload = needs_reload && !reload(places).await;
-            self.progress.send_modify(|progress| progress.is_outdated = progress.wanted.as_ref() != Some(&wanted));
+            self.finish_round(&wanted, faults);
         }
     }
 
-    /// Returns whether anything changed.
-    async fn renew(&self, places: &Places, wanted: &Wanted) -> Result<bool, BusError> {
+    fn finish_round(&self, wanted: &Wanted, faults: Faults) {
+        let mut lasting = faults.clone();
+        self.progress.send_modify(|progress| {
+            lasting.retain(|unit, _| progress.faults.contains_key(unit));
+            progress.is_outdated = progress.wanted.as_ref() != Some(wanted);
+            progress.faults = faults;
+        });
+        if *self.lasting_faults.borrow() != lasting {
+            self.lasting_faults.send_replace(lasting);
+        }
+    }
+
+    /// Returns whether anything changed. An unreadable server keeps its drop-ins, and gets those of its named unit.
+    async fn renew(&self, places: &Places, wanted: &Wanted, faults: &mut Faults) -> bool {
         let (orders, guards) = (existing(&places.unit_drop_ins, FILE), existing(&places.unit_guards, GUARD_FILE));
-        let (mut bus, mut all) = (Bus::at(&places.systemd), Vec::new());
+        let mut bus = Bus::at(&places.systemd);
+        let mut all = Vec::new();
         for configured in &wanted.servers {
             let (name, mark) = (&configured.unit, heading(&configured.unit));
             let marked = orders.iter().chain(&guards).filter(|(_, content)| content.starts_with(&mark));
             let known: Vec<String> = [name].into_iter().chain(marked.map(|(unit, _)| unit)).cloned().collect();
-            all.push((configured, Server::read_again(&mut bus, name, &known).await?));
+            let server = Server::read_again(&mut bus, name, &known).await.unwrap_or_else(|error| {
+                faults.insert(name.clone(), error.to_string());
+                Server::assumed(&known)
+            });
+            all.push((configured, server));
         }
         *lock(&self.covered) = all.iter().flat_map(|(_, server)| server.ids()).collect();
-        let later = if all.is_empty() { BTreeSet::new() } else { ordered_after_daemon(&mut bus, &all).await? };
+        let later = if all.is_empty() { Ok(BTreeSet::new()) } else { ordered_after_daemon(&mut bus, &all).await };
+        let mut later = later.unwrap_or_else(|error| {
+            for server in &wanted.servers {
+                faults.entry(server.unit.clone()).or_insert_with(|| error.to_string());
+            }
+            BTreeSet::new()
+        });
+        // Without all facts, a new order could make a cycle.
+        later.extend(all.iter().filter(|(it, _)| faults.contains_key(&it.unit)).flat_map(|(_, server)| server.ids()));
+        let mut new_orders = wanted_orders(&all, &later);
+        let is_unread = |content: &String| faults.keys().any(|name| content.starts_with(&heading(name)));
+        new_orders.extend(orders.into_iter().filter(|(_, content)| is_unread(content)));
         let may_guard = |name: &str| wanted.may_guard || guards.values().any(|it| it.starts_with(&heading(name)));
         let files = [
             (places.unit_drop_ins.clone(), OLD_FILE, Contents::new()),
-            (places.unit_drop_ins.clone(), FILE, wanted_orders(&all, &later)),
+            (places.unit_drop_ins.clone(), FILE, new_orders),
             (places.unit_guards.clone(), GUARD_FILE, wanted_guards(&all, &places.permits, &may_guard)),
         ];
-        let changes = off_loop(move || files.map(|(folder, file, contents)| write(&folder, file, &contents))).await;
-        Ok(changes.contains(&true))
+        let results = off_loop(move || files.map(|(folder, file, contents)| write(&folder, file, &contents))).await;
+        for (unit, cause) in results.iter().flat_map(|result| &result.failures) {
+            let owners = all.iter().filter(|(_, server)| server.unit(unit).is_some());
+            faults.extend(owners.map(|(configured, _)| (configured.unit.clone(), cause.clone())));
+        }
+        results.iter().any(|result| result.has_changed)
     }
 }
 
 /// For a node that leaves its cluster, or hands its services to another manager.
 pub async fn remove_guards(places: &Places) {
     let folder = places.unit_guards.clone();
-    if off_loop(move || write(&folder, GUARD_FILE, &Contents::new())).await {
+    if off_loop(move || write(&folder, GUARD_FILE, &Contents::new())).await.has_changed {
         reload(places).await;
     }
 }
@@ -234,8 +276,15 @@ fn existing(folder: &Path, file: &str) -> Contents {
     fs::read_dir(folder).into_iter().flatten().flatten().filter_map(read).collect()
 }
 
-/// Leaves exactly these drop-ins with this name. Returns whether anything changed.
-fn write(folder: &Path, file: &str, wanted: &Contents) -> bool {
+#[derive(Default)]
+struct WriteResult {
+    has_changed: bool,
+    /// The units whose drop-in cannot be written, each with the cause.
+    failures: Vec<(String, String)>,
+}
+
+/// Leaves exactly these drop-ins with this name.
+fn write(folder: &Path, file: &str, wanted: &Contents) -> WriteResult {
     let known = existing(folder, file);
     let change = |own: PathBuf, content: Option<&String>| -> Result<(), FileError> {
         let Some(content) = content else {
@@ -245,15 +294,18 @@ fn write(folder: &Path, file: &str, wanted: &Contents) -> bool {
         files::create_folder(&own, 0o755)?;
         files::write_atomic(&own.join(file), content.as_bytes(), 0o644)
     };
-    let mut has_changed = false;
+    let mut result = WriteResult::default();
     let units: BTreeSet<&String> = known.keys().chain(wanted.keys()).collect();
     for unit in units.into_iter().filter(|unit| known.get(*unit) != wanted.get(*unit)) {
         match change(folder.join(format!("{unit}.d")), wanted.get(unit)) {
-            Ok(()) => has_changed = true,
-            Err(error) => tracing::warn!("cannot prepare {unit} for the cluster: {}", shared::chain(&error)),
+            Ok(()) => result.has_changed = true,
+            Err(error) if wanted.contains_key(unit) => {
+                result.failures.push((unit.clone(), shared::chain(&error)));
+            }
+            Err(error) => tracing::warn!("cannot remove a drop-in of {unit}: {}", shared::chain(&error)),
         }
     }
-    has_changed
+    result
 }
 
 #[cfg(test)]
@@ -274,6 +326,7 @@ mod tests {
         let (folder, web) = (tempfile::tempdir().unwrap(), configured("web", "web.service"));
         let follow = |units: &[&str]| {
             write(folder.path(), FILE, &wanted_orders(&[(&web, server(units))], &["db@1.service".to_owned()].into()))
+                .has_changed
         };
         let foreign = folder.path().join("nginx.service.d/10-limits.conf");
         fs::create_dir_all(foreign.parent().unwrap()).unwrap();
@@ -288,6 +341,69 @@ mod tests {
         assert!(read("keepalived.service").unwrap().contains("Type=exec\n"));
         assert!(read("nginx.service").is_err() && foreign.exists());
         assert!(!folder.path().join("db@1.service.d").exists());
+    }
+
+    /// The guard and the other drop-in of a unit.
+    fn drop_ins_of(places: &Places, unit: &str) -> String {
+        let files = [(&places.unit_guards, GUARD_FILE), (&places.unit_drop_ins, FILE)];
+        files.map(|(folder, file)| existing(folder, file).remove(unit).unwrap_or_default()).concat()
+    }
+
+    #[tokio::test]
+    async fn fault_of_one_server_is_reported_and_spares_the_others() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let places = Places {
+            systemd: path("systemd"),
+            systemctl: "/bin/true".into(),
+            unit_drop_ins: path("run"),
+            unit_guards: path("etc"),
+            ..Places::default()
+        };
+        fs::create_dir(&places.unit_drop_ins).unwrap();
+        for file in ["own", "state"] {
+            fs::write(path(file), "LoadState=loaded\nActiveState=active").unwrap();
+        }
+        crate::fake_systemd::serve(folder.path());
+        let drop_ins = DropIns::default();
+        let round = async |units: &[&str]| {
+            let servers = units.iter().map(|unit| configured(unit, &format!("{unit}.service"))).collect();
+            drop_ins.progress.send_modify(|progress| {
+                progress.wanted = Some(Wanted { servers, may_guard: true });
+                progress.is_outdated = true;
+            });
+            drop_ins.wake.notify_one();
+            drop_ins.progress.subscribe().wait_for(|progress| !progress.is_outdated).await.unwrap();
+            Vec::from_iter(drop_ins.lasting_faults.borrow().keys().cloned()).join(" ")
+        };
+        let story = async {
+            round(&["a"]).await;
+            let before = drop_ins_of(&places, "a.service");
+            for file in ["a.service", "b.service"] {
+                fs::write(path(file), "refused").unwrap();
+            }
+            // A file is in the way of its guard.
+            fs::write(path("etc/d.service.d"), "").unwrap();
+            let all = ["a", "b", "c", "d"];
+            assert_eq!(round(&all).await, "");
+            assert_eq!(drop_ins_of(&places, "a.service"), before);
+            for (unit, is_ordered) in [("b.service", false), ("c.service", true)] {
+                let text = drop_ins_of(&places, unit);
+                assert!(text.contains("ConditionPathExists=") && text.contains("Restart=no"), "{unit}: {text}");
+                assert_eq!(text.contains("Before="), is_ordered, "{unit}: {text}");
+            }
+            assert_eq!(round(&all).await, "a.service b.service d.service");
+
+            for file in ["a.service", "b.service", "etc/d.service.d"] {
+                fs::remove_file(path(file)).unwrap();
+            }
+            drop_ins.lasting_faults.subscribe().wait_for(Faults::is_empty).await.unwrap();
+            assert!(drop_ins_of(&places, "b.service").contains("Before="));
+        };
+        tokio::select! {
+            () = Box::pin(drop_ins.run(&places)) => {}
+            ended = tokio::time::timeout(Duration::from_secs(120), Box::pin(story)) => ended.unwrap(),
+        }
     }
 
     #[test]

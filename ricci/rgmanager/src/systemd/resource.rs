@@ -17,7 +17,7 @@ use super::jobs::{Jobs, systemctl};
 use super::liveness::{Liveness, judge, starting};
 use super::names::groups_instances;
 use super::record::Record;
-use super::server::Server;
+use super::server::{Connections, Server};
 use super::unit::Unit;
 use super::{OWN_UNIT, planned_work};
 use crate::places::Places;
@@ -112,7 +112,8 @@ impl<'a> Resource<'a> {
     }
 
     pub(super) async fn read(&mut self) -> Outcome<Server> {
-        let server = Box::pin(Server::read_again(&mut self.bus, self.name, &self.record.units)).await?;
+        let connections = if self.spec.operation == Operation::Stop { Connections::All } else { Connections::Sample };
+        let server = Box::pin(Server::read_with(&mut self.bus, self.name, &self.record.units, connections)).await?;
         let is_resource = |unit: &str| self.servers.drop_ins.has_resource(|own| own == unit);
         if !self.record.is_started() && server.main().is_at_rest() {
             return Ok(server.without(is_resource).without_shared(&mut self.bus, is_resource).await?);

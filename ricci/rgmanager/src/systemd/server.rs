@@ -14,7 +14,21 @@ use super::names::{is_needed_by_node, real_name};
 use super::unit::Unit;
 use crate::cgroup;
 
+/// Limit of the searches among units that do not belong to a server.
 pub(super) const UNITS_MAX: usize = 1024;
+/// systemd loads no more units than this (`MANAGER_MAX_NAMES`), so no server is too large to be stopped.
+const OWN_UNITS_MAX: usize = 131_072;
+/// The default of `MaxConnections=`.
+const CONNECTIONS_SAMPLE: usize = 64;
+
+/// Which connections of a socket with `Accept=yes` are read. Each is a unit, and costs a call to systemd.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Connections {
+    /// Enough to show whether anything runs.
+    Sample,
+    /// For a stop.
+    All,
+}
 
 /// A server at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,8 +58,17 @@ impl Server {
     /// `known`: the units that it had before, the named one first. systemd forgets the relations of a unit that is
     /// stopped, or whose file was deleted.
     pub(super) async fn read_again(bus: &mut Bus, name: &str, known: &[String]) -> Result<Self, BusError> {
+        Self::read_with(bus, name, known, Connections::Sample).await
+    }
+
+    pub(super) async fn read_with(
+        bus: &mut Bus,
+        name: &str,
+        known: &[String],
+        connections: Connections,
+    ) -> Result<Self, BusError> {
         let mut server = Self { units: vec![Box::pin(Self::read_main(bus, name, known.first())).await?] };
-        let mut followed = Box::pin(server.follow(bus, 0)).await?;
+        let mut followed = Box::pin(server.follow(bus, 0, connections)).await?;
         for name in known {
             if server.unit(name).is_some() {
                 continue;
@@ -56,7 +79,7 @@ impl Server {
             if is_related || is_instance || (unit.load != "loaded" && !(unit.is_at_rest() && unit.processes.is_empty()))
             {
                 server.units.push(unit);
-                followed = Box::pin(server.follow(bus, followed)).await?;
+                followed = Box::pin(server.follow(bus, followed, connections)).await?;
             }
         }
         Ok(server)
@@ -81,21 +104,29 @@ impl Server {
     }
 
     /// Adds the relations of the units from `next` on. Returns the number of units.
-    async fn follow(&mut self, bus: &mut Bus, mut next: usize) -> Result<usize, BusError> {
+    async fn follow(&mut self, bus: &mut Bus, mut next: usize, connections: Connections) -> Result<usize, BusError> {
         while let Some(unit) = self.units.get(next) {
             let mut related: BTreeSet<String> =
                 unit.parts.iter().chain(&unit.triggers).chain(&unit.triggered_by).cloned().collect();
             // When systemd reloads its units, it forgets which socket has started an instance.
             let (socket, instances) = (unit.id.clone(), unit.instances());
             if let Some(beginning) = &instances {
-                related.extend(bus.active_units(&[&format!("{beginning}*.service")]).await?);
+                let active = bus.active_units(&[&format!("{beginning}*.service")]).await?;
+                if connections == Connections::Sample {
+                    // The socket also lists the connections that have failed.
+                    let listed: Vec<String> = related.extract_if(.., |name| name.starts_with(beginning)).collect();
+                    related.extend(active.into_iter().take(CONNECTIONS_SAMPLE));
+                    related.extend(listed.into_iter().take(CONNECTIONS_SAMPLE));
+                } else {
+                    related.extend(active);
+                }
             }
             for name in related {
                 if !can_be_part(&name) || self.unit(&name).is_some() {
                     continue;
                 }
-                if self.units.len() >= UNITS_MAX {
-                    return Err(BusError::TooManyUnits(self.main().id.clone(), UNITS_MAX));
+                if self.units.len() >= OWN_UNITS_MAX {
+                    return Err(BusError::TooManyUnits(self.main().id.clone(), OWN_UNITS_MAX));
                 }
                 let mut unit = with_processes(bus, &name).await?;
                 unit.triggered_by.extend(instances.iter().filter(|it| name.starts_with(*it)).map(|_| socket.clone()));
@@ -104,6 +135,11 @@ impl Server {
             next += 1;
         }
         Ok(next)
+    }
+
+    /// Stands in for a server that cannot be read. `known` is not empty.
+    pub(super) fn assumed(known: &[String]) -> Self {
+        Self { units: known.iter().map(|id| Unit { id: id.clone(), ..Unit::default() }).collect() }
     }
 
     /// The unit that the resource names.

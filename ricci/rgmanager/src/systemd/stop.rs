@@ -1,5 +1,6 @@
 //! The stop of a server. It succeeds only when no process is left, and no socket, timer or path can start one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::Operation;
@@ -9,7 +10,7 @@ use super::bus::ANSWER_WAIT;
 use super::names::is_needed_by_node;
 use super::record::Record;
 use super::resource::{Outcome, Resource, TRIES, exited};
-use super::server::{Server, UNITS_MAX};
+use super::server::{Connections, Server, UNITS_MAX};
 use super::unit::Unit;
 use super::{OWN_UNIT, planned_work};
 use crate::cgroup;
@@ -19,9 +20,18 @@ use crate::run::{EXIT_REASON, OCF_ERR_GENERIC};
 /// Triggers first; then each unit before those that it is ordered after.
 fn stop_order(units: Vec<&Unit>) -> Vec<&str> {
     let (mut order, mut rest): (Vec<_>, Vec<_>) = units.into_iter().partition(|unit| unit.is_trigger());
+    // How many of the rest are ordered after each unit. A socket can have thousands of connections.
+    let mut successors: BTreeMap<&str, usize> = BTreeMap::new();
+    for earlier in rest.iter().copied().flat_map(|unit| &unit.after) {
+        *successors.entry(earlier).or_default() += 1;
+    }
     while !rest.is_empty() {
-        let is_free = |unit: &&Unit| rest.iter().all(|other| !other.after.contains(&unit.id));
-        order.push(rest.remove(rest.iter().rposition(is_free).unwrap_or_default()));
+        let is_free = |unit: &&Unit| successors.get(unit.id.as_str()).is_none_or(|count| *count == 0);
+        let unit = rest.remove(rest.iter().rposition(is_free).unwrap_or_default());
+        for earlier in &unit.after {
+            successors.entry(earlier).and_modify(|count| *count -= 1);
+        }
+        order.push(unit);
     }
     order.into_iter().map(|unit| unit.id.as_str()).collect()
 }
@@ -36,14 +46,14 @@ impl Resource<'_> {
             }
             let units = server.ids();
             let ended = Box::pin(self.stop_units(&server)).await?;
-            server = Box::pin(Server::read_again(&mut self.bus, self.name, &units)).await?;
+            server = Box::pin(Server::read_with(&mut self.bus, self.name, &units, Connections::All)).await?;
             if !matches!(ended.how, How::Exited(_)) {
                 return Err(Finished { output: self.what_is_left(&server), ..ended });
             }
             output = ended.output;
             if !self.spec.allows_leftovers && server.with_leftovers().next().is_some() {
                 let have_ended = self.end_leftovers(&server).await;
-                server = Box::pin(Server::read_again(&mut self.bus, self.name, &units)).await?;
+                server = Box::pin(Server::read_with(&mut self.bus, self.name, &units, Connections::All)).await?;
                 if !have_ended {
                     break;
                 }

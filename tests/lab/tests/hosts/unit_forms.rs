@@ -294,6 +294,28 @@ fn only_the_cluster_starts_a_guarded_server() {
 }
 
 #[test]
+fn socket_with_more_than_a_thousand_connections_runs_and_moves() {
+    let files = vec![
+        unit("echo.socket", "[Socket]|ListenStream=7051|Accept=yes|MaxConnections=2000|TriggerLimitBurst=0"),
+        unit("echo@.service", "[Service]|ExecStart=/bin/sleep 851"),
+    ];
+    let cluster = &Cluster::boot(options(&["echo.socket"], files)).unwrap();
+    enable(cluster, &["echo.socket"]);
+    let count = "echo =$(pgrep -cfx '/bin/sleep 851')=";
+    for hundreds in 1..=11 {
+        sh(cluster, 2, "bash -c 'for n in {1..100}; do : </dev/tcp/node1/7051; done'");
+        shows(cluster, 1, count, &format!("={hundreds}00="));
+    }
+    // The new daemon checks the server.
+    sh(cluster, 1, RELOAD);
+    joined(cluster);
+    shows(cluster, 1, count, "=1100=");
+    sh(cluster, 1, "clusvcadm --no-wait -r echo -m node2");
+    cluster.wait_owner(2, "echo", 2, SOON * 5).unwrap();
+    assert_eq!(said(cluster, 1, count), "=0=\n");
+}
+
+#[test]
 fn connections_shared_parts_and_starts_by_hand_have_one_owner() {
     let (path, text, mode) = script("/etc/init.d/vendor", 755, "true");
     let files = vec![

@@ -1,0 +1,26 @@
+//! Shows the servers whose drop-ins cannot be written. systemd may start or restart them on its own.
+
+use shared::sentence;
+use shared::status::{Alarm, AlarmKind};
+use tokio::sync::watch;
+
+use super::{Context, Report, Source};
+use crate::systemd::drop_ins::Faults;
+
+/// A systemd that hangs is a fault of every server. Other alarms of the node must find room.
+const ALARMS_MAX: usize = 5;
+
+pub(super) async fn run(Context { node, clock, reports }: Context, mut faults: watch::Receiver<Faults>) {
+    faults.mark_changed();
+    while faults.changed().await.is_ok() {
+        let alarm = |(unit, why): (&String, &String)| {
+            let cause = sentence!("{node} cannot write the drop-ins of {unit}: {why}", node, unit, why);
+            let remedy = sentence!("Remove the cause. Until then, systemd may start or restart the unit on its own");
+            Alarm::new(AlarmKind::Other, cause, remedy, clock.now())
+        };
+        let alarms = faults.borrow().iter().take(ALARMS_MAX).map(alarm).collect();
+        if reports.send(Report::Found(Source::DropIns, alarms)).await.is_err() {
+            return;
+        }
+    }
+}
