@@ -59,6 +59,16 @@ pub struct Paths {
 
 /// In the state directory of the cluster.
 pub const PAUSES: &str = "pauses.json";
+/// In the same directory. The daemon replaces it whenever an attribute of the cluster changes.
+pub const INTENTS: &str = "intents.json";
+
+/// The attributes of the cluster as the daemon has last saved them, for the time when it does not run.
+pub fn saved_cluster_attributes(state_dir: &Path) -> Result<shared::attributes::Values, FileError> {
+    let path = state_dir.join(INTENTS);
+    let Some(bytes) = read(&path)? else { return Ok(shared::attributes::Values::new()) };
+    let intents = serde_json::from_slice::<engine::Intents>(&bytes);
+    intents.map(|intents| intents.attributes.cluster).map_err(|error| FileError::Read { path, source: error.into() })
+}
 
 impl Paths {
     /// The default paths below `root` (`/` except in tests).
@@ -68,7 +78,7 @@ impl Paths {
             corosync_conf: root.join("etc/corosync/corosync.conf"),
             corosync_state: root.join("var/lib/corosync"),
             versions: root.join("var/lib/cluster/conf"),
-            intents: root.join("var/lib/cluster/intents.json"),
+            intents: root.join("var/lib/cluster").join(INTENTS),
             pauses: root.join("var/lib/cluster").join(PAUSES),
             boot_id: root.join("proc/sys/kernel/random/boot_id"),
         }

@@ -14,7 +14,7 @@ use super::log::{Log, OwnLines};
 use super::operations::Operations;
 use super::options::Options;
 use super::pam::{self, PasswordChecks};
-use super::pins::{PinError, Pins};
+use super::pins::{PINS, PinError, Pins};
 use super::socket::Rgmanager;
 use super::tokens::Tokens;
 use super::usage::Meter;
@@ -89,7 +89,7 @@ impl App {
         Ok(Self {
             hostname: hostname(),
             boot_id: BootId(boot_id.trim().to_owned()),
-            pins: Pins::open(options.state_dir.join("managers.json"))?,
+            pins: Pins::open(options.state_dir.join(PINS))?,
             tokens: Arc::new(tokens(&options.state_dir)),
             attempts: Attempts::default(),
             passwords: pam::checks(),

@@ -304,7 +304,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
     let [new_key, draft] = legacy::new_cluster(app);
     let all = [
         of_rgmanager.join("conf"),
-        of_rgmanager.join("intents.json"),
+        of_rgmanager.join(rgmanager::files::INTENTS),
         of_rgmanager.join("failed-runs.json"),
         of_rgmanager.join("served.json"),
         corosync_key::path(app),

@@ -17,6 +17,8 @@ use node::fingerprint::Fingerprint;
 /// More managers than anyone runs; keeps the file and every lookup small.
 const PINS_MAX: usize = 64;
 
+/// In the state folder.
+pub(super) const PINS: &str = "managers.json";
 /// Beside the pins: when each manager was last revoked.
 pub(super) const REVOKED: &str = "revoked.json";
 

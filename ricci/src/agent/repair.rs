@@ -180,7 +180,7 @@ async fn stop(app: &App, daemon: Daemon) -> Result<bool, ApiError> {
 async fn write(app: &App, repair: Repair) -> Result<Vec<String>, FileError> {
     let _one_at_a_time = app.changing_files.lock().await;
     let (conf, key) = (app.options.conf.clone(), corosync_key::path(app));
-    let intents = app.options.cluster_state_dir.join("intents.json");
+    let intents = app.options.cluster_state_dir.join(rgmanager::files::INTENTS);
     files::off_loop(move || {
         let mut backups = Vec::new();
         if repair.is_foreign {

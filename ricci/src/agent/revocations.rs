@@ -9,15 +9,17 @@ use axum::Json;
 use axum::extract::{Extension, State};
 use axum::http::StatusCode;
 use management::wire::managers::{FINGERPRINT_DIGITS, PairedManager, PairedManagers, Revocation};
-use node::files::{self, off_loop};
+use node::files::{self, FileIdentity, off_loop};
 use node::fingerprint::Fingerprint;
+use rgmanager::files::{INTENTS, saved_cluster_attributes};
 use shared::attributes::{Change, Scope};
 use shared::ids::Time;
+use shared::socket::{Ask, Reply};
 use tokio::sync::Mutex;
 
 use super::app::App;
 use super::clock::now_ms;
-use super::pins::REVOKED;
+use super::pins::{PINS, REVOKED};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::Manager;
@@ -25,6 +27,7 @@ use super::survival::set_attributes;
 
 const PREFIX: &str = "#revoked:";
 const EVERY: Duration = Duration::from_secs(2);
+const ATTRIBUTES_WAIT: Duration = Duration::from_secs(5);
 
 /// Pairings up to these times have ended. A later one has needed the password or a token.
 type Revoked = BTreeMap<Fingerprint, u64>;
@@ -52,35 +55,70 @@ pub(super) async fn revoke(
     tracing::warn!(who = %caller, certificate = fingerprint.short(), "revocation requested");
     // The clock may have been ahead at the pairing.
     let removed = app.pins.revoke(&fingerprint).await;
-    reconcile(&app, Some(fingerprint)).await?;
+    let shared = of_cluster(&app).await.unwrap_or_default();
+    reconcile(&app, &shared, Some(fingerprint)).await?;
     Ok(removed.map(|()| StatusCode::NO_CONTENT)?)
 }
 
-/// Runs as long as ricci.
+/// Runs as long as ricci. It reads nothing while the pins, the record and the saved state of the cluster are unchanged.
 pub(super) async fn follow(app: Arc<App>) {
+    let watched = [
+        app.options.cluster_state_dir.join(INTENTS),
+        app.options.state_dir.join(PINS),
+        app.options.state_dir.join(REVOKED),
+    ];
+    let mut last_read = None;
+    let mut shared = Revoked::new();
+    let mut is_complete = false;
     loop {
-        // The error is logged where it is made.
-        let has_failed = reconcile(&app, None).await.is_err();
+        let mut has_failed = false;
+        let paths = watched.clone();
+        let identities = Some(off_loop(move || paths.map(|path| FileIdentity::of(&path))).await);
+        if identities != last_read {
+            let current = of_cluster(&app).await;
+            has_failed = current.is_none();
+            last_read = identities.filter(|_| !has_failed);
+            shared = current.unwrap_or_default();
+            is_complete = false;
+        }
+        if !is_complete {
+            // The error is logged where it is made.
+            let result = reconcile(&app, &shared, None).await;
+            has_failed |= result.is_err();
+            is_complete = result.unwrap_or(false);
+        }
         tokio::time::sleep(if has_failed { 30 * EVERY } else { EVERY }).await;
     }
 }
 
-/// As rgmanager has last saved them.
-fn of_cluster(intents: &[u8]) -> Revoked {
-    let values = serde_json::from_slice::<engine::Intents>(intents).unwrap_or_default().attributes.cluster;
-    values
-        .iter()
-        .filter_map(|(name, at)| Some((Fingerprint::from_hex(name.strip_prefix(PREFIX)?), at.parse().ok()?)))
-        .collect()
+/// `None`, with a line in the log, if rgmanager does not respond and its saved state cannot be read.
+async fn of_cluster(app: &App) -> Option<Revoked> {
+    let state_dir = app.options.cluster_state_dir.clone();
+    if tokio::fs::try_exists(state_dir.join(INTENTS)).await.is_ok_and(|exists| !exists) {
+        return Some(Revoked::new());
+    }
+    let values = match app.rgmanager.ask(&Ask::Attributes, ATTRIBUTES_WAIT).await {
+        Ok(Reply::Attributes { attributes }) => attributes.kept.cluster,
+        // A manager may have been revoked while ricci was stopped.
+        _ => off_loop(move || saved_cluster_attributes(&state_dir))
+            .await
+            .inspect_err(|error| {
+                tracing::error!("cannot find out which managers are revoked: {}", shared::chain(error))
+            })
+            .ok()?,
+    };
+    let revocation =
+        |(name, at): (&String, &String)| Some((Fingerprint::from_hex(name.strip_prefix(PREFIX)?), at.parse().ok()?));
+    Some(values.iter().filter_map(revocation).collect())
 }
 
-/// Gives the pins, the record and the cluster every revocation that one of them has.
-async fn reconcile(app: &App, new: Option<Fingerprint>) -> Result<(), ApiError> {
+/// Gives the pins, the record and the cluster every revocation that one of them has. Returns whether `shared`, the
+/// revocations of the cluster, had them all.
+async fn reconcile(app: &App, shared: &Revoked, new: Option<Fingerprint>) -> Result<bool, ApiError> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
-    let (_turn, record) = (ONE_AT_A_TIME.lock().await, app.options.state_dir.join(REVOKED));
-    let paths = [record.clone(), app.options.cluster_state_dir.join("intents.json")];
-    let [own, intents] = off_loop(move || paths.map(|path| std::fs::read(path).unwrap_or_default())).await;
-    let (own, shared): (Revoked, _) = (serde_json::from_slice(&own).unwrap_or_default(), of_cluster(&intents));
+    let _turn = ONE_AT_A_TIME.lock().await;
+    let record = app.options.state_dir.join(REVOKED);
+    let own: Revoked = serde_json::from_slice(&tokio::fs::read(&record).await.unwrap_or_default()).unwrap_or_default();
     let (mut all, mut result) = (own.clone(), Ok(()));
     for (fingerprint, at_ms) in shared.clone().into_iter().chain(new.map(|it| (it, now_ms()))) {
         all.entry(fingerprint).and_modify(|known| *known = at_ms.max(*known)).or_insert(at_ms);
@@ -100,11 +138,13 @@ async fn reconcile(app: &App, new: Option<Fingerprint>) -> Result<(), ApiError> 
         name: format!("{PREFIX}{it}"),
         value: Some(at_ms.to_string()),
     }));
+    let is_complete = changes.is_empty();
     // It fails while the cluster is stopped; the next round repeats it.
     drop(set_attributes(app, changes).await);
     if all != own {
         let bytes = serde_json::to_vec_pretty(&all).map_err(|error| ApiError::internal(&error))?;
         off_loop(move || files::write_atomic(&record, &bytes, 0o600)).await?;
     }
-    Ok(result?)
+    result?;
+    Ok(is_complete)
 }

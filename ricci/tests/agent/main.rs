@@ -15,6 +15,7 @@ mod never;
 mod packaged;
 mod pairing;
 mod released;
+mod revocations;
 mod secrets;
 mod stream;
 mod support;

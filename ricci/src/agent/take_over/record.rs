@@ -28,7 +28,7 @@ impl Record {
             folder: options.state_dir.join("take-over"),
             cluster_conf: options.conf.clone(),
             corosync_conf: options.corosync_dir.join(COROSYNC_CONF),
-            state: ["conf", "intents.json"].map(|name| options.cluster_state_dir.join(name)),
+            state: ["conf", rgmanager::files::INTENTS].map(|name| options.cluster_state_dir.join(name)),
         }
     }
 
