@@ -2,16 +2,24 @@
 //!
 //! Nodes are not paired with each other. Each side proves instead that it has the corosync key. A proof is derived from
 //! the key, the topic of the call and the certificate of the node that is asked, so it reveals nothing and is useless
-//! towards another node.
+//! towards another node. Former managers and nodes may have the key too, so a call also has a ticket (`root_ticket`),
+//! which the ricci of the calling node confirms.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use management::wire::api::{Alive, path};
+use node::files::off_loop;
 use node::fingerprint::{Fingerprint, sha256_hex};
 use pinning::Trust;
 use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;
+
+use crate::root_ticket::{Purpose, Ticket};
+
+/// Names the ticket of a call. Earlier releases ignore it.
+pub const NONCE_HEADER: &str = "x-cluster-call";
 
 const ALIVE_LIMIT: Duration = Duration::from_secs(3);
 const LOOKUP_WAIT: Duration = Duration::from_secs(10);
@@ -45,6 +53,17 @@ impl PeerClient {
         self.http.post(format!("https://{}{path}", self.address))
     }
 
+    /// Sends a request that the ricci of this node, whose folder is `run_dir`, will confirm.
+    pub async fn send(&self, request: reqwest::RequestBuilder, run_dir: &Path) -> reqwest::Result<reqwest::Response> {
+        let nonce = uuid::Uuid::new_v4().to_string();
+        let request = request.header(NONCE_HEADER, &nonce);
+        let run_dir = run_dir.to_owned();
+        let certificate = self.certificate.clone();
+        // Only root can write a ticket. Without one, the response says what is refused.
+        let _ticket = off_loop(move || Ticket::create(&run_dir, Purpose::PeerCall, &certificate, &nonce)).await;
+        request.send().await
+    }
+
     /// Whether the proof in a response shows that the other node has this key.
     pub fn has_key(&self, key: &[u8], given: &str) -> bool {
         is_answer(key, self.topic, &self.certificate, given)
@@ -52,7 +71,7 @@ impl PeerClient {
 }
 
 /// Where the ricci of a node listens: at the address that corosync uses, or else at that of its name.
-pub async fn address_of(corosync_dir: &std::path::Path, node: &shared::ids::NodeName, port: u16) -> Option<SocketAddr> {
+pub async fn address_of(corosync_dir: &Path, node: &shared::ids::NodeName, port: u16) -> Option<SocketAddr> {
     match node::addresses::Addresses::read(corosync_dir).of(node.as_str()) {
         Some(address) => Some(SocketAddr::new(address, port)),
         None => {

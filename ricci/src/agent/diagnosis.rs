@@ -18,6 +18,7 @@ use shared::ids::ServiceName;
 
 use super::app::App;
 use super::host::Host;
+use super::peers::{Fallback, PeerCall};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::tls::CERTIFICATE;
@@ -34,6 +35,7 @@ pub(super) fn places(app: &App) -> Places {
         corosync_dir: options.corosync_dir.clone(),
         socket: options.socket.clone(),
         state_dir: options.cluster_state_dir.clone(),
+        run_dir: options.run_dir.clone(),
         systemd: matches!(app.host, Host::Systemd(_)),
         port: options.listen.port(),
     }
@@ -54,9 +56,11 @@ pub(super) async fn diagnosis(
 
 pub(super) async fn peer_facts(
     State(app): State<Arc<App>>,
+    call: PeerCall,
     JsonBody(question): JsonBody<PeerQuestion>,
 ) -> Result<Json<PeerAnswer>, ApiError> {
-    Ok(Json(peers::answer(&places(&app), &own_certificate(&app).await?, &question).await))
+    let is_node = Box::pin(async { call.require_node(Fallback::Address).await.is_ok() });
+    Ok(Json(peers::answer(&places(&app), &own_certificate(&app).await?, &question, is_node).await))
 }
 
 pub(super) async fn own_certificate(app: &App) -> Result<Fingerprint, ApiError> {

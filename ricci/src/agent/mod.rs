@@ -37,6 +37,7 @@ mod pacemaker;
 mod packages;
 mod pairing;
 mod pam;
+mod peers;
 mod pins;
 mod problem;
 mod reboot;

@@ -7,23 +7,18 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Extension, State};
-use commands::peer_client::{PeerClient, address_of, admit, body};
-use commands::root_ticket::{self, LOGIN_TOPIC};
+use commands::peer_client::address_of;
+use commands::root_ticket::{LOGIN_TOPIC, Purpose};
 use management::wire::api::ProblemCode;
 use management::wire::managers::{KeyProof, RootLogin, RootQuestion};
-use node::files::off_loop;
 use node::fingerprint::Fingerprint;
-use shared::ids::NodeName;
 
 use super::app::App;
-use super::diagnosis::{own_certificate, places};
+use super::peers::{self, Confirmation, TicketQuery, check_proof, configured_nodes};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::Caller;
 
-const CONFIRMATION_TOPIC: &str = "root confirmation";
-const ANSWER_WAIT: Duration = Duration::from_secs(10);
-const ANSWER_BYTES_MAX: usize = 4096;
 const EVERY: Duration = Duration::from_secs(2);
 
 pub(super) async fn log_in(
@@ -46,10 +41,7 @@ pub(super) async fn confirm(
     State(app): State<Arc<App>>,
     JsonBody(question): JsonBody<RootQuestion>,
 ) -> Result<Json<KeyProof>, ApiError> {
-    let (_, proof) = check_proof(&app, CONFIRMATION_TOPIC, &question.proof).await?;
-    let (run_dir, client) = (app.options.run_dir.clone(), Fingerprint::from_hex(&question.fingerprint));
-    let is_root = off_loop(move || root_ticket::take(&run_dir, &client, &question.nonce)).await;
-    if is_root { Ok(Json(proof)) } else { Err(refused("root on this node has not announced the login".into())) }
+    peers::confirm(&app, Purpose::Login, question).await
 }
 
 /// Ends the sessions of deleted nodes. Runs as long as ricci.
@@ -77,19 +69,6 @@ fn refused(why: String) -> ApiError {
     ApiError::new(ProblemCode::PairingRefused, why)
 }
 
-/// Returns the key, and the proof for the response.
-async fn check_proof(app: &App, topic: &str, given: &str) -> Result<(Vec<u8>, KeyProof), ApiError> {
-    let (certificate, key) = (own_certificate(app).await?, places(app).corosync_key().await);
-    key.and_then(|key| admit(&key, topic, &certificate, given).map(|proof| (key, KeyProof { proof })))
-        .ok_or_else(|| refused("it has another corosync key, or none".into()))
-}
-
-async fn configured_nodes(app: &App) -> Option<Vec<NodeName>> {
-    let path = app.options.conf.clone();
-    let conf = off_loop(move || shared::conf::load_view(&commands::conf_file::read(&path).ok()?)).await?;
-    Some(conf.nodes.into_iter().map(|node| node.name).collect())
-}
-
 async fn verify(app: &App, key: &[u8], client: &Fingerprint, login: &RootLogin) -> Result<(), String> {
     let node = &login.node;
     if !configured_nodes(app).await.is_some_and(|nodes| nodes.contains(node)) {
@@ -97,11 +76,10 @@ async fn verify(app: &App, key: &[u8], client: &Fingerprint, login: &RootLogin) 
     }
     let silent = || format!("it cannot reach ricci on {node}");
     let address = address_of(&app.options.corosync_dir, node, app.options.listen.port()).await.ok_or_else(silent)?;
-    let peer = PeerClient::connect(address, CONFIRMATION_TOPIC).await.ok_or_else(silent)?;
-    let question = RootQuestion { proof: peer.proof(key), fingerprint: client.to_string(), nonce: login.nonce.clone() };
-    let response = peer.post(calls::PEER_ROOT.spec.path).json(&question).timeout(ANSWER_WAIT).send().await;
-    match body(response.ok().ok_or_else(silent)?, ANSWER_BYTES_MAX).await {
-        Some(KeyProof { proof }) if peer.has_key(key, &proof) => Ok(()),
-        _ => Err(format!("ricci on {node} has not confirmed the login")),
+    let query = TicketQuery { purpose: Purpose::Login, certificate: client, nonce: &login.nonce };
+    match query.send(address, key).await {
+        Confirmation::Given => Ok(()),
+        Confirmation::Unreachable => Err(silent()),
+        Confirmation::Denied | Confirmation::Unsupported => Err(format!("ricci on {node} has not confirmed the login")),
     }
 }

@@ -3,7 +3,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -17,6 +17,7 @@ use calls::{Call, Verb};
 use management::wire::api::schemas::BodyType;
 use management::wire::api::{ProblemCode, path};
 use schemars::JsonSchema;
+use shared::ids::NodeName;
 use tokio::time::timeout;
 
 use super::app::App;
@@ -26,8 +27,8 @@ use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{accept_risk, fail_service, repeat_checks, survival};
 use super::{
-    applications, diagnosis, fence_test, folders, handlers, packages, repair, root_login, servers, service_files,
-    support, take_over, tasks, usage, witness,
+    applications, diagnosis, fence_test, folders, handlers, packages, peers, repair, root_login, servers,
+    service_files, support, take_over, tasks, usage, witness,
 };
 use node::fingerprint::Fingerprint;
 
@@ -36,8 +37,10 @@ use node::fingerprint::Fingerprint;
 pub(super) struct Caller {
     pub(super) address: SocketAddr,
     pub(super) certificate: Option<Fingerprint>,
-    /// It has proven the corosync key for a long transfer, so its connection may last like a paired one.
-    pub(super) is_peer: Arc<std::sync::OnceLock<()>>,
+    /// It is admitted as a node for a long transfer, so its connection may last like a paired one.
+    pub(super) is_peer: Arc<OnceLock<()>>,
+    /// The node that has confirmed a call on this connection.
+    pub(super) node: Arc<OnceLock<NodeName>>,
 }
 
 /// A paired caller; put into requests for pinned paths by the guard.
@@ -154,10 +157,12 @@ pub(super) fn table() -> Vec<Route> {
             .status(204),
         route(calls::ROOT_LOGIN, "Begin a session for root on a node of this cluster.", root_login::log_in).open(),
         route(calls::PEER_ROOT, "Confirm a login of root, for a node with the same key.", root_login::confirm).open(),
+        route(calls::PEER_CALL, "Confirm a call of this node, for a node with the same key.", peers::confirm_call)
+            .open(),
         route(calls::NODE, "Status of this node.", handlers::node),
         route(calls::HEALTH, "Disk space, clock, certificates and links of this node.", handlers::node_health),
         route(calls::DIAGNOSIS, "Why a node has not joined or `service` does not run.", diagnosis::diagnosis),
-        route(calls::PEER_FACTS, "Facts of this node, for a node with the same key.", diagnosis::peer_facts).open(),
+        route(calls::PEER_FACTS, "Facts of this node, for another node.", diagnosis::peer_facts).open(),
         route(calls::REPAIR_NODE, "Replace cluster.conf and the key, whatever they hold.", repair::repair).up_to(CONF),
         route(calls::STORAGE, "Disks, volume groups and iSCSI sessions of this node.", handlers::storage),
         route(calls::STORAGE_TARGETS, "The iSCSI targets of `portal`.", handlers::storage_targets)
@@ -170,7 +175,7 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::COMPARE_FILES, "The names of the files that differ from another node's.", service_files::compare),
         route(calls::FILES_STEP, "Record the files of a service, or take another node's.", service_files::step),
         route(calls::FILE_HISTORY, "The versions of the files of a service.", service_files::history),
-        route(calls::PEER_FILES, "The files of a service, for a member with the same key.", service_files::answer_peer)
+        route(calls::PEER_FILES, "The files of a service, for another member.", service_files::answer_peer)
             .open()
             .up_to(8 * SMALL),
         route(calls::INSPECT_FOLDER, "The place and the space of a replicated folder.", folders::inspect),
@@ -179,8 +184,7 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::READ_PROJECT, "The project of Docker Compose in a directory.", applications::project),
         route(calls::INSPECT_APPLICATION, "Whether this node can run a project.", applications::inspect).up_to(CONF),
         route(calls::APPLICATION_STEP, "Adopt a project, or update its images.", applications::step).up_to(CONF),
-        route(calls::PEER_IMAGES, "An archive of images, for a node with the same key.", applications::send_images)
-            .open(),
+        route(calls::PEER_IMAGES, "An archive of images, for another node.", applications::send_images).open(),
         route(calls::CONTAINERS, "The containers of a service. `log`: the name of one.", applications::containers)
             .named("Containers"),
         route(calls::INSPECT_COPY, "Whether this node can hold a copy of a database.", servers::inspect_copy),
@@ -280,8 +284,7 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::LOGS, "The journal of the cluster software and of services, without secrets.", support::logs),
         route(calls::USAGE, "Processor, memory, disk, network and link latency of this node.", usage::usage),
         route(calls::BUNDLE, "This node's part of a support bundle.", support::bundle),
-        route(calls::PEER_BUNDLE, "This node's part of a bundle, for a node with the same key.", support::peer_bundle)
-            .open(),
+        route(calls::PEER_BUNDLE, "This node's part of a bundle, for another node.", support::peer_bundle).open(),
         route(calls::CLAIM, "Wait for, take, renew or end the claim of a procedure.", handlers::claim).named("Leases"),
         route(calls::TASKS, "The tasks of ccs of which this node has a copy.", tasks::list).named("TaskCopies"),
         route(calls::TASK, "The copy of a task of ccs.", tasks::read),

@@ -213,7 +213,7 @@ async fn answer(
         return legacy::converse(&doors.app, tls, address, certificate).await;
     }
     let http2 = session.alpn_protocol() == Some(b"h2");
-    let caller = Caller { address, certificate: certificate.clone(), is_peer: Arc::default() };
+    let caller = Caller { address, certificate: certificate.clone(), is_peer: Arc::default(), node: Arc::default() };
     let service = TowerToHyperService::new(doors.router.clone().layer(Extension(caller.clone())));
     let builder = builder(http2);
     let connection = builder.serve_connection(TokioIo::new(tls), service);
@@ -222,7 +222,7 @@ async fn answer(
     if !doors.is_paired(&certificate) {
         match timeout(STRANGER_LIFE, connection.as_mut()).await {
             Ok(outcome) => return served(outcome),
-            // The client has paired or proven the key meanwhile, so it continues as a paired connection.
+            // The client has paired or was admitted as a node meanwhile, so it continues as a paired connection.
             Err(_) if doors.is_paired(&certificate) || caller.is_peer.get().is_some() => {}
             Err(_) => return Ok(()),
         }

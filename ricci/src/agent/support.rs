@@ -7,13 +7,13 @@ use axum::extract::State;
 use commands::clustat::bundle::{part, peers};
 use commands::logs::Local;
 use management::formats::period::Period;
-use management::wire::api::ProblemCode;
 use management::wire::bundle::{BundlePart, PeerBundleAnswer, PeerBundleQuestion};
 use management::wire::logs::{LogQuery, NodeLog};
 use node::files::off_loop;
 
 use super::app::App;
-use super::diagnosis::{own_certificate, places};
+use super::diagnosis::places;
+use super::peers::{Fallback, PeerCall, check_proof};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 
@@ -34,12 +34,11 @@ pub(super) async fn bundle(State(app): State<Arc<App>>, JsonBody(period): JsonBo
 
 pub(super) async fn peer_bundle(
     State(app): State<Arc<App>>,
+    call: PeerCall,
     JsonBody(question): JsonBody<PeerBundleQuestion>,
 ) -> Result<Json<PeerBundleAnswer>, ApiError> {
-    let places = places(&app);
-    let Some(proof) = peers::admit(&places, &own_certificate(&app).await?, &question).await else {
-        return Err(ApiError::new(ProblemCode::PairingRefused, "the request has no proof of this node's corosync key"));
-    };
+    let (_, own) = check_proof(&app, peers::TOPIC, &question.proof).await?;
+    Box::pin(call.require_node(Fallback::Address)).await?;
     let _turn = app.log_readers.acquire().await;
-    Ok(Json(peers::answer(&places, proof, &question).await))
+    Ok(Json(peers::answer(&places(&app), own.proof, &question).await))
 }

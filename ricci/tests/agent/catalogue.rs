@@ -271,6 +271,7 @@ async fn the_openapi_document_has_every_path() {
         path::REVOCATIONS,
         calls::ROOT_LOGIN.spec.path,
         calls::PEER_ROOT.spec.path,
+        calls::PEER_CALL.spec.path,
         calls::PROPOSE_FILES.spec.path,
         calls::COMPARE_FILES.spec.path,
         calls::FILES_STEP.spec.path,

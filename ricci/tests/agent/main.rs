@@ -14,6 +14,7 @@ mod logs;
 mod never;
 mod packaged;
 mod pairing;
+mod peers;
 mod released;
 mod revocations;
 mod secrets;

@@ -97,6 +97,14 @@ impl Node {
         self.run_command(command);
     }
 
+    /// Listens on another address than 127.0.0.1, where `url` does not lead.
+    pub fn run_at(&mut self, listen: &str) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ricci"));
+        let arguments = self.arguments("serve").into_iter().map(|word| word.replace("127.0.0.1:0", listen));
+        command.args(arguments).env_remove("RICCI_LOG");
+        self.run_command(command);
+    }
+
     /// Starts ricci and waits until it logs its listen address.
     pub fn run_command(&mut self, mut command: Command) {
         let mut child = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn().unwrap();
@@ -105,8 +113,8 @@ impl Node {
         loop {
             let Some(line) = lines.next() else { panic!("ricci ended at once: {said:?}") };
             let line = line.unwrap();
-            if let Some((_, rest)) = line.split_once("listening address=127.0.0.1:") {
-                self.port = rest.split(' ').next().unwrap().parse().unwrap();
+            if let Some((_, rest)) = line.split_once("listening address=") {
+                self.port = rest.split([':', ' ']).nth(1).unwrap().parse().unwrap();
                 self.fingerprint = rest.split('"').nth(1).unwrap().to_owned();
                 break;
             }

@@ -52,6 +52,7 @@ pub const MANAGERS: Call<(), PairedManagers> = Call::new(Get, path::MANAGERS).ab
 pub const REVOKE: Call<Revocation, ()> = Call::new(Post, path::REVOCATIONS).ability("list or revoke managers");
 pub const ROOT_LOGIN: Call<RootLogin, KeyProof> = Call::new(Post, "/v1/root/login").server_timeout_s(30);
 pub const PEER_ROOT: Call<RootQuestion, KeyProof> = Call::new(Post, "/v1/root/peer");
+pub const PEER_CALL: Call<RootQuestion, KeyProof> = Call::new(Post, "/v1/calls/peer");
 pub const NODE: Call<(), api::NodeReport> =
     Call::new(Get, path::NODE).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls();
 pub const HEALTH: Call<(), api::NodeHealth> =

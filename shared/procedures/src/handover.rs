@@ -31,8 +31,8 @@ pub(crate) const CALM_MS: u64 = 5_000;
 /// How long a service has for its client checks after its start, unless their `recover_after` is longer.
 const PATIENCE_MS: u64 = 30_000;
 /// The agents, units and init scripts whose package updates convert no data. Compose keeps its images.
-const KEEP_FORMAT: &str = "apache apache2 apache-htcacheclean compose exportfs haproxy httpd nfs nfs-ganesha nfs-idmapd \
-    nfs-kernel-server nfs-mountd nfs-server nfslock nfsnotify nfsserver nginx nmb nmbd smb smbd";
+const KEEP_FORMAT: &str = "apache apache2 apache-htcacheclean compose exportfs haproxy httpd nfs nfs-ganesha \
+    nfs-idmapd nfs-kernel-server nfs-mountd nfs-server nfslock nfsnotify nfsserver nginx nmb nmbd smb smbd";
 
 /// The services that were served before a move. It is saved with the task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

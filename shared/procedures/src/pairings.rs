@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use management::wire::managers::{FINGERPRINT_DIGITS, PairedManager, Revocation};
 use schemars::JsonSchema;
 use serde::Serialize;
-use shared::conf::{Document, sealed};
+use shared::conf::{Document, load_view, sealed};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -97,10 +97,17 @@ fn readable_secrets(text: &str) -> Vec<Sentence> {
     let found = [sealed::references(&document), sealed::plain(&document, |_, _, _| false)].concat();
     let names = std::collections::BTreeSet::from_iter(found.iter().map(|it| sealed::stem(&document, it)));
     let names = Vec::from_iter(names).join(", ");
+    let services = load_view(text).map(|conf| conf.services).unwrap_or_default();
+    let with_files = services.iter().filter(|service| !service.files.is_empty());
+    let with_files = Vec::from_iter(with_files.map(|service| service.name.bare())).join(", ");
     let all = [
         (true, sentence!("the password of the user ricci on each node")),
         (true, sentence!("the key of corosync")),
         (!names.is_empty(), sentence!("these passwords of the configuration: {names}", names)),
+        (
+            !with_files.is_empty(),
+            sentence!("the keys and passwords in the files that follow these services: {names}", names = with_files),
+        ),
         (text.contains("fence_xvm"), sentence!("the key of fence_xvm")),
         (text.contains("<qdevice"), sentence!("the certificate for the witness")),
     ];
@@ -131,4 +138,23 @@ pub async fn revoke(cluster: &dyn Cluster, typed: &str) -> Result<Revoked> {
         gaps: gaps.map(Text::from).collect(),
         to_replace: readable_secrets(&text).into_iter().map(Text::from).collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_that_follow_a_service_are_among_the_readable_secrets() {
+        let secrets = |services: &str| {
+            let nodes = "<clusternodes><clusternode name='n1' nodeid='1'/></clusternodes>";
+            let conf = format!("<cluster name='a' config_version='1'>{nodes}<rm>{services}</rm></cluster>");
+            Vec::from_iter(readable_secrets(&conf).iter().skip(2).map(Sentence::text))
+        };
+        assert_eq!(secrets("<service name='db'/>"), [""; 0]);
+        assert_eq!(
+            secrets("<service name='db'/><service name='web' files='/etc/nginx'/>"),
+            ["the keys and passwords in the files that follow these services: web"]
+        );
+    }
 }

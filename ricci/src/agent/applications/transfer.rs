@@ -1,16 +1,17 @@
 //! Carries images from one node to another: `docker save` there, `docker load` here. Nodes are not paired with each
-//! other, so both prove that they have the corosync key, as for the diagnosis.
+//! other, so both prove that they have the corosync key, and the receiving node confirms its call (`peers`).
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use axum::body::Body;
-use axum::extract::{Extension, State};
+use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use commands::peer_client::{PeerClient, admit};
+use commands::peer_client::PeerClient;
 use management::setup::applications::ImagesQuestion;
 use management::wire::api::{ProblemCode, path};
 use node::addresses::Addresses;
@@ -23,10 +24,10 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::agent::app::App;
-use crate::agent::diagnosis::{own_certificate, places};
+use crate::agent::diagnosis::places;
+use crate::agent::peers::{Fallback, PeerCall, check_proof};
 use crate::agent::problem::ApiError;
 use crate::agent::request_body::JsonBody;
-use crate::agent::routes::Caller;
 use crate::compose::images;
 
 const TOPIC: &str = "images";
@@ -44,15 +45,12 @@ fn docker(words: &[String]) -> std::io::Result<Child> {
 
 pub(in crate::agent) async fn send_images(
     State(app): State<Arc<App>>,
-    Extension(caller): Extension<Caller>,
+    call: PeerCall,
     JsonBody(question): JsonBody<ImagesQuestion>,
 ) -> Result<Response, ApiError> {
-    let certificate = own_certificate(&app).await?;
-    let key = places(&app).corosync_key().await;
-    let Some(own_proof) = key.and_then(|key| admit(&key, TOPIC, &certificate, &question.proof)) else {
-        return Err(ApiError::new(ProblemCode::PairingRefused, "the request has no proof of this node's corosync key"));
-    };
-    caller.is_peer.get_or_init(|| ());
+    let (_, own) = check_proof(&app, TOPIC, &question.proof).await?;
+    Box::pin(call.require_node(Fallback::None)).await?;
+    call.keep_connection();
     let present = docker::tags(REPOSITORY).await.map_err(super::refused)?;
     if let Some(tag) = question.tags.iter().find(|tag| !present.contains(tag)) {
         return Err(ApiError::new(ProblemCode::NotFound, format!("this node does not have the image {tag}")));
@@ -65,7 +63,7 @@ pub(in crate::agent) async fn send_images(
         let length = timeout(SILENCE_MAX, output.read_buf(&mut piece)).await??;
         Ok::<_, std::io::Error>((length > 0).then_some((piece, child)))
     });
-    Ok(([(PROOF_HEADER, own_proof)], Body::from_stream(pieces)).into_response())
+    Ok(([(PROOF_HEADER, own.proof)], Body::from_stream(pieces)).into_response())
 }
 
 /// Makes sure that this node can run every image of an application. Returns whether it has copied one.
@@ -96,7 +94,9 @@ async fn fetch(app: &App, from: &[NodeName], tags: &[String]) -> Result<()> {
             timeout(LOOKUP_WAIT, tokio::net::lookup_host((node.as_str(), places.port))).await.ok()?.ok()?.next()
         };
         let address = if known.is_some() { known } else { looked_up.await };
-        result = load(address, &key, tags).await.with_context(|| format!("cannot copy the images from {node}"));
+        result = load(address, &key, &places.run_dir, tags)
+            .await
+            .with_context(|| format!("cannot copy the images from {node}"));
         if result.is_ok() {
             break;
         }
@@ -104,12 +104,13 @@ async fn fetch(app: &App, from: &[NodeName], tags: &[String]) -> Result<()> {
     result
 }
 
-async fn load(address: Option<SocketAddr>, key: &[u8], tags: &[String]) -> Result<()> {
+async fn load(address: Option<SocketAddr>, key: &[u8], run_dir: &Path, tags: &[String]) -> Result<()> {
     let address = address.context("its address is unknown")?;
     let peer =
         PeerClient::connect(address, TOPIC).await.with_context(|| format!("ricci does not respond at {address}"))?;
     let question = ImagesQuestion { proof: peer.proof(key), tags: tags.to_vec() };
-    let mut response = timeout(SILENCE_MAX, peer.post(path::PEER_IMAGES).json(&question).send()).await??;
+    let request = peer.post(path::PEER_IMAGES).json(&question);
+    let mut response = timeout(SILENCE_MAX, peer.send(request, run_dir)).await??;
     ensure!(response.status() != reqwest::StatusCode::NOT_FOUND, "it does not have all of them");
     let given = response.headers().get(PROOF_HEADER).and_then(|value| value.to_str().ok()).unwrap_or_default();
     ensure!(peer.has_key(key, given), "it has refused them ({}), or has another corosync key", response.status());

@@ -147,7 +147,7 @@ impl Context {
     }
 
     pub(super) fn is_member(&self, node: &NodeName) -> bool {
-        self.status.node(node).is_some_and(|node| node.online && node.configured)
+        self.status.node(node).is_some_and(|node| node.online && node.configured) && self.conf.node(node).is_some()
     }
 
     pub(super) fn may_run_on(&self, node: &NodeName) -> bool {

@@ -3,52 +3,78 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{Extension, State};
+use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use commands::peer_client::admit;
-use management::wire::api::ProblemCode;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::packages::Packages;
 use rgmanager::service_files::replica::Replica;
 use rgmanager::service_files::version::Entry;
 use rgmanager::service_files::watch::{Look, Occasion, Seen};
 use serde::Serialize;
+use shared::agents::footprint::{Thing, things};
+use shared::ids::NodeName;
 use shared::sentence;
+use shared::tree::start_order;
 
 use super::context::{Context, STATUS_LIFE};
 use super::peer::{Envelope, Offer, PROOF_HEADER, Question, TOPIC};
 use super::{comparison, looks};
 use crate::agent::app::App;
-use crate::agent::diagnosis::{own_certificate, places};
+use crate::agent::peers::{Confirmation, PeerCall, check_proof};
 use crate::agent::problem::ApiError;
 use crate::agent::request_body::JsonBody;
-use crate::agent::routes::Caller;
 
 pub(in crate::agent) async fn answer_peer(
     State(app): State<Arc<App>>,
-    Extension(caller): Extension<Caller>,
+    call: PeerCall,
     JsonBody(envelope): JsonBody<Envelope>,
 ) -> std::result::Result<Response, ApiError> {
-    let (certificate, key) = (own_certificate(&app).await?, places(&app).corosync_key().await);
-    let Some(proof) = key.and_then(|key| admit(&key, TOPIC, &certificate, &envelope.proof)) else {
-        return Err(ApiError::new(ProblemCode::PairingRefused, "the request has no proof of this node's corosync key"));
-    };
-    caller.is_peer.get_or_init(|| ());
-    let answer = Box::pin(answer(app, envelope)).await.unwrap_or_else(|why| json::<()>(Err(why)));
-    Ok(([(PROOF_HEADER, proof)], answer).into_response())
+    let (_, own) = check_proof(&app, TOPIC, &envelope.proof).await?;
+    let answer = Box::pin(answer(app, &call, envelope)).await.unwrap_or_else(|why| json::<()>(Err(why)));
+    Ok(([(PROOF_HEADER, own.proof)], answer).into_response())
 }
 
 fn json<T: Serialize>(answer: Result<T>) -> Response {
     Json(answer).into_response()
 }
 
-async fn answer(app: Arc<App>, Envelope { from, service, question, .. }: Envelope) -> Result<Response> {
-    let ctx = &Context::new(&app, &service, STATUS_LIFE).await?;
-    if !ctx.is_member(&from) && !ctx.renewed().await?.is_member(&from) {
+async fn require_member(ctx: &Context, call: &PeerCall, from: &NodeName) -> Result<()> {
+    if !ctx.is_member(from) && !ctx.renewed().await?.is_member(from) {
         return Err(sentence!("{node} is not a member", node = from));
     }
+    match call.confirmation_by(from).await {
+        Confirmation::Given => Ok(()),
+        Confirmation::Unsupported if has_address_of(ctx, call, from).await? => Ok(()),
+        Confirmation::Unreachable => Err(sentence!("ricci on {node} is not responding", node = from)),
+        Confirmation::Unsupported | Confirmation::Denied => {
+            call.log_refusal();
+            Err(sentence!("ricci on {node} has not confirmed the request", node = from))
+        }
+    }
+}
+
+/// A member of an earlier release calls from whichever address its kernel chooses, even from that of a service.
+async fn has_address_of(ctx: &Context, call: &PeerCall, member: &NodeName) -> Result<bool> {
+    let source = call.caller.address.ip();
+    let is_floating =
+        ctx.conf.services.iter().flat_map(start_order).flat_map(things).any(|it| it == Thing::Address(source));
+    if is_floating || call.comes_from_address_of(member).await {
+        return Ok(true);
+    }
+    let offer: Offer = ctx.ask(member, Question::Offer { known: None }).await?;
+    Ok(offer.names.contains(&source.to_string()))
+}
+
+async fn answer(
+    app: Arc<App>,
+    call: &PeerCall,
+    Envelope { from, service, question, .. }: Envelope,
+) -> Result<Response> {
+    let ctx = &Context::new(&app, &service, STATUS_LIFE).await?;
+    Box::pin(require_member(ctx, call, &from)).await?;
+    call.keep_connection();
     Ok(match question {
         Question::Offer { known } => json(ctx.replica(move |replica, ctx| Ok(offer(replica, ctx, known))).await),
         Question::Contents { id, places } => {

@@ -1,5 +1,5 @@
-//! The questions of one node to the ricci of another. Both prove that they have the corosync key, and only the answers
-//! carry contents or hashes.
+//! The questions of one node to the ricci of another. Both prove that they have the corosync key, the asking node
+//! confirms its call, and only the answers carry contents or hashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -85,7 +85,8 @@ impl Context {
         let wait = if matches!(question, Question::Offer { .. }) { OFFER_WAIT } else { ANSWER_WAIT };
         let envelope =
             Envelope { proof: peer.proof(&key), from: self.me.clone(), service: self.name.clone(), question };
-        let response = peer.post(calls::PEER_FILES.spec.path).json(&envelope).timeout(wait).send().await;
+        let request = peer.post(calls::PEER_FILES.spec.path).json(&envelope).timeout(wait);
+        let response = peer.send(request, &places.run_dir).await;
         // The node may have a new address or certificate.
         lock(&CLIENTS).remove(node);
         let response = response.ok().filter(|it| it.status() != StatusCode::GATEWAY_TIMEOUT).ok_or_else(silent)?;

@@ -41,12 +41,12 @@ pub struct RootLogin {
     pub nonce: String,
 }
 
-/// Asks a node whether its root has announced a login.
+/// Asks a node whether its root has announced a login, or a call to the node that asks.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct RootQuestion {
     /// Of the corosync key.
     pub proof: String,
-    /// Of the client certificate.
+    /// Of the client certificate of a login, or of the ricci that has received the call.
     pub fingerprint: String,
     pub nonce: String,
 }

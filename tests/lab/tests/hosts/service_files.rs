@@ -245,6 +245,43 @@ fn edits_follow_the_service_and_none_is_lost() {
     start_on_an_unfinished_copy(cluster);
 }
 
+#[test]
+fn corosync_key_alone_gives_no_files_and_members_get_them_from_any_address() {
+    let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(3) };
+    let cluster = &Cluster::boot(options).unwrap();
+    cluster.wait_members(1, &[1, 2, 3], SOON).unwrap();
+    sh(cluster, 3, "ccs --stop");
+    cluster.wait_members(1, &[1, 2], SOON).unwrap();
+    sh(cluster, 1, "ccs --rmnode node3");
+    shows(cluster, 1, "grep -q 'clusternode name=.node3' /etc/cluster/cluster.conf || echo deleted", "deleted");
+    (1..=2).for_each(|host| drop(sh(cluster, host, "echo ricci:westos | chpasswd")));
+    sh(cluster, 1, &format!("{}; {}", site("first"), add_web("files=proposed files_from=node1")));
+
+    // A user of a member has a copy of the key, and so has the deleted node.
+    for host in [2, 3] {
+        cluster.lab.put(host, "/opt/key_holder.py", include_str!("key_holder.py"), 0o644).unwrap();
+        sh(cluster, host, "install -m 644 /etc/corosync/authkey /opt/key");
+        let given = sh(cluster, host, "runuser -u nobody -- python3 /opt/key_holder.py /opt/key node1 node2");
+        assert_eq!(given, "[]\n", "node{host}");
+    }
+    assert!(sh(cluster, 3, "! clustat --bundle /root").contains("this node is not in its cluster.conf"));
+    shows(cluster, 3, "clustat --diagnose", "node3 is not a node in the cluster.conf of node");
+
+    // node2 calls from an address that cluster.conf does not have.
+    let link = "$(ip -o route get 10.77.0.11 | sed 's/.* dev \\([^ ]*\\).*/\\1/')";
+    sh(
+        cluster,
+        2,
+        &format!("ip address add 10.77.0.222/24 dev {link}; ip route add 10.77.0.11 dev {link} src 10.77.0.222"),
+    );
+    sh(cluster, 2, "systemctl restart ricci");
+    sh(cluster, 1, &format!("{}; clusvcadm -r web -m node2", site("moved")));
+    serves(cluster, 2, "moved");
+    sh(cluster, 2, "clustat --bundle /root/first.tar.gz");
+
+    sh(cluster, 1, "systemctl stop ricci; clustat --bundle /root/second.tar.gz");
+}
+
 fn refused_move(cluster: &Cluster) {
     let edit = "touch /opt/a.conf; echo 'include /opt/a.conf;' >/etc/nginx/conf.d/z.conf";
     let said = sh(cluster, 1, &format!("{edit}; {}; clusvcadm -r web -m node2", site("refused")));

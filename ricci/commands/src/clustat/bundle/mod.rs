@@ -71,7 +71,8 @@ async fn collect(places: &Places, period: Period, at_us: u64) -> Bundle {
     let own = facts.local.name();
     let mut asked = Vec::new();
     for other in facts.local.addresses.iter().filter(|other| other.node != own) {
-        let part = tokio::spawn(peers::ask(addresses_of(other, places.port), key.clone(), period));
+        let part =
+            tokio::spawn(peers::ask(addresses_of(other, places.port), key.clone(), places.run_dir.clone(), period));
         asked.push((other.node.clone(), part));
     }
     let mut nodes = vec![(own, Box::pin(part::collect(places, period)).await)];

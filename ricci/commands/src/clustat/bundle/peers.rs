@@ -1,27 +1,23 @@
 //! Exchanges the parts of a support bundle with the ricci of the other nodes. As for the diagnosis, both sides prove
-//! that they have the corosync key.
+//! that they have the corosync key, and the ricci of the calling node confirms the call.
 
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use management::formats::period::Period;
 use management::wire::api::path;
 use management::wire::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, PeerBundleQuestion};
-use node::fingerprint::Fingerprint;
 use reqwest::StatusCode;
 
 use super::part::collect;
 use crate::clustat::diagnosis::Places;
-use crate::peer_client::{self, PeerClient, body};
+use crate::peer_client::{PeerClient, body};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(40);
 
-const TOPIC: &str = "bundle";
-
-/// The proof of this node, whose ricci has `certificate`. `None` if the question has no valid proof.
-pub async fn admit(places: &Places, certificate: &Fingerprint, question: &PeerBundleQuestion) -> Option<String> {
-    peer_client::admit(&places.corosync_key().await?, TOPIC, certificate, &question.proof)
-}
+/// For the proofs of the corosync key.
+pub const TOPIC: &str = "bundle";
 
 /// The response to an admitted question.
 pub async fn answer(places: &Places, proof: String, question: &PeerBundleQuestion) -> PeerBundleAnswer {
@@ -29,12 +25,17 @@ pub async fn answer(places: &Places, proof: String, question: &PeerBundleQuestio
 }
 
 /// The part of the node with these addresses, or why it has none.
-pub(super) async fn ask(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>, period: Period) -> BundlePart {
+pub(super) async fn ask(
+    addresses: Vec<SocketAddr>,
+    key: Option<Vec<u8>>,
+    run_dir: PathBuf,
+    period: Period,
+) -> BundlePart {
     let asked = async {
         let key = key.ok_or("this node has no corosync key to identify itself with")?;
         for address in addresses {
             if let Some(peer) = PeerClient::connect(address, TOPIC).await {
-                return ask_at(&peer, &key, period).await;
+                return ask_at(&peer, &key, &run_dir, period).await;
             }
         }
         Err("cannot reach ricci")
@@ -43,14 +44,15 @@ pub(super) async fn ask(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>, period
     Box::pin(asked).await.unwrap_or_else(failed)
 }
 
-async fn ask_at(peer: &PeerClient, key: &[u8], period: Period) -> Result<BundlePart, &'static str> {
+async fn ask_at(peer: &PeerClient, key: &[u8], run_dir: &Path, period: Period) -> Result<BundlePart, &'static str> {
     const LOST: &str = "ricci sent no complete response";
     const OTHER_KEY: &str = "the node does not have the same corosync key";
     let request = peer.post(path::PEER_BUNDLE).json(&PeerBundleQuestion { proof: peer.proof(key), period });
-    let response = request.timeout(ANSWER_LIMIT).send().await.map_err(|_| LOST)?;
+    let response = peer.send(request.timeout(ANSWER_LIMIT), run_dir).await.map_err(|_| LOST)?;
     match response.status() {
         StatusCode::OK => {}
         StatusCode::FORBIDDEN => return Err(OTHER_KEY),
+        StatusCode::CONFLICT => return Err("this node is not in its cluster.conf, or it cannot reach ricci here"),
         // ricci refuses an unknown path as unpaired.
         StatusCode::UNAUTHORIZED => return Err("this needs a newer ricci"),
         _ => return Err(LOST),

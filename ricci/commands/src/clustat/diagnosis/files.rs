@@ -93,6 +93,12 @@ pub fn key_state(path: &Path) -> KeyFile {
     }
 }
 
+/// The nodes of the cluster.conf from which corosync.conf was last generated.
+pub fn corosync_nodes(corosync_dir: &Path) -> Vec<NodeName> {
+    let generated = std::fs::read_to_string(corosync_dir.join("corosync.conf")).unwrap_or_default();
+    nodes_of(&generated).into_iter().map(|(name, _)| name).collect()
+}
+
 /// The nodes of a corosync.conf that was generated from cluster.conf, where each name precedes its address.
 fn nodes_of(corosync_conf: &str) -> Vec<(NodeName, Option<String>)> {
     let mut nodes: Vec<(NodeName, Option<String>)> = Vec::new();

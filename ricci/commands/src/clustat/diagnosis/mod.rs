@@ -21,7 +21,7 @@ use shared::status::ClusterStatus;
 use shared::text::ServiceState;
 use shared::why::Explanation;
 
-pub use self::files::key_state;
+pub use self::files::{corosync_nodes, key_state};
 use crate::client::{AskError, Client, socket_path};
 
 /// Time limit of each source. They are queried in parallel.
@@ -39,6 +39,8 @@ pub struct Places {
     pub socket: PathBuf,
     /// State folder of rgmanager.
     pub state_dir: PathBuf,
+    /// Where ricci looks for the tickets of calls.
+    pub run_dir: PathBuf,
     /// Whether systemd runs the daemons.
     pub systemd: bool,
     /// Port of ricci on the other nodes.
@@ -59,6 +61,7 @@ impl Default for Places {
             corosync_dir: "/etc/corosync".into(),
             socket: socket_path(),
             state_dir: "/var/lib/cluster".into(),
+            run_dir: crate::root_ticket::run_dir(),
             systemd: std::path::Path::new("/run/systemd/system").is_dir(),
             port: PORT,
         }

@@ -104,9 +104,57 @@ pub struct NodeFacts {
     pub rgmanager_hangs: bool,
     /// Why rgmanager refused its last start.
     pub refusal: Option<Alarm>,
+    /// The node has left facts out, because no node of its cluster.conf has confirmed the question.
+    pub is_partial: bool,
 }
 
 impl NodeFacts {
+    /// What a machine that is unknown to this node needs to find out why it cannot join. It has no log lines, and
+    /// nothing about services, secrets or fence devices.
+    pub fn for_outsider(self) -> Self {
+        let without_log = |unit| match unit {
+            Unit::Failed { .. } => Unit::Failed { log: String::new() },
+            other => other,
+        };
+        let mut status = self.status;
+        if let Some(status) = &mut status {
+            status.services.clear();
+            status.evidence = None;
+            for node in &mut status.nodes {
+                node.fencing = None;
+                node.last_fenced = None;
+                node.fence_proofs.clear();
+                node.watches.clear();
+                node.targets.clear();
+                node.alarms.clear();
+                node.attributes.clear();
+            }
+        }
+        Self {
+            hostname: self.hostname,
+            release: self.release,
+            units: Units {
+                corosync: without_log(self.units.corosync),
+                rgmanager: without_log(self.units.rgmanager),
+                qdevice: without_log(self.units.qdevice),
+            },
+            other_manager: self.other_manager,
+            conf: self.conf,
+            key: self.key,
+            addresses: self.addresses,
+            unwritable: self.unwritable,
+            firewall: self.firewall,
+            port_accepted: self.port_accepted,
+            interface: self.interface,
+            ring: self.ring,
+            status,
+            rgmanager_hangs: self.rgmanager_hangs,
+            refusal: self.refusal,
+            is_partial: true,
+            ..Self::default()
+        }
+    }
+
     /// The status, if rgmanager has the state of the cluster.
     pub fn joined(&self) -> Option<&ClusterStatus> {
         self.status.as_ref().filter(|status| !matches!(status.phase, Phase::Probing | Phase::Joining))

@@ -174,14 +174,15 @@ fn unchecked(cluster: &Cluster<'_>) -> Vec<Cause> {
                 sentence!("ricci on {node} refuses connections, so the node cannot be checked or configured.", node);
             Some(Cause::of_node("ricci-stopped", node, problem).run_on(node, "systemctl start ricci".to_owned()))
         }
-        Peer::Silent | Peer::Filtered | Peer::NoFacts => {
+        Peer::NoKey | Peer::OtherKey => None,
+        Peer::Facts(facts) if !facts.is_partial => None,
+        Peer::Silent | Peer::Filtered | Peer::NoFacts | Peer::Facts(_) => {
             let problem = sentence!("{node} was not checked, because its ricci did not report.", node);
             let advice = sentence!(
                 "Try again. If it stays so, update ricci there, and open TCP port 11111 for the other nodes."
             );
             Some(Cause::of_node("not-checked", node, problem).advise(advice))
         }
-        Peer::NoKey | Peer::OtherKey | Peer::Facts(_) => None,
     };
     cluster.facts.peers.iter().filter(|(node, _)| is_online(node)).filter_map(cause).collect()
 }

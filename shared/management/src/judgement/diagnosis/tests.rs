@@ -293,9 +293,13 @@ fn fault_of_a_later_release_hides_no_other_fact() {
 #[test]
 fn member_without_facts_does_not_count_as_healthy() {
     let mut facts = seen_by(1, [1, 2, 3].map(|node| machine(node, &[1, 2, 3])));
-    for (peer, code) in
-        [(Peer::NoRicci, "ricci-stopped"), (Peer::NoFacts, "not-checked"), (Peer::Silent, "not-checked")]
-    {
+    let partial = Peer::Facts(Box::new(machine(2, &[1, 2, 3]).for_outsider()));
+    for (peer, code) in [
+        (Peer::NoRicci, "ricci-stopped"),
+        (Peer::NoFacts, "not-checked"),
+        (Peer::Silent, "not-checked"),
+        (partial, "not-checked"),
+    ] {
         facts.peers[0].1 = peer;
         assert_eq!((first(&facts).code.as_str(), first(&facts).node), (code, Some(name(2))));
     }
