@@ -36,7 +36,8 @@ pub use event::{
 };
 pub use message::{
     DatabaseNews, Decide, Decision, DecodeError, FenceReport, GuestReport, Hello, MESSAGE_MAX_BYTES, Message,
-    PartRemedy, ReplicaNews, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
+    PartRemedy, Partition, Rejoin, ReplicaNews, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag,
+    WIRE,
 };
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
 pub use policy::next::{Hindrance, Next, Wait};
@@ -51,7 +52,7 @@ pub use state::guests::GuestAnswers;
 pub use state::losses::{Fenced, Lost};
 pub use state::placement;
 pub use state::record::{Order, Record};
-pub use state::replicated::{Member, Offer, Replicated, RequestRecord};
+pub use state::replicated::{ConfConflict, Member, Offer, Replicated, RequestRecord, StoredConf};
 pub use state::replication::{CopyReport, Promotion, Purpose, Replication, Vacancy};
 pub use state::services::Services;
 pub use state::watchdogs::Promise;

@@ -182,6 +182,37 @@ pub struct Hello {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withheld_conf: Option<String>,
     pub intents: Option<Intents>,
+    /// Only with `state`, and only if all its members support `Feature::MergedHalves`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition: Option<Partition>,
+    /// Only without `state`: the sender has discarded it, because the other side of a split continues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejoin: Option<Rejoin>,
+}
+
+/// One side of a split, and what it has done about the other nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Partition {
+    pub members: BTreeSet<NodeId>,
+    /// Nodes that may still run services. This side treats all others as off.
+    pub lost: BTreeSet<NodeId>,
+    /// The lost nodes that this side has not begun to fence.
+    pub spared: BTreeSet<NodeId>,
+    pub conf_version: ConfVersion,
+    pub conf_digest: ConfDigest,
+    pub intents_changed: u64,
+}
+
+/// What happened during a split, as found by a node of the side whose history has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Rejoin {
+    /// Each side has confirmed the other off, so both may have run the same services.
+    pub is_split_brain: bool,
+    /// Both sides have changed cluster.conf.
+    pub has_conf_conflict: bool,
+    /// Operators have disabled or frozen services on the side of the sender.
+    pub has_new_intents: bool,
 }
 
 /// The properties of a state that decide which of two histories continues (law 6, architecture.md#the-law).

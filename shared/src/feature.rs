@@ -8,8 +8,8 @@ use crate::conf::{backup, client_check};
 use crate::placement::rules;
 use crate::status::ClusterStatus;
 
-/// The protocol of this release. Earlier releases have 2, 7, 8, 9 and 10.
-pub const PROTOCOL: u8 = 11;
+/// The protocol of this release. Earlier releases have 2, 7, 8, 9, 10 and 11.
+pub const PROTOCOL: u8 = 12;
 
 /// A message, or a meaning of the shared state, that older members lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,6 +66,8 @@ pub enum Feature {
     EncryptedBackups,
     /// The watchdog as a fence method.
     Watchdog,
+    /// After a split, halves that have not begun to fence each other merge, and their services keep running.
+    MergedHalves,
     /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
     FenceDoubts,
     /// The watchdog of a guest counts only after its hypervisor was queried.
@@ -142,6 +144,7 @@ impl Feature {
             | Self::Promotion
             | Self::UpgradeRequired => 8,
             Self::EncryptedBackups => 10,
+            Self::MergedHalves => 12,
             Self::StrayCopies
             | Self::AccessRules
             | Self::RollingRestart

@@ -1,5 +1,5 @@
 //! How this node gets the shared state: it forms the cluster with others, or receives a snapshot from the
-//! coordinator. Also how it discards its state when another history continues.
+//! coordinator. Also how it discards its state; `merging` decides when.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use shared::feature::{self, Feature};
 use shared::ids::{NodeId, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::status::{FactKind, Subject};
+use shared::status::{FactKind, Outcome, Subject};
 use shared::text::ResultCode;
 
 use crate::engine::outbox::Outbox;
@@ -20,6 +20,7 @@ use crate::engine::{Engine, HELLO_AGAIN_MS, Joined, Out, SILENT_FOUNDER_MS};
 use crate::event::Action;
 use crate::fold::step::Folded;
 use crate::message::{Hello, Message, StateTag};
+use crate::runner::Keep;
 use crate::state::replicated::Replicated;
 use crate::types::{ConfText, ViewTag};
 
@@ -39,6 +40,7 @@ impl Engine {
         self.joining.repeat_at = self.joined.is_none().then(|| now.plus_ms(HELLO_AGAIN_MS));
         let stateless = self.joined.is_none();
         let state = self.state_tag();
+        self.joining.own_partition = self.replicated().and_then(Replicated::partition);
         let (conf, withheld_conf) = if stateless { self.conf_for_hello() } else { (None, None) };
         out.multicast(Message::Hello(Box::new(Hello {
             nonce: self.joining.nonce,
@@ -53,6 +55,8 @@ impl Engine {
             conf,
             withheld_conf,
             intents: if stateless { self.intents.clone() } else { None },
+            partition: self.joining.own_partition.clone(),
+            rejoin: self.joining.rejoin,
         })));
     }
 
@@ -62,7 +66,7 @@ impl Engine {
     }
 
     /// The history of this node, as other members compare it with theirs.
-    fn state_tag(&self) -> Option<StateTag> {
+    pub(super) fn state_tag(&self) -> Option<StateTag> {
         self.replicated().map(|state| StateTag {
             branch: state.branch,
             history: state.history,
@@ -239,6 +243,8 @@ impl Engine {
         self.outbox = Outbox::default();
         self.findings_sent.clear();
         self.joining.is_turned_away = false;
+        self.joining.rejoin = None;
+        self.finish_open_requests(&state, out);
         self.dirty = true;
         // A version never decreases: a newer one on this node was active once, or an administrator saved it here. It
         // is sent to all members.
@@ -265,6 +271,21 @@ impl Engine {
         self.joined = Some(Joined { state, conf });
     }
 
+    /// Clients may still wait for requests of a discarded state. The new state has their result, will have it, or lacks
+    /// the request.
+    fn finish_open_requests(&mut self, state: &Replicated, out: &mut Out) {
+        for id in std::mem::take(&mut self.joining.open_requests) {
+            let outcome = match state.requests.iter().find(|record| record.id == id) {
+                Some(record) => record.outcome.clone(),
+                None => {
+                    let text = sentence!("the cluster has just re-formed; try again").text();
+                    Some(Outcome { code: ResultCode::TryAgain, owner: None, text })
+                }
+            };
+            out.actions.extend(outcome.map(|outcome| Action::Finish { id, outcome }));
+        }
+    }
+
     pub(crate) fn handle_hello(&mut self, now: Time, from: NodeId, mut hello: Hello, out: &mut Out) {
         if hello.view != self.view_tag {
             return;
@@ -272,7 +293,7 @@ impl Engine {
         let is_first_hello = self.joining.hellos.insert(from, hello.clone()).is_none();
         if let Some(theirs) = hello.state {
             if from != self.me {
-                self.compare_histories(now, theirs, out);
+                self.compare_histories(now, (from, &theirs), hello.partition.as_ref(), out);
             }
             return;
         }
@@ -295,19 +316,8 @@ impl Engine {
         }
     }
 
-    /// Law 6: a member with another history is in the group. The quorate history continues; if both were quorate, the
-    /// one with the lower node ID. The other node stops its services and rejoins.
-    fn compare_histories(&mut self, now: Time, theirs: StateTag, out: &mut Out) {
-        if self.state_tag().is_some_and(|mine| mine.branch != theirs.branch && !goes_on(&mine, &theirs)) {
-            let node = self.name_of(self.me);
-            let text =
-                sentence!("{node} was on the losing side of a partition; it stops its services and rejoins", node);
-            self.demote(now, text, out);
-        }
-    }
-
-    /// Discards the state: stops all services on this node and joins as a new node.
-    pub(crate) fn demote(&mut self, now: Time, text: Sentence, out: &mut Out) {
+    /// Discards the state, and joins as a new node.
+    pub(crate) fn demote(&mut self, now: Time, text: Sentence, keep: Keep, out: &mut Out) {
         // The other nodes may have sent their hello before they had the state, and do not send another while the
         // membership stays the same.
         let joined = self.joined.take();
@@ -320,9 +330,13 @@ impl Engine {
         if let Departure::Leaving { announced } | Departure::Restarting { announced } = &mut self.departure {
             *announced = false;
         }
-        self.runner.stop_all(&mut out.actions);
-        self.databases.stop_all();
+        self.runner.stop_all(keep, &mut out.actions);
+        if keep == Keep::Nothing {
+            self.databases.stop_all();
+        }
         if let Some(joined) = &joined {
+            let open = joined.state.requests.iter().filter(|it| it.outcome.is_none() && it.refused.is_none());
+            self.joining.open_requests = open.map(|it| it.id.clone()).collect();
             self.runner.stop_guests(&joined.conf, &mut out.actions);
         }
         for (id, _) in std::mem::take(&mut self.unanswered) {
@@ -377,16 +391,6 @@ impl Engine {
             out.multicast(Message::Found { at: now, view: self.view_tag, members });
         }
     }
-}
-
-/// Whether `mine` wins over `theirs` (law 6, architecture.md#the-law).
-fn goes_on(mine: &StateTag, theirs: &StateTag) -> bool {
-    let weight = |tag: &StateTag| {
-        let decided = if mine.was_quorate && theirs.was_quorate { 0 } else { tag.decided };
-        // The node with the older ring was cut off or suspended while the others continued.
-        (tag.history, tag.quorate_ring, tag.was_quorate, decided, std::cmp::Reverse(tag.lowest))
-    };
-    weight(mine) > weight(theirs)
 }
 
 /// Splits a text into pieces of at most this many bytes, never inside a character.

@@ -8,6 +8,7 @@ use crate::engine::{Engine, Out};
 use crate::event::{Action, ExitReason};
 use crate::law::Proposal;
 use crate::message::Message;
+use crate::runner::Keep;
 use crate::types::Incarnation;
 
 impl Engine {
@@ -60,7 +61,7 @@ impl Engine {
                 joined.state.owes(self.me).is_some()
             }
             None => {
-                self.runner.stop_all(&mut out.actions);
+                self.runner.stop_all(Keep::Nothing, &mut out.actions);
                 false
             }
         };

@@ -19,6 +19,7 @@ mod joining;
 mod lease;
 mod leaving;
 mod long_lease;
+mod merging;
 mod outbox;
 pub(crate) mod progress;
 mod quorum;
@@ -52,10 +53,10 @@ use crate::law::LawCheck;
 use crate::message::{Message, Report, SNAPSHOT_PIECE_BYTES};
 use crate::policy::agenda::Agenda;
 use crate::policy::plan::{LossSeen, PendingDecisions};
-use crate::runner::Runner;
 use crate::runner::assignment::{Grants, LocalReport, QuorumHere};
 use crate::runner::databases::Databases;
 use crate::runner::local::not_running;
+use crate::runner::{Keep, Runner};
 use crate::state::by_hand::ByHand;
 use crate::state::connectivity::Connectivity;
 use crate::state::replicated::{Replicated, node_name};
@@ -430,6 +431,7 @@ impl Engine {
         if self.view.iter().all(|member| member.node != self.me) {
             return;
         }
+        self.note_partings(&gone);
         let view_tag = self.view_tag;
         self.fold(out, |state, conf, folded| {
             state.fold_membership(now, conf, view_tag, &gone, folded);
@@ -620,7 +622,7 @@ impl Engine {
         self.view.clear();
         self.joining.repeat_at = None;
         self.dirty = true;
-        self.runner.stop_all(&mut out.actions);
+        self.runner.stop_all(Keep::Nothing, &mut out.actions);
         let text = sentence!("corosync stopped; stopping all services on this node");
         self.publish(now, out, Subject::Cluster, FactKind::QuorumLost, text);
     }
@@ -632,7 +634,7 @@ impl Engine {
             // The node was marked for fencing while it is alive. If the nodes that should fence it fail first, no
             // node could join one that has a state without being a member.
             let node = self.name_of(self.me);
-            self.demote(now, sentence!("{node} is to be fenced; it stops its services", node), out);
+            self.demote(now, sentence!("{node} is to be fenced; it stops its services", node), Keep::Nothing, out);
         }
         if self.stage == Stage::Probing && self.runner.is_probed() {
             self.runner.claim_probed();

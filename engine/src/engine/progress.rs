@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::ids::{NodeId, Time};
+use shared::ids::{NodeId, RequestId, Time};
 
-use crate::message::{Hello, Message};
+use crate::engine::merging::Parting;
+use crate::message::{Hello, Message, Partition, Rejoin};
 
 /// The phase of the daemon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +45,14 @@ pub(crate) struct Joining {
     pub(crate) is_turned_away: bool,
     /// A new member may have another history, and not all members have reported theirs yet.
     pub(crate) histories_open: bool,
+    /// As in this node's newest hello. Both sides must compare the same values.
+    pub(crate) own_partition: Option<Partition>,
+    /// The state of this node when each of the other nodes last left the group.
+    pub(crate) partings: BTreeMap<NodeId, Parting>,
+    /// Sent with every hello until this node has a state again.
+    pub(crate) rejoin: Option<Rejoin>,
+    /// Requests that were in progress in the state that this node has discarded.
+    pub(crate) open_requests: Vec<RequestId>,
 }
 
 /// This node's progress in leaving the group.

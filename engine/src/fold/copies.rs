@@ -139,7 +139,7 @@ impl Record {
         self.enter(state, step.at, reason.clone());
         self.copies.nodes = nodes;
         (self.round, self.failure) = (Round::default(), None);
-        self.pause = Pause { parked: state != ServiceState::Started, retry: None };
+        self.pause = Pause { parked: state != ServiceState::Started, ..Pause::default() };
         if let Some(order) = &mut self.order {
             // Another request may have replaced the one for which the decision was made.
             order.begun = order.wants_down() == (state != ServiceState::Started);

@@ -90,6 +90,7 @@ impl Replicated {
                     );
                     self.keep_configured_times(conf);
                     self.conf = offer.conf;
+                    self.resolve_conf_conflict();
                     folded.switched = Some(at);
                 }
             }

@@ -63,6 +63,7 @@ impl Replicated {
             proofs: intents.proofs.clone(),
             doubts: BTreeMap::new(),
             attributes: Attributes::default(),
+            conf_conflict: None,
             requests: Vec::new(),
         };
         for service in &conf.services {
@@ -81,7 +82,7 @@ impl Replicated {
         for node in conf.nodes.iter().filter(|node| !state.members.contains_key(&node.id)) {
             state.lost.insert(node.id, Lost::new(None, true, Some(at), state.conf.version));
         }
-        state.adopt_running(at, conf, folded);
+        state.adopt_running(at, conf, |_, _| true, folded);
         state.match_databases(conf);
         if state.supports(Feature::LostRosters) {
             state.expect_rosters(conf, &conf.nodes.iter().map(|node| node.id).collect());
@@ -102,9 +103,15 @@ impl Replicated {
         state
     }
 
-    /// When the cluster is formed, a service that runs completely on exactly one member keeps its owner; anything
-    /// else that runs must be stopped.
-    fn adopt_running(&mut self, at: Time, conf: &Conf, folded: &mut Folded) {
+    /// A service without an owner that runs completely on exactly one member stays there, if `may_stay` allows it.
+    /// Anything else that runs must be stopped.
+    pub(super) fn adopt_running(
+        &mut self,
+        at: Time,
+        conf: &Conf,
+        may_stay: impl Fn(NodeId, &Record) -> bool,
+        folded: &mut Folded,
+    ) {
         let mut claimants: BTreeMap<ServiceName, Vec<(NodeId, Claim)>> = BTreeMap::new();
         for (&id, member) in &self.members {
             for (service, &claim) in &member.claims {
@@ -115,6 +122,7 @@ impl Replicated {
             let [(node, Claim::Full)] = who[..] else { continue };
             let record = self.services.get_mut(&service).filter(|record| record.state != ServiceState::Disabled);
             let record = record.filter(|_| !conf.services_with_copies().contains(&service));
+            let record = record.filter(|record| record.owner.is_none() && may_stay(node, record));
             let Some(mut record) = record else { continue };
             record.take_over(at, conf, node);
             folded.fact(
@@ -266,13 +274,14 @@ impl Replicated {
         if !Feature::Migration.is_in(hello.protocol) && self.services.values().any(migrates) {
             return false;
         }
+        let is_unseen = self.lost.get(&from).is_some_and(|lost| lost.boot.is_none());
+        let rejoin = hello.rejoin.filter(|_| self.supports(Feature::MergedHalves) && !self.members.contains_key(&from));
         if let Some(lost) = self.lost.get(&from) {
             let rebooted = lost.boot.as_ref().is_some_and(|boot| *boot != hello.boot);
             if rebooted {
                 let how = lost.claimed().unwrap_or(FencedHow::Rebooted);
                 self.account(at, conf, from, how, true, folded);
-            } else if lost.victim && lost.boot.is_some() {
-                // Law 6: a node stays marked for fencing even if it reappears with its state.
+            } else if self.stays_victim(from) {
                 self.disprove(at, conf, from, folded);
                 return false;
             } else {
@@ -301,6 +310,12 @@ impl Replicated {
         let mut member = Member::from_hello(hello, false);
         member.forget_granted(from, &self.services);
         self.members.insert(from, member);
+        if let Some(rejoin) = rejoin {
+            self.fold_rejoin(conf, (from, hello), rejoin, is_unseen, folded);
+        }
+        if !self.supports(Feature::MergedHalves) {
+            self.forget_splits();
+        }
         if !self.supports(Feature::SharedResources) {
             // The node's release does not support this, and all members must reach the same decision.
             self.leftovers.clear();
@@ -371,7 +386,7 @@ impl Replicated {
                     .for_each(|mut record| record.migration.may_outlive_loss = false);
             }
             self.account(at, conf, node, how, true, folded);
-        } else if hello.claims.is_empty() && !(lost.victim && lost.boot.is_some()) && self.owes(node).is_none() {
+        } else if hello.claims.is_empty() && !self.stays_victim(node) && self.owes(node).is_none() {
             self.forgive(at, conf, node, hello, folded);
             // The older release has not taken over the watchdog.
             self.fold_promise(node, None);
@@ -426,7 +441,12 @@ impl Replicated {
                 matches!(record.state, ServiceState::Started | ServiceState::Starting | ServiceState::Migrating);
             if runs_whole && may_run {
                 let was_starting = record.state != ServiceState::Started;
+                let reason = record.reason.clone();
                 record.take_over(at, conf, node);
+                if hello.rejoin.is_some() && step.supports(Feature::MergedHalves) {
+                    // Its daemon has not restarted.
+                    record.reason = reason;
+                }
                 if was_starting {
                     // The daemon failed after its agents had finished and before it could report.
                     record.complete_start(step, node);
@@ -437,13 +457,14 @@ impl Replicated {
         }
     }
 
-    /// A lost node that is not being fenced yet has returned and reported what it runs: services that it owns and
+    /// A lost node that nobody has begun to fence has returned and reported what it runs: services that it owns and
     /// runs completely continue, the others are recovered.
     fn forgive(&mut self, at: Time, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
         let never_seen = self.lost.remove(&node).is_some_and(|lost| lost.boot.is_none());
         let name = node_name(conf, node);
+        self.keep_disabled(conf, node, hello, folded);
         self.settle_claims(at, conf, node, hello, folded);
-        let (severity, text) = if never_seen {
+        let (severity, text) = if never_seen && hello.rejoin.is_none() {
             (FactSeverity::Info, sentence!("{name} booted; no fencing needed", name))
         } else {
             (FactSeverity::Warning, sentence!("{name} reconnected; no fencing needed", name))
@@ -585,6 +606,8 @@ mod tests {
             conf: None,
             withheld_conf: None,
             intents: None,
+            partition: None,
+            rejoin: None,
         }
     }
 

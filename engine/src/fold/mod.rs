@@ -13,6 +13,7 @@ mod doubts;
 mod fencing;
 mod goals;
 mod membership;
+mod merging;
 mod migration;
 mod parts;
 mod preparation;

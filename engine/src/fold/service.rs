@@ -26,6 +26,9 @@ impl Record {
         if !matches!(state, ServiceState::Stopping | ServiceState::Recovering) {
             self.copies.next = None;
         }
+        if state == ServiceState::Disabled {
+            self.pause.split_brain_with = None;
+        }
         if matches!(state, ServiceState::Stopped | ServiceState::Disabled) {
             // Copies that are stopping must finish before the service starts again.
             self.copies.nodes.retain(|_, copy| *copy == CopyState::Stopping);
@@ -198,7 +201,8 @@ impl Record {
         let failed = matches!(reason, Reason::NoNodeLeft { .. } | Reason::NoNodeAllowed | Reason::Database { .. })
             || dependency_missing
             || crowded_out
-            || is_excluded;
+            || is_excluded
+            || reason.is_split_brain();
         let kind = if disabled { FactKind::ServiceDisabled } else { FactKind::ServiceStopped };
         let severity = if failed { FactSeverity::Error } else { FactSeverity::Info };
         let service = step.service;
@@ -392,7 +396,7 @@ impl Record {
                 ),
             ),
             None => (
-                FactSeverity::Info,
+                if reason.is_split_brain() { FactSeverity::Error } else { FactSeverity::Info },
                 sentence!("Service {service} is {state}", service = step.service, state = next.name()),
             ),
         };

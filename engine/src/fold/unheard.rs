@@ -18,7 +18,7 @@ impl Replicated {
     pub(crate) fn tell_unheard(&self, at: Time, conf: &Conf, from: NodeId, hello: &Hello, folded: &mut Folded) {
         let Some(theirs) = &hello.intents else { return };
         let parted = theirs.history < self.history && (theirs.history, theirs.change) > self.inherited;
-        if !parted {
+        if !parted && !hello.rejoin.is_some_and(|rejoin| rejoin.has_new_intents) {
             return;
         }
         let node = node_name(conf, from);

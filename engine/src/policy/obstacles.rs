@@ -30,7 +30,7 @@ pub(crate) fn obstacle(state: &Replicated, conf: &Conf, name: &ServiceName, reco
     }
     let claimant = state.members.iter().find(|(_, member)| member.claims.contains_key(name));
     if let Some(node) = claimant.map(|(&node, _)| node).or_else(|| record.copies.stopping_on()) {
-        return Some(Reason::ClaimedBy { node: node_name(conf, node) });
+        return Some(Reason::ClaimedBy { node: node_name(conf, node), split_brain: false });
     }
     if let Some(rival) = rivals::precedes(state, conf, name) {
         return Some(Reason::ExclusiveConflict { rival: Some(rival) });

@@ -163,6 +163,9 @@ impl ServiceView<'_> {
         if let Some(service) = self.service.filter(|service| service.copies) {
             return self.decide_copies(service);
         }
+        if let Some((decision, reason)) = self.disable_after_split_brain() {
+            return Next::Do(decision, reason);
+        }
         let Some(owner) = self.record.owner else { return self.decide_unowned(load, now) };
         match self.record.state {
             ServiceState::Started => {
@@ -172,6 +175,17 @@ impl ServiceView<'_> {
             ServiceState::Failed => self.decide_failed().into(),
             ServiceState::Starting => self.decide_database(load, now, self.decide_starting(owner)),
             _ => Next::Wait(Wait::Agents(owner)),
+        }
+    }
+
+    /// A start or stop in progress ends first. A frozen service is disabled when it is unfrozen.
+    fn disable_after_split_brain(&self) -> Option<(Decision, Reason)> {
+        let node = self.record.pause.split_brain_with.filter(|_| !self.record.frozen && self.record.order.is_none())?;
+        let reason = Reason::ClaimedBy { node: node_name(self.conf, node), split_brain: true };
+        match (self.record.owner, self.record.state) {
+            (None, _) => self.settle(ServiceState::Disabled, reason),
+            (Some(_), ServiceState::Started) => self.stop(AfterStop::Disabled, reason),
+            (Some(_), _) => None,
         }
     }
 

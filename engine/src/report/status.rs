@@ -117,6 +117,7 @@ impl Engine {
                 .into_iter()
                 .chain(self.fence_alarms(id))
                 .chain(self.domain_alarms(id))
+                .chain(self.conf_conflict_alarm(id))
                 .collect(),
             attributes: state.map(|state| state.attributes.all_of_node(&self.name_of(id))).unwrap_or_default(),
             // Filled in by the adapters.
@@ -141,6 +142,27 @@ impl Engine {
             Some(Alarm { service: Some(name.clone()), ..Alarm::new(AlarmKind::OutsideDomain, cause, remedy, since) })
         };
         state.owned_by(id).filter_map(alarm).collect()
+    }
+
+    /// The node has made a version of cluster.conf during a split, and the version of the other side is active.
+    fn conf_conflict_alarm(&self, id: NodeId) -> Option<Alarm> {
+        let state = self.replicated()?;
+        let conflict = state.conf_conflict.as_ref()?;
+        let unused = conflict.versions.iter().find(|it| it.node == id && it.digest != state.conf.digest)?;
+        let node = self.name_of(id);
+        let cause = sentence!(
+            "cluster.conf was changed on both sides of a network split, and version {version} of {node} is not in use",
+            version = unused.version,
+            node
+        );
+        let advice = sentence!(
+            "Compare {file} on {node} with the active version, and repeat the changes that you need. To keep the \
+             active version as it is, run:",
+            file = format!("/var/lib/cluster/conf/{}-{}.conf", unused.version, unused.digest),
+            node
+        );
+        let remedy = Alarm::remedy_with(advice, "ccs --incversion".to_owned());
+        Some(Alarm::new(AlarmKind::ConfConflict, cause, remedy, conflict.since))
     }
 
     fn watchdog(&self, id: NodeId) -> Option<WatchdogStatus> {

@@ -43,7 +43,6 @@ use crate::runner::service::{LocalService, Work};
 use crate::runner::timetable::Timetable;
 use crate::state::dependency::reachable;
 use crate::state::migration::can_migrate;
-use crate::state::replicated::Replicated;
 use crate::types::Claim;
 
 /// The services on this node.
@@ -59,6 +58,15 @@ pub(crate) struct Runner {
     /// Services that have changed on this node since `reconcile`, or that wait for others.
     noted: BTreeSet<ServiceName>,
     timetable: Timetable,
+}
+
+/// What keeps running on a node that has discarded its state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Keep {
+    Nothing,
+    /// Services that run completely, and always-ready resources. The next state decides about them, as after a restart
+    /// of the daemon.
+    Running,
 }
 
 impl Runner {
@@ -118,10 +126,7 @@ impl Runner {
             .iter()
             // Always-ready resources may run alongside the service.
             .filter(|(_, entry)| !matches!(entry.work, Work::Stopped { .. } | Work::Ready(_)))
-            .map(|(name, entry)| {
-                let whole = matches!(&entry.work, Work::Running(running) if running.change.is_none());
-                (name.clone(), if whole { Claim::Full } else { Claim::Part })
-            })
+            .map(|(name, entry)| (name.clone(), if entry.work.runs_completely() { Claim::Full } else { Claim::Part }))
             .collect()
     }
 
@@ -218,8 +223,8 @@ impl Runner {
         let kept = self.keep_started(&names);
         // Returned before the starts that it records.
         actions.splice(first..first, kept);
-        if let Some((state, _)) = grants.state.filter(|_| grants.quorum != QuorumHere::No) {
-            self.start_checks(now, state, &names, actions);
+        if grants.quorum != QuorumHere::No {
+            self.start_checks(now, grants, &names, actions);
         }
         for name in &names {
             self.timetable.set(name, self.services.get(name).and_then(LocalService::next_check));
@@ -331,11 +336,14 @@ impl Runner {
         gone
     }
 
-    /// Stops all services on this node, regardless of the state; for a node that has discarded its state.
-    pub(crate) fn stop_all(&mut self, actions: &mut Vec<Action>) {
+    /// Stops the services on this node, regardless of the state; for a node that has discarded its state.
+    pub(crate) fn stop_all(&mut self, keep: Keep, actions: &mut Vec<Action>) {
         let mut agents = Agents { runs: &mut self.runs, actions };
         for (name, entry) in &mut self.services {
-            entry.begin_stop(StopFor::Foreign, &mut agents);
+            let is_running = entry.work.runs_completely() || matches!(entry.work, Work::Ready(_));
+            if keep == Keep::Nothing || !is_running {
+                entry.begin_stop(StopFor::Foreign, &mut agents);
+            }
             self.noted.insert(name.clone());
         }
         self.timetable = Timetable::default();
@@ -442,14 +450,15 @@ impl Runner {
     fn start_checks(
         &mut self,
         now: Time,
-        state: &Replicated,
+        grants: Grants<'_>,
         names: &BTreeSet<ServiceName>,
         actions: &mut Vec<Action>,
     ) {
         let mut agents = Agents { runs: &mut self.runs, actions };
         for name in names {
             let Some(entry) = self.services.get_mut(name) else { continue };
-            let frozen = state.services.get(name).is_none_or(|record| record.frozen);
+            // Without a state, it is unknown whether the service is frozen.
+            let frozen = grants.record(name).is_none_or(|record| record.frozen);
             for check in entry.work.checks_mut() {
                 if !frozen {
                     check.make_up(now);

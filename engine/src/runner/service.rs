@@ -501,6 +501,11 @@ impl LocalService {
 }
 
 impl Work {
+    /// Whether the service has started, and no part of it is being changed.
+    pub(crate) fn runs_completely(&self) -> bool {
+        matches!(self, Self::Running(running) if running.change.is_none())
+    }
+
     /// The checks of the running resources.
     pub(crate) fn checks_mut(&mut self) -> &mut [Check] {
         match self {

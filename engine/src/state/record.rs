@@ -106,6 +106,9 @@ pub struct Pause {
     /// Kept until the service has started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry: Option<Retry>,
+    /// This node ran services on the other side of a split, so the service is being disabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split_brain_with: Option<NodeId>,
 }
 
 /// The next attempt to start a service that failed to start on every node.

@@ -11,7 +11,7 @@ use shared::conf::finding::Severity;
 use shared::conf::model::Conf;
 use shared::conf::renames::Renames;
 use shared::feature::Feature;
-use shared::ids::{BootId, ConfVersion, NodeId, NodeName, RequestId, ServiceName, Time};
+use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{Command, Outcome};
@@ -67,6 +67,9 @@ pub struct Replicated {
     pub doubts: Doubts,
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
+    /// Both sides of a split have changed cluster.conf. Kept until an operator saves a further version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conf_conflict: Option<ConfConflict>,
     /// Requests, oldest first.
     pub requests: Vec<RequestRecord>,
 }
@@ -107,6 +110,21 @@ pub struct Offer {
     pub conf: ConfText,
     pub origin: String,
     pub stored_by: BTreeSet<NodeId>,
+}
+
+/// The two versions of cluster.conf that the sides of a split have made. One of them is active.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ConfConflict {
+    pub since: Time,
+    pub versions: [StoredConf; 2],
+}
+
+/// A version of cluster.conf, and a node that has saved it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct StoredConf {
+    pub node: NodeId,
+    pub version: ConfVersion,
+    pub digest: ConfDigest,
 }
 
 /// A request and its result.
@@ -156,6 +174,18 @@ impl Replicated {
     /// Whether a member is fencing the node for an operator.
     pub(crate) fn is_fenced_by_hand(&self, victim: NodeId) -> bool {
         self.by_hand.get(&victim).is_some_and(|by| self.members.contains_key(by))
+    }
+
+    /// Whether the node is lost, and nobody has begun to fence it. A node without a fence method stays so.
+    pub fn is_spared(&self, node: NodeId) -> bool {
+        let is_untouched = |lost: &Lost| lost.attempt == 0 && lost.last.is_none() && (lost.unfenceable || !lost.victim);
+        self.lost.get(&node).is_some_and(is_untouched) && !self.is_fenced_by_hand(node)
+    }
+
+    /// Law 6: whether a lost node that returns without a reboot must still be fenced.
+    pub(crate) fn stays_victim(&self, node: NodeId) -> bool {
+        let is_victim = self.lost.get(&node).is_some_and(|lost| lost.victim && lost.boot.is_some());
+        is_victim && !(self.supports(Feature::MergedHalves) && self.is_spared(node))
     }
 
     /// The last known boot ID of a member or a lost node.

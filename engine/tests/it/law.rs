@@ -71,6 +71,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> Replicated {
         proofs: BTreeMap::new(),
         doubts: BTreeMap::new(),
         attributes: Default::default(),
+        conf_conflict: None,
         requests: Vec::new(),
     }
 }

@@ -54,6 +54,8 @@ pub enum AlarmKind {
     LinkDown,
     /// A new configuration waits for the node.
     ChangeWaits,
+    /// Both sides of a split have changed cluster.conf, and the node's version is not in use.
+    ConfConflict,
     /// corosync has not completed a membership, so the node does not know the state of the cluster.
     MembershipStuck,
     /// The node has stopped its corosync for a while, because it could not join the others and disturbed them.

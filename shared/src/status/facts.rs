@@ -194,6 +194,9 @@ pub enum Reason {
     /// A joining node is still running the service.
     ClaimedBy {
         node: NodeName,
+        /// The node and the other side of a split have confirmed each other off, so both may have run the service.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        split_brain: bool,
     },
     /// The service was already running when rgmanager started.
     TakenOver {
@@ -294,6 +297,11 @@ impl Reason {
         matches!(self, Self::GivesWay { .. } | Self::Together { .. } | Self::Unsuitable { .. })
     }
 
+    /// Whether both sides of a split may have run the service.
+    pub fn is_split_brain(&self) -> bool {
+        matches!(self, Self::ClaimedBy { split_brain: true, .. })
+    }
+
     /// The reason as an English clause that can follow "because".
     pub fn text(&self) -> String {
         self.sentence().text()
@@ -370,7 +378,12 @@ impl Reason {
             Self::Locked => sentence!("services are locked (to unlock: clusvcadm -u)"),
             Self::Frozen => sentence!("it is frozen (to unfreeze: clusvcadm -U)"),
             Self::DependencyMissing { service } => sentence!("it depends on {service}, which is not running", service),
-            Self::ClaimedBy { node } => sentence!("it is still running on {node} and is being stopped there", node),
+            Self::ClaimedBy { node, split_brain: false } => {
+                sentence!("it is still running on {node} and is being stopped there", node)
+            }
+            Self::ClaimedBy { node, split_brain: true } => {
+                sentence!("{node} and the rest of the cluster both ran services during a network split", node)
+            }
             Self::TakenOver { node } => {
                 sentence!("it was already running on {node} when rgmanager started there", node)
             }

@@ -181,8 +181,10 @@ impl Spec {
     /// A cluster of 2 to 9 nodes with 1 to 7 services. Most are small: their steps are cheaper and find more bugs.
     pub fn draw(rng: &mut Rng) -> Self {
         let nodes: u32 = [2, 2, 2, 3, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7, 8, 9][rng.index(16)];
+        let has_fencing = !rng.chance(120);
         let methods = (0..nodes)
             .map(|_| match rng.below(20) {
+                _ if !has_fencing => 0,
                 0 => 0,
                 1..=5 => 2,
                 _ => 1,

@@ -428,7 +428,11 @@ impl Sim {
             engines.any(|engine| !engine.believes_power_status(*id))
         };
         let waits = |(id, lost): &(&NodeId, &engine::Lost)| {
-            lost.unfenceable || is_unarmed(lost) || (lost.attempt > 0 && lost.boot.is_some() && is_disproved(id))
+            // A node that nobody has begun to fence must rejoin by itself.
+            let rejoins = state.supports(feature::Feature::MergedHalves) && state.is_spared(**id);
+            (lost.unfenceable && !rejoins)
+                || is_unarmed(lost)
+                || (lost.attempt > 0 && lost.boot.is_some() && is_disproved(id))
         };
         let unfenceable: Vec<NodeId> = state.lost.iter().filter(waits).map(|(&id, _)| id).collect();
         for id in unfenceable {

@@ -1,12 +1,16 @@
-//! Two hosts lose contact while both can fence: one survives, and they never run the service at the same time.
+//! Two hosts lose contact. If both can fence, one survives; if neither can, they merge again. They never run the service
+//! at the same time.
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
+use std::net::SocketAddrV4;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use lab::Nic;
-use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
+use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
+use lab::{Cut, Nic};
+
+use crate::advice::{sh, shows};
 
 const SOON: Duration = Duration::from_secs(120);
 /// Number of splits; override with `LAB_ROUNDS=20`.
@@ -72,4 +76,62 @@ fn one_round(cluster: &Cluster, round: usize) {
     let logs = || format!("{}\nnode1:\n{}\nnode2:\n{}", cluster.lab.events().unwrap(), cluster.log(1), cluster.log(2));
     assert_ne!(died[0], owner, "round {round}: the side that serves has a head start\n{}", logs());
     cluster.lab.heal().unwrap();
+}
+
+#[test]
+fn two_hosts_without_fencing_merge_and_the_service_keeps_running() {
+    let cluster = Cluster::boot(ClusterOptions { fencing: Fencing::Absent, token_ms: 3000, ..ClusterOptions::web(2) });
+    let cluster = cluster.unwrap();
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    let client = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
+    cluster.formed().unwrap();
+    let boots = [1, 2].map(|host| cluster.lab.boot_id(host).unwrap());
+    for (owner, standby) in [(1, 2), (2, 1)] {
+        let page = format!("node{owner}");
+        sh(&cluster, owner, &format!("clusvcadm -r web -m {page}"));
+        client.wait_page(SystemTime::now(), SOON, |served| served == page).unwrap();
+        let server = sh(&cluster, owner, "pgrep -o -x apache2");
+
+        cluster.lab.cut(standby, &[Nic::Ring0], Cut::Carrier).unwrap();
+        shows(&cluster, owner, "clustat", &format!("fence_ack_manual node{standby}"));
+        shows(&cluster, standby, "clustat", &format!("fence_ack_manual node{owner}"));
+        cluster.lab.heal().unwrap();
+        (1..=2).for_each(|host| cluster.wait_members(host, &[1, 2], SOON).unwrap());
+        cluster.wait_owner(standby, "web", owner, SOON).unwrap();
+
+        client.wait_page(SystemTime::now(), SOON, |served| served == page).unwrap();
+        assert_eq!(sh(&cluster, owner, "pgrep -o -x apache2"), server, "{}", cluster.log(owner));
+    }
+    assert_eq!([1, 2].map(|host| cluster.lab.boot_id(host).unwrap()), boots);
+    watch.finish().unwrap();
+}
+
+#[test]
+fn two_hosts_that_confirmed_each_other_off_serve_again_when_an_operator_has_chosen() {
+    let cluster = Cluster::boot(ClusterOptions { fencing: Fencing::Absent, token_ms: 3000, ..ClusterOptions::web(2) });
+    let cluster = cluster.unwrap();
+    cluster.formed().unwrap();
+    cluster.lab.partition(&[&[1], &[2]], &[Nic::Ring0]).unwrap();
+    for (host, other) in [(1, 2), (2, 1)] {
+        shows(&cluster, host, "clustat", &format!("fence_ack_manual node{other}"));
+        sh(&cluster, host, &format!("fence_ack_manual -O node{other}"));
+        cluster.wait_owner(host, "web", host, SOON).unwrap();
+        sh(&cluster, host, &format!("ccs --setservice web max_restarts={host}"));
+    }
+    cluster.lab.heal().unwrap();
+    for host in [1, 2] {
+        shows(&cluster, host, "clustat --problems", "both ran services during a network split");
+        let is_off = format!("! ip -o addr | grep -q ' {SERVICE_ADDRESS}/' && ! pgrep -x apache2 && echo off");
+        shows(&cluster, host, &is_off, "off");
+    }
+
+    let unused = sh(&cluster, 1, "clustat --problems | grep -o '/var/lib/cluster/conf/[^ ]* on node.'");
+    let (file, node) = unused.trim().split_once(" on node").unwrap();
+    sh(&cluster, node.parse().unwrap(), &format!("grep 'max_restarts=\"{node}\"' {file}"));
+    sh(&cluster, 1, "ccs --incversion");
+    shows(&cluster, 2, "clustat --problems | grep -c 'network split, and version'", "0");
+
+    sh(&cluster, 1, "clusvcadm -e web -m node2");
+    let client = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
+    client.wait_page(SystemTime::now(), SOON, |served| served == "node2").unwrap();
 }

@@ -290,6 +290,8 @@ impl Fitting<'_> {
                     _ => Some(self.state.conf.clone()),
                 },
                 intents: None,
+                partition: None,
+                rejoin: None,
             };
             members.insert(from, if flaw == 4 { nonce + 1 } else { nonce });
             told.push((from, Message::Hello(Box::new(hello))));

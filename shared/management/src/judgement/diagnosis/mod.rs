@@ -83,6 +83,7 @@ impl Cause {
             AlarmKind::OutsideDomain => "outside-domain",
             AlarmKind::LinkDown => "link-down",
             AlarmKind::ChangeWaits => "change-waits",
+            AlarmKind::ConfConflict => "conf-conflict",
             AlarmKind::MembershipStuck => "membership-stuck",
             AlarmKind::LeaveWaits => "leave-waits",
             AlarmKind::Withdrawn => "withdrawn",

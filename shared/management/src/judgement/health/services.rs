@@ -19,7 +19,9 @@ pub fn is_down(status: &ServiceStatus) -> bool {
             let blocked = |reason: &Reason| !matches!(reason, Reason::Locked | Reason::Frozen);
             status.failure.is_some() || status.waits_for.as_ref().is_some_and(blocked)
         }
-        ServiceState::Disabled => status.failure.is_some() && !is_planned(&status.reason),
+        ServiceState::Disabled => {
+            status.reason.is_split_brain() || (status.failure.is_some() && !is_planned(&status.reason))
+        }
         ServiceState::Starting | ServiceState::Stopping | ServiceState::Recovering => !is_planned(&status.reason),
         ServiceState::Started | ServiceState::Checking | ServiceState::Migrating | ServiceState::Uninitialized => false,
     }
@@ -173,6 +175,12 @@ fn down(service: &ServiceStatus) -> Problem {
         (ServiceState::Failed, _) => own(sentence!("{name} has failed", name))
             .advice(sentence!("Make sure that {name} is stopped, then disable and enable it.", name))
             .remedies([Remedy::Disable { service: full_name }]),
+        _ if service.reason.is_split_brain() => problem("split-brain", is_down)
+            .cause(service.reason.sentence())
+            .next(sentence!("The services stay disabled, because both sides may have changed their data."))
+            .advice(sentence!(
+                "Check the data, then start each service on the node whose data you keep: clusvcadm -e SERVICE -m NODE"
+            )),
         _ if service.next_attempt.is_some() => own(is_down)
             .next(sentence!("The cluster tries to start {name} again after a pause.", name))
             .advice(sentence!("Remove the cause, then start {name}.", name))

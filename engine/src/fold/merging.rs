@@ -1,0 +1,110 @@
+//! A node rejoins from the other side of a split: what the history that continues takes over from it
+//! (decisions.md#the-two-sides-of-a-split-merge). `engine::merging` has chosen that history.
+
+use shared::conf::model::Conf;
+use shared::feature::Feature;
+use shared::ids::NodeId;
+use shared::sentence;
+use shared::status::{FactKind, FactSeverity, Reason, Subject};
+use shared::text::{ResultCode, ServiceState};
+
+use crate::fold::step::Folded;
+use crate::message::{Hello, Rejoin};
+use crate::state::record::Record;
+use crate::state::replicated::{ConfConflict, Replicated, StoredConf, node_name};
+use crate::types::AfterStop;
+
+impl Replicated {
+    /// The node has just become a member. `is_unseen`: this history was formed without it, during the split.
+    pub(super) fn fold_rejoin(
+        &mut self,
+        conf: &Conf,
+        (node, hello): (NodeId, &Hello),
+        rejoin: Rejoin,
+        is_unseen: bool,
+        folded: &mut Folded,
+    ) {
+        if rejoin.is_split_brain {
+            self.note_split_brain(conf, node, hello, folded);
+        } else if is_unseen {
+            // A primary is chosen by the rosters, which this history has not compared yet.
+            let may_stay = |on, record: &Record| on == node && record.database.is_none() && record.order.is_none();
+            self.adopt_running(hello.at, conf, may_stay, folded);
+        }
+        if rejoin.has_conf_conflict {
+            self.note_conf_conflict(conf, node, hello, folded);
+        }
+    }
+
+    /// An operator has disabled services of the node on its side of the split. They must not be recovered.
+    pub(super) fn keep_disabled(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
+        let has_new_intents = hello.rejoin.is_some_and(|it| it.has_new_intents) && self.supports(Feature::MergedHalves);
+        let Some(intents) = hello.intents.as_ref().filter(|_| has_new_intents) else { return };
+        for name in self.owned_by(node).cloned().collect::<Vec<_>>() {
+            let intent = conf.service(&name).and_then(|service| intents.services.get(service.instance()));
+            let is_disabled = intent.is_some_and(|intent| intent.disabled);
+            self.step(hello.at, conf, &name, folded, |record, step| {
+                if is_disabled && record.state == ServiceState::Started && !record.frozen {
+                    record.stop.after = AfterStop::Disabled;
+                    record.enter(ServiceState::Stopping, step.at, Reason::KeptDisabled);
+                    record.lose_owner(step, |_| false, Reason::KeptDisabled);
+                }
+            });
+        }
+    }
+
+    /// Both sides may have written to the data of each service. The policy disables them all, and a person chooses.
+    fn note_split_brain(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
+        let text = sentence!(
+            "{node} and the rest of the cluster confirmed each other off during a network split; all services are \
+             being disabled",
+            node = node_name(conf, node)
+        );
+        let refusal = text.text();
+        folded.fact(hello.at, Subject::Cluster, FactSeverity::Error, FactKind::IntentUnheard, text, None);
+        // Copies run on all nodes anyway.
+        for name in self.services.select(|name, _| !conf.services_with_copies().contains(name)) {
+            let Some(mut record) = self.services.get_mut(&name) else { continue };
+            if !record.is_ordered_down() {
+                record.end_order(folded, ResultCode::Failure, None, refusal.clone());
+            }
+            if record.state != ServiceState::Disabled {
+                record.pause.split_brain_with = Some(node);
+            }
+        }
+    }
+
+    fn note_conf_conflict(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
+        let Some((theirs, coordinator)) = hello.conf.as_ref().zip(self.coordinator()) else { return };
+        let versions = [(coordinator, &self.conf), (node, theirs)].map(|(node, conf)| StoredConf {
+            node,
+            version: conf.version,
+            digest: conf.digest.clone(),
+        });
+        self.conf_conflict = Some(ConfConflict { since: hello.at, versions });
+        let text = sentence!(
+            "cluster.conf was changed on both sides of a network split: to version {ours} on {coordinator}, and to \
+             version {theirs} on {node}",
+            ours = self.conf.version,
+            coordinator = node_name(conf, coordinator),
+            theirs = theirs.version,
+            node = node_name(conf, node)
+        );
+        folded.fact(hello.at, Subject::Cluster, FactSeverity::Warning, FactKind::ConfRefused, text, None);
+    }
+
+    /// A configuration has become active. Any other one than the two of the split is an operator's choice.
+    pub(super) fn resolve_conf_conflict(&mut self) {
+        self.conf_conflict.take_if(|conflict| conflict.versions.iter().all(|it| it.digest != self.conf.digest));
+    }
+
+    /// For a joining member of an older release.
+    pub(super) fn forget_splits(&mut self) {
+        self.conf_conflict = None;
+        for name in self.services.select(|_, record| record.pause.split_brain_with.is_some()) {
+            if let Some(mut record) = self.services.get_mut(&name) {
+                record.pause.split_brain_with = None;
+            }
+        }
+    }
+}
