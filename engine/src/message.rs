@@ -259,6 +259,8 @@ pub enum Decision {
     Roster { service: ServiceName, epoch: Epoch, change: Box<RosterChange> },
     /// An operator's request for the service can no longer be carried out.
     Decline { service: ServiceName, epoch: Epoch },
+    /// The service has run long enough after an early failure, which no longer counts.
+    Stable { service: ServiceName, epoch: Epoch },
     /// The service has no owner and gets none: its state becomes `stopped` or `disabled`, or `started` if it consists
     /// of copies.
     Settle { service: ServiceName, epoch: Epoch, state: ServiceState },
@@ -318,6 +320,12 @@ pub enum ReportOutcome {
         part: ResourceName,
         failure: Failure,
         remedy: PartRemedy,
+    },
+    /// An independent subtree keeps failing right after its restart, and stays stopped for this long.
+    PartPaused {
+        part: ResourceName,
+        failure: Failure,
+        pause_ms: u64,
     },
     /// An independent subtree was restarted in place.
     PartRestarted {
@@ -392,6 +400,7 @@ impl Decision {
             Self::Roster { .. } => Some(Feature::Databases),
             Self::Prepare { .. } => Some(Feature::PreparedMove),
             Self::Reset { .. } => Some(Feature::Watchdog),
+            Self::Stable { .. } => Some(Feature::RecoveryPauses),
             Self::Migrate { .. } | Self::Decline { .. } => Some(Feature::Migration),
             _ => None,
         }
@@ -430,6 +439,7 @@ impl Message {
             Self::Decide(decide) => return decide.decision.feature(),
             Self::Report(report) => match report.outcome {
                 ReportOutcome::Migrated | ReportOutcome::MigrationFailed { .. } => Feature::Migration,
+                ReportOutcome::PartPaused { .. } => Feature::RecoveryPauses,
                 _ => return None,
             },
             _ => return None,

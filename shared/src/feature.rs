@@ -68,6 +68,8 @@ pub enum Feature {
     Watchdog,
     /// After a split, halves that have not begun to fence each other merge, and their services keep running.
     MergedHalves,
+    /// The recovery of a service that keeps failing right after its start slows down.
+    RecoveryPauses,
     /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
     FenceDoubts,
     /// The watchdog of a guest counts only after its hypervisor was queried.
@@ -144,7 +146,7 @@ impl Feature {
             | Self::Promotion
             | Self::UpgradeRequired => 8,
             Self::EncryptedBackups => 10,
-            Self::MergedHalves => 12,
+            Self::MergedHalves | Self::RecoveryPauses => 12,
             Self::StrayCopies
             | Self::AccessRules
             | Self::RollingRestart

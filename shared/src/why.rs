@@ -379,7 +379,7 @@ impl Test {
             ),
             Self::Waits { why } => why.clone(),
             Self::NextAttempt { seconds } => sentence!(
-                "the service failed to start on every node; the next attempt is in {seconds} s (to start it now: clusvcadm -e)",
+                "the service failed on every node; the next attempt is in {seconds} s (to start it now: clusvcadm -e)",
                 seconds
             ),
             Self::Claimed { by } => sentence!("{by} still runs parts of the service and must stop them first", by),

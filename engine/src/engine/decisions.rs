@@ -113,6 +113,7 @@ fn outdated(state: &Replicated, conf: &Conf, decide: &Decide) -> Option<String> 
         | Decision::Migrate { service, epoch, .. }
         | Decision::Prepare { service, epoch, .. }
         | Decision::Decline { service, epoch, .. }
+        | Decision::Stable { service, epoch }
         | Decision::Roster { service, epoch, .. }
         | Decision::Settle { service, epoch, .. } => match state.services.get(service) {
             None => Some(format!("{service} does not exist")),

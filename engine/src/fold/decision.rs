@@ -56,6 +56,7 @@ impl Replicated {
                 self.step(at, conf, service, folded, |record, step| record.settle(step, *state, reason));
             }
             Decision::Roster { service, change, .. } => self.fold_roster((at, conf, service), change, folded),
+            Decision::Stable { service, .. } => self.step(at, conf, service, folded, Record::confirm_stable),
             Decision::Decline { service, .. } => self.fold_decline(at, conf, service, folded),
             Decision::Fence { victim, by, method, attempt } => {
                 self.fold_fence(at, conf, *victim, *by, *method, *attempt, reason, folded);
@@ -177,6 +178,7 @@ impl Replicated {
             (ReportOutcome::StoppedInquorate, _) => record.stopped_inquorate(step, is_known),
             (
                 outcome @ (ReportOutcome::PartFailed { .. }
+                | ReportOutcome::PartPaused { .. }
                 | ReportOutcome::Tolerated { .. }
                 | ReportOutcome::PartRestarted { .. }
                 | ReportOutcome::PartsStopped { .. }

@@ -316,6 +316,9 @@ impl Replicated {
         if !self.supports(Feature::MergedHalves) {
             self.forget_splits();
         }
+        if !self.supports(Feature::RecoveryPauses) {
+            self.forget_all_early_failures();
+        }
         if !self.supports(Feature::SharedResources) {
             // The node's release does not support this, and all members must reach the same decision.
             self.leftovers.clear();

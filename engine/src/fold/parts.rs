@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use shared::feature::Feature;
 use shared::ids::{NodeId, RequestId, ResourceName};
 use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Reason};
@@ -45,6 +46,18 @@ impl Record {
                     self.failure = Some(failure.clone());
                 }
                 step.fact(FactSeverity::Warning, FactKind::ResourceFailed, text, reason);
+            }
+            // Older members cannot decode the report, and all must have the same state.
+            ReportOutcome::PartPaused { part, failure, pause_ms } if step.supports(Feature::RecoveryPauses) => {
+                self.failure = Some(failure.clone());
+                let text = sentence!(
+                    "{service}: {failure}; {part} keeps failing right after it starts, and is tried again in {seconds} s",
+                    service,
+                    failure = failure.sentence(),
+                    part,
+                    seconds = pause_ms / 1000
+                );
+                step.fact(FactSeverity::Warning, FactKind::ResourceFailed, text, None);
             }
             ReportOutcome::PartRestarted { part } => {
                 let text = sentence!(

@@ -365,6 +365,7 @@ impl Record {
             failure: None,
         });
         self.pause = Pause::default();
+        self.forget_early_failures();
         self.moves.searched.clear();
         self.round.tried.clear();
         self.round.prefer = None;

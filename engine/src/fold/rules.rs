@@ -104,6 +104,8 @@ impl Replicated {
             Some(sentence!("its watchdog is not armed"))
         } else if !methods.iter().any(|method| self.may_use(conf, id, method)) {
             Some(sentence!("the cluster relies on none of its fence methods"))
+        } else if self.services.get(service).is_some_and(|record| record.keeps_failing()) {
+            Some(sentence!("the service keeps failing right after it starts"))
         } else if self.locked {
             Some(Reason::Locked.sentence())
         } else if !eligible_nodes(self).into_iter().any(takes_over) {

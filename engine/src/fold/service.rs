@@ -28,6 +28,7 @@ impl Record {
         }
         if state == ServiceState::Disabled {
             self.pause.split_brain_with = None;
+            self.forget_early_failures();
         }
         if matches!(state, ServiceState::Stopped | ServiceState::Disabled) {
             // Copies that are stopping must finish before the service starts again.
@@ -190,7 +191,8 @@ impl Record {
         if !crowded_out {
             self.round.tried.clear();
         }
-        self.round.check_failed = false;
+        // After a pause, the recovery policy continues where it was.
+        self.round.check_failed &= self.is_paused_after_start() && self.keeps_failing();
         self.round.prefer = None;
         self.round.avoid = None;
         let disabled = state == ServiceState::Disabled;
@@ -337,6 +339,9 @@ impl Record {
         }
         if let Some(order) = self.order.as_mut().filter(|order| !order.wants_down()) {
             order.failure.get_or_insert_with(|| failure.clone());
+        }
+        if self.state == ServiceState::Started {
+            self.count_early_failure(step, on, failure);
         }
         self.failure = Some(failure.clone());
         self.stop.after = AfterStop::Recover;

@@ -26,6 +26,7 @@ impl PendingDecision {
             | Decision::Migrate { service, epoch, .. }
             | Decision::Prepare { service, epoch, .. }
             | Decision::Decline { service, epoch, .. }
+            | Decision::Stable { service, epoch }
             | Decision::Roster { service, epoch, .. }
             | Decision::Settle { service, epoch, .. } => Self::Service(service.clone(), *epoch),
             Decision::Fence { victim, attempt, .. } => Self::Fence(*victim, *attempt),

@@ -169,7 +169,8 @@ impl ServiceView<'_> {
         let Some(owner) = self.record.owner else { return self.decide_unowned(load, now) };
         match self.record.state {
             ServiceState::Started => {
-                self.decide_database(load, now, self.prepare_move(load, self.decide_started(owner, load, now)))
+                let next = self.prepare_move(load, self.decide_started(owner, load, now));
+                self.decide_database(load, now, next).or_do(|| self.confirm_stable(now))
             }
             ServiceState::Disabled => self.decide_stuck(owner, load, now),
             ServiceState::Failed => self.decide_failed().into(),
@@ -512,10 +513,14 @@ impl ServiceView<'_> {
             } else {
                 Reason::NoNodeLeft {
                     tried: self.record.round.tried.iter().map(|&id| node_name(self.conf, id)).collect(),
+                    after_start: false,
                 }
             };
             return self.settle(ServiceState::Stopped, reason).into();
         };
+        if let Some((decision, reason)) = self.pause_recovery(node) {
+            return Next::Do(decision, reason);
+        }
         if let Some(wait) = self.await_partners(service, node) {
             return Next::Wait(wait);
         }
@@ -587,7 +592,10 @@ impl ServiceView<'_> {
                 _ => avoid = avoid.or(self.record.last_owner),
             }
         }
-        let elsewhere: Vec<Rank> = ranked.iter().filter(|rank| Some(rank.node) != avoid).copied().collect();
+        let mut elsewhere: Vec<Rank> = ranked.iter().filter(|rank| Some(rank.node) != avoid).copied().collect();
+        if !elsewhere.iter().all(|rank| self.has_failed_on(rank.node)) {
+            elsewhere.retain(|rank| !self.has_failed_on(rank.node));
+        }
         let [first, second, ..] = elsewhere[..] else {
             return elsewhere.first().or(ranked.first()).map(|only| (only.node, Choice::Only));
         };

@@ -284,6 +284,9 @@ impl Engine {
             (Some(_), _) => ServiceState::Recoverable,
         };
         let service = conf.service(name);
+        let failure = record.copies.failure().filter(|_| has_copies).or(record.failure.as_ref());
+        let keeps_failing = record.keeps_failing() && !has_copies;
+        let early_failure = record.restarts.early.last.as_ref().filter(|_| keeps_failing);
         ServiceStatus {
             name: name.clone(),
             state: shown,
@@ -312,9 +315,10 @@ impl Engine {
                 origin: order.request.origin.clone(),
                 since: order.since,
             }),
-            failure: record.copies.failure().filter(|_| has_copies).or(record.failure.as_ref()).cloned(),
+            failure: failure.or(early_failure).cloned(),
             copies: has_copies,
             next_attempt: record.next_attempt(),
+            keeps_failing,
             checks: Vec::new(),
             evidence: None,
             database: state.database(conf, name).map(|database| Box::new(database.status())),

@@ -67,6 +67,8 @@ pub(crate) struct Ask<'a> {
     pub(crate) conf: Option<&'a Conf>,
     pub(crate) quorum: QuorumHere,
     pub(crate) me: shared::ids::NodeId,
+    /// The lowest protocol of all members.
+    pub(crate) protocol: u8,
 }
 
 impl<'a> Ask<'a> {

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use shared::conf::model::Service;
+use shared::feature::Feature;
 use shared::ids::{Epoch, ResourceName, Time};
 use shared::status::{Failure, ResourceState, ResourceStatus};
 
@@ -49,6 +50,10 @@ impl Running {
     ) {
         if self.take_epoch(local, now, epoch, agents) {
             reports.push(local.progress(epoch));
+        }
+        local.parts.may_pause = Feature::RecoveryPauses.is_in(ask.protocol);
+        if !ask.is_frozen() && ask.quorum == QuorumHere::Yes {
+            local.parts.resume(now).into_iter().for_each(|restart| self.enqueue(restart));
         }
         // Parts that are being started again count as running only when they have started.
         let convalesces = self.change.as_ref().is_some_and(|change| matches!(change.aim, Aim::Convalesce(_)));
@@ -132,6 +137,11 @@ impl Running {
                 let (part, remedy) = (repair.top().clone(), repair.remedy());
                 self.enqueue(repair);
                 ReportOutcome::PartFailed { part, failure, remedy }
+            }
+            Verdict::Pause { part, pause_ms } => {
+                local.mark(&failure.resource, ResourceState::Failed, now);
+                self.enqueue(Repair::Rest(part.clone()));
+                ReportOutcome::PartPaused { part, failure, pause_ms }
             }
             Verdict::Service => {
                 local.mark(&failure.resource, ResourceState::Failed, now);

@@ -4,11 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::conf::model::Service;
+use shared::conf::model::{Isolation, Service};
 use shared::ids::{ResourceName, Time};
 
 use crate::message::PartRemedy;
 use crate::runner::subtree::{find, path, subtree, subtree_of};
+use crate::state::record::{EARLY_MAX, EARLY_MS, retry_pause_ms};
 
 /// The recovery action for a failed subtree, identified by its root resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +43,8 @@ pub(crate) enum Verdict {
     Tolerated { count: u32, max: u32 },
     /// The service keeps running.
     Repair(Repair),
+    /// The independent subtree keeps failing right after its restart, and stays stopped for this long.
+    Pause { part: ResourceName, pause_ms: u64 },
     /// The service has failed.
     Service,
 }
@@ -53,6 +56,12 @@ pub(crate) struct Parts {
     pub(crate) stopped: BTreeSet<ResourceName>,
     failures: BTreeMap<ResourceName, Vec<Time>>,
     restarts: BTreeMap<ResourceName, Vec<Time>>,
+    /// Of subtrees that are restarted without a limit: the last restart, and the early failures in a row.
+    early: BTreeMap<ResourceName, (Time, u32)>,
+    /// When each of the stopped subtrees that are only paused starts again.
+    paused: BTreeMap<ResourceName, Time>,
+    /// Every member supports `Feature::RecoveryPauses`.
+    pub(crate) may_pause: bool,
 }
 
 impl Parts {
@@ -69,7 +78,48 @@ impl Parts {
             }
             seen.clear();
         }
-        self.choose_repair(service, resource, now).map_or(Verdict::Service, Verdict::Repair)
+        match self.choose_repair(service, resource, now) {
+            Some(Repair::Restart(part)) => self.restart_or_pause(service, part, now),
+            Some(repair) => Verdict::Repair(repair),
+            None => Verdict::Service,
+        }
+    }
+
+    fn restart_or_pause(&mut self, service: &Service, part: ResourceName, now: Time) -> Verdict {
+        let is_unlimited = find(service, &part).is_some_and(|part| !is_bounded(part.isolation));
+        let early = self.early.get(&part).filter(|(restarted, _)| now.since_ms(*restarted) < EARLY_MS);
+        let count = early.map_or(0, |(_, count)| count.saturating_add(1));
+        self.early.insert(part.clone(), (now, count));
+        if count <= EARLY_MAX || !is_unlimited || !self.may_pause {
+            return Verdict::Repair(Repair::Restart(part));
+        }
+        let pause_ms = retry_pause_ms(count - EARLY_MAX - 1);
+        self.stopped.insert(part.clone());
+        self.paused.insert(part.clone(), now.plus_ms(pause_ms));
+        Verdict::Pause { part, pause_ms }
+    }
+
+    /// When the next pause ends.
+    pub(crate) fn next_resumption(&self) -> Option<Time> {
+        self.paused.values().copied().min()
+    }
+
+    /// Extends the pauses that are over, because nothing may start now.
+    pub(crate) fn extend_pauses(&mut self, now: Time) {
+        self.paused
+            .values_mut()
+            .filter(|until| **until <= now)
+            .for_each(|until| *until = now.plus_ms(retry_pause_ms(0)));
+    }
+
+    /// Ends the pauses that are over, and returns the restarts.
+    pub(crate) fn resume(&mut self, now: Time) -> Vec<Repair> {
+        let due: Vec<ResourceName> = self.paused.extract_if(.., |_, until| *until <= now).map(|it| it.0).collect();
+        for part in &due {
+            self.stopped.remove(part);
+            self.early.entry(part.clone()).and_modify(|(restarted, _)| *restarted = now);
+        }
+        due.into_iter().map(Repair::Restart).collect()
     }
 
     /// The resource does not run, and this is not tolerated. The nearest independent subtree is restarted. If it has
@@ -81,7 +131,7 @@ impl Parts {
             if limits.independent_subtree == 0 {
                 continue;
             }
-            let bounded = limits.max_restarts > 0 && limits.restart_expire_ms > 0;
+            let bounded = is_bounded(limits);
             let seen = self.restarts.entry(part.name.clone()).or_default();
             seen.retain(|at| now.since_ms(*at) < limits.restart_expire_ms);
             let left =
@@ -122,12 +172,18 @@ impl Parts {
         self.stopped.remove(part);
         self.restarts.remove(part);
         self.failures.remove(part);
+        self.early.remove(part);
+        self.paused.remove(part);
     }
 
     /// All resources in the stopped parts.
     pub(crate) fn resting(&self, service: &Service) -> BTreeSet<ResourceName> {
         self.stopped.iter().flat_map(|part| subtree_of(service, part)).collect()
     }
+}
+
+fn is_bounded(limits: Isolation) -> bool {
+    limits.max_restarts > 0 && limits.restart_expire_ms > 0
 }
 
 #[cfg(test)]

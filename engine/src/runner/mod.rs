@@ -291,7 +291,9 @@ impl Runner {
             Some(_) if grants.waits_for_database(name) => Assignment::Wait,
             Some((state, conf)) => assignment(state, conf, name, me),
         };
-        let ask = Ask { assignment, record: grants.record(name), conf: state.map(|(_, conf)| conf), quorum, me };
+        let protocol = state.map_or(1, |(state, _)| state.protocol());
+        let ask =
+            Ask { assignment, record: grants.record(name), conf: state.map(|(_, conf)| conf), quorum, me, protocol };
         let (had_sequence, earlier) = (entry.work.sequence().is_some(), reports.len());
         entry.follow(now, ask, &mut Agents { runs: &mut self.runs, actions }, reports);
         if let Some(left) =

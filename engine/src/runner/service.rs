@@ -107,6 +107,7 @@ impl LocalService {
             running.follow(&mut self.local, now, epoch, ask, agents, reports);
             self.advance(now, ask.quorum, agents, reports);
         }
+        self.local.parts.extend_pauses(now);
         if !matches!(ask.assignment, Assignment::Copy(_)) {
             self.local.attempts = Attempts::default();
         }
@@ -391,9 +392,10 @@ impl LocalService {
     /// When the next check or the next attempt to stop the service is due.
     pub(crate) fn next_check(&self) -> Option<Time> {
         match &self.work {
-            Work::Running(Running { checks, .. }) | Work::Ready(Ready { checks, .. }) => {
-                checks.iter().filter_map(Check::next_due).min()
+            Work::Running(Running { checks, .. }) => {
+                checks.iter().filter_map(Check::next_due).chain(self.local.parts.next_resumption()).min()
             }
+            Work::Ready(Ready { checks, .. }) => checks.iter().filter_map(Check::next_due).min(),
             Work::Stopped { .. } => self.local.attempts.next,
             Work::StopFailed { again, .. } => *again,
             _ => None,

@@ -144,6 +144,32 @@ pub struct Restarts {
     /// Consecutive failures on its node directly after the start.
     #[serde(rename = "immediate_failures", default, skip_serializing_if = "is_zero")]
     pub immediate: u32,
+    #[serde(rename = "early_failures", default, skip_serializing_if = "is_zero")]
+    pub early: EarlyFailures,
+}
+
+/// Consecutive failures soon after a start, on any node. They end when the service has run for `EARLY_MS`, or with a
+/// request.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+pub struct EarlyFailures {
+    pub count: u32,
+    pub last: Option<Failure>,
+    /// Where they occurred since the last pause.
+    pub nodes: BTreeSet<NodeId>,
+    pub pauses: u32,
+}
+
+/// A service or a part that fails within this time after its start has failed early.
+pub(crate) const EARLY_MS: u64 = 30_000;
+
+/// After more early failures in a row than this, the recovery slows down.
+pub(crate) const EARLY_MAX: u32 = 5;
+
+/// The pause before the next attempt to start something that has had this many pauses before.
+pub(crate) fn retry_pause_ms(earlier_pauses: u32) -> u64 {
+    const FIRST_MS: u64 = 10_000;
+    const LONGEST_MS: u64 = 300_000;
+    (FIRST_MS << earlier_pauses.min(16)).min(LONGEST_MS)
 }
 
 fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
@@ -272,6 +298,11 @@ impl Record {
         self.pause.retry.filter(|_| self.state == ServiceState::Stopped && self.pause.parked).map(|retry| retry.at)
     }
 
+    /// It has failed early so often that it is tried only once on each node between two pauses.
+    pub fn keeps_failing(&self) -> bool {
+        self.restarts.early.count > EARLY_MAX
+    }
+
     /// It has failed to start on some nodes, and other services occupy the rest.
     pub(crate) fn is_crowded_out(&self) -> bool {
         let is_crowded = matches!(self.reason, Reason::ExclusiveConflict { .. });
@@ -323,7 +354,7 @@ const IMMEDIATE_MAX: u32 = 3;
 pub(crate) fn has_restarts_left(service: &Service, record: &Record, at: Time) -> bool {
     match service.max_restarts {
         0 if service.restarts_forever || service.recovery.ends_disabled() => true,
-        0 => record.restarts.immediate <= IMMEDIATE_MAX,
+        0 => record.restarts.immediate <= IMMEDIATE_MAX && !record.keeps_failing(),
         max => restarts_used(service, record, at) < max,
     }
 }

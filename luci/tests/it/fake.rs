@@ -485,6 +485,7 @@ impl World {
                 failure: None,
                 ready: Vec::new(),
                 next_attempt: None,
+                keeps_failing: false,
                 database: databases::status(self, conf.as_ref(), service),
                 folders: applications::folders(self, service),
                 applications: Vec::new(),

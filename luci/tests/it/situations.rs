@@ -274,7 +274,7 @@ impl Situation {
     }
 
     fn web_starts_nowhere(&self, nodes: &[&str]) {
-        let reason = Reason::NoNodeLeft { tried: nodes.iter().map(|&node| node.into()).collect() };
+        let reason = Reason::NoNodeLeft { tried: nodes.iter().map(|&node| node.into()).collect(), after_start: false };
         let output = r#"nginx: [emerg] unknown directive "lisen" in /etc/nginx/sites-enabled/default:22"#;
         self.web_fails(ServiceState::Stopped, None, reason, "start", output);
         let next = self.now.plus_ms(600_000);

@@ -298,6 +298,7 @@ mod tests {
                     failure: None,
                     ready: Vec::new(),
                     next_attempt: None,
+                    keeps_failing: false,
                     database: None,
                     folders: Vec::new(),
                     applications: Vec::new(),

@@ -159,6 +159,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        keeps_failing: false,
         database: None,
         folders: Vec::new(),
         applications: Vec::new(),

@@ -224,6 +224,7 @@ pub(crate) fn service(name: &str, state: ServiceState, owner: Option<&str>, last
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        keeps_failing: false,
         database: None,
         folders: Vec::new(),
         applications: Vec::new(),

@@ -175,6 +175,9 @@ pub enum Reason {
     /// The start failed on every possible node.
     NoNodeLeft {
         tried: Vec<NodeName>,
+        /// The starts succeeded, but the service failed right after each of them.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        after_start: bool,
     },
     /// `exclusive`, or a service that needs the same address, disk or files.
     ExclusiveConflict {
@@ -354,7 +357,12 @@ impl Reason {
             Self::NotQuorate => sentence!("the cluster has no quorum"),
             Self::FencingPending { nodes } => sentence!("{nodes} must be fenced first", nodes = join(nodes)),
             Self::NoNodeAllowed => sentence!("every node is offline, in standby or outside its failover domain"),
-            Self::NoNodeLeft { tried } => sentence!("it failed to start on {nodes}", nodes = join(tried)),
+            Self::NoNodeLeft { tried, after_start: false } => {
+                sentence!("it failed to start on {nodes}", nodes = join(tried))
+            }
+            Self::NoNodeLeft { tried, after_start: true } => {
+                sentence!("it kept failing right after its start on {nodes}", nodes = join(tried))
+            }
             Self::ExclusiveConflict { rival: Some(rival) } if rival.anywhere => {
                 sentence!(
                     "{service} uses the same address, disk or server ({resource})",
@@ -382,7 +390,7 @@ impl Reason {
                 sentence!("it is still running on {node} and is being stopped there", node)
             }
             Self::ClaimedBy { node, split_brain: true } => {
-                sentence!("{node} and the rest of the cluster both ran services during a network split", node)
+                sentence!("{node} and the rest of the cluster may both have run services during a network split", node)
             }
             Self::TakenOver { node } => {
                 sentence!("it was already running on {node} when rgmanager started there", node)

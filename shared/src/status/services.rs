@@ -38,6 +38,10 @@ pub struct ServiceStatus {
     /// When a service that failed to start on every node is tried again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_attempt: Option<Time>,
+    /// The service keeps failing right after it starts, so its recovery has slowed down. This ends when it has run
+    /// for 30 seconds; until then, `failure` is also set while it runs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_failing: bool,
     /// The service runs on every node of its failover domain (`copies="all"`). It has no owner, and is started while
     /// at least one copy runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -19,6 +19,7 @@ const SLOW_MS: u64 = 5000;
 impl Sim {
     /// Passes an event to the daemon of a node.
     pub fn happen(&mut self, id: NodeId, event: Event) {
+        self.excuse_quick_exits(&event);
         let now = self.time_on(id);
         let (before, inherited) = (self.history_of(id), self.inherited(&event));
         let twin = self.daemon(id).filter(|_| self.compares).map(|daemon| (daemon.engine.afresh(), event.clone()));

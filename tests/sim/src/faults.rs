@@ -367,6 +367,7 @@ impl Sim {
         self.broken_fences.clear();
         self.behaviours.clear();
         self.ambush = None;
+        self.early_exits = None;
         let frozen: Vec<NodeId> = self.nodes.iter().filter(|(_, node)| node.frozen).map(|(&id, _)| id).collect();
         for id in frozen {
             self.thaw(id);

@@ -17,6 +17,7 @@ pub mod cpg;
 pub mod crossings;
 pub mod databases;
 mod driver;
+mod early_exits;
 pub mod faults;
 pub mod goal;
 mod invariants;

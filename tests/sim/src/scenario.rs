@@ -360,6 +360,8 @@ impl<'a> Stage<'a> {
             ["pieces", bytes] => sim.params.piece_bytes = bytes.parse()?,
             ["leave", node] => sim.leave(parse_node(node)?),
             ["dies", resource, "on", node] => die(sim, resource, parse_node(node)?)?,
+            ["exits", "never"] => sim.early_exits = None,
+            ["exits", resource] => sim.begin_early_exits(&ResourceName::from(resource)),
             ["agent", operation, resource, how] => behave(sim, operation, resource, how, None)?,
             ["agent", operation, resource, how, "on", node] => {
                 behave(sim, operation, resource, how, Some(parse_node(node)?))?;

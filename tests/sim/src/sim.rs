@@ -101,6 +101,12 @@ pub enum Task {
         service: ServiceName,
         resource: ResourceName,
     },
+    /// A resource exits soon after its start.
+    EarlyExit {
+        node: NodeId,
+        service: ServiceName,
+        resource: ResourceName,
+    },
     Thaw(NodeId),
     /// The node passes its held messages to corosync.
     Resume(NodeId),
@@ -296,6 +302,7 @@ pub struct Sim {
     pub(crate) confs: BTreeMap<ConfDigest, Arc<Conf>>,
     /// Nodes were demoted or founded a new history, so accepted requests may be lost.
     pub histories_lost: bool,
+    pub(crate) early_exits: Option<crate::early_exits::EarlyExits>,
     /// A daemon of an older release has run.
     pub(crate) had_older_member: bool,
     /// Services whose stop has gone wrong on a node, by instance.
@@ -389,6 +396,7 @@ impl Sim {
             target_moves: TargetMoves::new(),
             confs: BTreeMap::new(),
             histories_lost: false,
+            early_exits: None,
             had_older_member: false,
             failed_stops: BTreeSet::new(),
             hidden_need: None,
@@ -521,6 +529,7 @@ impl Sim {
                     self.happen(node, Event::Noticed { service, resource, evidence });
                 }
             }
+            Task::EarlyExit { node, service, resource } => self.exit_early(node, &service, &resource),
             Task::Thaw(node) => self.thaw(node),
             Task::Resume(node) => self.resume(node),
             Task::DatabaseStep(node) => self.database_step(node),
@@ -1010,6 +1019,7 @@ impl Task {
             | Self::ConfStored { node, .. }
             | Self::TellCorosyncLost(node, _)
             | Self::Notice { node, .. }
+            | Self::EarlyExit { node, .. }
             | Self::Thaw(node)
             | Self::Resume(node)
             | Self::DatabaseStep(node)

@@ -97,6 +97,7 @@ pub const FAULTS: &[Row] = &[
     row("rogue-member", 50, &[], Steps((5, 120), |sim, _| sim.rogue.inject(sim))),
     // Resources.
     row("dead-resource", 800, &[], Minor(2, |sim, _| sim.lose_a_resource())),
+    row("early-exits", 200, &[], Minor(3, |sim, _| sim.draw_early_exits())),
     row("failed-starts", 400, &[], Rate(150)),
     row("failed-stops", 400, &[], Rate(120)),
     row("failed-checks", 400, &[], Rate(30)),

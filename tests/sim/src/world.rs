@@ -128,6 +128,9 @@ impl Sim {
             daemon.runs.remove(&run_id);
             let output = if run.code == Some(0) { String::new() } else { "it did not work".to_owned() };
             self.update_score(id, &run);
+            if run.operation == Operation::Start {
+                self.plan_early_exit(id, &run.service, &run.resource);
+            }
             self.happen(id, Event::RunFinished { id: run_id, code: run.code, output });
         }
     }

@@ -111,15 +111,18 @@ fn is_due(channel: &Channel, incident: &Incident, written: &Written, work: Optio
         None => !has(NoticeKind::Begun) && now - incident.from >= HOLD_MS && !is_planned(now),
         Some(until) => {
             let is_news = until >= channel.created_at && now - until < NEWS_MS && !is_planned(until);
-            !has(NoticeKind::Over) && (has(NoticeKind::Begun) || is_news)
+            !has(NoticeKind::Over) && (has(NoticeKind::Begun) || is_news) && held_for(incident, now).is_none()
         }
     }
 }
 
-/// How much longer the first message of an incident is held back.
+/// How much longer the next message of an incident is held back.
 fn held_for(incident: &Incident, now: i64) -> Option<Duration> {
-    let left_ms = u64::try_from(incident.from + HOLD_MS - now).ok().filter(|left_ms| *left_ms > 0);
-    left_ms.filter(|_| incident.until.is_none()).map(Duration::from_millis)
+    let due = match incident.until {
+        None => incident.from + HOLD_MS,
+        Some(until) => incident.over_for_good_at().filter(|at| *at > until)?,
+    };
+    u64::try_from(due - now).ok().filter(|left_ms| *left_ms > 0).map(Duration::from_millis)
 }
 
 impl App {
@@ -317,10 +320,12 @@ mod tests {
         use NoticeKind::{Begun, Over};
         assert!(!due(&lasting, &[], 10 * MINUTE + 5_000));
         assert_eq!(held_for(&lasting, 10 * MINUTE + 5_000), Some(Duration::from_secs(15)));
-        assert_eq!((held_for(&lasting, 11 * MINUTE), held_for(&over, 10 * MINUTE + 5_000)), (None, None));
+        assert_eq!((held_for(&lasting, 11 * MINUTE), held_for(&over, 13 * MINUTE)), (None, None));
+        assert_eq!(held_for(&over, 12 * MINUTE + 1_000), Some(Duration::from_secs(9)));
+        assert!(!due(&over, &[Begun], 12 * MINUTE + 1_000), "the service may fail again");
         assert!(due(&lasting, &[], 11 * MINUTE) && !due(&lasting, &[Begun], 11 * MINUTE));
-        assert!(due(&over, &[], 12 * MINUTE) && due(&over, &[Begun], 12 * MINUTE));
-        assert!(!due(&over, &[Over], 12 * MINUTE) && !due(&over, &[Begun, Over], 12 * MINUTE));
+        assert!(due(&over, &[], 13 * MINUTE) && due(&over, &[Begun], 13 * MINUTE));
+        assert!(!due(&over, &[Over], 13 * MINUTE) && !due(&over, &[Begun, Over], 13 * MINUTE));
         assert!(!due(&over, &[], 12 * MINUTE + NEWS_MS), "no news");
         let written = Written::new();
         assert!(!is_due(&channel(Severity::Error, 13 * MINUTE), &over, &written, None, 14 * MINUTE), "a new channel");

@@ -23,6 +23,9 @@ pub use clients::has_no_failing_checks;
 pub use missed::Break;
 pub use progress::{BATCH, Found, Progress};
 
+/// A service that fails again within this time after its recovery is treated as down in between.
+const RELAPSE_MS: i64 = 10_000;
+
 /// What a part of an outage was spent on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "OutagePhase")]
@@ -183,6 +186,12 @@ impl Incident {
     /// Whether only client checks failed, and the cluster did nothing.
     pub fn is_only_of_clients(&self) -> bool {
         self.losses.is_empty() && self.outages.iter().all(|outage| outage.reported.is_none())
+    }
+
+    /// From when an incident that is over cannot continue with another failure of its service.
+    pub fn over_for_good_at(&self) -> Option<i64> {
+        let has_restarted = self.losses.is_empty() && !self.is_only_of_clients();
+        self.until.map(|until| if has_restarted { until + RELAPSE_MS } else { until })
     }
 
     /// The incident for display. As stored, the last part of an ongoing outage has no end.

@@ -11,7 +11,7 @@ use shared::status::{ClusterStatus, Membership, Reason};
 use shared::text::ServiceState;
 
 use super::clients::{Gap, Measured};
-use super::{Detected, Phase};
+use super::{Detected, Phase, RELAPSE_MS};
 use crate::clock::ms;
 use crate::repo::event_kinds;
 use crate::repo::events::Event;
@@ -402,6 +402,7 @@ impl Scan {
             // running.
             "resource-failed" if event.severity == "error" && event.reason.is_some() => {
                 self.fail_move(service);
+                self.reopen(event);
                 let known = self.open(service).is_some();
                 let outage = self.fail(event);
                 outage.failure.get_or_insert_with(|| failure_in(event));
@@ -413,6 +414,16 @@ impl Scan {
         }
         self.follow_move(event);
         self.follow_intent(event);
+    }
+
+    /// A service that fails again right after its recovery has not recovered: its outage continues.
+    fn reopen(&mut self, event: &Event) {
+        let Some(last) = self.outages.iter_mut().rfind(|outage| outage.service == event.subject) else { return };
+        let has_restarted =
+            last.cause.is_none() && last.marks.last().is_some_and(|(phase, _)| *phase == Phase::Started);
+        if has_restarted && last.until.is_some_and(|until| event.at - until < RELAPSE_MS) {
+            last.until = None;
+        }
     }
 
     fn follow_deletion(&mut self, event: &Event) {

@@ -140,6 +140,20 @@ fn incidents_close_together_stay_apart_and_end_with_their_recovery() {
 }
 
 #[test]
+fn service_that_fails_right_after_each_start_has_one_incident() {
+    let attempt = |at: i64| {
+        format!(
+            "{at} service:db resource-failed service:db: monitor on script \"db\" returned 7 [db failed its check on n2]
+            {} service:db service-started Service service:db is now running on n2\n",
+            at + 1000
+        )
+    };
+    let events = events(&[50_000, 52_000, 54_000, 80_000].map(attempt).concat());
+    let spans: Vec<_> = incidents(&events, TIMING, None, 100_000).iter().map(|it| (it.from, it.until)).collect();
+    assert_eq!(spans, [(80_000, Some(81_000)), (50_000, Some(55_000))]);
+}
+
+#[test]
 fn planned_moves_and_restarts_of_single_resources_are_no_incidents() {
     let events = events(
         "1000 service:web service-started Service service:web is now running on n1

@@ -21,6 +21,7 @@ mod database_upkeep;
 mod diagnose;
 mod diagnose_members;
 mod distribution;
+mod early_exits;
 mod evidence;
 mod fast_detection;
 mod faults;

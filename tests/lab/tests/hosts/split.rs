@@ -120,7 +120,7 @@ fn two_hosts_that_confirmed_each_other_off_serve_again_when_an_operator_has_chos
     }
     cluster.lab.heal().unwrap();
     for host in [1, 2] {
-        shows(&cluster, host, "clustat --problems", "both ran services during a network split");
+        shows(&cluster, host, "clustat --problems", "may both have run services during a network split");
         let is_off = format!("! ip -o addr | grep -q ' {SERVICE_ADDRESS}/' && ! pgrep -x apache2 && echo off");
         shows(&cluster, host, &is_off, "off");
     }

@@ -75,7 +75,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
         // While only rgmanager is missing, the node is online and its services keep running.
         let is_gone =
             |_: &usize| service.owner.as_ref().and_then(|owner| status.node(owner)).is_some_and(|n| !n.online);
-        let place = if is_down(service) {
+        let place = if is_down(service) || is_on_trial(service, owner_failed) {
             let root = root_cause(service, &by_name);
             explained_by(root, &problems[..of_cluster]).unwrap_or_else(|| {
                 let problem = down(root);
@@ -104,6 +104,11 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
             several => sentence!("{count} services are down: {cause}", count = several.len(), cause).into(),
         };
     }
+}
+
+/// A service that keeps failing runs for moments. Its problem lasts through them, unless its node has failed.
+fn is_on_trial(service: &ServiceStatus, owner_failed: Option<usize>) -> bool {
+    service.keeps_failing && owner_failed.is_none()
 }
 
 /// Whether only the daemon of its owner is missing, as during a reload. The problem of that node says so.
@@ -181,6 +186,7 @@ fn down(service: &ServiceStatus) -> Problem {
             .advice(sentence!(
                 "Check the data, then start each service on the node whose data you keep: clusvcadm -e SERVICE -m NODE"
             )),
+        _ if service.keeps_failing => keeps_failing(service),
         _ if service.next_attempt.is_some() => own(is_down)
             .next(sentence!("The cluster tries to start {name} again after a pause.", name))
             .advice(sentence!("Remove the cause, then start {name}.", name))
@@ -195,6 +201,22 @@ fn down(service: &ServiceStatus) -> Problem {
             .advice(sentence!("To see what each node lacks, run: clustat --why {name}", name = full_name)),
         _ => own(is_down).next(sentence!("The cluster is recovering {name}.", name)),
     }
+}
+
+/// The same problem during the pauses and the attempts.
+fn keeps_failing(service: &ServiceStatus) -> Problem {
+    let name = service.name.bare();
+    let summary = sentence!("{name} keeps failing right after it starts", name);
+    let mut problem = Problem::new(Kind::ServiceDown, service.name.as_str(), summary)
+        .since(service.last_transition)
+        .next(sentence!("The cluster keeps trying to start {name}, with growing pauses.", name))
+        .advice(sentence!("Remove the cause, then start {name}.", name))
+        .remedies(service.next_attempt.map(|_| Remedy::Start { service: service.name.clone() }));
+    if let Some(failure) = &service.failure {
+        problem = problem.cause(failure_text(failure)).agent(agent_failure(failure, failure.sentence()));
+        problem.nodes.push(failure.node.clone());
+    }
+    problem
 }
 
 fn degraded(service: &ServiceStatus) -> Option<Problem> {

@@ -145,6 +145,7 @@ fn status() -> ClusterStatus {
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        keeps_failing: false,
         database: None,
         folders: Vec::new(),
         applications: Vec::new(),

@@ -1,0 +1,77 @@
+//! A server that exits a moment after each start, on every node. Its recovery must slow down.
+
+use engine::Event;
+use shared::ids::{NodeId, ResourceName, ServiceName};
+
+use crate::sim::{Sim, Task};
+
+/// The shortest pause of a recovery, with room for the drift of clocks.
+const PAUSE_MS: u64 = 9_000;
+
+/// The service may fail six times and then once on each of nine nodes, each time after two restarts of a part.
+const QUICK_EXITS_MAX: u32 = 3 * (6 + 9) + 3;
+
+/// The resource that exits, and how often it has.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct EarlyExits {
+    resource: ResourceName,
+    last_at: u64,
+    /// Since the last pause, or the last event that ends one.
+    quick: u32,
+}
+
+impl Sim {
+    /// Breaks a running script. Older members would restart it for the rest of the run.
+    pub(crate) fn draw_early_exits(&mut self) {
+        let scripts = self.nodes.values().flat_map(|node| &node.running).map(|(_, resource)| resource.clone());
+        let scripts: Vec<ResourceName> = scripts.filter(|name| name.as_str().starts_with("script:")).collect();
+        if let Some(resource) = self.rng.pick(&scripts).cloned().filter(|_| !self.had_older_member) {
+            self.begin_early_exits(&resource);
+        }
+    }
+
+    /// The resource exits now, and after each start from now on.
+    pub(crate) fn begin_early_exits(&mut self, resource: &ResourceName) {
+        self.tell(|| format!("world: {resource} exits after each start"));
+        self.early_exits = Some(EarlyExits { resource: resource.clone(), last_at: 0, quick: 0 });
+        let running = self.nodes.iter().flat_map(|(&id, node)| node.running.iter().map(move |it| (id, it.clone())));
+        for (id, (service, _)) in running.filter(|(_, it)| it.1 == *resource).collect::<Vec<_>>() {
+            self.exit_early(id, &service, resource);
+        }
+    }
+
+    /// The start of a resource has ended.
+    pub(crate) fn plan_early_exit(&mut self, node: NodeId, service: &ServiceName, resource: &ResourceName) {
+        if self.early_exits.as_ref().is_some_and(|exits| exits.resource == *resource) {
+            let delay = self.rng.between((500, 1500));
+            self.later(delay, Task::EarlyExit { node, service: service.clone(), resource: resource.clone() });
+        }
+    }
+
+    pub(crate) fn exit_early(&mut self, node: NodeId, service: &ServiceName, resource: &ResourceName) {
+        let is_owner = self
+            .daemon(node)
+            .and_then(|daemon| daemon.engine.replicated())
+            .is_some_and(|state| state.services.get(service).is_some_and(|record| record.owner == Some(node)));
+        let now = self.now;
+        let Some(exits) = self.early_exits.as_mut().filter(|exits| exits.resource == *resource) else { return };
+        // Each copy has pauses of its own.
+        if is_owner {
+            exits.quick = if now - exits.last_at < PAUSE_MS { exits.quick + 1 } else { 0 };
+            exits.last_at = now;
+        }
+        if exits.quick > QUICK_EXITS_MAX {
+            self.violate(|| format!("{resource} was started {QUICK_EXITS_MAX} times without a pause"));
+        }
+        self.resource_dies(node, service, resource);
+    }
+
+    /// These events end a pause on purpose.
+    pub(crate) fn excuse_quick_exits(&mut self, event: &Event) {
+        let ends_pause = matches!(
+            event,
+            Event::MembershipChanged { .. } | Event::RequestReceived { .. } | Event::ConfOffered { .. }
+        );
+        self.early_exits.iter_mut().filter(|_| ends_pause).for_each(|exits| exits.quick = 0);
+    }
+}
