@@ -30,8 +30,21 @@ pub struct Job {
     /// Increases with every promotion.
     pub term: u64,
     pub role: Role,
+    pub first_data: FirstData,
     /// A member runs a release whose copies may need an earlier way to connect.
     pub has_older_member: bool,
+}
+
+/// The data with which `Role::Create` begins a lineage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FirstData {
+    /// Whatever the node has, or else new data.
+    Any,
+    /// Only data that has, or has had, this lineage. Without it, the copy reports `Empty` or `Foreign`.
+    Recorded(u64),
+    /// New data. Whatever the node has is set aside.
+    Empty,
 }
 
 /// What a copy must be.
@@ -39,7 +52,8 @@ pub struct Job {
 pub enum Role {
     /// Change nothing, but report.
     Watch,
-    /// Take over the existing data of this node, or create it. Then run it as a standby without a source.
+    /// Take over the existing data of this node, or create it, as `Job::first_data` says. Then run it as a standby
+    /// without a source.
     Create,
     /// Run read-only. Without a `source`, receive nothing, and report the position only when it is final.
     Standby {

@@ -101,6 +101,9 @@ pub enum Feature {
     SkippedContainers,
     /// A database whose rosters are lost does not begin anew beside a copy that has its data.
     LostRosters,
+    /// cluster.conf records `data_id`, and a database without that data waits for the request `start-empty`. Older
+    /// members are still admitted: the cluster sets the attribute by itself, also while they are offline.
+    DataIdentity,
     /// The result of a fence agent names the boot against which it was started. A reboot does not release a guest that
     /// has arrived during the loss.
     FencedBoot,
@@ -146,7 +149,6 @@ impl Feature {
             | Self::Promotion
             | Self::UpgradeRequired => 8,
             Self::EncryptedBackups => 10,
-            Self::MergedHalves | Self::RecoveryPauses => 12,
             Self::StrayCopies
             | Self::AccessRules
             | Self::RollingRestart
@@ -175,6 +177,7 @@ impl Feature {
             | Self::ServiceFiles
             | Self::Deployments
             | Self::VolumeStore => 11,
+            Self::DataIdentity | Self::MergedHalves | Self::RecoveryPauses => 12,
         }
     }
 

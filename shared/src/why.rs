@@ -434,6 +434,10 @@ impl Test {
             Self::Tried => sentence!("the service just failed to start there"),
             Self::Avoided => sentence!("the service just moved away from this node, which is now the last choice"),
             Self::Wanted => sentence!("this node was requested"),
+            Self::Database { why } if why.has_no_data() => sentence!(
+                "{why} (bring the data back, restore PostgreSQL with ccs --restoredatabase, or run clusvcadm --start-empty)",
+                why = why.sentence()
+            ),
             Self::Database { why } => why.sentence(),
             Self::DatabaseCopy { is_current: true } => sentence!("has an up-to-date copy of the database"),
             Self::DatabaseCopy { is_current: false } => sentence!("has no up-to-date copy of the database"),

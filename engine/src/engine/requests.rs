@@ -42,6 +42,11 @@ impl Engine {
             // Members of older releases could not decode the request.
             out.actions
                 .push(no(ResultCode::InvalidOperation, sentence!("{service} has no replicated database", service)));
+        } else if matches!(request.command, Command::StartEmpty { .. })
+            && self.replicated().is_some_and(|state| !state.supports(Feature::DataIdentity))
+        {
+            let text = sentence!("a member runs an older release; upgrade all nodes, and reload rgmanager on each");
+            out.actions.push(no(ResultCode::InvalidOperation, text));
         } else if matches!(self.departure, Departure::Restarting { .. }) && !self.defers_restart() {
             out.actions
                 .push(no(ResultCode::TryAgain, sentence!("rgmanager of this node is being restarted; try again")));
@@ -66,6 +71,7 @@ impl Engine {
             out.actions.push(answer(refused_conf("no-quorum", "changing the configuration requires quorum".into())));
             return;
         }
+        let text = shared::conf::data_id::keep(&joined.state.conf.text, &text);
         if text.len() > CONF_MAX_BYTES {
             let text = format!("cluster.conf has {} bytes; the limit is {CONF_MAX_BYTES}", text.len());
             out.actions.push(answer(refused_conf("conf-too-long", text)));
@@ -88,6 +94,7 @@ impl Engine {
             ];
             findings.extend(refusals.into_iter().filter_map(|(rule, refusal)| Some(about_nodes(rule, refusal?))));
         }
+        findings.extend(loaded.conf.as_ref().and_then(|next| self.refuse_loss_of_copy(next)));
         findings.retain(|finding| finding.severity == Severity::Error);
         let (Some(conf), true) = (loaded.conf, findings.is_empty()) else {
             out.actions.push(answer(PutConf::Refused { findings }));
@@ -96,6 +103,19 @@ impl Engine {
         let conf = ConfText { version: conf.version, digest: shared::conf::digest(&text), text };
         self.offers.insert(offer, conf.clone());
         out.multicast(Message::ConfOffer { at: now, conf, origin });
+    }
+
+    /// The refusal of a configuration that deletes the only copy of a database with its node.
+    pub fn refuse_loss_of_copy(&self, next: &Conf) -> Option<Finding> {
+        let joined = self.joined.as_ref()?;
+        joined.state.loses_only_copy(&joined.conf, next).map(|refusal| about_nodes("only-copy", refusal))
+    }
+
+    /// The version of cluster.conf that this node must offer, to record the data of databases.
+    pub fn conf_with_data_ids(&self) -> Option<String> {
+        let joined = self.joined.as_ref().filter(|joined| joined.state.coordinator() == Some(self.me))?;
+        let is_ready = self.quorum_here() == QuorumHere::Yes && self.offers.is_empty() && self.newer.is_none();
+        if is_ready { joined.state.conf_with_data_ids(&joined.conf) } else { None }
     }
 
     pub(crate) fn handle_stored(

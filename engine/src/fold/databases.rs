@@ -12,7 +12,7 @@ use shared::sentence::Sentence;
 use shared::status::{Command, FactKind, FactSeverity, Failure, with_cause};
 use shared::text::ServiceState;
 
-use crate::database::{Condition, Roster, RosterVersion, SavedRoster, Timeline};
+use crate::database::{Condition, FirstData, Roster, RosterVersion, SavedRoster, Timeline};
 use crate::fold::membership::names;
 use crate::fold::step::{Folded, Step};
 use crate::message::{DatabaseNews, RosterChange};
@@ -50,8 +50,9 @@ impl Replicated {
         if !self.supports(Feature::StrayCopies) {
             news.forget_strays();
         }
+        let compares_lineages = self.supports(Feature::DataIdentity);
         self.change_database((at, conf, service), folded, |replication, step| match news {
-            DatabaseNews::Disk(saved) => replication.note_disk(from, saved),
+            DatabaseNews::Disk(saved) => replication.note_disk(from, saved, compares_lineages),
             DatabaseNews::Saved { roster, failed } if replication.roster.as_ref() == Some(&roster) => {
                 replication.saved_by.insert(from, failed.is_none());
                 if let Some(why) = failed {
@@ -73,6 +74,16 @@ impl Replicated {
                 replication.disks.remove(&node);
                 replication.saved_by.remove(&node);
                 replication.reports.remove(&node);
+            }
+        }
+    }
+
+    /// For a joining member of an older release, which knows neither the request `start-empty` nor its effect.
+    pub(crate) fn forget_chosen_data(&mut self, conf: &Conf) {
+        self.requests.retain(|record| !matches!(record.command, Command::StartEmpty { .. }));
+        for name in conf.services_with_database() {
+            if let Some(replication) = self.services.get_mut(name).as_mut().and_then(|it| it.database.as_mut()) {
+                replication.vacancy.iter_mut().for_each(|vacancy| vacancy.first_data = None);
             }
         }
     }
@@ -214,6 +225,10 @@ impl Replicated {
         if view.record.frozen {
             return Some(sentence!("unfreeze the service first (clusvcadm -U)"));
         }
+        if matches!(command, Command::StartEmpty { .. }) {
+            let text = sentence!("the database does not wait for lost data now; see clustat --why");
+            return Some(text).filter(|_| !view.can_start_empty());
+        }
         let (Command::RebuildCopy { node: name, .. } | Command::DiscardData { node: name, .. }) = command else {
             let text = sentence!("accepting a loss would not start the database now; see clustat --why");
             return Some(text).filter(|_| !view.can_accept_loss());
@@ -245,14 +260,23 @@ impl Replicated {
             .collect();
         let survivor = view.survivor();
         let lacks_votes = !could_have_quorum(conf, |node| self.members.contains_key(&node));
-        self.change_database((at, conf, service), folded, |replication, _| match command {
+        let fallback = view.fallback_source().filter(|_| view.obstacle().is_some_and(|why| why.has_no_data()));
+        let first_data = match command {
+            Command::StartEmpty { .. } => Some(FirstData::Empty),
+            _ => view.has_other_data().then_some(FirstData::Any),
+        };
+        self.change_database((at, conf, service), folded, |replication, step| match command {
             Command::RebuildCopy { node, .. } | Command::DiscardData { node, .. } => {
                 let keeps_folder = matches!(command, Command::RebuildCopy { .. });
                 replication.erasures.extend(conf.node(node).map(|node| (node.id, keeps_folder)));
             }
-            _ => match survivor {
-                Some(node) => replication.continue_with(node),
-                None => replication.accept_loss(&absent, lacks_votes),
+            _ => match (fallback, survivor) {
+                (Some(node), _) => {
+                    replication.give_up_data(step, node, first_data);
+                    replication.ignores_votes |= lacks_votes;
+                }
+                (None, Some(node)) => replication.continue_with(node),
+                (None, None) => replication.accept_loss(&absent, lacks_votes),
             },
         });
     }
@@ -287,6 +311,8 @@ enum Consequence {
     },
     /// The service was stopped before an accepted loss took effect.
     Withdrawal,
+    /// The roster on the disk of this node is about data that was given up.
+    OutdatedRoster(NodeId),
     /// The newest roster on the disks is taken over, or the first one is created with this primary.
     Takeover(NodeId),
     /// The roster is saved. `has_votes`: on enough nodes.
@@ -355,7 +381,8 @@ impl Consequence {
 
     fn of_roster(view: DatabaseView<'_>) -> Option<Self> {
         let Some(roster) = &view.replication.roster else {
-            return view.source().filter(|_| view.doubts_roster().is_none()).map(Self::Takeover);
+            let takeover = || view.source().filter(|_| view.doubts_roster().is_none()).map(Self::Takeover);
+            return view.node_with_outdated_roster().map(Self::OutdatedRoster).or_else(takeover);
         };
         if let Some(term) = view.replication.term_of_sole().filter(|_| view.state.supports(Feature::LostRosters)) {
             return Some(Self::SoleTerm(term));
@@ -382,6 +409,12 @@ impl Replication {
             Consequence::Crash(_) => self.vacancy = Some(Vacancy { has_crashed: true, ..Vacancy::default() }),
             Consequence::Vacancy { has_crashed } => self.vacancy = Some(Vacancy { has_crashed, ..Vacancy::default() }),
             Consequence::Withdrawal => self.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = false),
+            Consequence::OutdatedRoster(node) => {
+                if let Some(Some(saved)) = self.disks.get_mut(&node) {
+                    saved.roster.version = RosterVersion::default();
+                    saved.is_sole = false;
+                }
+            }
             Consequence::Takeover(source) => self.take_over(source),
             Consequence::Saved { has_votes } => {
                 self.ignores_votes &= !has_votes;
@@ -395,7 +428,10 @@ impl Replication {
             }
             Consequence::SoleTerm(term) => self.adopt_term(term),
             Consequence::Source(primary) => {
-                self.vacancy.iter_mut().for_each(|vacancy| vacancy.positions.clear());
+                if let Some(vacancy) = &mut self.vacancy {
+                    vacancy.positions.clear();
+                    vacancy.first_data = None;
+                }
                 if let Some(roster) = self.roster.clone() {
                     self.write(Roster { primary, guarantors: BTreeSet::from([primary]), ..roster });
                 }
@@ -436,19 +472,7 @@ impl Replication {
     fn take_over(&mut self, source: NodeId) {
         let rounds = self.disks.values().flatten().map(|saved| saved.roster.round.saturating_add(1));
         let round = rounds.fold(self.heard_at.0.max(1), u64::max);
-        let first = || Roster {
-            lineage: round,
-            round,
-            version: RosterVersion::default(),
-            term: 0,
-            primary: source,
-            guarantors: BTreeSet::from([source]),
-            acknowledgers: BTreeSet::new(),
-            is_synchronous: true,
-            doubtful: BTreeSet::new(),
-            timeline: None,
-        };
-        let roster = self.newest().cloned().unwrap_or_else(first);
+        let roster = self.newest().cloned().unwrap_or_else(|| Roster::first(round, source));
         let own = self.disks.get(&roster.primary).and_then(Option::as_ref);
         self.sole = own.filter(|saved| saved.is_sole).map(|_| roster.primary);
         self.propose(Roster { round, ..roster });
@@ -467,6 +491,25 @@ impl Replication {
         self.propose(Roster { lineage: roster.round, primary, guarantors: BTreeSet::from([primary]), ..roster });
     }
 
+    /// Begins a new lineage on this node, without the absent ones. Without `first_data`, it still needs the recorded
+    /// data, or a restore.
+    fn give_up_data(&mut self, step: &mut Step<'_>, primary: NodeId, first_data: Option<FirstData>) {
+        // The lineage is the round, and must differ from the present one.
+        let earlier = self.roster.as_ref().map_or(0, |roster| roster.round);
+        self.continue_with(primary);
+        let Some(Roster { round, version, .. }) = self.roster else { return };
+        let round = round.max(earlier.saturating_add(1));
+        self.propose(Roster { version, ..Roster::first(round, primary) });
+        self.sole = None;
+        self.erasures.clear();
+        self.vacancy = Some(Vacancy { first_data, ..Vacancy::default() });
+        if first_data == Some(FirstData::Empty) {
+            let (database, node) = (&self.name, step.name_of(primary));
+            let text = sentence!("Starting database {database} on {node} without its former data", database, node);
+            step.fact(FactSeverity::Warning, FactKind::DatabaseChanged, text, None);
+        }
+    }
+
     fn accept_loss(&mut self, absent: &[NodeId], lacks_votes: bool) {
         let is_guess = self.roster.is_none();
         if let Some(source) = self.newest().map(|roster| roster.primary).filter(|_| is_guess) {
@@ -480,10 +523,11 @@ impl Replication {
         self.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = true);
     }
 
-    fn note_disk(&mut self, from: NodeId, saved: Option<SavedRoster>) {
+    fn note_disk(&mut self, from: NodeId, saved: Option<SavedRoster>, compares_lineages: bool) {
         if let (Some(mut roster), Some(SavedRoster { roster: theirs, is_sole })) = (self.roster.clone(), &saved) {
             // An operator has made that node continue without this cluster.
             let has_parted = theirs.version.forced > roster.version.forced;
+            let is_sole = *is_sole && (theirs.lineage == roster.lineage || !compares_lineages);
             if has_parted || theirs.round > roster.round {
                 roster.round = roster.round.max(theirs.round).saturating_add(1);
                 roster.version.forced = roster.version.forced.max(theirs.version.forced);
@@ -493,7 +537,7 @@ impl Replication {
                 roster.timeline.take_if(|_| from == roster.primary);
                 self.vacancy.iter_mut().filter(|_| from == roster.primary).for_each(|vacancy| vacancy.timeline = None);
                 self.propose(roster);
-            } else if *is_sole && roster.is_sole() && self.vacancy.is_some() && theirs.term > roster.term {
+            } else if is_sole && roster.is_sole() && self.vacancy.is_some() && theirs.term > roster.term {
                 // A sole guarantor starts new terms without the others.
                 self.adopt_term(theirs.term);
             }

@@ -344,6 +344,10 @@ impl Replicated {
         if !self.supports(Feature::PlacementRules) {
             self.forget_reasons(Feature::PlacementRules);
         }
+        if !self.supports(Feature::DataIdentity) {
+            self.forget_reasons(Feature::DataIdentity);
+            self.forget_chosen_data(conf);
+        }
         if !self.supports(Feature::Databases) {
             self.forget_reasons(Feature::Databases);
             self.requests.retain(|record| !is_about_database(&record.command));
@@ -579,6 +583,7 @@ fn feature_of(reason: &Reason) -> Option<Feature> {
         | Reason::After { .. } => Some(Feature::PlacementRules),
         Reason::Placed { placement: Placement::Promotion, .. } | Reason::Demoted { .. } => Some(Feature::Promotion),
         Reason::Placed { because, .. } => feature_of(because),
+        Reason::Database { why } if why.has_no_data() => Some(Feature::DataIdentity),
         Reason::Database { .. } => Some(Feature::Databases),
         other => other.is_move_by_rule().then_some(Feature::PlacementRules),
     }

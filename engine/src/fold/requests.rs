@@ -340,7 +340,13 @@ impl Replicated {
 }
 
 pub(crate) fn is_about_database(command: &Command) -> bool {
-    matches!(command, Command::AcceptLoss { .. } | Command::RebuildCopy { .. } | Command::DiscardData { .. })
+    matches!(
+        command,
+        Command::AcceptLoss { .. }
+            | Command::StartEmpty { .. }
+            | Command::RebuildCopy { .. }
+            | Command::DiscardData { .. }
+    )
 }
 
 pub(crate) fn requested(request: &Request) -> Reason {

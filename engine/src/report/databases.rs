@@ -24,6 +24,8 @@ impl DatabaseView<'_> {
             protection: self.protection(),
             waits_for: self.waits_for(),
             can_accept_loss: self.can_accept_loss(),
+            can_start_empty: self.can_start_empty(),
+            irreplaceable: self.names(self.conf.nodes.iter().filter_map(|node| self.only_copy_among(&[node.id]))),
             copies: nodes.map(|node| self.copy_status(node)).collect(),
         }
     }
@@ -123,6 +125,7 @@ impl DatabaseView<'_> {
         let condition = match (&role, before.map(|report| (report.purpose, &report.observation.condition))) {
             (Role::Watch, _) => return None,
             (Role::Primary { .. }, _) => Condition::Primary { is_settled: true, standbys: self.predicted_links() },
+            (Role::Create, Some((_, missing))) if self.lacks_data() => missing.clone(),
             (Role::Create, _) => standby(self.predicted_end()),
             (Role::Erase { .. }, _) => Condition::Empty,
             (Role::Demote, _) => Condition::Stopped { position: None },

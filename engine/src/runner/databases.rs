@@ -7,7 +7,7 @@ use shared::conf::model::{Conf, Service};
 use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, Time};
 
-use crate::database::{Condition, Job, JobId, Observation, Position, Role, Roster, SavedRoster};
+use crate::database::{Condition, FirstData, Job, JobId, Observation, Position, Role, Roster, SavedRoster};
 use crate::event::Action;
 use crate::message::DatabaseNews;
 use crate::state::database_view::DatabaseView;
@@ -53,8 +53,8 @@ struct LocalCopy {
     job: Option<Given>,
     /// The driver has confirmed that the copy acknowledges nothing.
     is_demoted: bool,
-    /// The last term in which this node has demoted or stopped its primary. Others may rely on that.
-    ended_term: Option<u64>,
+    /// The last lineage and term in which this node has demoted or stopped its primary. Others may rely on that.
+    ended_term: Option<(u64, u64)>,
     /// The state was discarded: the copy stops, whatever comes next.
     must_stop: bool,
     /// Since the daemon started, a configuration or a roster has had a copy here. It may run without a job.
@@ -301,7 +301,8 @@ impl LocalCopy {
         }
         let view = view?;
         let demote = Some((Role::Demote, Purpose::Demote));
-        if leads && self.ended_term == Some(view.replication.term()) {
+        let term = view.replication.newest().map(|roster| (roster.lineage, roster.term));
+        if leads && term.is_some() && self.ended_term == term {
             return demote;
         }
         let is_stopping =
@@ -337,10 +338,11 @@ impl LocalCopy {
             lineage: roster.or(saved).map_or(0, |roster| roster.lineage),
             term: roster.map_or(0, |roster| roster.term),
             role,
+            first_data: view.map_or(FirstData::Any, |view| view.first_data()),
             has_older_member: here.state.is_some_and(|state| !state.supports(Feature::StrayCopies)),
         };
         if matches!(job.role, Role::Demote | Role::Stop) && roster.is_some_and(|roster| roster.primary == here.me) {
-            self.ended_term = Some(job.term);
+            self.ended_term = Some((job.lineage, job.term));
         }
         if let Some(given) = self.job.as_mut().filter(|given| given.job == job && !is_due)
             && (given.purpose == purpose || matches!(purpose, Purpose::Lead(_)))

@@ -185,6 +185,19 @@ impl DatabaseView<'_> {
 
     /// Why the roster cannot be changed, or why no copy can be promoted; `None`: nothing is missing.
     pub(crate) fn obstacle(&self) -> Option<DatabaseReason> {
+        Some(match self.obstacle_of_roles()? {
+            DatabaseReason::FirstStart { nodes }
+            | DatabaseReason::NewerRecord { nodes }
+            | DatabaseReason::MissingCopies { nodes, .. }
+                if self.lacks_data() =>
+            {
+                DatabaseReason::MissingCopies { nodes, has_no_data: true }
+            }
+            other => other,
+        })
+    }
+
+    fn obstacle_of_roles(&self) -> Option<DatabaseReason> {
         let Some(roster) = &self.replication.roster else { return self.doubts_roster() };
         if !self.replication.is_in_force {
             return self.unsaved(roster);
@@ -225,7 +238,7 @@ impl DatabaseView<'_> {
         Some(if roster.term == 0 {
             DatabaseReason::FirstStart { nodes }
         } else {
-            DatabaseReason::MissingCopies { nodes }
+            DatabaseReason::MissingCopies { nodes, has_no_data: false }
         })
     }
 
@@ -233,6 +246,11 @@ impl DatabaseView<'_> {
     pub(crate) fn can_accept_loss(&self) -> bool {
         let is_useful = match self.obstacle() {
             Some(DatabaseReason::TooFewMembers) => true,
+            // That ends the wait for absent nodes, so that a restore can start. It creates no data.
+            Some(DatabaseReason::MissingCopies { has_no_data: true, .. }) => {
+                let awaits_nodes = self.replication.in_force().is_none() && self.fallback_source().is_some();
+                self.replication.term() == 0 && (awaits_nodes || self.has_other_data())
+            }
             Some(DatabaseReason::NewerRecord { .. } | DatabaseReason::MissingCopies { .. }) => {
                 self.replication.best().is_some()
                     || self.replication.best_stray().is_some()
@@ -240,6 +258,11 @@ impl DatabaseView<'_> {
             }
             _ => false,
         };
-        is_useful && self.state.lost.is_empty() && self.is_wanted() && !self.record.frozen
+        is_useful && self.takes_choice()
+    }
+
+    /// Whether an operator's choice of data would take effect now.
+    pub(super) fn takes_choice(&self) -> bool {
+        self.state.lost.is_empty() && self.is_wanted() && !self.record.frozen
     }
 }

@@ -10,7 +10,7 @@ use crate::state::database_view::{DatabaseView, could_have_quorum};
 
 impl DatabaseView<'_> {
     /// The term of the report does not matter: it may be that of a lost roster.
-    fn last_condition(&self, node: NodeId) -> Option<&Condition> {
+    pub(super) fn last_condition(&self, node: NodeId) -> Option<&Condition> {
         self.replication.reports.get(&node).map(|report| &report.observation.condition)
     }
 
@@ -19,7 +19,7 @@ impl DatabaseView<'_> {
     }
 
     /// The copies that a cluster has marked as data of this database.
-    fn holders(&self) -> Vec<NodeId> {
+    pub(super) fn holders(&self) -> Vec<NodeId> {
         self.copies_where(|it| !matches!(it, None | Some(Condition::Empty | Condition::Foreign | Condition::Failed(_))))
     }
 
@@ -53,7 +53,7 @@ impl DatabaseView<'_> {
         let (holders, unknown) = (self.holders(), self.copies_where(|it| matches!(it, Some(Condition::Failed(_)))));
         let (holders, unknown) = (self.names(holders), self.names(unknown));
         if holders.iter().any(is_other) {
-            return Some(DatabaseReason::MissingCopies { nodes: holders.clone() });
+            return Some(DatabaseReason::MissingCopies { nodes: holders.clone(), has_no_data: false });
         }
         if unknown.iter().any(is_other) {
             return Some(DatabaseReason::FirstStart { nodes: unknown });
@@ -108,8 +108,9 @@ impl DatabaseView<'_> {
         holder.or_else(|| self.source())
     }
 
-    /// Whether the roster names such a copy. The source of cluster.conf does not replace it.
+    /// Whether the roster names such a copy. The source of cluster.conf replaces it only if it lacks the data.
     pub(crate) fn keeps_survivor(&self, roster: &Roster) -> bool {
-        self.state.supports(Feature::LostRosters) && roster.version.forced > 0 && self.is_copy_node(roster.primary)
+        let is_chosen = self.state.supports(Feature::LostRosters) && roster.version.forced > 0;
+        is_chosen && self.is_copy_node(roster.primary) && !self.lacks_data()
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod by_hand;
 pub(crate) mod connectivity;
 pub(crate) mod copies;
 pub(crate) mod copy_tasks;
+mod data_identity;
 mod database_roles;
 pub(crate) mod database_view;
 pub(crate) mod dependency;

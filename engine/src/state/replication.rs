@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use shared::ids::{ConfVersion, NodeId, NodeName, Time};
 use shared::status::CopyFigures;
 
-use crate::database::{Condition, Link, Observation, Position, Roster, RosterVersion, SavedRoster, Timeline};
+use crate::database::{
+    Condition, FirstData, Link, Observation, Position, Roster, RosterVersion, SavedRoster, Timeline,
+};
 
 /// The database of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -53,6 +55,9 @@ pub struct Vacancy {
     /// The timeline of the last primary, if the roster names none. Like its position, it outlasts its report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<Timeline>,
+    /// An operator has chosen this in place of the data that cluster.conf records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_data: Option<FirstData>,
 }
 
 /// The start of a term.
@@ -91,6 +96,22 @@ pub enum Purpose {
 }
 
 impl Roster {
+    /// The roster of a new lineage, whose data this node creates.
+    pub(crate) fn first(round: u64, source: NodeId) -> Self {
+        Self {
+            lineage: round,
+            round,
+            version: RosterVersion::default(),
+            term: 0,
+            primary: source,
+            guarantors: BTreeSet::from([source]),
+            acknowledgers: BTreeSet::new(),
+            is_synchronous: true,
+            doubtful: BTreeSet::new(),
+            timeline: None,
+        }
+    }
+
     /// The primary is the only guarantor, so no other copy can be promoted.
     pub(crate) fn is_sole(&self) -> bool {
         self.guarantors.iter().eq([&self.primary])

@@ -35,6 +35,9 @@ pub fn destination(cluster: &str, remedy: &Remedy) -> Destination {
         Remedy::AcceptLoss { service } => {
             page(Role::Administrator, format!("/services/{}/accept-loss", part(service.as_str())))
         }
+        Remedy::StartEmpty { service } => {
+            page(Role::Administrator, format!("/services/{}/start-empty", part(service.as_str())))
+        }
         Remedy::RebuildCopy { service, node } => of_copy(Role::Operator, service, node, "rebuild-copy"),
         Remedy::DiscardData { service, node } => of_copy(Role::Administrator, service, node, "discard-data"),
         Remedy::EditFenceDevice { device } => page(Role::Administrator, format!("/fence-devices/{}", part(device))),

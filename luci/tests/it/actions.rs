@@ -1291,6 +1291,7 @@ const ELSEWHERE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/rebuild-copy",
     "/clusters/{cluster}/services/{service}/discard-data",
     "/clusters/{cluster}/services/{service}/accept-loss",
+    "/clusters/{cluster}/services/{service}/start-empty",
     // `database_backups`.
     "/clusters/{cluster}/services/{service}/backups",
     "/clusters/{cluster}/services/{service}/turn-off-backups",

@@ -82,6 +82,7 @@ const NO_PAGE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/rebuild-copy",
     "/clusters/{cluster}/services/{service}/discard-data",
     "/clusters/{cluster}/services/{service}/accept-loss",
+    "/clusters/{cluster}/services/{service}/start-empty",
     // `applications` opens it.
     "/clusters/{cluster}/services/{service}/container-log",
     // `database_backups` opens these.

@@ -247,6 +247,7 @@ async fn loss_and_discard_need_a_typed_name_and_problems_offer_them_in_every_lan
     for (verb, name, command) in [
         ("discard-data", Some("node2"), Command::DiscardData { service: service.clone(), node: node.clone() }),
         ("accept-loss", Some("db"), Command::AcceptLoss { service: service.clone() }),
+        ("start-empty", Some("db"), Command::StartEmpty { service: service.clone() }),
         ("rebuild-copy", None, Command::RebuildCopy { service, node }),
     ] {
         let (form, to) = (format!("{DB}/{verb}?node=node2"), format!("{DB}/{verb}"));
@@ -261,7 +262,7 @@ async fn loss_and_discard_need_a_typed_name_and_problems_offer_them_in_every_lan
     stage.report(|it| {
         (it.primary, it.protection, it.can_accept_loss) = (None, Protection::NoPrimary, true);
         (it.copies[0].role, it.copies[1].role) = (CopyRole::Offline, CopyRole::Waiting);
-        it.waits_for = Some(DatabaseReason::MissingCopies { nodes: vec!["node1".into()] });
+        it.waits_for = Some(DatabaseReason::MissingCopies { nodes: vec!["node1".into()], has_no_data: false });
     });
     let overview = stage.browser.wait_for("/clusters/alpha", "/accept-loss").await.text();
     assert!(overview.contains("Bring node1 back"), "{overview}");

@@ -585,7 +585,8 @@ async fn standbys_catch_up() {
             (copy.role, copy.can_take_over) = (role, false);
         }
     });
-    let reason = Reason::Database { why: DatabaseReason::MissingCopies { nodes: vec!["node1".into()] } };
+    let reason =
+        Reason::Database { why: DatabaseReason::MissingCopies { nodes: vec!["node1".into()], has_no_data: false } };
     let (failure, cause) = (Fault::Node { node: "node1".into() }, Weakness::Blocked { reason });
     situation
         .fake
@@ -600,7 +601,10 @@ async fn database_waits_for_its_last_commits() {
     situation.recover(97, "power", &ON_NODE1[1..]);
     situation.set("service:db", ServiceState::Stopped, None, 97, Reason::OwnerFenced { node: "node1".into() });
     situation.edit(|status| {
-        let (db, why) = (&mut status.services[0], DatabaseReason::MissingCopies { nodes: vec!["node1".into()] });
+        let (db, why) = (
+            &mut status.services[0],
+            DatabaseReason::MissingCopies { nodes: vec!["node1".into()], has_no_data: false },
+        );
         db.waits_for = Some(Reason::Database { why: why.clone() });
         let database = db.database.as_mut().expect("a database");
         (database.waits_for, database.can_accept_loss) = (Some(why), true);

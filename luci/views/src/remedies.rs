@@ -77,7 +77,7 @@ pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who
 }
 
 fn button(cluster: &str, remedy: &health::Remedy, snapshot: &Snapshot, who: &Who) -> Option<Remedy> {
-    use health::Remedy::{AcceptLoss, ConfirmOff, Disable, DiscardData, MoveTo, Start, TestFencing};
+    use health::Remedy::{AcceptLoss, ConfirmOff, Disable, DiscardData, MoveTo, Start, StartEmpty, TestFencing};
     let offers = |name: &ServiceName| snapshot.live().and_then(|all| Some(Offers::of(all.service(name)?, all)));
     let is_possible = match remedy {
         Disable { service } => offers(service)?.disable.is_none(),
@@ -94,7 +94,8 @@ fn button(cluster: &str, remedy: &health::Remedy, snapshot: &Snapshot, who: &Who
         Disable { service } => sentence!("Disable {name}…", name = service.bare()),
         _ => remedy.label(),
     };
-    let is_last_resort = matches!(remedy, AcceptLoss { .. } | DiscardData { .. } | ConfirmOff { .. });
+    let is_last_resort =
+        matches!(remedy, AcceptLoss { .. } | StartEmpty { .. } | DiscardData { .. } | ConfirmOff { .. });
     (is_possible && is_allowed).then(|| Remedy { label: label.into(), to: to.path, form: to.form, is_last_resort })
 }
 

@@ -13,6 +13,7 @@ complete -c clusvcadm -s c -x -a '(clustat --complete services 2>/dev/null)' -d 
 complete -c clusvcadm -l rebuild -x -a '(clustat --complete services 2>/dev/null)' -d 'make a new copy of the database on a member'
 complete -c clusvcadm -l discard -x -a '(clustat --complete services 2>/dev/null)' -d 'delete the data of a member, and make a new copy'
 complete -c clusvcadm -l accept-loss -x -a '(clustat --complete services 2>/dev/null)' -d 'promote a copy that may lack commits'
+complete -c clusvcadm -l start-empty -x -a '(clustat --complete services 2>/dev/null)' -d 'start a database whose data is lost'
 complete -c clusvcadm -s m -x -a '(clustat --complete nodes 2>/dev/null)' -d 'target member'
 complete -c clusvcadm -s n -x -a '(clustat --complete nodes 2>/dev/null)' -d 'target member'
 complete -c clusvcadm -s F -d 'with -e: start on the preferred member'

@@ -112,21 +112,22 @@ pub(super) async fn offer(app: &App, ask: &Ask) -> Result<PutResult, ApiError> {
 
 /// Writes a configuration for a cluster that does not run here.
 pub(super) async fn put_offline(app: &App, who: &str, put: &PutConf) -> Result<ConfAccepted, ApiError> {
-    let head = Head::of(&put.text);
     let _one_at_a_time = app.changing_files.lock().await;
     refuse_while_running(app, "send the configuration without `offline`, so that all members receive it").await?;
     let (present_head, present) = read(app).await?.unzip();
-    let (corosync, mut findings) = render(app, &put.text, present.as_deref()).await?;
+    let text = shared::conf::data_id::keep(present.as_deref().unwrap_or_default(), &put.text);
+    let head = Head::of(&text);
+    let (corosync, mut findings) = render(app, &text, present.as_deref()).await?;
     if let Some(present) = &present_head {
         check_successor(present, &head)?;
     }
     other_cluster::make_room(app, who).await?;
     // A stopped cluster is updated node by node. A rejection by one node's agents would leave the nodes with different
     // versions.
-    let mut said = ask_agents(app, &put.text, present.as_deref()).await;
+    let mut said = ask_agents(app, &text, present.as_deref()).await;
     validation::overrule(&mut said);
     findings.extend(said);
-    write(app, corosync, put.text.clone()).await?;
+    write(app, corosync, text).await?;
     tracing::info!(who, origin = put.origin, version = %head.version, digest = %head.digest, "cluster.conf written");
     Ok(ConfAccepted { version: head.version, digest: head.digest, findings })
 }

@@ -11,9 +11,9 @@ use shared::conf::prerequisite::Prerequisite;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::Command;
+use shared::status::{Command, only_copy_refusal};
 
-use crate::cluster::{Cluster, model};
+use crate::cluster::{Cluster, View, model};
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, outdated};
 use crate::handover::{self, Served};
@@ -80,6 +80,15 @@ impl DeleteNode {
         Ok(Vec::from_iter(model(text)?.node(&self.node).is_some().then_some(edit)))
     }
 
+    /// The cluster would refuse the new version, but only after the node has left.
+    fn refuse_only_copy(&self, view: &View) -> Result<()> {
+        let mut services = view.live().into_iter().flat_map(|status| &status.services);
+        let needy = services.find(|it| it.database.as_ref().is_some_and(|it| it.irreplaceable.contains(&self.node)));
+        let Some(service) = needy else { return Ok(()) };
+        let (why, hint) = only_copy_refusal(&self.node, &service.name);
+        Err(self.explain(Failure::refused(Text::clauses([why.into(), hint.into()]))))
+    }
+
     /// The usual advice for a watchdog is to add a third node.
     fn explain(&self, mut failure: Failure) -> Failure {
         let Failure::Findings(findings) = &mut failure else { return failure };
@@ -133,6 +142,7 @@ impl Procedure for DeleteNode {
     }
 
     async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        self.refuse_only_copy(&preview.cluster.view().await)?;
         preview.change_conf(&|text| self.edits(text)).await.map_err(|failure| self.explain(failure))
     }
 

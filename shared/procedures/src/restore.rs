@@ -9,8 +9,8 @@ use std::time::Duration;
 use calls::claims::Claim;
 use management::formats::period::Clock;
 use management::setup::databases::backups::{
-    self, Configuration, RepositoryQuery, RestoreEntries, RestoreOptions, RestoreReview, Restoring, Setup, Work,
-    WorkKind, Writer,
+    self, Configuration, RepositoryFacts, RepositoryQuery, RepositoryReport, RestoreEntries, RestoreOptions,
+    RestoreReview, Restoring, Setup, Work, WorkKind, Writer,
 };
 use management::setup::databases::words;
 use serde::{Deserialize, Serialize};
@@ -83,6 +83,13 @@ fn refuse_frozen(view: &View, service: &ServiceName) -> Result<()> {
     }
 }
 
+/// Reinstalled nodes have the repository in cluster.conf, but not its data. A standby may only be waiting for its copy.
+fn has_other_data(report: &RepositoryReport, primary: Option<&NodeName>) -> bool {
+    let Ok(RepositoryFacts { system, catalog: Some(catalog), .. }) = &report.facts else { return false };
+    system.as_ref().is_some_and(|own| *own != catalog.system)
+        || (catalog.has_other_history && primary == Some(&report.node))
+}
+
 impl Restore {
     /// Checks a restore, or with `is_test` a test of one. `clock` reads the entered time. There are no steps if the
     /// review has errors. The task needs `entries.backup.secrets()` as the secret of its first step.
@@ -122,10 +129,7 @@ impl Restore {
         let former_writer =
             other_writer.as_ref().filter(|it| !query.only_reads && !is_own(it)).map(|it| (it.lineage, it.at));
         let rival = if former_writer.is_some() { find_rival(cluster, &reports, &query).await } else { None };
-        // Reinstalled nodes have the repository in cluster.conf, but an empty database.
-        let mut answers = reports.iter().filter_map(|report| report.facts.as_ref().ok());
-        let has_other =
-            answers.any(|it| it.system.as_ref().zip(it.catalog.as_ref()).is_some_and(|(own, it)| *own != it.system));
+        let has_other = reports.iter().any(|report| has_other_data(report, primary));
         let is_archiving = primary.is_some() && setup.is_repository_of(configured) && !has_other;
         let catches_up = is_archiving && !is_test && target_us.is_none();
         let options = RestoreOptions { is_clone, catches_up, stay_s, former_writer };
@@ -151,7 +155,7 @@ impl Restore {
         if review.review.has_errors() {
             return Ok((review, None));
         }
-        let has_other_data = |node: &NodeName| {
+        let needs_discard = |node: &NodeName| {
             status
                 .iter()
                 .flat_map(|it| &it.copies)
@@ -163,7 +167,7 @@ impl Restore {
             node: node.clone(),
             is_test,
             number: cluster.now().0.max(configured.restored().saturating_add(1)),
-            others: others.iter().filter(|node| !has_other_data(node)).cloned().collect(),
+            others: others.iter().filter(|node| !needs_discard(node)).cloned().collect(),
             flushes: is_archiving && (target_us.is_some() || stay_s.is_some() || !is_test),
             options,
             configuration: Box::new(restoring.configuration(&reports).unwrap_or_default()),

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access;
 use super::connectivity::words;
+use super::data_id::{self, DATA_ID};
 use super::document::ElementId;
 use super::model::{Conf, Node, Service};
 use super::view::Reader;
@@ -38,7 +39,7 @@ pub struct Database {
     pub access: Vec<String>,
     /// The settings of the server, for all copies.
     pub settings: BTreeMap<String, String>,
-    /// All attributes that are not empty, as written.
+    /// All attributes that are not empty, as written, except `data_id`.
     pub attributes: BTreeMap<String, String>,
 }
 
@@ -150,6 +151,10 @@ impl Conf {
 }
 
 impl Reader<'_> {
+    pub(super) fn read_data_id(&self, service: ElementId) -> Option<u64> {
+        data_id::read(self.document, self.document.child(service, ELEMENT)?)
+    }
+
     /// Leaves out a database without a valid name or type, which `check` reports.
     pub(super) fn read_database(&mut self, service: ElementId) -> Option<Database> {
         let document = self.document;
@@ -174,7 +179,7 @@ impl Reader<'_> {
             source: self.text(element, "source").map(NodeName::from),
             clients: self.text(element, "clients").into_iter().flat_map(words).map(str::to_owned).collect(),
             settings: settings.collect(),
-            attributes: given.filter(|(_, value)| !value.is_empty()).collect(),
+            attributes: given.filter(|(name, value)| !value.is_empty() && name != DATA_ID).collect(),
         })
     }
 }

@@ -325,6 +325,8 @@ fn diff_database(changes: &mut Changes, subject: &Value, old: &Service, new: &Se
     match (&old.database, &new.database) {
         (Some(before), Some(after)) if before.name == after.name => {
             changes.compare_attributes(subject, &given(&before.attributes), &given(&after.attributes));
+            // A version without the ID keeps it.
+            changes.compare_option(subject, "data ID", &old.data_id, &new.data_id.or(old.data_id));
             changes.compare_values(
                 subject,
                 &given(&before.settings),

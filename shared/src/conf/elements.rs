@@ -364,6 +364,7 @@ pub const DATABASE: Element = element(
         text("backup_secret", "The secret key of S3."),
         attribute("backup_ca_file", Values::Path, "The certificate of a private authority for S3."),
         text("restored", "Set by a restore. Data from before that restore is never promoted. Do not change it."),
+        text("data_id", "Set by the cluster. Without this data, the database does not start. Do not change it."),
     ],
 );
 

@@ -12,6 +12,7 @@ pub mod client_check;
 pub mod compose;
 pub mod connectivity;
 pub mod corosync;
+pub mod data_id;
 pub mod database;
 pub mod declared;
 pub mod delta;

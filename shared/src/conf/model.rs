@@ -338,6 +338,9 @@ pub struct Service {
     /// `<database>`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<Box<Database>>,
+    /// `data_id` of the `<database>`. It is no part of `database`, so that recording it disturbs no copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_id: Option<u64>,
     /// The instances of its `<replicated>` resources, if they have one primary.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promoted: Vec<String>,
@@ -464,6 +467,7 @@ impl Service {
             needs: Vec::new(),
             checks: Vec::new(),
             database: None,
+            data_id: None,
             promoted: Vec::new(),
             prerequisites: Vec::new(),
             rules: ServiceRules::default(),

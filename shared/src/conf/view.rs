@@ -443,6 +443,7 @@ impl Reader<'_> {
             needs: attribute("needs").into_iter().flat_map(words).map(ServiceName::parse).collect(),
             checks: self.read_client_checks(element, &tree),
             database: self.read_database(element).filter(|_| kind == "service").map(Box::new),
+            data_id: self.read_data_id(element),
             promoted,
             prerequisites: super::prerequisite::Prerequisite::all_of(&tree),
             rules: ServiceRules { after, require, prefer, demand: Size::read(attribute) },

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{BackupStatus, OpenRestore, RestoreTest};
 use crate::conf::database::{DatabaseKind, ReplicationMode};
-use crate::ids::{NodeName, Time};
+use crate::ids::{NodeName, ServiceName, Time};
 use crate::sentence;
 use crate::sentence::Sentence;
 
@@ -26,6 +26,12 @@ pub struct DatabaseStatus {
     pub waits_for: Option<DatabaseReason>,
     /// The request `accept-loss` would end the wait.
     pub can_accept_loss: bool,
+    /// The request `start-empty` would end the wait.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub can_start_empty: bool,
+    /// The nodes that cannot be deleted, because they may have the only copy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub irreplaceable: Vec<NodeName>,
     /// In the order of cluster.conf.
     pub copies: Vec<CopyStatus>,
 }
@@ -48,13 +54,31 @@ impl DatabaseStatus {
 
     /// Copies have data, but no node has a record of their roles.
     pub fn has_lost_roles(&self) -> bool {
-        self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::MissingCopies { .. }))
+        self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::MissingCopies { has_no_data: false, .. }))
+    }
+
+    /// The database has had data, and waits because no member has it.
+    pub fn has_no_data(&self) -> bool {
+        self.waits_for.as_ref().is_some_and(DatabaseReason::has_no_data)
     }
 
     /// The nodes on which the database may have had its first start have lost their record of its roles.
     pub fn has_lost_first_start(&self) -> bool {
         self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::NewerRecord { .. }))
     }
+}
+
+/// Why a node cannot be deleted, and what to do.
+pub fn only_copy_refusal(node: &NodeName, service: &ServiceName) -> (Sentence, Sentence) {
+    let name = service.bare();
+    (
+        sentence!("{node} may have the only copy of the database {name}", node, name),
+        sentence!(
+            "keep {node} until another copy is up to date. If its data is lost, enable {name}, and first accept the loss as clustat --problems shows",
+            node,
+            name
+        ),
+    )
 }
 
 /// Where acknowledged commits are.
@@ -248,7 +272,12 @@ pub enum DatabaseReason {
     /// After a restart of the whole cluster: these nodes may have continued without the others.
     NewerRecord { nodes: Vec<NodeName> },
     /// These copies may have commits that the others lack, and are offline or unusable.
-    MissingCopies { nodes: Vec<NodeName> },
+    MissingCopies {
+        nodes: Vec<NodeName>,
+        /// The database has had data, and no member has it.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        has_no_data: bool,
+    },
     /// These copies have not reported their position yet.
     Reports { nodes: Vec<NodeName> },
     /// The previous primary may still accept writes.
@@ -279,12 +308,17 @@ impl DatabaseReason {
         match self {
             Self::FirstStart { nodes }
             | Self::NewerRecord { nodes }
-            | Self::MissingCopies { nodes }
+            | Self::MissingCopies { nodes, .. }
             | Self::Reports { nodes }
             | Self::Saving { nodes } => nodes,
             Self::OldPrimary { node } => std::slice::from_ref(node),
             _ => &[],
         }
+    }
+
+    /// Whether the database has had data, and no member has it.
+    pub fn has_no_data(&self) -> bool {
+        matches!(self, Self::MissingCopies { has_no_data: true, .. })
     }
 
     /// The reason as a clause that can follow "because".
@@ -293,6 +327,9 @@ impl DatabaseReason {
         match self {
             Self::FirstStart { .. } => sentence!("the first start of the database needs {nodes}", nodes),
             Self::NewerRecord { .. } => sentence!("the database may have continued on {nodes}", nodes),
+            Self::MissingCopies { has_no_data: true, .. } => {
+                sentence!("the database has had data, but no online node has that data")
+            }
             Self::MissingCopies { .. } => sentence!("the last commits may be only on {nodes}", nodes),
             Self::Reports { .. } => sentence!("the database is still starting on {nodes}", nodes),
             Self::OldPrimary { node } => sentence!("the previous primary on {node} has not stopped yet", node),

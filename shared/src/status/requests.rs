@@ -49,6 +49,8 @@ pub enum Command {
     Unstandby { node: NodeName },
     /// Promote the best available copy of the service's database, although acknowledged commits may be lost.
     AcceptLoss { service: ServiceName },
+    /// Give up the data that the service's database has had, and start it without data.
+    StartEmpty { service: ServiceName },
     /// Make a new copy of the database on the node. Its old data folder is renamed and kept.
     RebuildCopy { service: ServiceName, node: NodeName },
     /// Delete the data of the database on the node, whatever it is, and make a new copy.
@@ -77,6 +79,7 @@ impl Command {
             | Self::Freeze { service }
             | Self::Unfreeze { service }
             | Self::AcceptLoss { service }
+            | Self::StartEmpty { service }
             | Self::RebuildCopy { service, .. }
             | Self::DiscardData { service, .. }
             | Self::Convalesce { service } => Some(service),
@@ -101,6 +104,7 @@ impl Command {
             | Self::Freeze { service }
             | Self::Unfreeze { service }
             | Self::AcceptLoss { service }
+            | Self::StartEmpty { service }
             | Self::RebuildCopy { service, .. }
             | Self::DiscardData { service, .. }
             | Self::Convalesce { service } => Some(service),
@@ -127,6 +131,7 @@ impl Command {
             Self::Standby { .. } => "standby",
             Self::Unstandby { .. } => "unstandby",
             Self::AcceptLoss { .. } => "accept-loss",
+            Self::StartEmpty { .. } => "start-empty",
             Self::RebuildCopy { .. } => "rebuild-copy",
             Self::DiscardData { .. } => "discard-data",
         }

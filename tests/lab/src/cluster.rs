@@ -271,6 +271,12 @@ impl Cluster {
         }
     }
 
+    /// Like `put_conf`, after the active version. A cluster with a database saves versions by itself, too.
+    pub fn put_next_conf(&self, host: usize) -> Result<()> {
+        let active = self.status(host).and_then(|status| status.conf).context("the host has no configuration")?;
+        self.put_conf(host, active.version.0 + 1)
+    }
+
     /// Waits until all hosts see each other as members and `web` is started. Returns its owner.
     pub fn formed(&self) -> Result<usize> {
         let all: Vec<usize> = (1..=self.options.hosts).collect();

@@ -20,7 +20,7 @@ impl Sim {
         let key = self.new_key();
         let id = RequestId(format!("request {key}"));
         match &command {
-            Command::AcceptLoss { .. } => self.excuse_losses(),
+            Command::AcceptLoss { .. } | Command::StartEmpty { .. } => self.excuse_losses(),
             Command::Enable { service, .. } => {
                 self.disabled.remove(&self.instance_of(node, service));
             }

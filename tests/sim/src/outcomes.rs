@@ -137,7 +137,9 @@ fn service_goal(engine: &Engine, asked: &Asked, before: Option<NodeId>) -> Optio
         }
         Command::Freeze { .. } => record.frozen,
         Command::Unfreeze { .. } => !record.frozen,
-        Command::AcceptLoss { .. } => record.database.as_ref()?.roster.as_ref().is_some_and(|it| it.version.forced > 0),
+        Command::AcceptLoss { .. } | Command::StartEmpty { .. } => {
+            record.database.as_ref()?.roster.as_ref().is_some_and(|it| it.version.forced > 0)
+        }
         Command::RebuildCopy { node, .. } | Command::DiscardData { node, .. } => {
             record.database.as_ref()?.erasures.contains_key(&conf.node(node)?.id)
         }

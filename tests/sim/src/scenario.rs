@@ -176,6 +176,14 @@ impl<'a> Stage<'a> {
             self.sim()?.offer(node, &conf);
             return Ok(());
         }
+        if let ["record", node] = *words {
+            let (node, sim) = (parse_node(node)?, self.sim()?);
+            let text = sim.daemon(node).and_then(|daemon| daemon.engine.conf_with_data_ids());
+            self.text = text.context("this node has no data to record")?;
+            let conf = self.conf()?;
+            self.sim()?.offer(node, &conf);
+            return Ok(());
+        }
         if let ["rename", node, name, to] = *words {
             self.next_version()?;
             let mut document = Document::parse(&self.text).0;
@@ -575,6 +583,7 @@ fn parse_command(words: &[&str]) -> Result<Command> {
         ["standby", node] => Command::Standby { node: NodeName::from(node) },
         ["unstandby", node] => Command::Unstandby { node: NodeName::from(node) },
         ["accept-loss", name] => Command::AcceptLoss { service: service(name) },
+        ["start-empty", name] => Command::StartEmpty { service: service(name) },
         ["rebuild", name, node] => Command::RebuildCopy { service: service(name), node: node.into() },
         ["discard", name, node] => Command::DiscardData { service: service(name), node: node.into() },
         ["lock"] => Command::Lock,

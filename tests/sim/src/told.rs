@@ -87,7 +87,11 @@ impl Sim {
                 };
                 let copies = database.copies.iter().map(copy).collect::<Vec<_>>().join(", ");
                 let offer = if database.can_accept_loss { "; a loss can be accepted" } else { "" };
-                lines.push(format!("database in term {}, {:?}: {copies}{offer}", database.term, database.protection));
+                let empty = if database.can_start_empty { "; it can start empty" } else { "" };
+                lines.push(format!(
+                    "database in term {}, {:?}: {copies}{offer}{empty}",
+                    database.term, database.protection
+                ));
             }
             lines.extend(service.next_attempt.map(|at| format!("next attempt at {:.1}", crate::random::seconds(at.0))));
         }

@@ -121,7 +121,8 @@ impl Change<'_> {
         if let Some(base) = self.base.filter(|base| *base != current.stored.version) {
             return Err(moved(base, &current.stored));
         }
-        let text = app.seal(self.cluster, &current.stored.text, &edit(&current)?).await?.text;
+        let edited = conf::data_id::keep(&current.stored.text, &edit(&current)?);
+        let text = app.seal(self.cluster, &current.stored.text, &edited).await?.text;
         let loaded = conf::load(&text);
         let digest = conf::digest(&text);
         // Same rule as on the nodes: existing errors do not block other changes.

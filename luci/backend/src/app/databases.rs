@@ -63,6 +63,7 @@ pub enum Repair {
     Rebuild,
     Discard,
     AcceptLoss,
+    StartEmpty,
 }
 
 impl Repair {
@@ -72,6 +73,7 @@ impl Repair {
             "rebuild-copy" => Ok(Self::Rebuild),
             "discard-data" => Ok(Self::Discard),
             "accept-loss" => Ok(Self::AcceptLoss),
+            "start-empty" => Ok(Self::StartEmpty),
             other => Err(AppError::NoSuch { what: "request", name: other.to_owned() }),
         }
     }
@@ -81,13 +83,14 @@ impl Repair {
         match self {
             Self::Rebuild => None,
             Self::Discard => Some(node),
-            Self::AcceptLoss => Some(service.bare()),
+            Self::AcceptLoss | Self::StartEmpty => Some(service.bare()),
         }
     }
 
     pub fn command(self, service: ServiceName, node: &str) -> Result<Command, AppError> {
         match self {
             Self::AcceptLoss => Ok(Command::AcceptLoss { service }),
+            Self::StartEmpty => Ok(Command::StartEmpty { service }),
             _ if node.is_empty() => Err(AppError::field("node", sentence!("choose one node"))),
             Self::Rebuild => Ok(Command::RebuildCopy { service, node: node.into() }),
             Self::Discard => Ok(Command::DiscardData { service, node: node.into() }),

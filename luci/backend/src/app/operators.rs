@@ -28,7 +28,7 @@ impl App {
 
     /// Fails unless the user can send the request. `App::request` calls it for every request.
     pub async fn check_request(&self, who: &Who, cluster: &Cluster, command: &Command) -> Result<(), AppError> {
-        if matches!(command, Command::AcceptLoss { .. } | Command::DiscardData { .. }) {
+        if matches!(command, Command::AcceptLoss { .. } | Command::StartEmpty { .. } | Command::DiscardData { .. }) {
             return check_role(who.access.on(cluster.id), Role::Administrator);
         }
         let Some(service) = command.service() else { return check_role(who.access.on(cluster.id), Role::Operator) };

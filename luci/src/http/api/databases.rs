@@ -60,7 +60,7 @@ pub(super) fn routes() -> Vec<Route> {
             repair,
         )
         .doc(
-            says("Run `rebuild-copy`, or as an administrator `discard-data` or `accept-loss`", 202)
+            says("Run `rebuild-copy`, or as an administrator `discard-data`, `accept-loss` or `start-empty`", 202)
                 .takes::<DatabaseRepair>()
                 .gives_as::<ActionBody>("Request"),
         ),
@@ -273,10 +273,10 @@ async fn remove_copy(
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct DatabaseRepair {
-    /// Not for `accept-loss`.
+    /// Not for `accept-loss` and `start-empty`.
     #[serde(default)]
     node: String,
-    /// For `discard-data` the name of the node; for `accept-loss` the name of the service.
+    /// For `discard-data` the name of the node; for `accept-loss` and `start-empty` the name of the service.
     #[serde(default)]
     confirm: String,
 }

@@ -130,6 +130,10 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
         let state = Text::list([Text::from(words::role(copy.role))].into_iter().chain(last_commit(copy)));
         texts.push(sentence!("{node}: {role}", node = copy.node, role = state).into());
     }
+    if database.is_some_and(DatabaseStatus::has_no_data) {
+        texts.push("The cluster stops waiting for offline nodes. If the source has other data, the database continues with it. Otherwise it waits until you restore it or start it empty.".into());
+        return texts;
+    }
     if database.is_some_and(DatabaseStatus::has_lost_roles) {
         texts.push("The cluster cannot compare the copies: first set source in cluster.conf to the last primary. The others keep their data until you discard it.".into());
         return texts;
@@ -168,6 +172,10 @@ async fn repair_page(
             vec![sentence!("The data folder on {node} is deleted, with anything that the primary does not have. {node} then gets a new copy.", node).into()],
         ),
         Repair::AcceptLoss => (sentence!("Accept a loss in {name}", name).into(), loss(database)),
+        Repair::StartEmpty => (
+            sentence!("Start {name} empty", name).into(),
+            vec![sentence!("{name} starts without the data that it has had. Nothing is deleted: a node that returns keeps its data until you discard it. Earlier backups stay, and new ones need another repository.", name).into()],
+        ),
     };
     let back = service_address(cluster, service.as_str());
     Ok(ConfirmPage {

@@ -49,6 +49,8 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         post("/clusters/{cluster}/services/{service}/discard-data", ADMIN, copies::repair),
         get("/clusters/{cluster}/services/{service}/accept-loss", ADMIN, copies::repair_form),
         post("/clusters/{cluster}/services/{service}/accept-loss", ADMIN, copies::repair),
+        get("/clusters/{cluster}/services/{service}/start-empty", ADMIN, copies::repair_form),
+        post("/clusters/{cluster}/services/{service}/start-empty", ADMIN, copies::repair),
     ]
 }
 

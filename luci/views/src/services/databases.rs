@@ -56,6 +56,7 @@ pub struct CopiesCard {
     pub primary: Option<CopyCard>,
     pub others: Vec<CopyCard>,
     pub can_accept_loss: bool,
+    pub can_start_empty: bool,
     /// Some server runs a program that has been replaced.
     pub is_outdated: bool,
     pub connect: Option<ConnectCard>,
@@ -140,6 +141,7 @@ impl CopiesCard {
             primary: database.copies.iter().find(is_primary).map(card),
             others: database.copies.iter().filter(|copy| !is_primary(copy)).map(card).collect(),
             can_accept_loss: database.can_accept_loss,
+            can_start_empty: database.can_start_empty,
             is_outdated: database.copies.iter().any(|copy| copy.figures.replaced_program.is_some()),
             connect: conf.and_then(|conf| ConnectCard::new(conf, name)),
             backups: conf

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use shared::conf::secret::MASK;
-use shared::conf::{Document, Edit, apply, declared, diff, load_view, sealed};
+use shared::conf::{Document, Edit, apply, data_id, declared, diff, load_view, sealed};
 use shared::ids::ConfVersion;
 
 use super::edit;
@@ -53,6 +53,7 @@ fn change(
     let present = Document::parse(&source.text).0;
     let mut next = next(&present)?;
     keep_references(target, &present, &mut next);
+    data_id::keep_in(&present, &mut next);
     if declared::is_same(&present, &next) {
         return Ok(NO_CHANGE.to_owned());
     }

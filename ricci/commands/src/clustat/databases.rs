@@ -33,7 +33,7 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
         {
             line(out, &format!("  Open restore : {}", backups::words::open_restore(node, open)));
         }
-        if database.can_accept_loss {
+        if database.can_accept_loss || database.can_start_empty {
             line(out, &format!("  What to do   : {}", advice_on_loss(page.status, service, database)));
         }
     }

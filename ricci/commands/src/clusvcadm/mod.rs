@@ -44,6 +44,7 @@ usage: clusvcadm [action] [options]
     --discard SERVICE -m MEMBER
                              delete the data on MEMBER, and make a new copy
     --accept-loss SERVICE    promote a copy although commits may be lost
+    --start-empty SERVICE    start a database without the data that it has had
     -l                       lock services: nothing starts or moves
     -u                       unlock services
     -S                       show whether services are locked
@@ -217,6 +218,7 @@ fn opening(job: &Job) -> String {
         Action::Rebuild => format!("{who} rebuilding its copy of {service}..."),
         Action::Discard => format!("{who} discarding its data of {service}..."),
         Action::AcceptLoss => format!("Accepting a loss of commits of {service}..."),
+        Action::StartEmpty => format!("Starting {service} without its data..."),
     }
 }
 
@@ -236,6 +238,7 @@ fn command(job: &Job, target: Option<&NodeName>) -> Command {
         Action::Rebuild => Command::RebuildCopy { service, node: target.cloned().unwrap_or_default() },
         Action::Discard => Command::DiscardData { service, node: target.cloned().unwrap_or_default() },
         Action::AcceptLoss => Command::AcceptLoss { service },
+        Action::StartEmpty => Command::StartEmpty { service },
     }
 }
 

@@ -27,6 +27,7 @@ pub const DEFINITION: Definition = Definition {
         long_value("rebuild", "SERVICE", SERVICE, "make a new copy of the database on a member"),
         long_value("discard", "SERVICE", SERVICE, "delete the data of a member, and make a new copy"),
         long_value("accept-loss", "SERVICE", SERVICE, "promote a copy that may lack commits"),
+        long_value("start-empty", "SERVICE", SERVICE, "start a database whose data is lost"),
         value('m', "MEMBER", MEMBER, "target member"),
         value('n', "MEMBER", MEMBER, "target member"),
         flag('F', "with -e: start on the preferred member"),
@@ -68,6 +69,7 @@ pub(super) enum Action {
     Rebuild,
     Discard,
     AcceptLoss,
+    StartEmpty,
 }
 
 impl Action {
@@ -169,6 +171,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Long("rebuild", Some(name)) => wanted = Some((Action::Rebuild, name)),
             Item::Long("discard", Some(name)) => wanted = Some((Action::Discard, name)),
             Item::Long("accept-loss", Some(name)) => wanted = Some((Action::AcceptLoss, name)),
+            Item::Long("start-empty", Some(name)) => wanted = Some((Action::StartEmpty, name)),
             Item::Flag('q') => output = Output::Nothing,
             Item::Long("wait", _) => wait = true,
             Item::Long("no-wait", _) => wait = false,
@@ -233,6 +236,9 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     }
     if action == Action::AcceptLoss && member.is_some() {
         return Parsed::Refused("clusvcadm: --accept-loss takes no member; the most advanced copy is promoted".into());
+    }
+    if action == Action::StartEmpty && member.is_some() {
+        return Parsed::Refused("clusvcadm: --start-empty takes no member; the database starts on its source".into());
     }
     Parsed::Do(Job { action, service: ServiceName::parse(&name), member, by_domain, wait, plan, output })
 }

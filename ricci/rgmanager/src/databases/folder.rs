@@ -4,16 +4,19 @@
 //! The mark in the folder names the database and its lineage. `FOLDER.unfinished` beside it exists during a rewind, and
 //! from the end of a copy until the server has started. A new copy grows in `FOLDER.new`.
 //!
+//! `rgmanager.lineages` lists the earlier lineages of the data. It stays when the database leaves the cluster.
+//!
 //! The mark also has the number of the last restore in the history of the data. Data with a lower number than that of
 //! cluster.conf is no copy. ricci prepares restored data in `FOLDER.restored`.
 //!
 //! `rgmanager.standby` is in the folder from the time it runs as a standby until the cluster promotes it. If the server
 //! accepts writes meanwhile, the file becomes `rgmanager.stray`; a rename also works on a full disk.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use engine::database::Job;
+use engine::database::{FirstData, Job};
 use node::databases::{self, Contents, MARK, beside};
 use node::files::{self, off_loop};
 
@@ -22,6 +25,7 @@ use super::tablespaces;
 
 /// PostgreSQL's backups contain it. A restored backup has our mark, but may lack commits that this copy has confirmed.
 const BACKUP_LABEL: &str = "backup_label";
+const LINEAGES: &str = "rgmanager.lineages";
 const STANDBY: &str = "rgmanager.standby";
 const STRAY: &str = "rgmanager.stray";
 /// In the name of a stray copy that is set aside.
@@ -57,8 +61,11 @@ impl Folder {
     pub(super) fn judge(path: &Path, contents: &Contents, job: &Job) -> Self {
         // A rename must move the data, not a link to it.
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        let is_ours =
-            |name: &String| *name == job.database.name && (job.lineage == 0 || lineage(&path) == Some(job.lineage));
+        let has_lineage = match job.lineage {
+            0 => may_be_first(&path, job),
+            wanted => lineage(&path) == Some(wanted),
+        };
+        let is_ours = |name: &String| *name == job.database.name && has_lineage;
         let holds = match contents {
             Contents::Nothing => Holds::Nothing,
             Contents::Fresh => Holds::Fresh,
@@ -86,6 +93,10 @@ impl Folder {
 
     pub(super) async fn unmark(&self) -> Outcome<()> {
         self.allow_writes().await?;
+        // A full disk must not keep the data in the cluster.
+        if let Err(why) = keep_lineage(&self.path).await {
+            tracing::warn!("{why}");
+        }
         remove(self.path.join(MARK)).await
     }
 
@@ -215,6 +226,26 @@ pub(super) fn lineage(folder: &Path) -> Option<u64> {
     marked(folder, 1)
 }
 
+/// The present lineage of the data, and those that it has had.
+pub(super) fn lineages(folder: &Path) -> BTreeSet<u64> {
+    let earlier = std::fs::read_to_string(folder.join(LINEAGES)).unwrap_or_default();
+    earlier.lines().filter_map(|line| line.parse().ok()).chain(lineage(folder)).collect()
+}
+
+/// Whether the job may begin a lineage with this folder.
+pub(super) fn may_be_first(folder: &Path, job: &Job) -> bool {
+    match job.first_data {
+        FirstData::Recorded(id) => lineages(folder).contains(&id),
+        FirstData::Any | FirstData::Empty => true,
+    }
+}
+
+/// Before the mark is replaced or removed.
+async fn keep_lineage(folder: &Path) -> Outcome<()> {
+    let lines = Vec::from_iter(lineages(folder).iter().map(u64::to_string));
+    write_owned(folder.to_owned(), LINEAGES, lines.join("\n") + "\n").await
+}
+
 /// Whether the data is neither a stray nor from before the restore with this number.
 pub(super) fn is_current(folder: &Path, last_restore: u64) -> bool {
     restored(folder) >= last_restore && !folder.join(STRAY).exists()
@@ -230,6 +261,9 @@ fn restored(folder: &Path) -> u64 {
 }
 
 async fn write_mark(folder: PathBuf, job: &Job, restored: u64) -> Outcome<()> {
+    if lineage(&folder).is_some_and(|earlier| earlier != job.lineage) {
+        keep_lineage(&folder).await?;
+    }
     write_owned(folder, MARK, format!("{}\n{}\n{restored}\n", job.database.name, job.lineage)).await
 }
 

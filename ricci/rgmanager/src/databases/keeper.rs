@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use engine::database::{Condition, Job, JobId, Observation, Position, Repair, Role, Stray};
+use engine::database::{Condition, FirstData, Job, JobId, Observation, Position, Repair, Role, Stray};
 use shared::conf::database::{Database, ReplicationMode};
 use shared::ids::NodeName;
 use tokio::sync::watch;
@@ -156,11 +156,13 @@ impl<S: Server> Keeper<S> {
         }
         match &ctx.job.role {
             Role::Create | Role::Standby { .. } if folder.has_restored_data(&ctx.job) => self.restore(ctx).await,
+            Role::Create if folder.holds == Holds::Copy => self.standby(ctx, &folder, None).await,
+            Role::Create if ctx.job.first_data == FirstData::Empty => self.create(ctx, &folder).await,
+            Role::Create if lacks_recorded_data(&folder, &ctx.job) => self.await_recorded_data(ctx).await,
             Role::Create if folder.holds == Holds::Former => {
                 Err(format!("{} has data from before the restore; restore again", folder.path.display()))
             }
             Role::Watch => self.watch(ctx, None).await,
-            Role::Create if folder.holds == Holds::Copy => self.standby(ctx, &folder, None).await,
             Role::Create => self.create(ctx, &folder).await,
             Role::Standby { source, .. } => self.standby(ctx, &folder, source.as_ref()).await,
             Role::Primary { promote, acknowledgers, waits, .. } => {
@@ -274,9 +276,29 @@ impl<S: Server> Keeper<S> {
         ctx.reporter.tell(Condition::Starting);
         self.server.stop(ctx).await?;
         self.server.claim(ctx).await?;
+        // The distribution's server may have run until now.
+        let holds = self.folder(&ctx.job)?.holds;
+        if ctx.job.first_data == FirstData::Empty && !matches!(holds, Holds::Nothing | Holds::Fresh) {
+            let kept = folder.set_aside("other")?;
+            ctx.reporter.note(|figures| figures.set_aside = Some(kept.display().to_string()));
+        }
+        self.server.forget_data();
         folder.allow_writes().await?;
         self.server.create(ctx).await?;
         folder.mark(&ctx.job).await
+    }
+
+    /// An administrator may mount the disk, or put the data back.
+    async fn await_recorded_data(&mut self, ctx: &Context) -> Outcome<()> {
+        self.server.stop(ctx).await?;
+        loop {
+            let folder = self.folder(&ctx.job)?;
+            if !lacks_recorded_data(&folder, &ctx.job) || folder.has_restored_data(&ctx.job) {
+                return Ok(());
+            }
+            ctx.reporter.tell(if folder.holds == Holds::Foreign { Condition::Foreign } else { Condition::Empty });
+            tokio::time::sleep(CALM).await;
+        }
     }
 
     async fn restore(&mut self, ctx: &Context) -> Outcome<()> {
@@ -670,6 +692,13 @@ fn observation(condition: Condition, seen: &Seen) -> Observation {
 
 async fn kill(ctx: &Context) {
     unit::signal(&unit::name(&ctx.job.database), "SIGKILL").await;
+}
+
+/// Whether cluster.conf records data that the folder does not have, or only has from before a restore.
+fn lacks_recorded_data(folder: &Folder, job: &Job) -> bool {
+    let has_it =
+        folder.holds == Holds::Copy || (folder.holds != Holds::Former && folder::may_be_first(&folder.path, job));
+    matches!(job.first_data, FirstData::Recorded(_)) && !has_it
 }
 
 fn lacks_data(folder: &Folder) -> String {

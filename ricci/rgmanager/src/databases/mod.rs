@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::Event;
-use engine::database::{Job, JobId, Role, SavedRoster};
+use engine::database::{FirstData, Job, JobId, Role, SavedRoster};
 use shared::conf::database::{Database, DatabaseKind};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
@@ -110,6 +110,7 @@ impl Databases {
                 lineage: 0,
                 term: 0,
                 role: Role::Stop,
+                first_data: FirstData::Any,
                 has_older_member: false,
             };
             self.order(&job.database.clone(), Order::Release { job: Box::new(job), was_primary });

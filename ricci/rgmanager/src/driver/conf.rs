@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use engine::{ConfText, Event};
 use shared::conf::model::Conf;
@@ -16,6 +17,9 @@ use crate::disk::Done;
 use crate::waiting::Accepted;
 use crate::{address_probe, qdevice, reload};
 
+/// The pause before a version that records the data of databases is offered again.
+const RECORD_RETRY: Duration = Duration::from_secs(30);
+
 /// The active configuration; empty before the engine has booted.
 #[derive(Default)]
 pub(super) struct ActiveConf {
@@ -27,6 +31,8 @@ pub(super) struct ActiveConf {
     pub(super) qdevice_outdated: bool,
     /// It still runs with old settings, because quorum depended on its vote.
     qdevice_postponed: Arc<AtomicBool>,
+    /// Until then, this node does not repeat its offer of a version with data IDs.
+    pub(super) record_due: Option<Instant>,
 }
 
 impl ActiveConf {
@@ -51,6 +57,7 @@ impl Driver {
     /// Applies a configuration to the adapters.
     pub(super) fn use_conf(&mut self, text: &ConfText) {
         self.conf.text = Some(text.clone());
+        self.conf.record_due = None;
         let Some(conf) = shared::conf::load_view(&text.text) else { return };
         let conf = Arc::new(conf);
         self.watched.watch(&conf);
@@ -161,6 +168,25 @@ impl Driver {
         }
     }
 
+    /// Saves the IDs of new data in cluster.conf. No resource changes, so no agent is asked.
+    pub(super) fn record_data_ids(&mut self) {
+        self.conf.record_due.take_if(|due| *due <= Instant::now());
+        if self.conf.record_due.is_some() {
+            return;
+        }
+        let Some(text) = self.engine.conf_with_data_ids() else { return };
+        self.conf.record_due = Some(Instant::now() + RECORD_RETRY);
+        let (reply, answer) = oneshot::channel();
+        self.tasks.spawn(async move {
+            if let Ok(PutConf::Refused { findings }) = answer.await {
+                let causes = Vec::from_iter(findings.iter().map(|finding| finding.text.to_string()));
+                tracing::warn!("cannot record the data of a database in cluster.conf: {}", causes.join("; "));
+            }
+        });
+        let offer = self.clients.waiting.for_offer(reply, Vec::new());
+        self.happen(Event::ConfOffered { offer, text, origin: "new data of a database".to_owned() });
+    }
+
     /// What the agents and the network say about a new configuration.
     fn ask_outside(&self, text: String) -> impl Future<Output = Vec<Finding>> + use<> {
         let (present, places) = (self.conf.text.clone(), self.options.places.clone());
@@ -190,7 +216,9 @@ impl Driver {
 
     /// The findings of `validate`, without a change.
     pub(super) fn check(&mut self, text: String, reply: oneshot::Sender<Vec<Finding>>) {
-        let (refused, asked) = (self.refused_while_running(&text), self.ask_outside(text));
+        let mut refused = self.refused_while_running(&text);
+        refused.extend(shared::conf::load_view(&text).and_then(|next| self.engine.refuse_loss_of_copy(&next)));
+        let asked = self.ask_outside(text);
         self.tasks.spawn(async move { drop(reply.send([asked.await, refused].concat())) });
     }
 

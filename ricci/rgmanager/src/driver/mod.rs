@@ -378,6 +378,7 @@ impl Driver {
             self.pass_on_leave();
             self.report_watchdog();
             self.report_times();
+            self.record_data_ids();
             self.settle();
             self.follow_view();
             self.cancel_overtaken_fencing();
@@ -441,6 +442,7 @@ impl Driver {
             () = at(self.stalls.due) => Woken::LinksDue,
             () = at(self.fence_checks.due) => Woken::FenceChecksDue,
             () = at(self.evidence.due) => Woken::EvidenceDue,
+            () = at(self.conf.record_due) => Woken::Ignored,
             () = at(self.watchdog.due().filter(|_| !self.shutdown.starving)) => Woken::Ignored,
             _ = reports.terminate.recv() => Woken::LeaveWanted("SIGTERM"),
             _ = reports.interrupt.recv() => Woken::LeaveWanted("SIGINT"),

@@ -86,6 +86,17 @@ fn third_node_with_watchdogs_keeps_running_and_the_fourth_is_deleted() {
 }
 
 #[test]
+fn node_with_the_only_copy_of_a_database_is_neither_stopped_nor_deleted() {
+    let database = "<service name='db'><database name='db' type='redis'/><ip address='10.0.0.83'/></service>";
+    let mut world = World::new(conf(3, database));
+    world.backups.only_copy = Some("n1".into());
+    let fake = Fake::new(world);
+    let text = refusal(&fake, delete("n1"));
+    assert!(text.starts_with("Cannot delete n1: n1 may have the only copy of the database db"), "{text}");
+    assert!(carry_through(&fake, &Job::new(&fake, "other", delete("n3"))));
+}
+
+#[test]
 fn retry_stops_no_node_that_can_no_longer_be_deleted() {
     let fake = Fake::new(three());
     let job = Job::new(&fake, "task", delete("n3"));

@@ -93,6 +93,8 @@ pub(crate) struct Backups {
     pub(crate) awaits_loss: bool,
     /// The promotions after the first one.
     pub(crate) promotions: u64,
+    /// No other node has the last commits.
+    pub(crate) only_copy: Option<NodeName>,
 }
 
 #[derive(Debug, Clone)]
@@ -296,6 +298,7 @@ impl World {
             copies,
             term: 1 + self.backups.promotions,
             can_accept_loss: self.can_accept_loss(),
+            irreplaceable: Vec::from_iter(self.backups.only_copy.clone()),
             ..DatabaseStatus::default()
         })
     }

@@ -9,6 +9,7 @@ use crate::agents::footprint::parse_address;
 use crate::conf::access;
 use crate::conf::backup::{self, Backup};
 use crate::conf::connectivity::words;
+use crate::conf::data_id::DATA_ID;
 use crate::conf::database::{Database, DatabaseKind, ELEMENT, ReplicationMode, SETTING, is_valid_name};
 use crate::conf::document::ElementId;
 use crate::conf::elements::DATABASE;
@@ -92,6 +93,7 @@ fn fault(name: &str, value: &str, is_redis: bool) -> Option<Sentence> {
         ),
         "mode" => (ReplicationMode::parse(value).is_some(), hint_of(values)),
         backup::RESTORED => (value.parse::<u64>().is_ok(), sentence!("use the value that the restore has set")),
+        DATA_ID => (value.parse::<u64>().is_ok(), sentence!("remove it; the cluster sets it")),
         "port" => (value != "0", hint_of(values)),
         "clients" if is_redis => {
             (false, sentence!("Redis and Valkey cannot limit the networks of clients; use a firewall instead"))

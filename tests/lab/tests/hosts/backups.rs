@@ -358,7 +358,7 @@ fn lost_data_of_all_nodes_is_restored_with_and_without_the_roles_of_its_copies()
     ccs(&db, 1, &format!("--setbackup db repository={FOLDER}"))?;
     db.healthy()?;
     client(&db, POSTGRESQL.create)?;
-    // Without the roles, the nodes start an empty database, as after a new installation.
+    // Without the roles, only cluster.conf records that the database has had data.
     for (number, also) in [(1, ""), (2, "/var/lib/cluster/databases")] {
         client(&db, &format!("insert into numbers values ({number});"))?;
         db.sh(1, "clusvcadm -d db")?;
@@ -368,8 +368,8 @@ fn lost_data_of_all_nodes_is_restored_with_and_without_the_roles_of_its_copies()
         [1, 2].into_iter().try_for_each(|host| db.sh(host, "systemctl start rgmanager").map(drop))?;
         db.cluster.wait_members(1, &[1, 2], db.limit)?;
         if !also.is_empty() {
-            db.sh(1, "clusvcadm -e db")?;
-            wait_problem(&db, 1, "has the backups of other data", true)?;
+            db.sh(1, "! clusvcadm -e db")?;
+            wait_problem(&db, 1, "no online node has that data", true)?;
         }
         ccs(&db, 1, "--restoredatabase db time=latest node=node2")?;
         ensure!(numbers(&client(&db, POSTGRESQL.list)?) == (1..=number).collect(), "other rows were restored");

@@ -235,11 +235,11 @@ fn tasks_of_ccs_are_known_to_the_cluster_and_a_drill_returns_the_primary() {
     shows(cluster, other, &format!("{ccs} --lstasks"), "No task");
 
     db.cluster.options.fence_password = "wrong".to_owned();
-    db.cluster.put_conf(1, 2).unwrap();
+    db.cluster.put_next_conf(1).unwrap();
     shows(&db.cluster, 1, "clustat --problems", "bmc-node1 does not answer node2, or rejects the login");
     shows(&db.cluster, other, &format!("{ccs} --runfencetest node{primary}"), "the password first");
     db.cluster.options.fencing = lab::cluster::Fencing::Absent;
-    db.cluster.put_conf(1, 3).unwrap();
+    db.cluster.put_next_conf(1).unwrap();
     for command in ["clustat --problems", "clustat --diagnose"] {
         shows(&db.cluster, 1, command, "No fence method for node1, node2");
     }

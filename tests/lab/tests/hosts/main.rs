@@ -14,6 +14,7 @@ mod compose;
 mod copies;
 mod corosync;
 mod corosync_times;
+mod data_identity;
 mod database_commands;
 mod database_habits;
 mod database_redundancy;

@@ -44,9 +44,9 @@ fn setting(name: &str, value: &str) -> String {
 }
 
 /// Activates the next version of the configuration, with this content of `<rm>`.
-fn change(db: &mut Replicated, version: u64, rm: String) -> Result<()> {
+fn change(db: &mut Replicated, rm: String) -> Result<()> {
     db.cluster.options.rm = rm;
-    db.cluster.put_conf(1, version)
+    db.cluster.put_next_conf(1)
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()
         db.cluster.wait_members(host, &[1, 2], db.limit)?;
     }
 
-    change(&mut db, 2, service)?;
+    change(&mut db, service)?;
     db.wait(1, "node2 to keep its data", |status| (role(status, 2) == CopyRole::NeedsDiscard).then_some(()))?;
     ensure!(db.local(2, "table old;")? == "node2", "the other server was disturbed");
     db.sh(2, &format!("systemctl stop {unit}; cd {DATA}/..; mv main mine"))?;
@@ -215,14 +215,14 @@ fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()
 
     // A standby cannot start with a lower limit than its primary, and an unknown setting blocks every reload.
     let settings = [setting("max_connections", "60"), setting("work_mem", "7MB"), setting("wrok_mem", "1MB")];
-    change(&mut db, 3, POSTGRESQL.service(&settings.concat()))?;
+    change(&mut db, POSTGRESQL.service(&settings.concat()))?;
     for host in [1, 2] {
         wait_answer(&db, host, "select current_setting('max_connections'), current_setting('work_mem');", "60|7MB")?;
     }
     let primary = db.healthy()?;
     db.wait(1, "a warning", |status| status.copies[0].figures.warning.clone().filter(|it| it.contains("wrok_mem")))?;
 
-    change(&mut db, 4, String::new())?;
+    change(&mut db, String::new())?;
     wait_answer(&db, primary, "select current_setting('cluster_name') like '%/main', origin from old;", "t|node1")?;
     db.local(primary, "insert into old values ('plain');")?;
     let is_active = || db.cluster.lab.sh_ok(Place::Host(primary), &format!("systemctl is-active {unit}")).ok();
@@ -239,19 +239,19 @@ fn settings_freeze_standby_rebuild_and_a_hanging_server_lose_no_commit() -> Resu
     let writer = db.writer()?;
 
     // The copies restart one by one, so the primary always has a standby.
-    change(&mut db, 2, POSTGRESQL.service(&setting("max_connections", "120")))?;
+    change(&mut db, POSTGRESQL.service(&setting("max_connections", "120")))?;
     (1..=3).try_for_each(|host| wait_answer(&db, host, "show max_connections;", "120"))?;
     ensure!(db.healthy()? == first && logged(&db, first, "has no standby") == 0, "{}", db.cluster.log(first));
 
     // A setting with which the server cannot start stops only one standby.
     let term = db.status(first).map(|status| status.term);
-    change(&mut db, 3, POSTGRESQL.service(&setting("shared_preload_libraries", "missing")))?;
+    change(&mut db, POSTGRESQL.service(&setting("shared_preload_libraries", "missing")))?;
     let failures = || logged(&db, first, "could not access file");
     db.explained(wait_for("three failed starts", db.limit, || (failures() >= 3).then_some(())))?;
     let status = db.status(first).context("no status")?;
     let streaming = status.copies.iter().filter(|copy| copy.role == CopyRole::Streaming).count();
     ensure!(Some(status.term) == term && streaming == 1 && status.protection == Protection::TwoNodes, "{status:?}");
-    change(&mut db, 4, POSTGRESQL.service(&setting("max_connections", "120")))?;
+    change(&mut db, POSTGRESQL.service(&setting("max_connections", "120")))?;
     db.healthy()?;
     // Without the setting, nothing needs a restart.
     let moved = || db.status(first).filter(|status| Some(status.term) != term);

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::database::{Condition, Job, JobId, Link, Observation, Position, Repair, Role, Stray, Timeline};
+use engine::database::{Condition, FirstData, Job, JobId, Link, Observation, Position, Repair, Role, Stray, Timeline};
 use shared::conf::database::ReplicationMode;
 use shared::ids::{NodeId, NodeName};
 use shared::status::CopyFigures;
@@ -128,6 +128,11 @@ fn id_of(name: &NodeName, job: &Job) -> Option<NodeId> {
 }
 
 impl Server {
+    fn may_be_first(&self, job: &Job) -> bool {
+        let FirstData::Recorded(id) = job.first_data else { return true };
+        matches!(self.data, Data::Log { lineage, .. } if lineage == id || lineage == job.lineage)
+    }
+
     fn entries(&self) -> &[Entry] {
         match &self.data {
             Data::Log { entries, .. } => entries,
@@ -282,8 +287,11 @@ impl Model {
                 self.halt(id, habits);
                 self.server(id).data = Data::Empty;
             }
+            Role::Create if !self.server(id).may_be_first(job) => self.halt(id, habits),
             Role::Create => {
-                let entries = self.server(id).entries().to_vec();
+                let is_own = matches!(self.server(id).data, Data::Log { lineage, .. } if lineage == job.lineage);
+                let mut entries = self.server(id).entries().to_vec();
+                entries.retain(|_| is_own || job.first_data != FirstData::Empty);
                 self.server(id).data = Data::Log { lineage: job.lineage, entries };
                 self.run_standby(id, job, (None, Repair::Never, false), around);
             }
@@ -459,7 +467,8 @@ impl Model {
     pub(super) fn observe(&self, id: NodeId, job: &Job, around: &Around<'_>) -> Option<Observation> {
         let (server, habits) = (self.servers.get(&id)?, around.habits);
         let is_foreign = match server.data {
-            Data::Log { lineage, .. } => lineage != job.lineage && job.lineage != 0,
+            Data::Log { .. } if job.lineage == 0 => !server.may_be_first(job),
+            Data::Log { lineage, .. } => lineage != job.lineage,
             _ => server.data == Data::Foreign,
         };
         let mut stray = None;

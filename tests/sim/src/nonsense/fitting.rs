@@ -403,6 +403,7 @@ impl Fitting<'_> {
             | Command::Freeze { service }
             | Command::Unfreeze { service }
             | Command::AcceptLoss { service }
+            | Command::StartEmpty { service }
             | Command::Convalesce { service } => *service = known,
             Command::RebuildCopy { service, node } | Command::DiscardData { service, node } => {
                 (*service, *node) = (known, name)

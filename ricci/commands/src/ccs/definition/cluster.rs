@@ -67,7 +67,8 @@ pub(super) const NODES: Topic = Topic {
         long_value("rmnode", "NODE", NODE, "remove a node")
             .about(
                 "It also leaves its failover domains. A running cluster refuses this while the node is a member or \
-                 waits to be fenced: first stop the node, fence it, or run fence_ack_manual.",
+                 waits to be fenced: first stop the node, fence it, or run fence_ack_manual. It also refuses to \
+                 remove the only copy of a database until you have accepted the loss.",
             )
             .examples(&["node2"]),
         long_value("addalt", "NODE", NODE, "add a second address to a node")

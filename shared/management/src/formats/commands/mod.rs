@@ -46,6 +46,7 @@ pub fn of_request(command: &Command) -> String {
         Command::Unfreeze { service } => admin("-U", service, &[]),
         Command::Convalesce { service } => admin("-c", service, &[]),
         Command::AcceptLoss { service } => admin("--accept-loss", service, &[]),
+        Command::StartEmpty { service } => admin("--start-empty", service, &[]),
         Command::RebuildCopy { service, node } => admin("--rebuild", service, &["-m", node.as_str()]),
         Command::DiscardData { service, node } => admin("--discard", service, &["-m", node.as_str()]),
         Command::Lock => line(["clusvcadm", "-l"]),

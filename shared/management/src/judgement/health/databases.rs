@@ -1,5 +1,6 @@
 //! Problems of replicated databases: commits that are on one node only or cannot complete, and unusable copies.
 
+use shared::conf::database::DatabaseKind;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -13,7 +14,7 @@ use crate::setup::databases::words;
 /// Runs after the problems of services: a database that is down has one already.
 pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) {
     for (service, database) in status.services.iter().filter_map(|it| Some((it, it.database.as_deref()?))) {
-        if database.can_accept_loss {
+        if database.can_accept_loss || database.can_start_empty {
             offer_loss(status, service, database, problems);
         } else {
             advise_without_data(service, database, problems);
@@ -37,9 +38,9 @@ fn is_away(status: &ClusterStatus, node: &NodeName) -> bool {
     status.node(node).is_some_and(|it| it.member != Membership::Member || it.standby)
 }
 
-/// The database has served, and no copy is left with which it could continue.
+/// The database has served, and no copy is left. While a member runs an older release, it cannot start empty.
 fn advise_without_data(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut [Problem]) {
-    let has_no_data = matches!(database.waits_for, Some(DatabaseReason::MissingCopies { .. }))
+    let has_no_data = matches!(database.waits_for, Some(DatabaseReason::MissingCopies { has_no_data: false, .. }))
         && database.copies.iter().all(|copy| copy.role == CopyRole::Empty);
     if let Some(problem) = problems.iter_mut().find(|problem| has_no_data && is_outage(service, problem)) {
         let advice = sentence!(
@@ -82,7 +83,50 @@ fn offer_loss(status: &ClusterStatus, service: &ServiceStatus, database: &Databa
         problems.len() - 1
     });
     problems[place].advice = Some(advice_on_loss(status, service, database).into());
-    problems[place].remedies.push(Remedy::AcceptLoss { service: service.name.clone() });
+    if !database.has_no_data() || !nodes_with_other_data(database).is_empty() {
+        problems[place].remedies.push(Remedy::AcceptLoss { service: service.name.clone() });
+    }
+    if database.can_start_empty {
+        problems[place].remedies.push(Remedy::StartEmpty { service: service.name.clone() });
+    }
+}
+
+/// Of a database that lacks its data. Only before its first primary can it continue with other data.
+fn nodes_with_other_data(database: &DatabaseStatus) -> Vec<NodeName> {
+    let copies = database.copies.iter().filter(|copy| database.term == 0 && copy.role == CopyRole::Waiting);
+    copies.map(|copy| copy.node.clone()).collect()
+}
+
+fn advice_without_data(name: &str, database: &DatabaseStatus) -> Sentence {
+    let offline = database.copies.iter().filter(|copy| copy.role == CopyRole::Offline);
+    let offline = Vec::from_iter(offline.map(|copy| copy.node.clone()));
+    let other = nodes_with_other_data(database);
+    let search = if !other.is_empty() {
+        sentence!(
+            "There is other data on {nodes}. To continue with it, set source in cluster.conf to its node, then run: \
+                clusvcadm --accept-loss {name}",
+            nodes = super::problem::list(&other),
+            name
+        )
+    } else if offline.is_empty() {
+        sentence!("Check that the disks with the data are mounted")
+    } else {
+        sentence!("Bring {nodes} back", nodes = super::problem::list(&offline))
+    };
+    if database.kind == DatabaseKind::Postgresql {
+        sentence!(
+            "{search}. If the data is lost, restore a backup (ccs --restoredatabase {name} time=latest), or start \
+                without data: clusvcadm --start-empty {name}",
+            search,
+            name
+        )
+    } else {
+        sentence!(
+            "{search}. If the data is lost, start without it, then load your backup: clusvcadm --start-empty {name}",
+            search,
+            name
+        )
+    }
 }
 
 /// What to do while a database waits, and an operator can accept a loss.
@@ -91,7 +135,9 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
     let is_offline =
         |node: &NodeName| database.copies.iter().any(|copy| copy.node == *node && copy.role == CopyRole::Offline);
     let away = Vec::from_iter(nodes.iter().filter(|node| is_away(status, node) || is_offline(node)).cloned());
-    if database.has_lost_roles() {
+    if database.has_no_data() {
+        advice_without_data(name, database)
+    } else if database.has_lost_roles() {
         sentence!(
             "The saved roles of the copies are lost. Set source in cluster.conf to the last primary, then continue \
                 with its data: clusvcadm --accept-loss {name}",

@@ -526,3 +526,28 @@ fn method_that_has_just_fenced_its_node_is_not_untested_before_the_node_returns(
         assert_eq!(Vec::from_iter(problems.iter().map(|it| it.kind)), [kind]);
     }
 }
+
+#[test]
+fn advice_for_lost_data_names_the_commands_that_fit() {
+    for (kind, role, start, can_restore) in [
+        ("postgresql", "empty", "Check that the disks", true),
+        ("postgresql", "offline", "Bring node2 back.", true),
+        ("mariadb", "waiting", "There is other data on node2.", false),
+    ] {
+        let why = json!({ "cause": "missing-copies", "nodes": ["node2"], "has_no_data": true });
+        let copies = [shared::status::CopyStatus {
+            node: "node2".into(),
+            role: serde_json::from_value(role.into()).unwrap(),
+            ..Default::default()
+        }];
+        let database = json!({ "name": "db", "kind": kind, "mode": "sync", "term": 0, "copies": copies,
+                               "protection": "no-primary", "waits_for": why, "can_accept_loss": false,
+                               "can_start_empty": true });
+        let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "database", "why": why },
+                            "database": database });
+        let health = evaluate(&status(|all| set(&mut all["services"][0], &waits)), &[], &Records::default());
+        let mut advice = health.problems.iter().filter_map(|problem| problem.advice.as_deref());
+        let advice = advice.find(|text| text.contains("clusvcadm --start-empty")).expect(role);
+        assert!(advice.starts_with(start) && advice.contains("--restoredatabase") == can_restore, "{advice}");
+    }
+}

@@ -13,7 +13,7 @@ use crate::{Place, host_name, wait_for};
 /// One command can uncover the need for the next.
 const ROUNDS_OF_ADVICE: usize = 3;
 /// These give up data, which no repair needs: every disk is back.
-const NEVER_FOLLOWED: [&str; 3] = ["--accept-loss", "--restoredatabase", "--retry"];
+const NEVER_FOLLOWED: [&str; 4] = ["--accept-loss", "--start-empty", "--restoredatabase", "--retry"];
 
 impl Run<'_> {
     pub(super) fn repair(&mut self) -> Result<()> {

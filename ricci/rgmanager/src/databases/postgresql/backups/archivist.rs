@@ -138,7 +138,8 @@ pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Arch
 async fn read_own(program: &Pgbackrest, archiver: &Row) -> Outcome<Archive> {
     let (repository, timeline) = (&program.backup.repository, archiver.number(3).unwrap_or(1));
     let mut archive = program.archive().await?.ok_or_else(|| program.missing())?;
-    if archiver.text(4).parse().map(|system: i64| system.cast_unsigned().to_string()).as_ref() != Ok(&archive.system) {
+    let system = archiver.text(4).parse().map(|system: i64| system.cast_unsigned().to_string());
+    if system.as_ref() != Ok(&archive.system) || !program.is_own(&archive) {
         return Err(format!("{repository} has the backups of other data"));
     }
     if archive.newest() > timeline {

@@ -107,7 +107,7 @@ impl Pgbackrest {
     pub(super) async fn drain_backlog(&self) -> Outcome<()> {
         let (files, backlog) = (&self.files, folder(&self.files.layout.data));
         // A copy that follows nobody may have a history that the cluster has given up.
-        if !backlog.exists() || (files.part() == Part::Frozen && !files.is_cramped()) {
+        if !backlog.exists() || !self.may_archive() || (files.part() == Part::Frozen && !files.is_cramped()) {
             return Ok(());
         }
         self.configure()?;

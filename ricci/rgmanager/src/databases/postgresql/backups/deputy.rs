@@ -69,7 +69,7 @@ async fn test_if_due(mut program: Pgbackrest, job: &Job) -> Outcome<bool> {
         return Ok(false);
     };
     let turn = job.copies.range(..job.node.0).filter(|(_, node)| *node != primary).count() as u64;
-    let archive = program.outline().await?.filter(|archive| program.files.system().as_ref() == Some(&archive.system));
+    let archive = program.outline().await?.filter(|archive| program.is_own(archive));
     let Some(archive) = archive else { return Ok(false) };
     let Some(next) = next_test(&archive) else { return Ok(true) };
     if now() < next.plus_ms(turn * TURN_MS) {

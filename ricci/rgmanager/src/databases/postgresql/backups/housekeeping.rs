@@ -1,4 +1,5 @@
-//! Runs beside every copy, also while its server is down: archives the backlog, and watches the scratch folders.
+//! Runs beside every copy, also while its server is down: gets the permit to archive, archives the backlog, and watches
+//! the scratch folders.
 
 use std::time::{Duration, Instant};
 
@@ -41,8 +42,25 @@ pub(super) fn start(ctx: &Context, files: &Files) -> Task {
                 }
             }
         };
-        tokio::join!(archiving, renewing, watch_scratch_folders(&files, &reporter));
+        tokio::join!(
+            keep_permit(&files, &database, &secrets),
+            archiving,
+            renewing,
+            watch_scratch_folders(&files, &reporter)
+        );
     }))
+}
+
+/// Standbys get their permit in advance, so that a new primary archives at once.
+async fn keep_permit(files: &Files, database: &Database, secrets: &Secrets) {
+    while database.backup().is_some() {
+        // The archivist and the deputy report a repository that fails, or that has other data.
+        let requested = async { Pgbackrest::new(files, database, secrets, CONFIG)?.request_permit().await };
+        if let Err(why) = Box::pin(requested).await {
+            tracing::debug!("database {}: cannot compare its data with the repository: {why}", database.name);
+        }
+        sleep(LOOK_EVERY).await;
+    }
 }
 
 async fn archive_backlog(files: &Files, database: &Database, secrets: &Secrets) -> Outcome<()> {

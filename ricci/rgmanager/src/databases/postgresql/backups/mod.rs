@@ -8,6 +8,7 @@ mod deputy;
 mod expiry;
 mod holes;
 mod housekeeping;
+mod ownership;
 pub(super) mod password;
 mod pgbackrest;
 mod records;
@@ -66,14 +67,13 @@ fn now() -> Time {
 }
 
 /// The lines of settings.conf that must override all others. A copy that was promoted by hand archives nothing, because
-/// its timeline would take the number of the next real one.
+/// its timeline would take the number of the next real one. Neither does a copy whose data is not that of the repository.
 pub(super) fn archive_settings(database: &Database, run: &Path, data: &Path) -> String {
-    if database.backup().is_none() {
-        return String::new();
-    }
+    let Some(backup) = database.backup() else { return String::new() };
+    let permit = word(&ownership::permit(&backup, run, data));
     let (role, config) = (word(&run.join("role.conf")), word(&run.join(CONFIG)));
     let push = format!("pgbackrest --config={config} --stanza={} archive-push %p", database.name);
-    let command = format!("grep -qE '^# (primary|promoting)' {role} && {push}");
+    let command = format!("grep -qE '^# (primary|promoting)' {role} && test -e {permit} && {push}");
     // A recycled file would overwrite its link in the backlog.
     let recycling = if backlog::folder(data).exists() { "wal_recycle = off\n" } else { "" };
     format!("{recycling}archive_mode = on\narchive_library = ''\n{}", settings::line("archive_command", command))
@@ -92,6 +92,13 @@ impl Files {
     fn unarchived(&self) -> Vec<String> {
         let notes = entries(&self.layout.data.join("pg_wal/archive_status"));
         notes.iter().filter_map(|path| Some(path.file_name()?.to_str()?.strip_suffix(".ready")?.to_owned())).collect()
+    }
+
+    /// After three failures, the archiver sleeps for a minute. Only a server that has started handles the signal.
+    fn wake_archiver(&self) {
+        if self.postmaster().is_some_and(|postmaster| postmaster.status == "ready") {
+            self.reload();
+        }
     }
 
     /// The system identifier, with which pg_control begins.

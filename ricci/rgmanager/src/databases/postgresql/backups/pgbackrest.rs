@@ -305,9 +305,14 @@ impl Pgbackrest {
     }
 
     pub(super) async fn newest_timeline(&self) -> Outcome<u64> {
-        let Some(mut archive) = self.info().await? else { return Ok(0) };
+        Ok(self.listing().await?.map_or(0, |archive| archive.newest()))
+    }
+
+    /// Like `outline`, with only the names of histories and records.
+    pub(super) async fn listing(&self) -> Outcome<Option<Archive>> {
+        let Some(mut archive) = self.info().await? else { return Ok(None) };
         archive.read_files(&self.list(&archive, &[]).await?)?;
-        Ok(archive.newest())
+        Ok(Some(archive))
     }
 
     /// `None`: the repository has nothing of this database.

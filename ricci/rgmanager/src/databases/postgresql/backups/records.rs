@@ -21,6 +21,13 @@ pub(super) const PREFIX: &str = "rgmanager-";
 pub(super) const VERDICT: &str = "rgmanager-test.json";
 /// Each restore on fresh nodes adds one.
 const WRITERS_MAX: usize = 4;
+/// Between two looks for the permit to archive.
+const PERMIT_WAIT: Duration = Duration::from_secs(1);
+
+/// The lineage in the name of a `Writer` record.
+pub(super) fn writer_lineage(name: &str) -> Option<u64> {
+    name.strip_prefix(PREFIX)?.strip_prefix("writer-")?.strip_suffix(".json")?.parse().ok()
+}
 
 /// The result of the last test restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,7 +90,7 @@ impl Pgbackrest {
     }
 
     pub(super) fn has_data_of(&self, archive: &Archive) -> bool {
-        self.is_configured && self.files.system().as_ref() == Some(&archive.system)
+        self.is_configured && self.is_own(archive)
     }
 
     /// The timeline of this copy and its history file, unless the cluster has given that history up.
@@ -105,6 +112,11 @@ pub(super) fn start_renewals(ctx: &Context, files: &Files) -> Task {
             ticks.tick().await;
             let Ok(row) = ask_archiver(&mut None, &files).await else { continue };
             let Ok(program) = Pgbackrest::new(&files, &job.database, &secrets, CONFIG) else { continue };
+            // The record would make the repository ours.
+            if !program.may_archive() {
+                ticks.reset_after(PERMIT_WAIT);
+                continue;
+            }
             (writer.at, writer.timeline) = (now(), row.number(3).unwrap_or(1));
             if let Err(why) = program.store_writer(&writer).await {
                 tracing::debug!("database {}: cannot renew its record in the repository: {why}", job.database.name);

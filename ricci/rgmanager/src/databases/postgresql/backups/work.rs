@@ -232,7 +232,9 @@ impl Subject {
         let (archived_periods, mut archive) = off_loop(move || (archive.periods(), archive)).await;
         self.program.date_holes(&mut archive).await;
         let is_unrecorded = archive.writers.is_empty() && !self.program.has_data_of(&archive);
+        let has_other_history = !self.program.is_own(&archive);
         let catalog = move || Catalog {
+            has_other_history,
             archived_periods,
             unrecorded_write: archive.last_write().filter(|_| is_unrecorded),
             periods: archive.periods(),

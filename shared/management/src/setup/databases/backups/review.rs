@@ -183,7 +183,8 @@ pub fn review_setup(
     findings.extend(check_confinement(reports).filter(|_| !setup.is_repository_of(database)));
     let primary = reports.first().and_then(|report| report.facts.as_ref().ok());
     let is_other = |own: &RepositoryFacts| {
-        own.catalog.as_ref().is_some_and(|it| Some(&it.system) != own.system.as_ref() || it.version != own.version)
+        let differs = |it: &Catalog| Some(&it.system) != own.system.as_ref() || it.version != own.version;
+        own.catalog.as_ref().is_some_and(|it| it.has_other_history || differs(it))
     };
     if primary.is_some_and(is_other) {
         findings.push(error(

@@ -54,6 +54,8 @@ pub struct RepositoryFacts {
 pub struct Catalog {
     pub system: String,
     pub version: String,
+    /// The data of the node does not continue it, even if it has the same system identifier.
+    pub has_other_history: bool,
     /// Oldest first.
     pub backups: Vec<StoredBackup>,
     pub periods: Vec<RestorablePeriod>,
