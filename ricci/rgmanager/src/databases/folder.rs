@@ -25,7 +25,7 @@ use super::tablespaces;
 
 /// PostgreSQL's backups contain it. A restored backup has our mark, but may lack commits that this copy has confirmed.
 const BACKUP_LABEL: &str = "backup_label";
-const LINEAGES: &str = "rgmanager.lineages";
+pub(super) const LINEAGES: &str = "rgmanager.lineages";
 const STANDBY: &str = "rgmanager.standby";
 const STRAY: &str = "rgmanager.stray";
 /// In the name of a stray copy that is set aside.
@@ -240,10 +240,13 @@ pub(super) fn may_be_first(folder: &Path, job: &Job) -> bool {
     }
 }
 
-/// Before the mark is replaced or removed.
+/// What `LINEAGES` must contain before the mark is replaced or removed.
+pub(super) fn list_lineages(folder: &Path) -> String {
+    Vec::from_iter(lineages(folder).iter().map(u64::to_string)).join("\n") + "\n"
+}
+
 async fn keep_lineage(folder: &Path) -> Outcome<()> {
-    let lines = Vec::from_iter(lineages(folder).iter().map(u64::to_string));
-    write_owned(folder.to_owned(), LINEAGES, lines.join("\n") + "\n").await
+    write_owned(folder.to_owned(), LINEAGES, list_lineages(folder)).await
 }
 
 /// Whether the data is neither a stray nor from before the restore with this number.

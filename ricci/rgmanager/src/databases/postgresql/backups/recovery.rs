@@ -275,6 +275,8 @@ impl<'a> Recovery<'a> {
         warnings.extend(
             placed.backup.has_page_errors.then(|| format!("the backup {label} has pages with invalid checksums")),
         );
+        // The restored data may continue the history of the repository.
+        files.account.write(&files.layout.data.join(folder::LINEAGES), &folder::list_lineages(&files.layout.data))?;
         for name in [MARK, RELEASED, RECORD, "standby.signal"] {
             folder::remove(files.layout.data.join(name)).await?;
         }
