@@ -33,7 +33,7 @@ fn lose_disks(db: &Replicated, hosts: &[usize], then: &str) -> Result<()> {
 }
 
 fn start(db: &Replicated, hosts: &[usize]) -> Result<()> {
-    hosts.iter().try_for_each(|&host| db.sh(host, "systemctl start --no-block rgmanager").map(drop))
+    hosts.iter().try_for_each(|&host| wait_sh(db, host, "systemctl start --no-block rgmanager").map(drop))
 }
 
 /// Every command says why the database waits and how to end that, and no client gets an answer.
@@ -59,8 +59,9 @@ fn postgresql_on_reinstalled_nodes_leaves_the_repository_alone_and_is_restored()
     db.sh(2, &format!("cp -a {DATA}.distribution {FOLDER}/image"))?;
     let system = format!("od -An -N8 -tu8 {DATA}/global/pg_control");
     let former = db.sh(1, &system)?;
-    let from_image = format!("cp -a {FOLDER}/image {DATA}");
-    let initdb = format!("cd /; runuser -u postgres -- /usr/lib/postgresql/*/bin/initdb {DATA}");
+    let data = db.sh(1, &format!("echo {DATA}"))?.trim().to_owned();
+    let from_image = format!("cp -a {FOLDER}/image {data}");
+    let initdb = format!("cd /; runuser -u postgres -- /usr/lib/postgresql/*/bin/initdb {data}");
     let files = || db.sh(1, &format!("find {FOLDER}/archive {FOLDER}/backup -type f | sort"));
     let restore = |last: u64| {
         ccs(&db, 1, "--restoredatabase db time=latest")?;
@@ -105,8 +106,8 @@ fn only_copy_is_away(db: &Replicated) -> Result<BTreeSet<u64>> {
     let acknowledged = writer.finish()?;
     db.sh(1, "clusvcadm -d db")?;
     lose_disks(db, &[1], "true")?;
-    // corosync keeps running on node2, so node1 has quorum.
-    db.sh(2, "systemctl stop rgmanager && systemctl start corosync")?;
+    // corosync gives node1 quorum. node2 is then fenced, and does not join after its reboot.
+    db.sh(2, "systemctl disable --quiet --now rgmanager corosync && systemctl start corosync")?;
     start(db, &[1])?;
     expect_wait(db).map(|()| acknowledged)
 }
@@ -116,7 +117,6 @@ fn postgresql_keeps_the_node_with_its_only_copy_until_the_loss_is_accepted() -> 
     let (_folder, db) = boot_with_folder(2)?;
     ccs(&db, 1, &format!("--setbackup db repository={FOLDER} test=off"))?;
     let acknowledged = only_copy_is_away(&db)?;
-    db.sh(2, "systemctl stop corosync")?;
     for words in ["--rmnode node2 --dry-run", "--rmnode node2"] {
         refused(&db, 1, words, "node2 may have the only copy of the database db")?;
     }
