@@ -115,7 +115,7 @@ pub struct Timeline {
 
 /// A copy that was promoted or written to outside of the cluster. The fields are those of `Condition::Standby`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Stray {
+pub struct StrayCopy {
     pub position: Position,
     pub is_complete: bool,
 }
@@ -133,7 +133,7 @@ pub struct Observation {
     pub timeline: Option<Timeline>,
     /// Comes with `Condition::Diverged`, which members of every release refuse to promote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stray: Option<Stray>,
+    pub stray: Option<StrayCopy>,
 }
 
 /// What a copy is. Every condition but `Primary` and `Failed` states that the copy cannot acknowledge a commit.

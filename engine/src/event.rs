@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use shared::attributes::Change;
+use shared::attributes::AttributeChange;
 use shared::conf::finding::Finding;
 use shared::conf::model::{FenceInstance, FenceMethod, Resource, Service};
 use shared::conf::watchdog::CorosyncTimes;
 use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ResourceName, ServiceName, Time};
 use shared::sentence::Sentence;
-use shared::socket::PutConf;
+use shared::socket::PutConfResult;
 use shared::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatus};
 
 use crate::database::{Job, JobId, Observation, SavedRoster};
 use crate::message::Message;
-use crate::types::{ChangeId, ConfText, GuestPower, Incarnation, Intents, MethodFinding, MethodTried, WatchdogDevice};
+use crate::types::{
+    ChangeId, ConfText, GuestPower, Incarnation, Intents, MethodAttempt, MethodFinding, WatchdogDevice,
+};
 
 /// An event. Any event may occur at any time; none of them is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,7 +70,7 @@ pub enum Event {
     /// An operator runs `fence_node` on this node. Followed by `FencedByHand`.
     FencingByHand { victim: NodeId },
     /// The fence methods that were tried, in order. The last one determines the result.
-    FencedByHand { victim: NodeId, tried: Vec<MethodTried> },
+    FencedByHand { victim: NodeId, tried: Vec<MethodAttempt> },
     /// The driver has found that a fence method does not act on its node, or may not.
     MethodFinding { finding: MethodFinding },
     /// An operator sent a request to this node. Answered by `Action::Answer`, later `Action::Finish`.
@@ -95,7 +97,7 @@ pub enum Event {
     /// The state of the copy on this node under a job: at least once for every job, then after every change.
     DatabaseObserved { database: String, job: JobId, observation: Observation },
     /// An agent on this node sets an attribute. Answered by `Action::AttributeSet`, unless the membership changes first.
-    SetAttribute { id: ChangeId, change: Change },
+    SetAttribute { id: ChangeId, change: AttributeChange },
     /// Stop requested: the services move away, then the node sends its goodbye. Ends with `Action::Exit`.
     LeaveRequested,
     /// Restart requested: the daemon waits for its running agents, leaves the services running and ends with
@@ -239,7 +241,7 @@ pub enum Action {
     /// An accepted request has finished. Returned on every member; members without a waiting client ignore it.
     Finish { id: RequestId, outcome: Outcome },
     /// The response to `ConfOffered`.
-    AnswerConf { offer: OfferId, result: PutConf },
+    AnswerConf { offer: OfferId, result: PutConfResult },
     /// An event for the log and the timeline.
     Publish(Fact),
     /// `Engine::status` has changed. At most once per `handle`, as the last action.

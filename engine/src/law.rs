@@ -13,9 +13,9 @@ use shared::status::Command;
 use shared::text::ServiceState;
 
 use crate::database::Condition;
-use crate::message::{Decide, Decision, RosterChange};
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::message::{Decision, DecisionMessage, RosterChange};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 use crate::state::replication::Replication;
 use crate::state::rivals;
 use crate::types::AfterStop;
@@ -24,7 +24,7 @@ use crate::types::AfterStop;
 #[derive(Debug, Clone, Copy)]
 pub enum Proposal<'a> {
     /// A decision, and its sender.
-    Decide(NodeId, &'a Decide),
+    Decide(NodeId, &'a DecisionMessage),
     /// A member leaves without being fenced.
     Goodbye(NodeId),
 }
@@ -32,17 +32,17 @@ pub enum Proposal<'a> {
 /// The rule that a proposal would break, and the reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("law {rule}: {why}")]
-pub struct Unlawful {
+pub struct LawViolation {
     pub rule: u8,
     pub why: String,
 }
 
 /// Checks all rules. The product uses `check`; the simulator can use a weaker law to prove that violations are
 /// detected.
-pub type LawCheck = fn(&Replicated, &Conf, Proposal<'_>) -> Result<(), Unlawful>;
+pub type LawCheck = fn(&ReplicatedState, &Conf, Proposal<'_>) -> Result<(), LawViolation>;
 
 /// All rules.
-pub fn check(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+pub fn check(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
     RULES.iter().try_for_each(|rule| rule(state, conf, proposal))
 }
 
@@ -59,12 +59,15 @@ pub const RULES: [LawCheck; 9] = [
     no_commit_lost,
 ];
 
-pub(crate) fn unlawful(rule: u8, why: impl Into<String>) -> Result<(), Unlawful> {
-    Err(Unlawful { rule, why: why.into() })
+pub(crate) fn unlawful(rule: u8, why: impl Into<String>) -> Result<(), LawViolation> {
+    Err(LawViolation { rule, why: why.into() })
 }
 
-pub(crate) fn started<'a>(state: &'a Replicated, proposal: Proposal<'a>) -> Option<(&'a Record, NodeId, &'a str)> {
-    let Proposal::Decide(_, Decide { decision, .. }) = proposal else { return None };
+pub(crate) fn started<'a>(
+    state: &'a ReplicatedState,
+    proposal: Proposal<'a>,
+) -> Option<(&'a ServiceRecord, NodeId, &'a str)> {
+    let Proposal::Decide(_, DecisionMessage { decision, .. }) = proposal else { return None };
     let (Decision::Start { service, on, .. }
     | Decision::Migrate { service, to: on, .. }
     | Decision::Prepare { service, on: Some(on), .. }) = decision
@@ -76,39 +79,39 @@ pub(crate) fn started<'a>(state: &'a Replicated, proposal: Proposal<'a>) -> Opti
 
 /// Law 1: a service has at most one owner. It is started, or marked as stopped, only if it has none, and stopped only
 /// by its owner.
-fn one_owner(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
-    if let Proposal::Decide(_, Decide { decision: Decision::Migrate { service, .. }, .. }) = proposal {
+fn one_owner(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
+    if let Proposal::Decide(_, DecisionMessage { decision: Decision::Migrate { service, .. }, .. }) = proposal {
         let started = state.services.get(service).is_some_and(|record| record.state == ServiceState::Started);
         return if started { Ok(()) } else { unlawful(1, "only a started service can migrate") };
     }
-    if let Proposal::Decide(_, Decide { decision: Decision::Prepare { service, on, .. }, .. }) = proposal {
+    if let Proposal::Decide(_, DecisionMessage { decision: Decision::Prepare { service, on, .. }, .. }) = proposal {
         let record = state.services.get(service).filter(|record| record.state == ServiceState::Started);
         let elsewhere = record.is_some_and(|record| record.owner != *on);
         return if elsewhere { Ok(()) } else { unlawful(1, "only a started service can be prepared on another node") };
     }
-    if let Proposal::Decide(_, Decide { decision: Decision::Stop { service, .. }, .. }) = proposal {
+    if let Proposal::Decide(_, DecisionMessage { decision: Decision::Stop { service, .. }, .. }) = proposal {
         let owned = state.services.get(service).is_some_and(|record| record.owner.is_some());
         return if owned { Ok(()) } else { unlawful(1, "the service has no owner that could stop it") };
     }
-    if let Proposal::Decide(_, Decide { decision: Decision::Start { service, .. }, .. }) = proposal
+    if let Proposal::Decide(_, DecisionMessage { decision: Decision::Start { service, .. }, .. }) = proposal
         && conf.services_with_copies().contains(service)
     {
         return unlawful(1, "a service that consists of copies has no owner");
     }
-    if let Proposal::Decide(_, Decide { decision: Decision::Settle { service, state, .. }, .. }) = proposal
+    if let Proposal::Decide(_, DecisionMessage { decision: Decision::Settle { service, state, .. }, .. }) = proposal
         && !matches!(state, ServiceState::Stopped | ServiceState::Disabled)
         && !(*state == ServiceState::Started && conf.services_with_copies().contains(service))
     {
         return unlawful(1, format!("a service without an owner cannot be {}", state.name()));
     }
     let owned = match proposal {
-        Proposal::Decide(_, Decide { decision: Decision::Settle { service, state: next, .. }, .. }) => {
-            let stays = |record: &Record| record.is_stuck() && *next == ServiceState::Disabled;
+        Proposal::Decide(_, DecisionMessage { decision: Decision::Settle { service, state: next, .. }, .. }) => {
+            let stays = |record: &ServiceRecord| record.is_stuck() && *next == ServiceState::Disabled;
             state.services.get(service).filter(|record| record.state != ServiceState::Failed && !stays(record))
         }
-        Proposal::Decide(_, Decide { decision: Decision::Start { service, on, .. }, .. }) => {
+        Proposal::Decide(_, DecisionMessage { decision: Decision::Start { service, on, .. }, .. }) => {
             // A service that failed to stop can start again on the same node.
-            let stays = |record: &Record| record.is_stuck() && record.owner == Some(*on);
+            let stays = |record: &ServiceRecord| record.is_stuck() && record.owner == Some(*on);
             state.services.get(service).filter(|record| record.state != ServiceState::Failed && !stays(record))
         }
         _ => None,
@@ -121,8 +124,8 @@ fn one_owner(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<
 
 /// Law 2: nothing starts while a lost node is not fenced; and only lost nodes are fenced. A watchdog has fenced a node
 /// only if the node reported it armed, and the whole wait is over.
-fn lost_members_first(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
-    if let Proposal::Decide(_, Decide { decision: Decision::Reset { victim, waited_ms }, .. }) = proposal {
+fn lost_members_first(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
+    if let Proposal::Decide(_, DecisionMessage { decision: Decision::Reset { victim, waited_ms }, .. }) = proposal {
         let is_victim = state.lost.get(victim).is_some_and(|lost| lost.victim);
         return match state.watchdog_wait_ms(conf, *victim).filter(|_| is_victim) {
             None => unlawful(2, format!("node ID {victim} is not being fenced by an armed watchdog")),
@@ -134,7 +137,7 @@ fn lost_members_first(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -
         };
     }
     // A migrating service always has a live owner.
-    let migrates = matches!(proposal, Proposal::Decide(_, Decide { decision: Decision::Migrate { .. }, .. }));
+    let migrates = matches!(proposal, Proposal::Decide(_, DecisionMessage { decision: Decision::Migrate { .. }, .. }));
     if !migrates
         && started(state, proposal).is_some()
         && let Some(lost) = state.lost.keys().next()
@@ -145,7 +148,7 @@ fn lost_members_first(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -
 }
 
 /// Law 3: a member that sends a goodbye owns no services.
-fn goodbye_holds_nothing(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+fn goodbye_holds_nothing(state: &ReplicatedState, _: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
     let Proposal::Goodbye(node) = proposal else { return Ok(()) };
     if let Some(service) = state.owes(node) {
         return unlawful(3, format!("node ID {node} still owns {service}, or is about to start it"));
@@ -158,7 +161,7 @@ fn goodbye_holds_nothing(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -
 
 /// Law 4: a service that failed to stop stays with its node until it has stopped or that node is fenced. It is
 /// `failed` until an operator disables it.
-fn failed_stays(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+fn failed_stays(state: &ReplicatedState, _: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
     let Proposal::Decide(_, decide) = proposal else { return Ok(()) };
     let (service, frees) = match &decide.decision {
         Decision::Start { service, .. } | Decision::Settle { service, .. } => (service, true),
@@ -177,7 +180,7 @@ fn failed_stays(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Result<
 
 /// Law 5: a joining node gets no services before it has reported that it runs none that it does not own. Services
 /// that it still runs do not start on other nodes.
-fn joiner_holds_no_truth(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+fn joiner_holds_no_truth(state: &ReplicatedState, _: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
     let Some((_, on, service)) = started(state, proposal) else { return Ok(()) };
     if !state.members.get(&on).is_some_and(|member| member.clean && !member.goodbye) {
         return unlawful(5, format!("node ID {on} cannot run services now"));
@@ -191,7 +194,7 @@ fn joiner_holds_no_truth(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -
 
 /// Law 6: a decision belongs to the history in which it was made, and only the coordinator of that history makes
 /// decisions.
-fn one_history(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+fn one_history(state: &ReplicatedState, _: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
     let Proposal::Decide(from, decide) = proposal else { return Ok(()) };
     if decide.branch != state.branch {
         return unlawful(6, "it was made before the membership changed, or on the other side of a partition");
@@ -204,8 +207,8 @@ fn one_history(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Result<(
 
 /// Law 7: a configuration becomes active when every member has saved it. A version never decreases and always has the
 /// same content.
-fn one_configuration(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
-    let Proposal::Decide(_, Decide { decision: Decision::Switch { version, digest }, .. }) = proposal else {
+fn one_configuration(state: &ReplicatedState, _: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
+    let Proposal::Decide(_, DecisionMessage { decision: Decision::Switch { version, digest }, .. }) = proposal else {
         return Ok(());
     };
     let Some(offer) = &state.offer else { return unlawful(7, "no new configuration was sent") };
@@ -222,8 +225,10 @@ fn one_configuration(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Re
 }
 
 /// Law 8: a service does not start while another one may use its address or disk.
-fn one_user(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
-    let Proposal::Decide(_, Decide { decision: Decision::Start { service, .. }, .. }) = proposal else { return Ok(()) };
+fn one_user(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
+    let Proposal::Decide(_, DecisionMessage { decision: Decision::Start { service, .. }, .. }) = proposal else {
+        return Ok(());
+    };
     // Members of the first release would start the service.
     match rivals::precedes(state, conf, service).filter(|_| state.supports(Feature::SharedResources)) {
         Some(rival) => unlawful(8, format!("{} uses the same address, disk or server", rival.service)),
@@ -234,8 +239,8 @@ fn one_user(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(
 /// Law 9: a copy that may lack an acknowledged commit is not promoted, unless an operator has accepted the loss. For
 /// that, every acknowledged commit stays on a guarantor. A history that the cluster did not create proves nothing,
 /// however long it is.
-fn no_commit_lost(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
-    let Proposal::Decide(_, Decide { decision, .. }) = proposal else { return Ok(()) };
+fn no_commit_lost(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
+    let Proposal::Decide(_, DecisionMessage { decision, .. }) = proposal else { return Ok(()) };
     match decision {
         Decision::Start { service, on, .. } if conf.services_with_database().contains(service) => {
             let database = state.database(conf, service);
@@ -257,7 +262,7 @@ fn no_commit_lost(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Re
     }
 }
 
-fn keeps_guarantor(replication: &Replication, change: &RosterChange) -> Result<(), Unlawful> {
+fn keeps_guarantor(replication: &Replication, change: &RosterChange) -> Result<(), LawViolation> {
     let roster = replication.in_force().filter(|it| it.version == change.after && replication.vacancy.is_none());
     let Some(roster) = roster else { return unlawful(9, "the roles of the copies have changed since") };
     if !change.acknowledgers.is_subset(&change.guarantors) || change.acknowledgers.contains(&roster.primary) {

@@ -35,28 +35,28 @@ pub use event::{
     Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, Operation, RebootReason, Run, RunId,
 };
 pub use message::{
-    DatabaseNews, Decide, Decision, DecodeError, FenceReport, GuestReport, Hello, MESSAGE_MAX_BYTES, Message,
-    PartRemedy, Partition, Rejoin, ReplicaNews, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag,
-    WIRE,
+    DatabaseMessage, Decision, DecisionMessage, DecodeError, FenceReport, GuestReport, Hello, MESSAGE_MAX_BYTES,
+    Message, PartRemedy, Partition, Rejoin, ReplicaMessage, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES,
+    StateTag, WIRE,
 };
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
-pub use policy::next::{Hindrance, Next, Wait};
+pub use policy::next::{NextStep, PrimaryObstacle, Wait};
 pub use report::adoption::forecast_adoption;
-pub use report::survival::Outlook;
+pub use report::survival::FailoverPrediction;
 pub use report::why;
 pub use runner::checks::CHECK_INTERVAL_MS;
 pub use shared::feature::PROTOCOL;
 pub use state::copies::{Copies, CopyState, Preparation, PreparationStep};
-pub use state::doubts::Distrust;
+pub use state::doubts::MethodSkipReason;
 pub use state::guests::GuestAnswers;
-pub use state::losses::{Fenced, Lost};
+pub use state::losses::{FenceConfirmation, LostNode};
 pub use state::placement;
-pub use state::record::{Order, Record};
-pub use state::replicated::{ConfConflict, Member, Offer, Replicated, RequestRecord, StoredConf};
-pub use state::replication::{CopyReport, Promotion, Purpose, Replication, Vacancy};
+pub use state::record::{ActiveRequest, ServiceRecord};
+pub use state::replicated::{ConfConflict, Member, Offer, ReplicatedState, RequestRecord, StoredConf};
+pub use state::replication::{CopyReport, JobPurpose, PrimaryVacancy, Promotion, Replication};
 pub use state::services::Services;
-pub use state::watchdogs::Promise;
+pub use state::watchdogs::WatchdogPromise;
 pub use types::{
     AfterStop, Branch, ChangeId, Claim, ConfText, Doubt, DoubtCause, Doubts, GuestPower, Incarnation, Intent, Intents,
-    MethodFinding, MethodTried, Proof, Proofs, ViewTag, WatchdogDevice,
+    MethodAttempt, MethodFinding, Proof, Proofs, ViewTag, WatchdogDevice,
 };

@@ -6,20 +6,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use shared::attributes::Change;
+use shared::attributes::AttributeChange;
 use shared::feature::Feature;
 use shared::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, RequestId, ResourceName, ServiceName, Time};
-use shared::status::{Failure, FenceDeviceRun, FencedHow, Reason, Request, ResourceStatus, TargetStatus};
+use shared::status::{Failure, FenceConfirmationKind, FenceDeviceRun, Reason, Request, ResourceStatus, TargetStatus};
 use shared::text::ServiceState;
 
 use crate::database::{Roster, RosterVersion, SavedRoster};
 use crate::state::copies::CopyState;
 use crate::state::leftovers::Leftover;
-use crate::state::replicated::Replicated;
+use crate::state::replicated::ReplicatedState;
 use crate::state::replication::CopyReport;
-use crate::state::watchdogs::Promise;
+use crate::state::watchdogs::WatchdogPromise;
 use crate::types::{
-    AfterStop, Branch, ChangeId, Claim, ConfText, GuestPower, Incarnation, Intents, MethodFinding, MethodTried, ViewTag,
+    AfterStop, Branch, ChangeId, Claim, ConfText, GuestPower, Incarnation, Intents, MethodAttempt, MethodFinding,
+    ViewTag,
 };
 
 /// The version of the format, which does not change with the protocol: JSON after this byte. A member ignores unknown
@@ -43,13 +44,13 @@ pub enum Message {
     /// hellos with these nonces.
     Found { at: Time, view: ViewTag, members: BTreeMap<NodeId, u64> },
     /// The state for one joining node, as of the delivery of its hello.
-    Snapshot { to: NodeId, nonce: u64, view: ViewTag, state: Box<Replicated> },
+    Snapshot { to: NodeId, nonce: u64, view: ViewTag, state: Box<ReplicatedState> },
     /// A piece of a snapshot that is too long for one message: a part of the JSON text.
     SnapshotPiece { to: NodeId, nonce: u64, number: u32, count: u32, text: String },
     /// The sender has the state. `clean`: it runs no services that it does not own.
     Ready { at: Time, incarnation: Incarnation, clean: bool },
     /// The coordinator's decision. All members check it against the law at delivery.
-    Decide(Box<Decide>),
+    Decide(Box<DecisionMessage>),
     /// The result of a task.
     Report(Box<Report>),
     /// The result of a fencing attempt.
@@ -58,7 +59,7 @@ pub enum Message {
     /// the node itself.
     FencingByHand { incarnation: Incarnation, victim: NodeId },
     /// The result. `boot`: the previous boot ID of the victim.
-    FencedByHand { at: Time, incarnation: Incarnation, victim: NodeId, boot: Option<BootId>, tried: Vec<MethodTried> },
+    FencedByHand { at: Time, incarnation: Incarnation, victim: NodeId, boot: Option<BootId>, tried: Vec<MethodAttempt> },
     /// What the sender has found out about a fence method.
     MethodFinding { at: Time, finding: MethodFinding },
     /// The progress of the owner's resources; for display only.
@@ -79,7 +80,7 @@ pub enum Message {
     },
     /// Confirms the sender's membership for its watchdog, or for its countdown. `promise`: the others may rely on its
     /// watchdog.
-    Beat { incarnation: Incarnation, number: u64, promise: Option<Promise> },
+    Beat { incarnation: Incarnation, number: u64, promise: Option<WatchdogPromise> },
     /// The sender has the promise with which this daemon announced its restart.
     RestartSeen { node: NodeId, incarnation: Incarnation },
     /// The sender has promised a longer lease than cluster.conf gives, and uses it when all members have confirmed that.
@@ -89,11 +90,11 @@ pub enum Message {
     /// The sender has queried the hypervisor of a lost guest.
     GuestReport(Box<GuestReport>),
     /// About the replicated database with this name.
-    Database { at: Time, incarnation: Incarnation, database: String, news: Box<DatabaseNews> },
+    Database { at: Time, incarnation: Incarnation, database: String, news: Box<DatabaseMessage> },
     /// An agent on the sender sets an attribute. `id`: it waits for the delivery.
-    Attribute { incarnation: Incarnation, id: Option<ChangeId>, change: Change },
+    Attribute { incarnation: Incarnation, id: Option<ChangeId>, change: AttributeChange },
     /// Between the drivers, in order with the attributes. The engine ignores it.
-    Replica(Box<ReplicaNews>),
+    Replica(Box<ReplicaMessage>),
     /// The service network of the sender works again.
     LinkRestored { at: Time },
     /// The node cannot join, because its release lacks a feature that the cluster uses. Released daemons cannot decode
@@ -117,7 +118,7 @@ pub enum Message {
 /// What a member reports about a replicated database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum DatabaseNews {
+pub enum DatabaseMessage {
     /// What it has on its disk. Sent first, whenever it has joined.
     Disk(Option<SavedRoster>),
     /// It has saved the roster, or reports why it could not.
@@ -131,7 +132,7 @@ pub enum DatabaseNews {
 /// How the copies of a `<replicated>` learn what happens to one of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum ReplicaNews {
+pub enum ReplicaMessage {
     /// The nodes `to` call `notify` of the agent with these variables, without their common prefix.
     Notify { id: u64, instance: String, to: BTreeSet<NodeId>, variables: BTreeMap<String, String> },
     /// The sender has done that for the node `by`.
@@ -232,7 +233,7 @@ pub struct StateTag {
 
 /// A decision with its reason and the view in which it was made.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Decide {
+pub struct DecisionMessage {
     pub view: ViewTag,
     pub branch: Branch,
     pub at: Time,
@@ -271,7 +272,7 @@ pub enum Decision {
     /// The node has been unable to renew its lease for this long, so its watchdog has reset it.
     Reset { victim: NodeId, waited_ms: u64 },
     /// The node is assumed to be off (`clean_start`, `skip_undefined`).
-    Assume { node: NodeId, how: FencedHow },
+    Assume { node: NodeId, how: FenceConfirmationKind },
     /// The new configuration is active from now on.
     Switch { version: ConfVersion, digest: ConfDigest },
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use shared::attributes::Kept;
+use shared::attributes::PersistentAttributes;
 use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
 use shared::status::FenceVerdict;
 
@@ -56,8 +56,8 @@ pub struct Intents {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub doubts: Doubts,
     /// What agents have set for good.
-    #[serde(default, skip_serializing_if = "Kept::is_empty")]
-    pub attributes: Kept,
+    #[serde(default, skip_serializing_if = "PersistentAttributes::is_empty")]
+    pub attributes: PersistentAttributes,
 }
 
 /// The administrator's intent for one service.
@@ -184,7 +184,7 @@ pub struct WatchdogDevice {
 
 /// A fence method that `fence_node` used.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct MethodTried {
+pub struct MethodAttempt {
     pub method: String,
     pub succeeded: bool,
 }

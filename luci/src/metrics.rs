@@ -10,7 +10,7 @@ use backend::incidents::{Incident, Outage, Phase};
 use backend::watcher::Snapshot;
 use management::formats::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
 use management::judgement::checks::Check;
-use management::judgement::health::{Health, Kind, Severity, is_down};
+use management::judgement::health::{Health, ProblemKind, Severity, is_down};
 use management::setup::databases::words;
 use shared::conf::model::Conf;
 use shared::status::{
@@ -180,7 +180,7 @@ fn problem_families(text: &mut Text<'_>) {
     }
     text.out.family("ha_problems", "Problems of a cluster by kind, without accepted ones.");
     for (cluster, health) in &healths {
-        for kind in Kind::ALL {
+        for kind in ProblemKind::ALL {
             let count = health.problems.iter().filter(|problem| problem.kind == kind).count();
             text.out.sample(&[("cluster", cluster), ("kind", kind.key())], number(count));
         }

@@ -10,7 +10,7 @@ use crate::text::{ResultCode, ServiceState};
 
 /// The state that determines whether a request is accepted.
 #[derive(Debug, Clone, Copy)]
-pub struct Standing<'a> {
+pub struct AdmissionState<'a> {
     pub state: ServiceState,
     pub is_frozen: bool,
     /// Some of its resources are stopped.
@@ -57,7 +57,7 @@ fn refused_with(code: ResultCode, text: Sentence, beside_buttons: Sentence) -> A
     Admission::Refused(Obstacle { code, text, beside_buttons })
 }
 
-impl Standing<'_> {
+impl AdmissionState<'_> {
     /// Accepts or rejects a request for the service. Cluster-wide commands do not apply to a service.
     pub fn admit(&self, command: &Command) -> Admission {
         match command {

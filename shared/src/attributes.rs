@@ -32,7 +32,7 @@ pub enum Scope {
 
 /// Sets or deletes one attribute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
+pub struct AttributeChange {
     pub scope: Scope,
     pub name: String,
     pub value: Option<String>,
@@ -40,7 +40,7 @@ pub struct Change {
 
 /// The attributes that every member saves on its disk.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-pub struct Kept {
+pub struct PersistentAttributes {
     pub nodes: BTreeMap<NodeName, Values>,
     pub cluster: Values,
 }
@@ -49,7 +49,7 @@ pub struct Kept {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Attributes {
     pub of_boots: BTreeMap<NodeName, Values>,
-    pub kept: Kept,
+    pub kept: PersistentAttributes,
 }
 
 /// The attribute in which an agent says how suitable its copy is as the primary.
@@ -69,7 +69,7 @@ pub fn role_name(instance: &str) -> String {
 
 pub const ROLE_PREFIX: &str = "#role-";
 
-/// Text for people as a value that passes `Change::check`.
+/// Text for people as a value that passes `AttributeChange::check`.
 pub fn plain_value(text: &str) -> String {
     let letters = text.chars().map(|letter| match letter {
         '\'' | '`' => '’',
@@ -119,7 +119,7 @@ impl Role {
     }
 }
 
-impl Change {
+impl AttributeChange {
     /// Agents evaluate values in a shell, as root, so no value may contain what a shell would interpret there.
     pub fn check(&self) -> Result<(), Sentence> {
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.:#@".contains(letter);
@@ -139,7 +139,7 @@ impl Change {
     }
 }
 
-impl Kept {
+impl PersistentAttributes {
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty() && self.cluster.is_empty()
     }
@@ -178,7 +178,7 @@ impl Attributes {
     }
 
     /// Returns whether anything changed.
-    pub fn apply(&mut self, change: &Change) -> Result<bool, Sentence> {
+    pub fn apply(&mut self, change: &AttributeChange) -> Result<bool, Sentence> {
         change.check()?;
         let known = self.get(&change.scope, &change.name);
         if known == change.value.as_deref() {
@@ -212,8 +212,8 @@ impl Attributes {
 mod tests {
     use super::*;
 
-    fn change(scope: Scope, name: &str, value: Option<&str>) -> Change {
-        Change { scope, name: name.into(), value: value.map(str::to_owned) }
+    fn change(scope: Scope, name: &str, value: Option<&str>) -> AttributeChange {
+        AttributeChange { scope, name: name.into(), value: value.map(str::to_owned) }
     }
 
     #[test]

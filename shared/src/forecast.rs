@@ -69,12 +69,13 @@ pub struct Forecast {
     /// Whether the node runs a service now.
     pub runs_services: bool,
     /// `None`: the node is not fenced without an operator.
-    pub recovery: Option<FencedAfter>,
+    pub recovery: Option<FencingTimes>,
 }
 
 /// Times from the failure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct FencedAfter {
+#[schemars(rename = "FencedAfter")]
+pub struct FencingTimes {
     pub detected_ms: u64,
     /// The fence device reveals the failure before corosync's timeouts end.
     pub is_detected_early: bool,
@@ -86,7 +87,7 @@ pub struct FencedAfter {
 
 /// What the state of the cluster adds to its configuration.
 #[derive(Debug, Clone, Copy)]
-pub struct Circumstances {
+pub struct ForecastContext {
     /// The number of members without the node.
     pub remaining: usize,
     /// How long they wait before they fence it.
@@ -95,9 +96,9 @@ pub struct Circumstances {
     pub watchdog_wait_ms: Option<u64>,
 }
 
-impl FencedAfter {
+impl FencingTimes {
     /// `None` if no fence method succeeds.
-    pub fn estimate(conf: &Conf, node: &Node, failure: NodeFailure, given: Circumstances) -> Option<Self> {
+    pub fn estimate(conf: &Conf, node: &Node, failure: NodeFailure, given: ForecastContext) -> Option<Self> {
         let is_reported = failure == NodeFailure::PowerOff && fast_detection::power_devices(node).is_some();
         let is_detected_early = is_reported && fast_detection::is_on(conf);
         let membership_ms = if is_detected_early {
@@ -232,9 +233,9 @@ mod tests {
         ))
         .unwrap();
         let given =
-            Circumstances { remaining: 2, delay_ms: conf.fence_daemon.post_fail_delay_s * 1000, watchdog_wait_ms };
+            ForecastContext { remaining: 2, delay_ms: conf.fence_daemon.post_fail_delay_s * 1000, watchdog_wait_ms };
         NodeFailure::ALL.map(|failure| {
-            let found = FencedAfter::estimate(&conf, &conf.nodes[0], failure, given);
+            let found = FencingTimes::estimate(&conf, &conf.nodes[0], failure, given);
             found.map_or_else(|| "never".to_owned(), |it| format!("{} {}", it.method, it.fenced_ms))
         })
     }

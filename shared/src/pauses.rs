@@ -112,11 +112,11 @@ pub struct Advice {
     pub longest: Option<(u32, NodeName)>,
     /// Days of the shortest record.
     pub days: u32,
-    pub verdict: Verdict,
+    pub verdict: TokenAdvice,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum TokenAdvice {
     /// The records are still too short.
     Wait {
         virtual_machines: bool,
@@ -142,13 +142,13 @@ pub fn advise(token_ms: u64, nodes: &[(NodeName, Option<&Pauses>)]) -> Advice {
     let least_ms = if nodes.len() > 2 { TOKEN_MS_MIN } else { TOKEN_MS_MIN_TWO_NODES };
     let safe_ms = (pause_ms * TIMES_THE_PAUSE).next_multiple_of(100).max(least_ms);
     let verdict = if token_ms < pause_ms * TIMES_TOO_SHORT {
-        Verdict::TooShort { token_ms: safe_ms }
+        TokenAdvice::TooShort { token_ms: safe_ms }
     } else if !nodes.iter().all(|(_, pauses)| pauses.is_some_and(Pauses::is_enough)) {
-        Verdict::Wait { virtual_machines: records().any(|(_, pauses)| pauses.virtual_machine) }
+        TokenAdvice::Wait { virtual_machines: records().any(|(_, pauses)| pauses.virtual_machine) }
     } else if safe_ms < token_ms {
-        Verdict::Shorter { token_ms: safe_ms }
+        TokenAdvice::Shorter { token_ms: safe_ms }
     } else {
-        Verdict::Fits
+        TokenAdvice::Fits
     };
     Advice { longest, days: minutes / MINUTES_ENOUGH, verdict }
 }
@@ -191,10 +191,10 @@ impl Detection {
             detection_ms,
             longest_pause_ms: longest.map(|(pause_ms, _)| pause_ms),
             advised_token_ms: match verdict {
-                Verdict::Shorter { token_ms } | Verdict::TooShort { token_ms } => Some(token_ms),
-                Verdict::Wait { .. } | Verdict::Fits => None,
+                TokenAdvice::Shorter { token_ms } | TokenAdvice::TooShort { token_ms } => Some(token_ms),
+                TokenAdvice::Wait { .. } | TokenAdvice::Fits => None,
             },
-            too_short: matches!(verdict, Verdict::TooShort { .. }),
+            too_short: matches!(verdict, TokenAdvice::TooShort { .. }),
             explanation: [Some(noticed), pause, Some(explain(verdict, conf))]
                 .into_iter()
                 .flatten()
@@ -204,27 +204,27 @@ impl Detection {
     }
 }
 
-fn explain(verdict: Verdict, conf: &Conf) -> Sentence {
+fn explain(verdict: TokenAdvice, conf: &Conf) -> Sentence {
     let detects_power_off =
         fast_detection::is_on(conf) && conf.nodes.iter().any(|node| fast_detection::power_devices(node).is_some());
     match verdict {
-        Verdict::Wait { virtual_machines: false } => {
+        TokenAdvice::Wait { virtual_machines: false } => {
             sentence!("Advice on the token timeout is available when the nodes have been online for a day.")
         }
-        Verdict::Wait { virtual_machines: true } => sentence!(
+        TokenAdvice::Wait { virtual_machines: true } => sentence!(
             "Advice on the token timeout is available when the nodes have been online for two weeks, because the host \
              of a virtual machine can pause it."
         ),
-        Verdict::Fits => sentence!("The current token timeout is suitable."),
-        Verdict::Shorter { token_ms } if detects_power_off && token_ms < fast_detection::TOKEN_MS_MIN => sentence!(
+        TokenAdvice::Fits => sentence!("The current token timeout is suitable."),
+        TokenAdvice::Shorter { token_ms } if detects_power_off && token_ms < fast_detection::TOKEN_MS_MIN => sentence!(
             "A token timeout of {time} s is safe and speeds up the failover of a node that hangs. Below 1 s, fast \
              failure detection is off, so the failover of a node that is switched off can take longer than now.",
             time = seconds(token_ms)
         ),
-        Verdict::Shorter { token_ms } => {
+        TokenAdvice::Shorter { token_ms } => {
             sentence!("A token timeout of {time} s is safe and speeds up failover.", time = seconds(token_ms))
         }
-        Verdict::TooShort { token_ms } => sentence!(
+        TokenAdvice::TooShort { token_ms } => sentence!(
             "The token timeout is too short for these pauses: healthy nodes may be fenced. Use {time} s or find the \
              cause.",
             time = seconds(token_ms)
@@ -249,7 +249,7 @@ mod tests {
         pauses
     }
 
-    fn verdict(token_ms: u64, records: &[&Pauses]) -> Verdict {
+    fn verdict(token_ms: u64, records: &[&Pauses]) -> TokenAdvice {
         let nodes: Vec<_> = records.iter().map(|pauses| (NodeName::from("n"), Some(*pauses))).collect();
         advise(token_ms, &nodes).verdict
     }
@@ -257,14 +257,14 @@ mod tests {
     #[test]
     fn a_shorter_timeout_is_advised_after_a_day_and_fits_the_longest_pause_of_all_nodes() {
         let (quiet, busy) = (record(14, 20), record(14, 61));
-        assert_eq!(verdict(10_000, &[&quiet, &busy]), Verdict::Shorter { token_ms: 700 });
-        assert_eq!(verdict(700, &[&quiet, &busy]), Verdict::Fits);
-        assert_eq!(verdict(10_000, &[&quiet]), Verdict::Shorter { token_ms: 500 });
-        assert_eq!(verdict(10_000, &[&quiet, &quiet]), Verdict::Shorter { token_ms: 500 });
-        assert_eq!(verdict(10_000, &[&quiet, &quiet, &quiet]), Verdict::Shorter { token_ms: 300 });
+        assert_eq!(verdict(10_000, &[&quiet, &busy]), TokenAdvice::Shorter { token_ms: 700 });
+        assert_eq!(verdict(700, &[&quiet, &busy]), TokenAdvice::Fits);
+        assert_eq!(verdict(10_000, &[&quiet]), TokenAdvice::Shorter { token_ms: 500 });
+        assert_eq!(verdict(10_000, &[&quiet, &quiet]), TokenAdvice::Shorter { token_ms: 500 });
+        assert_eq!(verdict(10_000, &[&quiet, &quiet, &quiet]), TokenAdvice::Shorter { token_ms: 300 });
         let mut short = Pauses::default();
         short.add_minute(14);
-        assert_eq!(verdict(10_000, &[&quiet, &short]), Verdict::Wait { virtual_machines: false });
+        assert_eq!(verdict(10_000, &[&quiet, &short]), TokenAdvice::Wait { virtual_machines: false });
     }
 
     #[test]
@@ -293,15 +293,15 @@ mod tests {
     #[test]
     fn virtual_machines_are_observed_for_two_weeks() {
         let machine = |days| Pauses { virtual_machine: true, ..record(days, 10) };
-        assert_eq!(verdict(3000, &[&machine(13)]), Verdict::Wait { virtual_machines: true });
-        assert_eq!(verdict(3000, &[&machine(14)]), Verdict::Shorter { token_ms: 500 });
+        assert_eq!(verdict(3000, &[&machine(13)]), TokenAdvice::Wait { virtual_machines: true });
+        assert_eq!(verdict(3000, &[&machine(14)]), TokenAdvice::Shorter { token_ms: 500 });
     }
 
     #[test]
     fn pauses_near_the_timeout_are_reported_at_once() {
         let mut pauses = Pauses::default();
         pauses.add(1, 400);
-        assert_eq!(verdict(1000, &[&pauses]), Verdict::TooShort { token_ms: 4000 });
+        assert_eq!(verdict(1000, &[&pauses]), TokenAdvice::TooShort { token_ms: 4000 });
     }
 
     #[test]

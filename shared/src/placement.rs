@@ -21,14 +21,15 @@ use crate::sentence::Sentence;
 /// Rating of a node by a failover domain (rhel6.md#scores).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
-pub enum Level {
+#[schemars(rename = "Level")]
+pub enum RatingLevel {
     Illegal,
     Good,
     Better,
     Best,
 }
 
-impl Level {
+impl RatingLevel {
     /// Name in the output of `rg_test rank`.
     pub fn name(self) -> &'static str {
         match self {
@@ -52,7 +53,7 @@ impl Level {
 
 /// The situation in which a node is rated.
 #[derive(Debug, Clone, Copy)]
-pub struct Situation<'a> {
+pub struct RatingContext<'a> {
     /// Nodes that can run services.
     pub online: &'a [NodeId],
     pub owner: Option<NodeId>,
@@ -62,16 +63,18 @@ pub struct Situation<'a> {
 
 /// A rating and its reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Judgement {
-    pub level: Level,
+#[schemars(rename = "Judgement")]
+pub struct NodeRating {
+    pub level: RatingLevel,
     #[serde(flatten)]
-    pub why: Why,
+    pub why: RatingReason,
 }
 
 /// The case of rhel6.md#scores that applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "why", rename_all = "kebab-case")]
-pub enum Why {
+#[schemars(rename = "Why")]
+pub enum RatingReason {
     Offline,
     /// The service has no failover domain, or one that is not defined.
     NoDomain,
@@ -102,7 +105,7 @@ pub enum Why {
     },
 }
 
-impl Why {
+impl RatingReason {
     /// The reason in English.
     pub fn text(self) -> String {
         self.sentence().text()
@@ -141,19 +144,19 @@ pub fn is_allowed(conf: &Conf, service: &Service, node: NodeId) -> bool {
 }
 
 /// The level of one node for one service.
-pub fn level(conf: &Conf, service: &Service, node: NodeId, situation: Situation<'_>) -> Level {
+pub fn level(conf: &Conf, service: &Service, node: NodeId, situation: RatingContext<'_>) -> RatingLevel {
     evaluate(conf, service, node, situation).level
 }
 
 /// The level of one node for one service and its reason, in exactly the order of rhel6.md#scores.
-pub fn evaluate(conf: &Conf, service: &Service, node: NodeId, situation: Situation<'_>) -> Judgement {
+pub fn evaluate(conf: &Conf, service: &Service, node: NodeId, situation: RatingContext<'_>) -> NodeRating {
     let online = |id: NodeId| situation.online.contains(&id);
-    let evaluated = |level, why| Judgement { level, why };
+    let evaluated = |level, why| NodeRating { level, why };
     if !online(node) {
-        return evaluated(Level::Illegal, Why::Offline);
+        return evaluated(RatingLevel::Illegal, RatingReason::Offline);
     }
     let Some(domain) = service.domain.as_ref().and_then(|name| conf.domain(name)) else {
-        return evaluated(Level::Best, Why::NoDomain);
+        return evaluated(RatingLevel::Best, RatingReason::NoDomain);
     };
     let priorities: BTreeMap<NodeId, u32> = domain
         .nodes
@@ -163,24 +166,24 @@ pub fn evaluate(conf: &Conf, service: &Service, node: NodeId, situation: Situati
         .collect();
     let Some(&preferred) = priorities.values().min() else {
         return if domain.restricted {
-            evaluated(Level::Illegal, Why::RestrictedOffline)
+            evaluated(RatingLevel::Illegal, RatingReason::RestrictedOffline)
         } else {
-            evaluated(Level::Best, Why::DomainOffline)
+            evaluated(RatingLevel::Best, RatingReason::DomainOffline)
         };
     };
     let Some(&priority) = priorities.get(&node) else {
         return if domain.restricted {
-            evaluated(Level::Illegal, Why::OutsideRestricted)
+            evaluated(RatingLevel::Illegal, RatingReason::OutsideRestricted)
         } else {
-            evaluated(Level::Good, Why::Outside)
+            evaluated(RatingLevel::Good, RatingReason::Outside)
         };
     };
     let stays = domain.nofailback && situation.running && situation.owner.is_some_and(online);
     let owned_here = situation.owner == Some(node);
     match (priority > preferred, stays) {
-        (true, true) if owned_here => evaluated(Level::Best, Why::Keeps { priority }),
-        (true, _) => evaluated(Level::Better, Why::LessPreferred { priority, preferred }),
-        (false, true) if !owned_here => evaluated(Level::Better, Why::KeptElsewhere { priority }),
-        (false, _) => evaluated(Level::Best, Why::Preferred { priority }),
+        (true, true) if owned_here => evaluated(RatingLevel::Best, RatingReason::Keeps { priority }),
+        (true, _) => evaluated(RatingLevel::Better, RatingReason::LessPreferred { priority, preferred }),
+        (false, true) if !owned_here => evaluated(RatingLevel::Better, RatingReason::KeptElsewhere { priority }),
+        (false, _) => evaluated(RatingLevel::Best, RatingReason::Preferred { priority }),
     }
 }

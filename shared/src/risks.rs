@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::attributes::{Change, Scope, Values, plain_value};
+use crate::attributes::{AttributeChange, Scope, Values, plain_value};
 use crate::ids::Time;
 
 const PREFIX: &str = "#risk:";
@@ -32,12 +32,14 @@ pub fn meant<'a>(key: &str, known: impl IntoIterator<Item = &'a String>) -> BTre
 
 impl AcceptedRisk {
     /// The changes that save or withdraw it. A long reason is shortened.
-    pub fn changes(&self, now: Time) -> [Change; 3] {
+    pub fn changes(&self, now: Time) -> [AttributeChange; 3] {
         let (id, term) = (crate::conf::digest(&self.key).0, plain_value(&format!("{} {}", self.until.0, self.by)));
-        [("key", self.key.clone()), ("reason", plain_value(&self.reason)), ("term", term)].map(|(part, value)| Change {
-            scope: Scope::Cluster,
-            name: format!("{PREFIX}{id}:{part}"),
-            value: (self.until > now).then_some(value),
+        [("key", self.key.clone()), ("reason", plain_value(&self.reason)), ("term", term)].map(|(part, value)| {
+            AttributeChange {
+                scope: Scope::Cluster,
+                name: format!("{PREFIX}{id}:{part}"),
+                value: (self.until > now).then_some(value),
+            }
         })
     }
 

@@ -100,7 +100,7 @@ macro_rules! sentence {
         const { assert!($crate::sentence::has_places($text, &[$(stringify!($name)),*]), "places and values differ") };
         $crate::sentence::Sentence::new(
             $text,
-            vec![$((stringify!($name), $crate::sentence::Part::part(&$crate::sentence!(@value $name $(= $value)?)))),*],
+            vec![$((stringify!($name), $crate::sentence::PlaceholderValue::part(&$crate::sentence!(@value $name $(= $value)?)))),*],
         )
     }};
 }
@@ -148,38 +148,38 @@ const fn is_place(text: &[u8], start: usize, name: &[u8]) -> bool {
 }
 
 /// A type that can fill a placeholder.
-pub trait Part {
+pub trait PlaceholderValue {
     /// The value of a placeholder.
     fn part(&self) -> Value;
 }
 
-impl<T: Part + ?Sized> Part for &T {
+impl<T: PlaceholderValue + ?Sized> PlaceholderValue for &T {
     fn part(&self) -> Value {
         (*self).part()
     }
 }
 
-impl Part for Sentence {
+impl PlaceholderValue for Sentence {
     fn part(&self) -> Value {
         Value::Sentence(self.clone())
     }
 }
 
-impl Part for Value {
+impl PlaceholderValue for Value {
     fn part(&self) -> Value {
         self.clone()
     }
 }
 
-impl Part for Text {
+impl PlaceholderValue for Text {
     fn part(&self) -> Value {
-        self.sentence().map_or_else(|| Value::Text(self.text.clone()), Part::part)
+        self.sentence().map_or_else(|| Value::Text(self.text.clone()), PlaceholderValue::part)
     }
 }
 
 macro_rules! names_and_numbers {
     ($($kind:ty),*) => {
-        $(impl Part for $kind {
+        $(impl PlaceholderValue for $kind {
             fn part(&self) -> Value {
                 Value::Text(self.to_string())
             }

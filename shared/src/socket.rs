@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::attributes::{Attributes, Change};
+use crate::attributes::{AttributeChange, Attributes};
 use crate::ids::{ConfDigest, ConfVersion, NodeName, RequestId, ServiceName};
 use crate::status::{Answer, ClusterStatus, FenceAttempt, Outcome, Request, StreamItem, StreamPosition};
 use crate::survival::{Survival, SurvivalQuery};
@@ -19,10 +19,10 @@ pub const SOCKET_PATH: &str = "/run/cluster/rgmanager.sk";
 /// Timeout for all members to check and save a new configuration. Slow agents and disks delay it.
 pub const STORE_LIMIT: Duration = Duration::from_secs(300);
 
-/// Timeout for `Ask::CheckConf`, which runs agents.
+/// Timeout for `SocketRequest::CheckConf`, which runs agents.
 pub const CHECK_LIMIT: Duration = Duration::from_secs(60);
 
-/// Timeout for `Ask::VerifyOff`: a query of slow devices, and a failure that corosync has not noticed yet.
+/// Timeout for `SocketRequest::VerifyOff`: a query of slow devices, and a failure that corosync has not noticed yet.
 pub const VERIFY_LIMIT: Duration = Duration::from_secs(90);
 
 /// Longest line either side accepts. A cluster.conf of 1 MiB with every byte escaped fits.
@@ -31,7 +31,7 @@ pub const LINE_MAX_BYTES: usize = 8 * 1024 * 1024;
 /// A request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case")]
-pub enum Ask {
+pub enum SocketRequest {
     /// → `Reply::Status`.
     Status,
     /// → any number of `Reply::Stream`, first a `Whole` or the changes missed since the position.
@@ -75,7 +75,7 @@ pub enum Ask {
     /// → `Reply::Attributes`.
     Attributes,
     /// → `Reply::Done` when the change has been delivered to all members.
-    SetAttribute { change: Change },
+    SetAttribute { change: AttributeChange },
     /// Move services away and leave the cluster (`systemctl stop rgmanager`) → `Reply::Done` afterwards.
     Leave,
 }
@@ -113,7 +113,7 @@ pub enum Reply {
         text: String,
     },
     PutConf {
-        result: PutConf,
+        result: PutConfResult,
     },
     Findings {
         findings: Vec<crate::conf::Finding>,
@@ -157,7 +157,7 @@ pub enum Reply {
 /// active.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "result", rename_all = "kebab-case")]
-pub enum PutConf {
+pub enum PutConfResult {
     Accepted {
         version: ConfVersion,
         digest: ConfDigest,

@@ -10,7 +10,7 @@ use crate::placement::prerequisites::is_lack;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
 use crate::status::{ClusterStatus, Reason, Refusal};
-pub use crate::status::{Fault, WeakPoint, Weakness};
+pub use crate::status::{Fault, WeakPoint, WeakPointCause};
 use crate::text::ServiceState;
 
 /// Which failures to try, and with which configuration.
@@ -55,8 +55,8 @@ impl Survival {
         self.unless = status.services.iter().flat_map(|service| status.doubts(service)).next().map(Text::from);
         for service in &status.services {
             let (Some(node), Some(evidence)) = (&service.owner, &service.evidence) else { continue };
-            let unfenced = cluster.fails_to_fence(node).map(|_| Weakness::FencingFails { node: node.clone() });
-            let blocked = |why: Sentence| Weakness::Blocked { reason: Reason::Excluded { why: why.into() } };
+            let unfenced = cluster.fails_to_fence(node).map(|_| WeakPointCause::FencingFails { node: node.clone() });
+            let blocked = |why: Sentence| WeakPointCause::Blocked { reason: Reason::Excluded { why: why.into() } };
             let Some(cause) = unfenced.or_else(|| evidence.failed_everywhere().map(blocked)) else { continue };
             let failure = Fault::Node { node: node.clone() };
             if self.weak_points.iter().any(|it| it.failure == failure && it.services.contains(&service.name)) {
@@ -161,70 +161,79 @@ impl WeakPoint {
     /// The cause, as a sentence.
     pub fn why(&self) -> Sentence {
         match &self.cause {
-            Weakness::NoQuorum { .. } => sentence!("The remaining nodes have no quorum."),
-            Weakness::NoFenceMethod { node } => sentence!("{node} has no fence method.", node),
-            Weakness::FencingFails { node } => sentence!("No remaining fence method can fence {node}.", node),
-            Weakness::OnlySbdDisk => sentence!("Nodes reset when they lose their only SBD disk."),
-            Weakness::RebootRequired { node } => {
+            WeakPointCause::NoQuorum { .. } => sentence!("The remaining nodes have no quorum."),
+            WeakPointCause::NoFenceMethod { node } => sentence!("{node} has no fence method.", node),
+            WeakPointCause::FencingFails { node } => sentence!("No remaining fence method can fence {node}.", node),
+            WeakPointCause::OnlySbdDisk => sentence!("Nodes reset when they lose their only SBD disk."),
+            WeakPointCause::RebootRequired { node } => {
                 sentence!("Recovery waits until {node} has rebooted or is confirmed off.", node)
             }
-            Weakness::NoOtherNode { domain: Some(domain) } => {
+            WeakPointCause::NoOtherNode { domain: Some(domain) } => {
                 sentence!("No other node of the restricted failover domain {domain} is available.", domain)
             }
-            Weakness::NoOtherNode { domain: None } => sentence!("No other node is available."),
+            WeakPointCause::NoOtherNode { domain: None } => sentence!("No other node is available."),
             // A failed trial never prevents a failover.
-            Weakness::Blocked { reason: Reason::Excluded { why } } if is_of_trial(why) => {
+            WeakPointCause::Blocked { reason: Reason::Excluded { why } } if is_of_trial(why) => {
                 sentence!("The recovery may fail: {why}.", why)
             }
-            Weakness::Blocked { reason } => sentence!("Recovery is blocked: {reason}.", reason = reason.sentence()),
+            WeakPointCause::Blocked { reason } => {
+                sentence!("Recovery is blocked: {reason}.", reason = reason.sentence())
+            }
         }
     }
 
     /// What removes the weak point.
     pub fn remedy(&self) -> Sentence {
         match (&self.cause, &self.failure) {
-            (Weakness::NoQuorum { .. } | Weakness::NoOtherNode { .. }, Fault::FenceDevice { guests, .. })
-                if guests.len() > 1 =>
-            {
+            (
+                WeakPointCause::NoQuorum { .. } | WeakPointCause::NoOtherNode { .. },
+                Fault::FenceDevice { guests, .. },
+            ) if guests.len() > 1 => {
                 sentence!("Move these guests to separate hosts.")
             }
-            (Weakness::FencingFails { .. }, Fault::FenceDevice { guests, .. }) if !guests.is_empty() => sentence!(
-                "Add the watchdog, and a witness for two nodes. With VMware, use SBD, or let vSphere HA restart the guest."
-            ),
-            (Weakness::NoQuorum { .. }, Fault::Link { .. }) => {
+            (WeakPointCause::FencingFails { .. }, Fault::FenceDevice { guests, .. }) if !guests.is_empty() => {
+                sentence!(
+                    "Add the watchdog, and a witness for two nodes. With VMware, use SBD, or let vSphere HA restart the guest."
+                )
+            }
+            (WeakPointCause::NoQuorum { .. }, Fault::Link { .. }) => {
                 sentence!("Add a second link, unless this network is already redundant (bonding over two switches).")
             }
-            (Weakness::NoQuorum { offline }, _) if !offline.is_empty() => {
+            (WeakPointCause::NoQuorum { offline }, _) if !offline.is_empty() => {
                 let nodes: Vec<&str> = offline.iter().map(NodeName::as_str).collect();
                 sentence!("Start {nodes}.", nodes = nodes.join(", "))
             }
-            (Weakness::NoQuorum { .. }, _) => sentence!("Add a node or a working quorum device."),
-            (Weakness::NoFenceMethod { node }, _) => sentence!("Add a fence method for {node}.", node),
-            (Weakness::OnlySbdDisk, _) => sentence!("Set up SBD with three disks on separate storage systems."),
-            (Weakness::FencingFails { node }, Fault::PlugPulled { .. }) => {
+            (WeakPointCause::NoQuorum { .. }, _) => sentence!("Add a node or a working quorum device."),
+            (WeakPointCause::NoFenceMethod { node }, _) => sentence!("Add a fence method for {node}.", node),
+            (WeakPointCause::OnlySbdDisk, _) => sentence!("Set up SBD with three disks on separate storage systems."),
+            (WeakPointCause::FencingFails { node }, Fault::PlugPulled { .. }) => {
                 sentence!("Add the watchdog, SBD or a power switch as a further fence method of {node}.", node)
             }
-            (Weakness::FencingFails { node }, _) => {
+            (WeakPointCause::FencingFails { node }, _) => {
                 sentence!("Add a second fence method for {node} that uses another device.", node)
             }
-            (Weakness::RebootRequired { .. }, _) => {
+            (WeakPointCause::RebootRequired { .. }, _) => {
                 sentence!("Turn off `require_witness` if fencing is proven, or keep an operator on call.")
             }
-            (Weakness::NoOtherNode { domain: Some(domain) }, _) => {
+            (WeakPointCause::NoOtherNode { domain: Some(domain) }, _) => {
                 sentence!("Add a node to failover domain {domain}, or bring its other nodes back.", domain)
             }
-            (Weakness::Blocked { reason: Reason::Frozen }, _) => sentence!("Unfreeze the service after maintenance."),
-            (Weakness::Blocked { reason: Reason::Locked }, _) => sentence!("Unlock the services after maintenance."),
-            (Weakness::Blocked { reason: Reason::DependencyMissing { service } }, _) => {
+            (WeakPointCause::Blocked { reason: Reason::Frozen }, _) => {
+                sentence!("Unfreeze the service after maintenance.")
+            }
+            (WeakPointCause::Blocked { reason: Reason::Locked }, _) => {
+                sentence!("Unlock the services after maintenance.")
+            }
+            (WeakPointCause::Blocked { reason: Reason::DependencyMissing { service } }, _) => {
                 sentence!("Let {service} run on another node, too.", service = service.bare())
             }
-            (Weakness::Blocked { reason: Reason::Excluded { why } }, _) if is_lack(why) || is_of_trial(why) => {
+            (WeakPointCause::Blocked { reason: Reason::Excluded { why } }, _) if is_lack(why) || is_of_trial(why) => {
                 sentence!("Solve the problem of that node; see: clustat --problems")
             }
-            (Weakness::Blocked { reason: Reason::Excluded { .. } }, _) => {
+            (WeakPointCause::Blocked { reason: Reason::Excluded { .. } }, _) => {
                 sentence!("Add capacity or a node, or relax the placement rules.")
             }
-            (Weakness::NoOtherNode { domain: None } | Weakness::Blocked { .. }, _) => {
+            (WeakPointCause::NoOtherNode { domain: None } | WeakPointCause::Blocked { .. }, _) => {
                 sentence!("Add a node, or bring back the nodes that are offline or in standby.")
             }
         }
@@ -244,7 +253,7 @@ mod tests {
         let point = |(node, services): &(&str, &[&str])| WeakPoint {
             failure: Fault::Node { node: (*node).into() },
             services: services.iter().map(|name| ServiceName::parse(name)).collect(),
-            cause: Weakness::NoOtherNode { domain: None },
+            cause: WeakPointCause::NoOtherNode { domain: None },
         };
         Survival { services: 3, weak_points: points.iter().map(point).collect(), ..Survival::default() }
     }

@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::attributes::{Change, Scope, Values, plain_value};
+use crate::attributes::{AttributeChange, Scope, Values, plain_value};
 use crate::ids::{NodeName, ServiceName, Time};
 use crate::status::{ClusterStatus, Reason, ServiceStatus};
 use crate::text::ServiceState;
@@ -34,14 +34,14 @@ pub struct TaskMark {
 
 impl TaskMark {
     /// The change that removes the mark of a task.
-    pub fn end(id: &str) -> Change {
-        Change { scope: Scope::Cluster, name: format!("{PREFIX}{id}"), value: None }
+    pub fn end(id: &str) -> AttributeChange {
+        AttributeChange { scope: Scope::Cluster, name: format!("{PREFIX}{id}"), value: None }
     }
 
-    pub fn renewal(&self, now: Time) -> Change {
+    pub fn renewal(&self, now: Time) -> AttributeChange {
         let (node, origin) = (self.node.as_ref().map_or("", NodeName::as_str), self.origin.replace('|', " "));
         let value = format!("{}|{}|{node}|{origin}|{}", now.0, self.since.0, self.title);
-        Change { value: Some(plain_value(&value)), ..Self::end(&self.id) }
+        AttributeChange { value: Some(plain_value(&value)), ..Self::end(&self.id) }
     }
 
     /// Those in the attributes of the cluster.
@@ -75,9 +75,9 @@ impl TaskMark {
     }
 
     /// The changes that note disabled services, and that remove the marks of stopped tasks that have left nothing.
-    pub fn upkeep(values: &Values, status: &ClusterStatus) -> Vec<Change> {
+    pub fn upkeep(values: &Values, status: &ClusterStatus) -> Vec<AttributeChange> {
         let marks = Self::all(values, status.at);
-        let note = |id: &str, service: Option<&ServiceName>| Change {
+        let note = |id: &str, service: Option<&ServiceName>| AttributeChange {
             scope: Scope::Cluster,
             name: format!("{SERVICE_PREFIX}{id}"),
             value: service.map(ToString::to_string),

@@ -6,9 +6,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::agents::footprint::Rival;
+use crate::agents::footprint::ServiceConflict;
 use crate::ids::{NodeName, ServiceName};
-use crate::placement::{Judgement, Level};
+use crate::placement::{NodeRating, RatingLevel};
 use crate::sentence;
 use crate::sentence::Sentence;
 use crate::status::{Command, DatabaseReason, Fact, Failure, Reason, Refusal, RequestStatus};
@@ -70,7 +70,7 @@ impl Explanation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeExplanation {
     pub node: NodeName,
-    pub verdict: Verdict,
+    pub verdict: NodeEligibility,
     pub tests: Vec<Test>,
     /// Set if the service follows connectivity targets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -97,7 +97,8 @@ impl NodeExplanation {
 /// Result of the checks of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "verdict", rename_all = "kebab-case")]
-pub enum Verdict {
+#[schemars(rename = "Verdict")]
+pub enum NodeEligibility {
     /// The current owner.
     Owner,
     /// Can run the service. Rank 1 is the next choice.
@@ -111,7 +112,8 @@ pub enum Verdict {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(inline)]
-pub enum Outcome {
+#[schemars(rename = "Outcome")]
+pub enum TestOutcome {
     Passes,
     Blocks,
     /// For information only.
@@ -200,14 +202,14 @@ pub enum Test {
     },
     /// Node check: rating by the failover domain.
     Domain {
-        judgement: Judgement,
+        judgement: NodeRating,
     },
     /// Node check: services that cannot share the node with this one because of `exclusive`.
     Exclusive {
         with: Vec<ServiceName>,
         /// A service that needs the same address, disk or files. As a check of the service: it cannot run on any node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        rival: Option<Rival>,
+        rival: Option<ServiceConflict>,
     },
     /// No copy of the service's database can be promoted yet.
     Database {
@@ -220,7 +222,7 @@ pub enum Test {
     /// A placement rule of cluster.conf.
     Rule {
         rule: RuleKind,
-        outcome: Outcome,
+        outcome: TestOutcome,
         why: Sentence,
     },
     /// Node check: the service just failed to start there.
@@ -260,23 +262,23 @@ pub enum Test {
 
 impl Test {
     /// Effect of the check on starting the service.
-    pub fn outcome(&self) -> Outcome {
-        let passes = |holds: bool| if holds { Outcome::Passes } else { Outcome::Blocks };
+    pub fn outcome(&self) -> TestOutcome {
+        let passes = |holds: bool| if holds { TestOutcome::Passes } else { TestOutcome::Blocks };
         match self {
-            Self::Quorate { quorate, .. } => quorate.map_or(Outcome::Unknown, passes),
+            Self::Quorate { quorate, .. } => quorate.map_or(TestOutcome::Unknown, passes),
             Self::AllFenced { waits_for, .. } => passes(waits_for.is_empty()),
             Self::Enabled { disabled, .. } => passes(!disabled),
             Self::Frozen { frozen } => passes(!frozen),
             Self::Locked { locked } => passes(!locked),
             Self::Parked | Self::NextAttempt { .. } | Self::Claimed { .. } | Self::StopFailed { .. } | Self::Tried => {
-                Outcome::Blocks
+                TestOutcome::Blocks
             }
-            Self::Database { .. } => Outcome::Blocks,
+            Self::Database { .. } => TestOutcome::Blocks,
             Self::Rule { outcome, .. } => *outcome,
             Self::DatabaseCopy { is_current } => passes(*is_current),
             Self::Dependency { started, .. } => passes(*started),
             Self::Member { member, leaving, standby, .. } => passes(*member && !leaving && !standby),
-            Self::Domain { judgement } => passes(judgement.level > Level::Illegal),
+            Self::Domain { judgement } => passes(judgement.level > RatingLevel::Illegal),
             Self::Exclusive { with, .. } => passes(with.is_empty()),
             Self::Request { .. }
             | Self::Restarts { .. }
@@ -286,7 +288,7 @@ impl Test {
             | Self::Load { .. }
             | Self::Targets { .. }
             | Self::Waits { .. }
-            | Self::TargetMoves { .. } => Outcome::Told,
+            | Self::TargetMoves { .. } => TestOutcome::Told,
         }
     }
 
@@ -403,13 +405,13 @@ impl Test {
                 sentence!("is online, but rgmanager has not joined or is not running")
             }
             Self::Member { member: false, online: false, .. } => sentence!("is offline"),
-            Self::Domain { judgement: Judgement { level, why } } => {
+            Self::Domain { judgement: NodeRating { level, why } } => {
                 let why = why.sentence();
                 match level {
-                    Level::Best => sentence!("first choice: {why}", why),
-                    Level::Better => sentence!("second choice: {why}", why),
-                    Level::Good => sentence!("allowed: {why}", why),
-                    Level::Illegal => sentence!("not allowed: {why}", why),
+                    RatingLevel::Best => sentence!("first choice: {why}", why),
+                    RatingLevel::Better => sentence!("second choice: {why}", why),
+                    RatingLevel::Good => sentence!("allowed: {why}", why),
+                    RatingLevel::Illegal => sentence!("not allowed: {why}", why),
                 }
             }
             Self::Exclusive { with, .. } if with.is_empty() => sentence!("no conflict with an exclusive service"),

@@ -3,11 +3,11 @@
 //! Agents also set attributes while the daemon probes, before it has joined. These changes are answered at once and
 //! sent before the node reports that it is ready.
 
-use shared::attributes::{Attributes, Change};
+use shared::attributes::{AttributeChange, Attributes};
 use shared::feature::Feature;
 use shared::ids::NodeId;
 
-use crate::engine::{Engine, Out};
+use crate::engine::{Engine, EngineOutput};
 use crate::event::Action;
 use crate::message::Message;
 use crate::types::{ChangeId, Incarnation};
@@ -24,7 +24,7 @@ impl Engine {
         attributes
     }
 
-    pub(crate) fn handle_set_attribute(&mut self, id: ChangeId, change: Change, out: &mut Out) {
+    pub(crate) fn handle_set_attribute(&mut self, id: ChangeId, change: AttributeChange, out: &mut EngineOutput) {
         let result = match (change.check(), self.replicated()) {
             (Ok(()), Some(_)) => {
                 return out.multicast(Message::Attribute { incarnation: self.incarnation, id: Some(id), change });
@@ -38,7 +38,7 @@ impl Engine {
         out.actions.push(Action::AttributeSet { id, result });
     }
 
-    pub(crate) fn send_attributes(&mut self, out: &mut Out) {
+    pub(crate) fn send_attributes(&mut self, out: &mut EngineOutput) {
         let Some(is_supported) = self.replicated().map(|state| state.supports(Feature::Promotion)) else { return };
         for change in std::mem::take(&mut self.unsent_attributes).into_iter().filter(|_| is_supported) {
             out.multicast(Message::Attribute { incarnation: self.incarnation, id: None, change });
@@ -49,8 +49,8 @@ impl Engine {
         &mut self,
         (from, incarnation): (NodeId, Incarnation),
         id: Option<ChangeId>,
-        change: &Change,
-        out: &mut Out,
+        change: &AttributeChange,
+        out: &mut EngineOutput,
     ) {
         let mut result = None;
         self.fold(out, |state, conf, _| {

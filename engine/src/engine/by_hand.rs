@@ -3,33 +3,33 @@
 use shared::feature::Feature;
 use shared::ids::{BootId, NodeId, Time};
 
-use crate::engine::{Engine, Out};
+use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
-use crate::state::by_hand::ByHand;
-use crate::types::MethodTried;
+use crate::state::by_hand::ManualFencing;
+use crate::types::MethodAttempt;
 
 /// If a node is still a member this long after its fence agent reported success, it was not switched off. Longer than
 /// corosync needs to detect a failure.
 const STILL_THERE_MS: u64 = 60_000;
 
 impl Engine {
-    pub(crate) fn handle_fencing_by_hand(&mut self, victim: NodeId, out: &mut Out) {
+    pub(crate) fn handle_fencing_by_hand(&mut self, victim: NodeId, out: &mut EngineOutput) {
         let boot = self.replicated().and_then(|state| state.boot_of(victim)).cloned();
-        self.by_hand.insert(victim, ByHand { boot, ended: None });
+        self.by_hand.insert(victim, ManualFencing { boot, ended: None });
         if self.is_by_hand_understood() {
             out.multicast(Message::FencingByHand { incarnation: self.incarnation, victim });
         }
     }
 
-    pub(crate) fn handle_fenced_by_hand(&mut self, now: Time, victim: NodeId, tried: Vec<MethodTried>) {
+    pub(crate) fn handle_fenced_by_hand(&mut self, now: Time, victim: NodeId, tried: Vec<MethodAttempt>) {
         if let Some(fencing) = self.by_hand.get_mut(&victim) {
             fencing.ended = Some((tried, now.plus_ms(STILL_THERE_MS)));
         }
     }
 
     /// Reports results. A success is held back until the members have detected that the node is gone.
-    pub(crate) fn tell_fenced_by_hand(&mut self, now: Time, out: &mut Out) {
-        let is_due = |victim: &NodeId, fencing: &ByHand| {
+    pub(crate) fn tell_fenced_by_hand(&mut self, now: Time, out: &mut EngineOutput) {
+        let is_due = |victim: &NodeId, fencing: &ManualFencing| {
             let Some((tried, latest)) = &fencing.ended else { return false };
             let succeeded = tried.last().is_some_and(|last| last.succeeded);
             !succeeded || *latest <= now || !self.is_member_since(*victim, fencing.boot.as_ref())
@@ -41,7 +41,7 @@ impl Engine {
             .map(|(&victim, _)| victim)
             .collect();
         for victim in due {
-            let Some(ByHand { boot, ended: Some((tried, _)) }) = self.by_hand.remove(&victim) else { continue };
+            let Some(ManualFencing { boot, ended: Some((tried, _)) }) = self.by_hand.remove(&victim) else { continue };
             if self.is_by_hand_understood() {
                 let incarnation = self.incarnation;
                 out.multicast(Message::FencedByHand { at: now, incarnation, victim, boot, tried });

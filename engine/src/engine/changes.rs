@@ -7,7 +7,7 @@ use shared::ids::ServiceName;
 use crate::engine::Engine;
 use crate::engine::conditions::Conditions;
 use crate::engine::outbox::Outbox;
-use crate::policy::agenda::Agenda;
+use crate::policy::agenda::ServiceQueue;
 
 impl Engine {
     /// The services that have changed since the last event; `None`: the change affects all services.
@@ -23,7 +23,7 @@ impl Engine {
             return Some(changed);
         }
         self.conditions = Some(Conditions::of(&joined.state, quorum, reachability));
-        self.agenda = Agenda::everything();
+        self.agenda = ServiceQueue::everything();
         None
     }
 

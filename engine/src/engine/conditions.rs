@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shared::ids::{ConfVersion, NodeId, ServiceName};
 
-use crate::runner::assignment::QuorumHere;
+use crate::runner::assignment::LocalQuorum;
 use crate::state::leftovers::Leftovers;
-use crate::state::replicated::{Member, Replicated};
+use crate::state::replicated::{Member, ReplicatedState};
 use crate::types::{Claim, Incarnation};
 
 /// Conditions that affect every service. As long as they stay the same, an event affects only the services it changed.
 #[derive(Debug, Clone)]
 pub(super) struct Conditions {
-    quorum: QuorumHere,
+    quorum: LocalQuorum,
     conf: ConfVersion,
     members: BTreeMap<NodeId, Member>,
     lost: BTreeSet<NodeId>,
@@ -24,7 +24,7 @@ pub(super) struct Conditions {
 }
 
 impl Conditions {
-    pub(super) fn of(state: &Replicated, quorum: QuorumHere, reachability: u64) -> Self {
+    pub(super) fn of(state: &ReplicatedState, quorum: LocalQuorum, reachability: u64) -> Self {
         Self {
             quorum,
             conf: state.conf.version,
@@ -37,7 +37,7 @@ impl Conditions {
         }
     }
 
-    pub(super) fn are_those_of(&self, state: &Replicated, quorum: QuorumHere, reachability: u64) -> bool {
+    pub(super) fn are_those_of(&self, state: &ReplicatedState, quorum: LocalQuorum, reachability: u64) -> bool {
         (self.quorum, self.conf, self.locked, self.reachability)
             == (quorum, state.conf.version, state.locked, reachability)
             && self.lost.iter().eq(state.lost.keys())
@@ -49,9 +49,9 @@ impl Conditions {
 
 /// The relevant properties of a member: whether it accepts services, which decisions it supports, and which services it
 /// runs without owning them.
-type Standing<'a> = (NodeId, Incarnation, u8, [bool; 5], &'a BTreeMap<ServiceName, Claim>);
+type MemberConditions<'a> = (NodeId, Incarnation, u8, [bool; 5], &'a BTreeMap<ServiceName, Claim>);
 
-fn standing<'a>((id, member): (&NodeId, &'a Member)) -> Standing<'a> {
+fn standing<'a>((id, member): (&NodeId, &'a Member)) -> MemberConditions<'a> {
     let marks = [member.has_state, member.clean, member.leaving, member.restarting, member.goodbye];
     (*id, member.incarnation, member.protocol, marks, &member.claims)
 }

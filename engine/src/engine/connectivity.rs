@@ -4,7 +4,7 @@ use shared::feature::Feature;
 use shared::ids::Time;
 use shared::status::TargetStatus;
 
-use crate::engine::{Engine, Out};
+use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
 use crate::types::ViewTag;
 
@@ -15,7 +15,7 @@ impl Engine {
     }
 
     /// A link that works again may be what a service lacked when it could start nowhere.
-    pub(crate) fn handle_service_link(&mut self, now: Time, works: bool, out: &mut Out) {
+    pub(crate) fn handle_service_link(&mut self, now: Time, works: bool, out: &mut EngineOutput) {
         let is_restored = !std::mem::replace(&mut self.service_link_works, works) && works;
         if is_restored && self.replicated().is_some_and(|state| state.supports(Feature::StartRetry)) {
             out.multicast(Message::LinkRestored { at: now });
@@ -24,7 +24,7 @@ impl Engine {
 
     /// Sends changes to the other members. After a membership change, sends everything, because new members have no
     /// data.
-    pub(crate) fn send_targets(&mut self, now: Time, out: &mut Out) {
+    pub(crate) fn send_targets(&mut self, now: Time, out: &mut EngineOutput) {
         let Some(state) = self.replicated() else { return };
         let holds_state = state.members.get(&self.me).is_some_and(|member| member.has_state);
         if !holds_state

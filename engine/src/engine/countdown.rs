@@ -10,11 +10,11 @@ use shared::ids::{NodeId, Time};
 use shared::status::Reason;
 
 use crate::engine::Engine;
-use crate::engine::timers::{Countdown, Steady};
+use crate::engine::timers::{Countdown, StablePeriod};
 use crate::event::{GroupMember, LeftReason};
 use crate::message::Decision;
 use crate::policy::plan::PendingDecision;
-use crate::runner::assignment::QuorumHere;
+use crate::runner::assignment::LocalQuorum;
 
 impl Engine {
     /// Called before the hellos of the previous membership are dropped.
@@ -53,16 +53,16 @@ impl Engine {
         }
         let ring_seq = self.ring.seq;
         match (quorum, steady.as_mut()) {
-            (QuorumHere::Unknown, _) => {}
-            (QuorumHere::No, _) => *steady = None,
-            (QuorumHere::Yes, Some(known))
+            (LocalQuorum::Unknown, _) => {}
+            (LocalQuorum::No, _) => *steady = None,
+            (LocalQuorum::Yes, Some(known))
                 if known.ring_seq == ring_seq || is_majority(&joined.conf, &known.together) =>
             {
                 known.ring_seq = ring_seq;
             }
-            (QuorumHere::Yes, _) => {
+            (LocalQuorum::Yes, _) => {
                 let together = self.view.iter().map(|member| member.node).collect();
-                *steady = Some(Steady { since: now, ring_seq, together });
+                *steady = Some(StablePeriod { since: now, ring_seq, together });
             }
         }
     }

@@ -2,27 +2,27 @@
 
 use shared::ids::Time;
 
-use crate::engine::progress::Stage;
-use crate::engine::{Engine, Out};
+use crate::engine::progress::DaemonPhase;
+use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
-use crate::runner::assignment::QuorumHere;
-use crate::runner::databases::Circumstances;
+use crate::runner::assignment::LocalQuorum;
+use crate::runner::databases::NodeContext;
 
 impl Engine {
-    pub(crate) fn follow_databases(&mut self, now: Time, out: &mut Out) {
+    pub(crate) fn follow_databases(&mut self, now: Time, out: &mut EngineOutput) {
         let quorum = self.quorum_here();
         let conf = self.joined.as_ref().map(|joined| &joined.conf).or(self.disk_conf.as_ref());
-        let Some(conf) = conf.filter(|_| matches!(self.stage, Stage::InGroup | Stage::Cut)) else { return };
+        let Some(conf) = conf.filter(|_| matches!(self.stage, DaemonPhase::InGroup | DaemonPhase::Cut)) else { return };
         let state = self.joined.as_ref().map(|joined| &joined.state);
         let is_newest = |version| self.disk.as_ref().is_none_or(|disk| disk.version <= version);
-        let here = Circumstances {
+        let here = NodeContext {
             now,
             me: self.me,
             conf,
             state,
-            stops: self.stage == Stage::Cut || quorum == QuorumHere::No,
+            stops: self.stage == DaemonPhase::Cut || quorum == LocalQuorum::No,
             is_leaving: self.departure.is_leaving(),
-            is_conf_final: quorum == QuorumHere::Yes && state.is_some_and(|state| is_newest(state.conf.version)),
+            is_conf_final: quorum == LocalQuorum::Yes && state.is_some_and(|state| is_newest(state.conf.version)),
         };
         for (database, news, is_known) in self.databases.follow(here, &mut out.actions) {
             let message = Message::Database { at: now, incarnation: self.incarnation, database, news: Box::new(news) };

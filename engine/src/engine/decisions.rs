@@ -8,14 +8,14 @@ use shared::sentence;
 use shared::status::{FactKind, Subject};
 
 use crate::engine::fencing::method_of;
-use crate::engine::{Engine, HELD_BACK_MS, Joined, Out};
+use crate::engine::{Engine, EngineOutput, HELD_BACK_MS, JoinedState};
 use crate::law::Proposal;
-use crate::message::{Decide, Decision, Message};
-use crate::policy::agenda::Agenda;
+use crate::message::{Decision, DecisionMessage, Message};
+use crate::policy::agenda::ServiceQueue;
 use crate::policy::make_plan;
-use crate::policy::plan::{Local, PendingDecision, PendingDecisions, Plan};
+use crate::policy::plan::{LocalInputs, PendingDecision, PendingDecisions, Plan};
 use crate::state::placement::Load;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::types::Branch;
 
 impl Engine {
@@ -29,7 +29,7 @@ impl Engine {
         if self.awaits_histories(now) {
             return None;
         }
-        let local = Local {
+        let local = LocalInputs {
             now,
             losses: &self.losses,
             found_off: &self.found_off,
@@ -43,21 +43,21 @@ impl Engine {
         Some(plan)
     }
 
-    pub(crate) fn decide(&mut self, now: Time, out: &mut Out) {
+    pub(crate) fn decide(&mut self, now: Time, out: &mut EngineOutput) {
         for pending in self.pending_decisions.release(now) {
             self.look_again_at(&pending);
         }
         let plan = self.plan(now);
         self.plan_at = plan.as_ref().and_then(|plan| plan.wake_at);
         let Some(plan) = plan else {
-            self.agenda = Agenda::everything();
+            self.agenda = ServiceQueue::everything();
             return;
         };
         let branch = joined_branch(&self.joined);
         let joins = self.joined.as_ref().map_or(0, |joined| joined.state.joins);
         for (decision, reason) in plan.decisions {
             self.pending_decisions.send(PendingDecision::of(&decision));
-            let decide = Decide { view: self.view_tag, branch, at: now, joins, decision, reason };
+            let decide = DecisionMessage { view: self.view_tag, branch, at: now, joins, decision, reason };
             out.multicast(Message::Decide(Box::new(decide)));
         }
     }
@@ -72,12 +72,12 @@ impl Engine {
     /// Drops in-flight decisions, which belong to the previous membership.
     pub(crate) fn forget_pending_decisions(&mut self) {
         self.pending_decisions = PendingDecisions::default();
-        self.agenda = Agenda::everything();
+        self.agenda = ServiceQueue::everything();
     }
 
-    pub(crate) fn handle_decide(&mut self, now: Time, from: NodeId, decide: &Decide, out: &mut Out) {
+    pub(crate) fn handle_decide(&mut self, now: Time, from: NodeId, decide: &DecisionMessage, out: &mut EngineOutput) {
         let pending = PendingDecision::of(&decide.decision);
-        let against = self.joined.as_ref().and_then(|Joined { state, conf }| {
+        let against = self.joined.as_ref().and_then(|JoinedState { state, conf }| {
             let unlawful = || (self.law)(state, conf, Proposal::Decide(from, decide)).err().map(|why| why.to_string());
             outdated(state, conf, decide).or_else(unlawful)
         });
@@ -101,12 +101,12 @@ impl Engine {
     }
 }
 
-fn joined_branch(joined: &Option<Joined>) -> Branch {
+fn joined_branch(joined: &Option<JoinedState>) -> Branch {
     joined.as_ref().map(|joined| joined.state.branch).unwrap_or_default()
 }
 
 /// A decision about a service contains the epoch for which it was made.
-fn outdated(state: &Replicated, conf: &Conf, decide: &Decide) -> Option<String> {
+fn outdated(state: &ReplicatedState, conf: &Conf, decide: &DecisionMessage) -> Option<String> {
     match &decide.decision {
         Decision::Start { service, epoch, .. }
         | Decision::Stop { service, epoch, .. }
@@ -143,7 +143,7 @@ fn outdated(state: &Replicated, conf: &Conf, decide: &Decide) -> Option<String> 
 
 /// The rule that excludes the node of a decision at its delivery. Two successive coordinators may have chosen the same
 /// node for two services, or the node or the configuration may have changed meanwhile.
-fn vetoed(state: &Replicated, conf: &Conf, decision: &Decision) -> Option<String> {
+fn vetoed(state: &ReplicatedState, conf: &Conf, decision: &Decision) -> Option<String> {
     let (Decision::Start { service, on, .. }
     | Decision::Migrate { service, to: on, .. }
     | Decision::Prepare { service, on: Some(on), .. }) = decision

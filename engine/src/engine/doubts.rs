@@ -6,10 +6,10 @@ use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
 use shared::status::Alarm;
 
-use crate::engine::{Engine, Out};
+use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
-use crate::state::doubts::Distrust;
-use crate::state::replicated::Replicated;
+use crate::state::doubts::MethodSkipReason;
+use crate::state::replicated::ReplicatedState;
 use crate::types::{Doubt, MethodFinding};
 
 impl Engine {
@@ -27,7 +27,7 @@ impl Engine {
 
     /// A finding is kept until it has been delivered, so that it applies from its first moment. It is sent again after
     /// each membership change, once it is known whose history continues.
-    pub(super) fn send_findings(&mut self, now: Time, out: &mut Out) {
+    pub(super) fn send_findings(&mut self, now: Time, out: &mut EngineOutput) {
         let Some(joined) = self.joined.as_ref().filter(|_| !self.findings.is_empty()) else { return };
         self.findings.retain(|_, (_, finding)| joined.state.method_of_finding(&joined.conf, finding).is_some());
         if !joined.state.supports(Feature::FenceDoubts) || !self.is_quorate() || self.awaits_histories(now) {
@@ -41,11 +41,18 @@ impl Engine {
         }
     }
 
-    pub(super) fn handle_delivered_finding(&mut self, at: Time, from: NodeId, finding: &MethodFinding, out: &mut Out) {
+    pub(super) fn handle_delivered_finding(
+        &mut self,
+        at: Time,
+        from: NodeId,
+        finding: &MethodFinding,
+        out: &mut EngineOutput,
+    ) {
         if from == self.me {
             self.findings_sent.retain(|sent| sent != finding);
         }
-        let is_shared = |state: &Replicated| state.supports(Feature::FenceDoubts) && state.members.contains_key(&from);
+        let is_shared =
+            |state: &ReplicatedState| state.supports(Feature::FenceDoubts) && state.members.contains_key(&from);
         if self.replicated().is_some_and(is_shared) {
             self.findings.retain(|_, (_, own)| from != self.me || own != finding);
             self.fold(out, |state, conf, folded| state.fold_finding(at, conf, from, finding, folded));
@@ -59,10 +66,10 @@ impl Engine {
     }
 
     /// Why neither the status nor the success of a fence method counts.
-    pub fn distrust(&self, node: NodeId, method: &FenceMethod) -> Option<Distrust> {
+    pub fn distrust(&self, node: NodeId, method: &FenceMethod) -> Option<MethodSkipReason> {
         let doubt = self.doubt(node, method).filter(|doubt| doubt.cause.is_disproof())?;
         let may_test = doubt.allows_use(self.conf()?, true);
-        Some(Distrust { why: doubt.sentence(&self.name_of(node), method), may_test })
+        Some(MethodSkipReason { why: doubt.sentence(&self.name_of(node), method), may_test })
     }
 
     /// Whether the first fence method of a node may report it as off.

@@ -4,11 +4,11 @@ use shared::conf::model::{Conf, FenceMethod};
 use shared::ids::{BootId, NodeId, NodeName, Time};
 use shared::status::FenceDeviceRun;
 
-use crate::engine::{Engine, Out};
+use crate::engine::{Engine, EngineOutput};
 use crate::event::{Action, FenceId, LeftReason};
 use crate::message::{FenceReport, Message};
-use crate::policy::plan::LossSeen;
-use crate::runner::assignment::QuorumHere;
+use crate::policy::plan::LossDetection;
+use crate::runner::assignment::LocalQuorum;
 use crate::state::guests::may_be_paused;
 use crate::types::GuestPower;
 
@@ -33,13 +33,13 @@ impl Engine {
             // A member that joined after the loss has not seen its reason. If the node's corosync still runs, only its
             // daemon may have ended, so it gets the grace period.
             let reason = if loss.startup || loss.victim { LeftReason::NodeDown } else { LeftReason::Leave };
-            let seen = LossSeen { at: now, reason, quorum_back: self.quorate.regained_at };
+            let seen = LossDetection { at: now, reason, quorum_back: self.quorate.regained_at };
             self.losses.entry(node).or_insert(seen);
         }
     }
 
     /// Starts the attempts assigned to this node, and forgets those that are no longer in the state.
-    pub(crate) fn follow_fencing(&mut self, now: Time, quorum: QuorumHere, out: &mut Out) {
+    pub(crate) fn follow_fencing(&mut self, now: Time, quorum: LocalQuorum, out: &mut EngineOutput) {
         let Some(joined) = &self.joined else { return };
         let me = self.me;
         self.fences.retain(|id, own| {
@@ -52,7 +52,7 @@ impl Engine {
         for (&victim, lost) in &joined.state.lost {
             let id = FenceId { victim, attempt: lost.attempt };
             let mine = lost.running.filter(|(by, _)| *by == me);
-            let due = mine.filter(|_| quorum == QuorumHere::Yes && !self.fences.contains_key(&id));
+            let due = mine.filter(|_| quorum == LocalQuorum::Yes && !self.fences.contains_key(&id));
             let Some((_, method)) = due else { continue };
             let configured = method_of(&joined.conf, victim, method);
             let watchdog = configured.filter(|(_, method)| method.is_watchdog());
@@ -95,7 +95,7 @@ impl Engine {
         id: FenceId,
         succeeded: bool,
         devices: Vec<FenceDeviceRun>,
-        out: &mut Out,
+        out: &mut EngineOutput,
     ) {
         let Some(own) = self.fences.get_mut(&id).filter(|own| own.is_running) else { return };
         // Kept until the report is delivered, so that the attempt is not repeated.

@@ -3,7 +3,7 @@
 use shared::ids::{NodeId, Time};
 
 use crate::engine::timers::GuestQuery;
-use crate::engine::{Engine, Out};
+use crate::engine::{Engine, EngineOutput};
 use crate::event::Action;
 use crate::message::{GuestReport, Message};
 use crate::types::GuestPower;
@@ -12,7 +12,7 @@ use crate::types::GuestPower;
 const PAUSE_MS: u64 = 2_000;
 
 impl Engine {
-    pub(super) fn query_guests(&mut self, now: Time, out: &mut Out) {
+    pub(super) fn query_guests(&mut self, now: Time, out: &mut EngineOutput) {
         let mut before = std::mem::take(&mut self.guest_queries);
         if let Some(joined) = self.joined.as_ref().filter(|_| self.is_quorate()) {
             let (state, conf) = (&joined.state, &joined.conf);
@@ -38,7 +38,13 @@ impl Engine {
         self.guest_queries.extend(before.into_iter().filter(|(_, query)| query.next_at.is_none()));
     }
 
-    pub(super) fn handle_guest_queried(&mut self, now: Time, victim: NodeId, power: GuestPower, out: &mut Out) {
+    pub(super) fn handle_guest_queried(
+        &mut self,
+        now: Time,
+        victim: NodeId,
+        power: GuestPower,
+        out: &mut EngineOutput,
+    ) {
         let Some(query) = self.guest_queries.get_mut(&victim) else { return };
         query.next_at = Some(now.plus_ms(PAUSE_MS));
         if self.joined.is_some() {

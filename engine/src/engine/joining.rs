@@ -13,15 +13,15 @@ use shared::status::{FactKind, Outcome, Subject};
 use shared::text::ResultCode;
 
 use crate::engine::outbox::Outbox;
-use crate::engine::progress::{Departure, Stage};
+use crate::engine::progress::{DaemonPhase, LeaveProgress};
 use crate::engine::renames::update_hello;
 use crate::engine::requests::{refused, refused_conf};
-use crate::engine::{Engine, HELLO_AGAIN_MS, Joined, Out, SILENT_FOUNDER_MS};
+use crate::engine::{Engine, EngineOutput, HELLO_AGAIN_MS, JoinedState, SILENT_FOUNDER_MS};
 use crate::event::Action;
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::message::{Hello, Message, StateTag};
-use crate::runner::Keep;
-use crate::state::replicated::Replicated;
+use crate::runner::ServicesToKeep;
+use crate::state::replicated::ReplicatedState;
 use crate::types::{ConfText, ViewTag};
 
 /// Maximum messages buffered for replay while the node waits for a snapshot. On overflow, the hello is resent.
@@ -31,8 +31,8 @@ const BUFFER_MAX: usize = 10_000;
 const PIECES_MAX: u32 = 10_000;
 
 impl Engine {
-    pub(crate) fn send_hello(&mut self, now: Time, out: &mut Out) {
-        if self.stage != Stage::InGroup || self.departure == Departure::Goodbye {
+    pub(crate) fn send_hello(&mut self, now: Time, out: &mut EngineOutput) {
+        if self.stage != DaemonPhase::InGroup || self.departure == LeaveProgress::Goodbye {
             return;
         }
         self.joining.nonce += 1;
@@ -40,7 +40,7 @@ impl Engine {
         self.joining.repeat_at = self.joined.is_none().then(|| now.plus_ms(HELLO_AGAIN_MS));
         let stateless = self.joined.is_none();
         let state = self.state_tag();
-        self.joining.own_partition = self.replicated().and_then(Replicated::partition);
+        self.joining.own_partition = self.replicated().and_then(ReplicatedState::partition);
         let (conf, withheld_conf) = if stateless { self.conf_for_hello() } else { (None, None) };
         out.multicast(Message::Hello(Box::new(Hello {
             nonce: self.joining.nonce,
@@ -77,7 +77,7 @@ impl Engine {
         })
     }
 
-    pub(crate) fn handle_without_state(&mut self, now: Time, from: NodeId, message: Message, out: &mut Out) {
+    pub(crate) fn handle_without_state(&mut self, now: Time, from: NodeId, message: Message, out: &mut EngineOutput) {
         match message {
             Message::Hello(hello) => {
                 if hello.view != self.view_tag {
@@ -120,7 +120,7 @@ impl Engine {
 
     /// Adds a piece of the snapshot; the last one completes it. If anything is wrong with it, the next hello requests
     /// a new one.
-    fn take_piece(&mut self, now: Time, from: NodeId, number: u32, count: u32, text: String, out: &mut Out) {
+    fn take_piece(&mut self, now: Time, from: NodeId, number: u32, count: u32, text: String, out: &mut EngineOutput) {
         let pieces = self.joining.pieces.entry(from).or_default();
         if number as usize != pieces.len() || count > PIECES_MAX {
             return;
@@ -135,7 +135,7 @@ impl Engine {
     }
 
     /// The current state for a joining node, in one message, or in several if it is too long.
-    fn give_state(&self, state: &Replicated, to: NodeId, hello: &Hello, out: &mut Out) {
+    fn give_state(&self, state: &ReplicatedState, to: NodeId, hello: &Hello, out: &mut EngineOutput) {
         let nonce = hello.nonce;
         let text = serde_json::to_string(state).unwrap_or_default();
         if !Feature::SnapshotPieces.is_in(hello.protocol.min(self.protocol)) || text.len() <= self.piece_bytes {
@@ -159,7 +159,7 @@ impl Engine {
     }
 
     /// Forms the cluster: every member listed builds the same state from the same hellos.
-    fn handle_found(&mut self, at: Time, view: ViewTag, members: &BTreeMap<NodeId, u64>, out: &mut Out) {
+    fn handle_found(&mut self, at: Time, view: ViewTag, members: &BTreeMap<NodeId, u64>, out: &mut EngineOutput) {
         let complete =
             members.iter().all(|(node, nonce)| self.joining.hellos.get(node).is_some_and(|h| h.nonce == *nonce));
         let fresh = self.joining.hellos.values().all(|hello| hello.state.is_none());
@@ -195,8 +195,8 @@ impl Engine {
         if hellos.values().all(|hello| Feature::Renaming.is_in(hello.protocol)) {
             hellos.values_mut().for_each(|hello| update_hello(&conf, hello));
         }
-        let mut folded = Folded::default();
-        let state = Replicated::found(at, &conf, conf_text, view, &hellos, &mut folded);
+        let mut folded = FoldEffects::default();
+        let state = ReplicatedState::found(at, &conf, conf_text, view, &hellos, &mut folded);
         self.enter_state(state, conf, out);
         self.give_out(folded, out);
         if !older.is_empty() {
@@ -218,7 +218,7 @@ impl Engine {
         }
     }
 
-    fn install(&mut self, now: Time, state: Replicated, out: &mut Out) {
+    fn install(&mut self, now: Time, state: ReplicatedState, out: &mut EngineOutput) {
         let Some(conf) = self.compile(&state.conf) else { return };
         if !state.members.contains_key(&self.me) || !self.can_follow(now, &state, &conf, out) {
             return;
@@ -238,7 +238,7 @@ impl Engine {
         }
     }
 
-    fn enter_state(&mut self, state: Replicated, conf: Arc<Conf>, out: &mut Out) {
+    fn enter_state(&mut self, state: ReplicatedState, conf: Arc<Conf>, out: &mut EngineOutput) {
         self.joining.repeat_at = None;
         self.outbox = Outbox::default();
         self.findings_sent.clear();
@@ -268,12 +268,12 @@ impl Engine {
         }
         self.disk = Some(self.newer.clone().unwrap_or_else(|| state.conf.clone()));
         self.disk_conf = Some(Arc::clone(&conf));
-        self.joined = Some(Joined { state, conf });
+        self.joined = Some(JoinedState { state, conf });
     }
 
     /// Clients may still wait for requests of a discarded state. The new state has their result, will have it, or lacks
     /// the request.
-    fn finish_open_requests(&mut self, state: &Replicated, out: &mut Out) {
+    fn finish_open_requests(&mut self, state: &ReplicatedState, out: &mut EngineOutput) {
         for id in std::mem::take(&mut self.joining.open_requests) {
             let outcome = match state.requests.iter().find(|record| record.id == id) {
                 Some(record) => record.outcome.clone(),
@@ -286,7 +286,7 @@ impl Engine {
         }
     }
 
-    pub(crate) fn handle_hello(&mut self, now: Time, from: NodeId, mut hello: Hello, out: &mut Out) {
+    pub(crate) fn handle_hello(&mut self, now: Time, from: NodeId, mut hello: Hello, out: &mut EngineOutput) {
         if hello.view != self.view_tag {
             return;
         }
@@ -317,7 +317,7 @@ impl Engine {
     }
 
     /// Discards the state, and joins as a new node.
-    pub(crate) fn demote(&mut self, now: Time, text: Sentence, keep: Keep, out: &mut Out) {
+    pub(crate) fn demote(&mut self, now: Time, text: Sentence, keep: ServicesToKeep, out: &mut EngineOutput) {
         // The other nodes may have sent their hello before they had the state, and do not send another while the
         // membership stays the same.
         let joined = self.joined.take();
@@ -327,11 +327,11 @@ impl Engine {
         self.forget_pending_decisions();
         self.joining.buffer.clear();
         self.joining.own_hello_seen = false;
-        if let Departure::Leaving { announced } | Departure::Restarting { announced } = &mut self.departure {
+        if let LeaveProgress::Leaving { announced } | LeaveProgress::Restarting { announced } = &mut self.departure {
             *announced = false;
         }
         self.runner.stop_all(keep, &mut out.actions);
-        if keep == Keep::Nothing {
+        if keep == ServicesToKeep::Nothing {
             self.databases.stop_all();
         }
         if let Some(joined) = &joined {
@@ -354,7 +354,7 @@ impl Engine {
     }
 
     /// Reports that this node has the state, and that it runs nothing that it does not own.
-    pub(crate) fn send_ready(&mut self, now: Time, out: &mut Out) {
+    pub(crate) fn send_ready(&mut self, now: Time, out: &mut EngineOutput) {
         let me = self.me;
         let known = self.replicated().and_then(|state| Some((state, state.members.get(&me)?)));
         let Some((state, member)) = known.filter(|(_, member)| !member.clean) else { return };
@@ -367,9 +367,10 @@ impl Engine {
 
     /// The lowest node forms the cluster when no node has a state, all have sent a hello (or timed out), and there is
     /// quorum.
-    pub(crate) fn found(&mut self, now: Time, out: &mut Out) {
+    pub(crate) fn found(&mut self, now: Time, out: &mut EngineOutput) {
         let joining = &self.joining;
-        if self.joined.is_some() || joining.found_sent || self.stage != Stage::InGroup || !joining.own_hello_seen {
+        if self.joined.is_some() || joining.found_sent || self.stage != DaemonPhase::InGroup || !joining.own_hello_seen
+        {
             return;
         }
         let stateless = self.joining.members_with_state.is_empty()

@@ -11,12 +11,12 @@ use shared::conf::watchdog::{CorosyncTimes, lease_ms};
 use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
 
-use crate::engine::progress::Departure;
-use crate::engine::timers::Round;
-use crate::engine::{Engine, Out};
+use crate::engine::progress::LeaveProgress;
+use crate::engine::timers::LeaseRound;
+use crate::engine::{Engine, EngineOutput};
 use crate::event::Action;
 use crate::message::Message;
-use crate::state::watchdogs::{Promise, RESTART_LEASE_MS, watchdog_method};
+use crate::state::watchdogs::{RESTART_LEASE_MS, WatchdogPromise, watchdog_method};
 use crate::types::{Incarnation, WatchdogDevice};
 
 /// Time between the beginnings of two rounds.
@@ -50,15 +50,15 @@ impl Engine {
 
     /// What this node promises now. If the others have left cleanly and taken the quorum with them, the promise ends as
     /// soon as the services have stopped.
-    fn promise(&self) -> Option<Promise> {
+    fn promise(&self) -> Option<WatchdogPromise> {
         let conf = &self.joined.as_ref()?.conf;
         let device = self.lease.device.as_ref()?;
         watchdog_method(conf, self.me)?;
         let is_needed =
             self.is_quorate() || (self.lease.until.is_some() && (!self.runner.is_idle() || self.databases.may_write()));
-        let restarting = matches!(self.departure, Departure::Restarting { .. });
+        let restarting = matches!(self.departure, LeaveProgress::Restarting { .. });
         let (configured, running) = (CorosyncTimes::configured(conf), self.lease.running);
-        is_needed.then(|| Promise {
+        is_needed.then(|| WatchdogPromise {
             device: device.clone(),
             lease_ms: configured.lease_ms().max(running.lease_ms()),
             stale_vote_ms: Some(configured.stale_vote_ms().max(running.stale_vote_ms())).filter(|ms| *ms > 0),
@@ -67,7 +67,7 @@ impl Engine {
     }
 
     /// Begins a round when one is due, and passes the end of the lease to the driver.
-    pub(super) fn follow_lease(&mut self, now: Time, out: &mut Out) {
+    pub(super) fn follow_lease(&mut self, now: Time, out: &mut EngineOutput) {
         self.lease.next_round = None;
         let Some(joined) = &self.joined else {
             (self.lease.round, self.lease.restart_seen_by) = (None, BTreeSet::new());
@@ -109,7 +109,7 @@ impl Engine {
         }
         if is_due {
             self.lease.round =
-                Some((Round { began: now, ring_seq: self.ring.seq, promise, is_first_beat: true }, true));
+                Some((LeaseRound { began: now, ring_seq: self.ring.seq, promise, is_first_beat: true }, true));
             self.send_beat(out);
             self.request_long_lease(length_ms, out);
         }
@@ -129,7 +129,7 @@ impl Engine {
         self.lease.until.is_none() || self.lease.is_extended || self.joined.is_none()
     }
 
-    fn feed_until(&mut self, until: Option<Time>, out: &mut Out) {
+    fn feed_until(&mut self, until: Option<Time>, out: &mut EngineOutput) {
         if until.is_none() {
             self.lease.from = None;
         }
@@ -139,14 +139,14 @@ impl Engine {
     }
 
     /// A node that has left cleanly needs no reset, unless its goodbye cannot have reached all members.
-    pub(super) fn end_lease(&mut self, out: &mut Out) {
+    pub(super) fn end_lease(&mut self, out: &mut EngineOutput) {
         let has_left = self.replicated().and_then(|state| state.members.get(&self.me)).is_some_and(|it| it.goodbye);
         if has_left && (self.has_sole_quorum() || !self.lease.is_parted) {
             self.feed_until(None, out);
         }
     }
 
-    fn send_beat(&mut self, out: &mut Out) {
+    fn send_beat(&mut self, out: &mut EngineOutput) {
         self.lease.number += 1;
         let promise = self.lease.round.as_ref().and_then(|(round, _)| round.promise.clone());
         out.multicast(Message::Beat { incarnation: self.incarnation, number: self.lease.number, promise });
@@ -157,8 +157,8 @@ impl Engine {
         now: Time,
         from: NodeId,
         (incarnation, number): (Incarnation, u64),
-        promise: Option<Promise>,
-        out: &mut Out,
+        promise: Option<WatchdogPromise>,
+        out: &mut EngineOutput,
     ) {
         self.restart_count(now, from);
         let Some(joined) = self.joined.as_ref().filter(|_| self.is_current_member(from, incarnation)) else { return };
@@ -178,7 +178,7 @@ impl Engine {
         }
     }
 
-    fn continue_round(&mut self, out: &mut Out) {
+    fn continue_round(&mut self, out: &mut EngineOutput) {
         let ring_seq = self.ring.seq;
         let current = self.lease.round.as_mut().filter(|(round, is_open)| *is_open && round.ring_seq == ring_seq);
         let Some((round, is_open)) = current else { return };

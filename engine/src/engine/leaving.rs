@@ -3,16 +3,16 @@
 use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
 
-use crate::engine::progress::{Departure, Stage};
-use crate::engine::{Engine, Out};
+use crate::engine::progress::{DaemonPhase, LeaveProgress};
+use crate::engine::{Engine, EngineOutput};
 use crate::event::{Action, ExitReason};
 use crate::law::Proposal;
 use crate::message::Message;
-use crate::runner::Keep;
+use crate::runner::ServicesToKeep;
 use crate::types::Incarnation;
 
 impl Engine {
-    pub(crate) fn handle_goodbye(&mut self, from: NodeId, incarnation: Incarnation, out: &mut Out) {
+    pub(crate) fn handle_goodbye(&mut self, from: NodeId, incarnation: Incarnation, out: &mut EngineOutput) {
         let law = self.law;
         let (mut lawful, mut announced) = (false, false);
         self.fold(out, |state, conf, _| {
@@ -29,22 +29,22 @@ impl Engine {
             if lawful {
                 self.go(out);
             } else {
-                self.departure = Departure::Leaving { announced };
+                self.departure = LeaveProgress::Leaving { announced };
             }
         }
     }
 
-    pub(crate) fn go(&mut self, out: &mut Out) {
+    pub(crate) fn go(&mut self, out: &mut EngineOutput) {
         self.end_lease(out);
         out.actions.push(Action::LeaveGroup);
         out.actions.push(Action::Exit { reason: ExitReason::Left });
-        self.stage = Stage::Ended;
+        self.stage = DaemonPhase::Ended;
     }
 
     /// Leaves: the services move away, then the node sends a goodbye and exits when that is delivered.
-    pub(crate) fn leave_by_steps(&mut self, out: &mut Out) {
-        let Departure::Leaving { announced } = self.departure else { return };
-        if self.stage != Stage::InGroup {
+    pub(crate) fn leave_by_steps(&mut self, out: &mut EngineOutput) {
+        let LeaveProgress::Leaving { announced } = self.departure else { return };
+        if self.stage != DaemonPhase::InGroup {
             return;
         }
         let incarnation = self.incarnation;
@@ -55,26 +55,26 @@ impl Engine {
         let holds = match &self.joined {
             Some(joined) => {
                 if !announced {
-                    self.departure = Departure::Leaving { announced: true };
+                    self.departure = LeaveProgress::Leaving { announced: true };
                     out.multicast(Message::Leaving { incarnation });
                 }
                 joined.state.owes(self.me).is_some()
             }
             None => {
-                self.runner.stop_all(Keep::Nothing, &mut out.actions);
+                self.runner.stop_all(ServicesToKeep::Nothing, &mut out.actions);
                 false
             }
         };
         if !holds && self.runner.is_idle() && self.databases.is_idle() {
-            self.departure = Departure::Goodbye;
+            self.departure = LeaveProgress::Goodbye;
             out.multicast(Message::Goodbye { incarnation });
         }
     }
 
     /// Restarts: informs the group, waits for running agents, then exits and leaves the services running.
-    pub(crate) fn restart_by_steps(&mut self, now: Time, out: &mut Out) {
-        let Departure::Restarting { announced } = self.departure else { return };
-        if !matches!(self.stage, Stage::Probing | Stage::InGroup) || self.defers_restart() {
+    pub(crate) fn restart_by_steps(&mut self, now: Time, out: &mut EngineOutput) {
+        let LeaveProgress::Restarting { announced } = self.departure else { return };
+        if !matches!(self.stage, DaemonPhase::Probing | DaemonPhase::InGroup) || self.defers_restart() {
             return;
         }
         if let Some(joined) = &self.joined
@@ -83,7 +83,7 @@ impl Engine {
         {
             let incarnation = member.incarnation;
             if !announced {
-                self.departure = Departure::Restarting { announced: true };
+                self.departure = LeaveProgress::Restarting { announced: true };
                 out.multicast(Message::Restarting { at: now, incarnation });
             }
             return;
@@ -92,10 +92,10 @@ impl Engine {
         if !self.runner.is_steady() || fencing || !self.unanswered.is_empty() || !self.lease_allows_restart() {
             return;
         }
-        if self.stage == Stage::InGroup {
+        if self.stage == DaemonPhase::InGroup {
             out.actions.push(Action::LeaveGroup);
         }
         out.actions.push(Action::Exit { reason: ExitReason::Restart });
-        self.stage = Stage::Ended;
+        self.stage = DaemonPhase::Ended;
     }
 }

@@ -10,7 +10,7 @@ use shared::ids::NodeId;
 use shared::sentence::Sentence;
 
 use crate::engine::timers::LongLease;
-use crate::engine::{Engine, Out};
+use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
 use crate::state::watchdogs::relies_on_times;
 use crate::types::Incarnation;
@@ -47,14 +47,20 @@ impl Engine {
     }
 
     /// Called after the beat with the promise. `length_ms`: the lease that is in use.
-    pub(super) fn request_long_lease(&self, length_ms: u64, out: &mut Out) {
+    pub(super) fn request_long_lease(&self, length_ms: u64, out: &mut EngineOutput) {
         let long = &self.lease.long;
         if long.wanted_ms > length_ms && self.replicated().is_some_and(|state| state.supports(Feature::RunningTimes)) {
             out.multicast(Message::LongLease { incarnation: self.incarnation, request: long.request });
         }
     }
 
-    pub(super) fn confirm_long_lease(&self, node: NodeId, incarnation: Incarnation, request: u64, out: &mut Out) {
+    pub(super) fn confirm_long_lease(
+        &self,
+        node: NodeId,
+        incarnation: Incarnation,
+        request: u64,
+        out: &mut EngineOutput,
+    ) {
         if let Some(promise) = self.replicated().and_then(|state| state.watchdogs.get(&node)) {
             out.multicast(Message::LongLeaseSeen { node, incarnation, request, lease_ms: promise.lease_ms });
         }

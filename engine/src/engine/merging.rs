@@ -7,10 +7,10 @@ use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, Time};
 use shared::sentence;
 
-use crate::engine::{Engine, Out};
+use crate::engine::{Engine, EngineOutput};
 use crate::message::{Partition, Rejoin, StateTag};
-use crate::runner::Keep;
-use crate::state::replicated::Replicated;
+use crate::runner::ServicesToKeep;
+use crate::state::replicated::ReplicatedState;
 
 /// What this node shared with another one when that left the group.
 #[derive(Debug, Clone, Copy)]
@@ -44,11 +44,11 @@ impl Engine {
         now: Time,
         (from, their_tag): (NodeId, &StateTag),
         their_partition: Option<&Partition>,
-        out: &mut Out,
+        out: &mut EngineOutput,
     ) {
         let Some(tag) = self.state_tag().filter(|tag| tag.branch != their_tag.branch) else { return };
         let partition =
-            self.joining.own_partition.clone().or_else(|| self.replicated().and_then(Replicated::partition));
+            self.joining.own_partition.clone().or_else(|| self.replicated().and_then(ReplicatedState::partition));
         let mine = History { tag: &tag, partition: partition.as_ref() };
         let theirs = History { tag: their_tag, partition: their_partition };
         if mine.beats(theirs) {
@@ -60,11 +60,11 @@ impl Engine {
         let is_spared = their_partition.is_some_and(|theirs| theirs.spared.contains(&self.me));
         if is_spared && tag.was_quorate && partition.is_some() {
             let text = sentence!("{node} rejoins after a network split; its services keep running", node);
-            self.demote(now, text, Keep::Running, out);
+            self.demote(now, text, ServicesToKeep::Running, out);
         } else {
             let text =
                 sentence!("{node} was on the losing side of a partition; it stops its services and rejoins", node);
-            self.demote(now, text, Keep::Nothing, out);
+            self.demote(now, text, ServicesToKeep::Nothing, out);
         }
     }
 }
@@ -124,7 +124,7 @@ impl Partition {
     }
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// The side of a split that has this state.
     pub(super) fn partition(&self) -> Option<Partition> {
         if !self.supports(Feature::MergedHalves) {

@@ -33,7 +33,7 @@ mod votes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use shared::attributes::Change;
+use shared::attributes::AttributeChange;
 use shared::conf::model::{Conf, Service};
 use shared::feature::PROTOCOL;
 use shared::ids::{BootId, ConfDigest, NodeId, NodeName, RequestId, ServiceName, Time};
@@ -43,23 +43,23 @@ use shared::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
 
 use crate::engine::conditions::Conditions;
 use crate::engine::outbox::Outbox;
-use crate::engine::progress::{Departure, Joining, Stage};
+use crate::engine::progress::{DaemonPhase, JoinProgress, LeaveProgress};
 use crate::engine::ring::{QuorumRecord, QuorumReport, Ring};
 use crate::engine::timers::{Countdown, GuestQuery, Lease};
 use crate::event::{Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, RebootReason};
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::hash::Fnv;
 use crate::law::LawCheck;
 use crate::message::{Message, Report, SNAPSHOT_PIECE_BYTES};
-use crate::policy::agenda::Agenda;
-use crate::policy::plan::{LossSeen, PendingDecisions};
-use crate::runner::assignment::{Grants, LocalReport, QuorumHere};
+use crate::policy::agenda::ServiceQueue;
+use crate::policy::plan::{LossDetection, PendingDecisions};
+use crate::runner::assignment::{Grants, LocalQuorum, LocalReport};
 use crate::runner::databases::Databases;
 use crate::runner::local::not_running;
-use crate::runner::{Keep, Runner};
-use crate::state::by_hand::ByHand;
+use crate::runner::{Runner, ServicesToKeep};
+use crate::state::by_hand::ManualFencing;
 use crate::state::connectivity::Connectivity;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::types::{ConfText, Incarnation, Intents, MethodFinding, ViewTag};
 
 /// A member without state repeats its hello after this time: the member that should send the snapshot may have
@@ -74,8 +74,8 @@ pub const HELD_BACK_MS: u64 = 1_000;
 
 /// The shared state and its parsed configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Joined {
-    pub(crate) state: Replicated,
+pub(crate) struct JoinedState {
+    pub(crate) state: ReplicatedState,
     pub(crate) conf: Arc<Conf>,
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct Joined {
 #[derive(Debug, Clone)]
 pub struct Engine {
     pub(crate) law: LawCheck,
-    pub(crate) stage: Stage,
+    pub(crate) stage: DaemonPhase,
     pub(crate) me: NodeId,
     incarnation: Incarnation,
     boot: BootId,
@@ -103,27 +103,27 @@ pub struct Engine {
     pub(crate) quorate: QuorumRecord,
     pub(crate) service_link_works: bool,
     pub(crate) connectivity: Connectivity,
-    pub(crate) joined: Option<Joined>,
-    joining: Joining,
+    pub(crate) joined: Option<JoinedState>,
+    joining: JoinProgress,
     view_at: Time,
     pub(crate) runner: Runner,
     databases: Databases,
     outbox: Outbox,
     /// Set before this node had the state.
-    unsent_attributes: Vec<Change>,
-    pub(crate) losses: BTreeMap<NodeId, LossSeen>,
+    unsent_attributes: Vec<AttributeChange>,
+    pub(crate) losses: BTreeMap<NodeId, LossDetection>,
     /// When a node was last found off, unless it has joined since.
     pub(crate) found_off: BTreeMap<NodeId, Time>,
     forced_gather: Option<fast_detection::ForcedGather>,
     /// As of the last event; `None`: not joined, or every service must be examined.
     conditions: Option<Conditions>,
-    agenda: Agenda,
+    agenda: ServiceQueue,
     pub(crate) pending_decisions: PendingDecisions,
     /// When the policy must run again even if no event occurs.
     plan_at: Option<Time>,
     /// Fencing attempts of this node. Kept until the state contains their result.
     fences: BTreeMap<FenceId, fencing::OwnAttempt>,
-    by_hand: BTreeMap<NodeId, ByHand>,
+    by_hand: BTreeMap<NodeId, ManualFencing>,
     /// By node and target, until the shared state has them.
     findings: BTreeMap<(NodeId, String), (Time, MethodFinding)>,
     findings_sent: Vec<MethodFinding>,
@@ -137,7 +137,7 @@ pub struct Engine {
     protocol: u8,
     /// Larger states are sent in pieces.
     piece_bytes: usize,
-    pub(crate) departure: Departure,
+    pub(crate) departure: LeaveProgress,
     unanswered: BTreeMap<RequestId, Request>,
     /// The status at the last `StatusChanged`.
     dirty: bool,
@@ -146,11 +146,11 @@ pub struct Engine {
 
 /// The result of one `handle`.
 #[derive(Debug, Default)]
-pub(crate) struct Out {
+pub(crate) struct EngineOutput {
     actions: Vec<Action>,
 }
 
-impl Out {
+impl EngineOutput {
     fn multicast(&mut self, message: Message) {
         self.actions.push(Action::Multicast(Box::new(message)));
     }
@@ -161,7 +161,7 @@ impl Engine {
     pub fn new(law: LawCheck) -> Self {
         Self {
             law,
-            stage: Stage::New,
+            stage: DaemonPhase::New,
             me: NodeId(0),
             incarnation: Incarnation(0),
             boot: BootId::default(),
@@ -179,7 +179,7 @@ impl Engine {
             service_link_works: true,
             connectivity: Connectivity::default(),
             joined: None,
-            joining: Joining::default(),
+            joining: JoinProgress::default(),
             view_at: Time(0),
             runner: Runner::default(),
             databases: Databases::default(),
@@ -189,7 +189,7 @@ impl Engine {
             found_off: BTreeMap::new(),
             forced_gather: None,
             conditions: None,
-            agenda: Agenda::everything(),
+            agenda: ServiceQueue::everything(),
             pending_decisions: PendingDecisions::default(),
             plan_at: None,
             fences: BTreeMap::new(),
@@ -204,7 +204,7 @@ impl Engine {
             storing: None,
             protocol: PROTOCOL,
             piece_bytes: SNAPSHOT_PIECE_BYTES,
-            departure: Departure::default(),
+            departure: LeaveProgress::default(),
             unanswered: BTreeMap::new(),
             dirty: false,
             coordinator_before: None,
@@ -233,8 +233,8 @@ impl Engine {
 
     /// Processes an event and returns the actions to carry out, in this order.
     pub fn handle(&mut self, now: Time, event: Event) -> Vec<Action> {
-        let mut out = Out::default();
-        if self.stage != Stage::Ended {
+        let mut out = EngineOutput::default();
+        if self.stage != DaemonPhase::Ended {
             self.take_in(now, event, &mut out);
             self.react(now, &mut out);
         }
@@ -270,13 +270,13 @@ impl Engine {
     }
 
     /// The replicated state, for tests and the simulator.
-    pub fn replicated(&self) -> Option<&Replicated> {
+    pub fn replicated(&self) -> Option<&ReplicatedState> {
         self.joined.as_ref().map(|joined| &joined.state)
     }
 
     /// Whether corosync on this node is quorate in the engine's current membership.
     pub fn is_quorate(&self) -> bool {
-        self.quorum_here() == QuorumHere::Yes
+        self.quorum_here() == LocalQuorum::Yes
     }
 
     /// The result of a request, if it has finished and is remembered.
@@ -293,7 +293,7 @@ impl Engine {
         self.conf().map_or_else(|| NodeName(format!("node ID {id}")), |conf| node_name(conf, id))
     }
 
-    fn take_in(&mut self, now: Time, event: Event, out: &mut Out) {
+    fn take_in(&mut self, now: Time, event: Event, out: &mut EngineOutput) {
         match event {
             Event::Booted { node, incarnation, boot, conf, intents, started } => {
                 self.me = node;
@@ -371,16 +371,16 @@ impl Engine {
         }
     }
 
-    fn handle_booted(&mut self, conf: ConfText, started: BTreeMap<ServiceName, Vec<Service>>, out: &mut Out) {
+    fn handle_booted(&mut self, conf: ConfText, started: BTreeMap<ServiceName, Vec<Service>>, out: &mut EngineOutput) {
         let Some(compiled) = shared::conf::load_view(&conf.text) else {
-            self.stage = Stage::Ended;
+            self.stage = DaemonPhase::Ended;
             let findings = shared::conf::load(&conf.text).findings;
             out.actions.push(Action::Exit { reason: ExitReason::ConfUnusable { findings } });
             return;
         };
         self.disk_digest = Some(conf.digest.clone());
         self.disk = Some(conf);
-        self.stage = Stage::Probing;
+        self.stage = DaemonPhase::Probing;
         self.dirty = true;
         self.runner.probe(&compiled, started, &mut out.actions);
         self.disk_conf = Some(Arc::new(compiled));
@@ -392,7 +392,7 @@ impl Engine {
         members: Vec<GroupMember>,
         left: &[(GroupMember, LeftReason)],
         joined: &[GroupMember],
-        out: &mut Out,
+        out: &mut EngineOutput,
     ) {
         // One ring change can cause two of these events; at the second one, the ring is already outdated.
         if !self.ring.stale {
@@ -415,8 +415,11 @@ impl Engine {
         self.joining.buffer.clear();
         self.joining.own_hello_seen = false;
         for (member, reason) in left {
-            let seen =
-                LossSeen { at: self.loss_counts_from(now, member.node, *reason), reason: *reason, quorum_back: None };
+            let seen = LossDetection {
+                at: self.loss_counts_from(now, member.node, *reason),
+                reason: *reason,
+                quorum_back: None,
+            };
             self.losses.entry(member.node).or_insert(seen);
             self.joining.members_with_state.remove(&member.node);
             self.connectivity.members.forget(member.node);
@@ -443,9 +446,9 @@ impl Engine {
     }
 
     /// Changes the shared state with one of its own functions and publishes the results.
-    fn fold(&mut self, out: &mut Out, change: impl FnOnce(&mut Replicated, &Conf, &mut Folded)) {
-        let Some(Joined { state, conf }) = &mut self.joined else { return };
-        let mut folded = Folded::default();
+    fn fold(&mut self, out: &mut EngineOutput, change: impl FnOnce(&mut ReplicatedState, &Conf, &mut FoldEffects)) {
+        let Some(JoinedState { state, conf }) = &mut self.joined else { return };
+        let mut folded = FoldEffects::default();
         let intents_before = state.intents_changed;
         change(state, conf, &mut folded);
         state.note_steps(conf, &mut folded);
@@ -471,7 +474,7 @@ impl Engine {
         }
     }
 
-    fn give_out(&mut self, folded: Folded, out: &mut Out) {
+    fn give_out(&mut self, folded: FoldEffects, out: &mut EngineOutput) {
         out.actions.extend(folded.facts.into_iter().map(Action::Publish));
         for (id, answer) in folded.answers {
             if self.unanswered.remove(&id).is_some() {
@@ -484,9 +487,9 @@ impl Engine {
         }
     }
 
-    fn handle_delivered(&mut self, now: Time, from: NodeId, message: Message, out: &mut Out) {
+    fn handle_delivered(&mut self, now: Time, from: NodeId, message: Message, out: &mut EngineOutput) {
         // A release with the lower protocol cannot decode it, so no member may rely on it.
-        if self.stage == Stage::Cut || message.feature().is_some_and(|feature| !feature.is_in(self.protocol)) {
+        if self.stage == DaemonPhase::Cut || message.feature().is_some_and(|feature| !feature.is_in(self.protocol)) {
             return;
         }
         if let Message::Hello(hello) = &message
@@ -509,7 +512,7 @@ impl Engine {
         }
     }
 
-    fn handle_with_state(&mut self, now: Time, from: NodeId, mut message: Message, out: &mut Out) {
+    fn handle_with_state(&mut self, now: Time, from: NodeId, mut message: Message, out: &mut EngineOutput) {
         if let Some(state) = self.replicated() {
             renames::update_report(&state.renamed, &mut message);
         }
@@ -615,30 +618,35 @@ impl Engine {
         }
     }
 
-    fn handle_corosync_lost(&mut self, now: Time, out: &mut Out) {
-        self.stage = Stage::Cut;
+    fn handle_corosync_lost(&mut self, now: Time, out: &mut EngineOutput) {
+        self.stage = DaemonPhase::Cut;
         self.joined = None;
         self.quorum = None;
         self.view.clear();
         self.joining.repeat_at = None;
         self.dirty = true;
-        self.runner.stop_all(Keep::Nothing, &mut out.actions);
+        self.runner.stop_all(ServicesToKeep::Nothing, &mut out.actions);
         let text = sentence!("corosync stopped; stopping all services on this node");
         self.publish(now, out, Subject::Cluster, FactKind::QuorumLost, text);
     }
 
-    fn react(&mut self, now: Time, out: &mut Out) {
+    fn react(&mut self, now: Time, out: &mut EngineOutput) {
         self.joining.histories_open &= !self.view.iter().all(|member| self.joining.hellos.contains_key(&member.node));
         self.tell_quorum(now, out);
         if self.joined.as_ref().is_some_and(|joined| !joined.state.members.contains_key(&self.me)) {
             // The node was marked for fencing while it is alive. If the nodes that should fence it fail first, no
             // node could join one that has a state without being a member.
             let node = self.name_of(self.me);
-            self.demote(now, sentence!("{node} is to be fenced; it stops its services", node), Keep::Nothing, out);
+            self.demote(
+                now,
+                sentence!("{node} is to be fenced; it stops its services", node),
+                ServicesToKeep::Nothing,
+                out,
+            );
         }
-        if self.stage == Stage::Probing && self.runner.is_probed() {
+        if self.stage == DaemonPhase::Probing && self.runner.is_probed() {
             self.runner.claim_probed();
-            self.stage = Stage::InGroup;
+            self.stage = DaemonPhase::InGroup;
             self.dirty = true;
             out.actions.push(Action::JoinGroup);
         }
@@ -663,14 +671,14 @@ impl Engine {
         }
         self.decide(now, out);
         self.protect(now, out);
-        if self.stage == Stage::Cut && self.runner.is_settled() && self.databases.is_settled() {
+        if self.stage == DaemonPhase::Cut && self.runner.is_settled() && self.databases.is_settled() {
             let failed_to_stop = self.runner.failed_to_stop();
-            self.stage = Stage::Ended;
+            self.stage = DaemonPhase::Ended;
             out.actions.push(Action::Exit { reason: ExitReason::CorosyncLost { failed_to_stop } });
         }
     }
 
-    fn follow_state(&mut self, now: Time, out: &mut Out) {
+    fn follow_state(&mut self, now: Time, out: &mut EngineOutput) {
         let quorum = self.quorum_here();
         let changed = self.take_changes();
         self.outbox.due(now).for_each(|service| self.runner.note(service));
@@ -682,7 +690,7 @@ impl Engine {
         self.send_reports(now, reports, out);
     }
 
-    fn send_reports(&mut self, now: Time, reports: Vec<LocalReport>, out: &mut Out) {
+    fn send_reports(&mut self, now: Time, reports: Vec<LocalReport>, out: &mut EngineOutput) {
         let incarnation = self.incarnation;
         let message = |service, epoch, outcome| {
             Message::Report(Box::new(Report { at: now, incarnation, service, epoch, outcome }))
@@ -694,7 +702,7 @@ impl Engine {
                     let reason = RebootReason::StopFailed { resource };
                     out.actions.push(Action::Reboot { services: vec![service], reason });
                 }
-                _ if self.stage != Stage::InGroup => self.dirty = true,
+                _ if self.stage != DaemonPhase::InGroup => self.dirty = true,
                 LocalReport::Report { service, epoch, outcome } => out.multicast(message(service, epoch, outcome)),
                 LocalReport::Progress { service, epoch, resources } => {
                     out.multicast(Message::Progress { service, epoch, resources })
@@ -713,13 +721,13 @@ impl Engine {
         self.dirty |= out.actions.len() > sent_before;
     }
 
-    fn offer_report(&mut self, now: Time, message: Message, is_known: bool, out: &mut Out) {
+    fn offer_report(&mut self, now: Time, message: Message, is_known: bool, out: &mut EngineOutput) {
         if self.outbox.offer(now, &message, is_known) {
             out.multicast(message);
         }
     }
 
-    fn publish(&mut self, at: Time, out: &mut Out, subject: Subject, kind: FactKind, text: Sentence) {
+    fn publish(&mut self, at: Time, out: &mut EngineOutput, subject: Subject, kind: FactKind, text: Sentence) {
         let severity = match kind {
             FactKind::QuorumRegained => FactSeverity::Info,
             _ => FactSeverity::Warning,

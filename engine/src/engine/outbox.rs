@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use shared::conf::renames::{self, Renames};
 use shared::ids::{ServiceName, Time};
 
-use crate::message::{DatabaseNews, Message, ReportOutcome};
+use crate::message::{DatabaseMessage, Message, ReportOutcome};
 
 /// The pause before a report that the members have ignored is repeated. It doubles each time.
 const PAUSE_MS: u64 = 1_000;
@@ -15,7 +15,7 @@ const PAUSE_MAX_MS: u64 = 60_000;
 
 /// The reports that are on their way, or were ignored. Empty at rest.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Outbox(BTreeMap<Topic, Sent>);
+pub(super) struct Outbox(BTreeMap<Topic, SentReport>);
 
 /// A report replaces the previous one with the same topic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +36,7 @@ enum Aspect {
 }
 
 #[derive(Debug, Clone)]
-struct Sent {
+struct SentReport {
     last: Message,
     in_flight: u32,
     pause_ms: u64,
@@ -62,7 +62,7 @@ impl Outbox {
             }
             _ => (1, PAUSE_MS),
         };
-        self.0.insert(topic, Sent { last: message.clone(), in_flight, pause_ms, repeat_at: None });
+        self.0.insert(topic, SentReport { last: message.clone(), in_flight, pause_ms, repeat_at: None });
         true
     }
 
@@ -100,7 +100,7 @@ impl Outbox {
     }
 }
 
-impl Sent {
+impl SentReport {
     fn is_due(&self, now: Time) -> bool {
         self.in_flight == 0 && self.repeat_at.is_none_or(|at| at <= now)
     }
@@ -119,9 +119,9 @@ fn topic(message: &Message) -> Option<Topic> {
             _ => return None,
         },
         Message::Database { database, news, .. } => match **news {
-            DatabaseNews::Disk(_) => Topic::Database(database.clone(), Aspect::Disk),
-            DatabaseNews::Saved { .. } => Topic::Database(database.clone(), Aspect::Roster),
-            DatabaseNews::Copy(_) => Topic::Database(database.clone(), Aspect::Copy),
+            DatabaseMessage::Disk(_) => Topic::Database(database.clone(), Aspect::Disk),
+            DatabaseMessage::Saved { .. } => Topic::Database(database.clone(), Aspect::Roster),
+            DatabaseMessage::Copy(_) => Topic::Database(database.clone(), Aspect::Copy),
         },
         _ => return None,
     })

@@ -9,7 +9,7 @@ use crate::message::{Hello, Message, Partition, Rejoin};
 
 /// The phase of the daemon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum DaemonPhase {
     /// Nothing has happened yet.
     New,
     /// Agents are checking what runs on this node.
@@ -24,7 +24,7 @@ pub(crate) enum Stage {
 
 /// Data that a node keeps until it has the shared state and can run services.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Joining {
+pub(crate) struct JoinProgress {
     /// Hellos delivered in the current membership.
     pub(crate) hellos: BTreeMap<NodeId, Hello>,
     /// Other members that have a state, as far as this node knows.
@@ -57,7 +57,7 @@ pub(crate) struct Joining {
 
 /// This node's progress in leaving the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Departure {
+pub(crate) enum LeaveProgress {
     /// The node is not leaving.
     #[default]
     None,
@@ -69,7 +69,7 @@ pub(crate) enum Departure {
     Restarting { announced: bool },
 }
 
-impl Departure {
+impl LeaveProgress {
     /// Stop requested. This also cancels a restart.
     pub(crate) fn leave(&mut self) {
         if !self.is_leaving() {

@@ -4,25 +4,25 @@ use shared::ids::Time;
 use shared::sentence;
 use shared::status::{FactKind, Subject};
 
-use crate::engine::progress::Stage;
-use crate::engine::{Engine, Out};
+use crate::engine::progress::DaemonPhase;
+use crate::engine::{Engine, EngineOutput};
 use crate::event::{Action, RebootReason};
-use crate::runner::assignment::QuorumHere;
+use crate::runner::assignment::LocalQuorum;
 
 impl Engine {
-    pub(crate) fn quorum_here(&self) -> QuorumHere {
+    pub(crate) fn quorum_here(&self) -> LocalQuorum {
         match &self.quorum {
             Some(report) if !self.ring.stale && report.ring_seq == self.ring.seq => {
                 if report.quorate {
-                    QuorumHere::Yes
+                    LocalQuorum::Yes
                 } else {
-                    QuorumHere::No
+                    LocalQuorum::No
                 }
             }
             // The membership change of this ring has not been delivered yet. It is already certain that the ring is
             // not quorate.
-            Some(report) if !report.quorate && report.ring_seq > self.ring.seq => QuorumHere::No,
-            _ => QuorumHere::Unknown,
+            Some(report) if !report.quorate && report.ring_seq > self.ring.seq => LocalQuorum::No,
+            _ => LocalQuorum::Unknown,
         }
     }
 
@@ -30,20 +30,20 @@ impl Engine {
     /// synchronized, which a failed merge delays for seconds.
     pub fn expects_quorum(&self) -> bool {
         match self.quorum_here() {
-            QuorumHere::Yes => true,
-            QuorumHere::No => false,
-            QuorumHere::Unknown => {
+            LocalQuorum::Yes => true,
+            LocalQuorum::No => false,
+            LocalQuorum::Unknown => {
                 self.quorate.reported == Some(true)
                     && self.conf().is_some_and(|conf| self.count_votes(conf, &self.ring.members).is_quorate())
             }
         }
     }
 
-    pub(crate) fn tell_quorum(&mut self, now: Time, out: &mut Out) {
+    pub(crate) fn tell_quorum(&mut self, now: Time, out: &mut EngineOutput) {
         let quorate = match self.quorum_here() {
-            QuorumHere::Yes => true,
-            QuorumHere::No => false,
-            QuorumHere::Unknown => return,
+            LocalQuorum::Yes => true,
+            LocalQuorum::No => false,
+            LocalQuorum::Unknown => return,
         };
         // The ring in which two histories meet counts only for the one that continues.
         if quorate && self.joined.is_some() && !self.awaits_histories(now) {
@@ -92,13 +92,13 @@ impl Engine {
 
     /// The other nodes rely on a node without quorum to stop its services. If it cannot do so in time, it reboots
     /// itself.
-    pub(crate) fn protect(&mut self, now: Time, out: &mut Out) {
-        let without = self.stage == Stage::Cut || self.quorum_here() == QuorumHere::No;
+    pub(crate) fn protect(&mut self, now: Time, out: &mut EngineOutput) {
+        let without = self.stage == DaemonPhase::Cut || self.quorum_here() == LocalQuorum::No;
         match (without, self.quorum_here()) {
             (true, _) => {
                 self.quorate.lost_at.get_or_insert(now);
             }
-            (false, QuorumHere::Yes) => self.quorate.lost_at = None,
+            (false, LocalQuorum::Yes) => self.quorate.lost_at = None,
             // The timer keeps running while votes are counted.
             (false, _) => {}
         }

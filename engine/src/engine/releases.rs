@@ -8,11 +8,11 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{Alarm, AlarmKind, FactKind, Subject};
 
-use crate::engine::{Engine, Out};
+use crate::engine::{Engine, EngineOutput};
 use crate::event::Action;
 use crate::message::{Hello, Message};
 use crate::state::features::too_old;
-use crate::state::replicated::Replicated;
+use crate::state::replicated::ReplicatedState;
 use crate::types::ConfText;
 
 impl Engine {
@@ -44,9 +44,9 @@ impl Engine {
 
     /// Reports that a node was not admitted because of its release: once in the log of every member, and to the node
     /// itself after every hello.
-    pub(crate) fn report_too_old(&mut self, now: Time, node: NodeId, is_first_hello: bool, out: &mut Out) {
+    pub(crate) fn report_too_old(&mut self, now: Time, node: NodeId, is_first_hello: bool, out: &mut EngineOutput) {
         let Some(Alarm { cause, remedy, .. }) = self.release_alarm(node) else { return };
-        if self.replicated().and_then(Replicated::coordinator) == Some(self.me) {
+        if self.replicated().and_then(ReplicatedState::coordinator) == Some(self.me) {
             out.multicast(Message::UpgradeRequired { node });
         }
         if is_first_hello {
@@ -56,7 +56,7 @@ impl Engine {
     }
 
     /// The members have turned this node away.
-    pub(crate) fn handle_upgrade_required(&mut self, now: Time, out: &mut Out) {
+    pub(crate) fn handle_upgrade_required(&mut self, now: Time, out: &mut EngineOutput) {
         if !std::mem::replace(&mut self.joining.is_turned_away, true) {
             let text =
                 sentence!("this node cannot join: cluster.conf uses features of a newer release; upgrade this node");
@@ -66,7 +66,13 @@ impl Engine {
 
     /// Whether this node can use a state. Released members form a cluster even with a configuration that they misread,
     /// if it was copied to their own disk; this node would then apply the same messages differently.
-    pub(crate) fn can_follow(&mut self, now: Time, state: &Replicated, conf: &Conf, out: &mut Out) -> bool {
+    pub(crate) fn can_follow(
+        &mut self,
+        now: Time,
+        state: &ReplicatedState,
+        conf: &Conf,
+        out: &mut EngineOutput,
+    ) -> bool {
         let Some((cause, remedy)) = state.too_old_member(conf) else { return true };
         if !std::mem::replace(&mut self.joining.is_turned_away, true) {
             let text = sentence!("{cause}; {remedy}", cause, remedy);
@@ -77,7 +83,12 @@ impl Engine {
 
     /// Saves an offered configuration, unless a member would misread it. That member takes every offer, so the offer
     /// can be dropped on all members alike only as one that a member cannot save.
-    pub(crate) fn store_offer(&mut self, state_lacks: Option<(Sentence, Sentence)>, conf: ConfText, out: &mut Out) {
+    pub(crate) fn store_offer(
+        &mut self,
+        state_lacks: Option<(Sentence, Sentence)>,
+        conf: ConfText,
+        out: &mut EngineOutput,
+    ) {
         match state_lacks.filter(|_| Feature::UpgradeRequired.is_in(self.protocol)) {
             Some((cause, remedy)) => {
                 let failed = Some(format!("{cause}; {remedy}"));

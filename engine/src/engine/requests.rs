@@ -3,29 +3,29 @@
 use std::sync::Arc;
 
 use shared::conf::check::data::{OLDER_DATA, check_data};
-use shared::conf::finding::{Finding, Place, Severity};
+use shared::conf::finding::{ConfLocation, Finding, Severity};
 use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{ConfDigest, ConfVersion, NodeId, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::socket::PutConf;
+use shared::socket::PutConfResult;
 use shared::status::{Answer, Command, FactKind, Refusal, Request, Subject};
 use shared::text::ResultCode;
 
-use crate::engine::progress::Departure;
-use crate::engine::{Engine, Out};
+use crate::engine::progress::LeaveProgress;
+use crate::engine::{Engine, EngineOutput};
 use crate::event::{Action, OfferId};
 use crate::fold::requests::is_about_database;
 use crate::message::Message;
-use crate::runner::assignment::QuorumHere;
+use crate::runner::assignment::LocalQuorum;
 use crate::types::ConfText;
 
 /// A longer cluster.conf is refused: with its quotes escaped, it must fit into one message.
 const CONF_MAX_BYTES: usize = 600_000;
 
 impl Engine {
-    pub(crate) fn handle_request(&mut self, now: Time, request: Request, out: &mut Out) {
+    pub(crate) fn handle_request(&mut self, now: Time, request: Request, out: &mut EngineOutput) {
         let here = self.quorum_here();
         let id = request.id.clone();
         let no = |code, text| Action::Answer { id: id.clone(), answer: refused(code, text) };
@@ -34,7 +34,7 @@ impl Engine {
                 ResultCode::TryAgain,
                 sentence!("this node has not joined the cluster yet; try again, or use another node"),
             ));
-        } else if here == QuorumHere::No && !matches!(request.command, Command::AcknowledgeFence { .. }) {
+        } else if here == LocalQuorum::No && !matches!(request.command, Command::AcknowledgeFence { .. }) {
             out.actions.push(no(ResultCode::NeedsQuorum, sentence!("this partition has no quorum; see clustat")));
         } else if let Some(service) = request.command.service().filter(|_| is_about_database(&request.command))
             && self.conf().is_some_and(|conf| conf.services_with_database().is_empty())
@@ -47,7 +47,7 @@ impl Engine {
         {
             let text = sentence!("a member runs an older release; upgrade all nodes, and reload rgmanager on each");
             out.actions.push(no(ResultCode::InvalidOperation, text));
-        } else if matches!(self.departure, Departure::Restarting { .. }) && !self.defers_restart() {
+        } else if matches!(self.departure, LeaveProgress::Restarting { .. }) && !self.defers_restart() {
             out.actions
                 .push(no(ResultCode::TryAgain, sentence!("rgmanager of this node is being restarted; try again")));
         } else if self.departure.is_leaving()
@@ -61,13 +61,20 @@ impl Engine {
         }
     }
 
-    pub(crate) fn handle_offer(&mut self, now: Time, offer: OfferId, text: String, origin: String, out: &mut Out) {
+    pub(crate) fn handle_offer(
+        &mut self,
+        now: Time,
+        offer: OfferId,
+        text: String,
+        origin: String,
+        out: &mut EngineOutput,
+    ) {
         let answer = |result| Action::AnswerConf { offer, result };
         let Some(joined) = &self.joined else {
             out.actions.push(answer(refused_conf("not-joined", "this node has not joined the cluster yet".into())));
             return;
         };
-        if self.quorum_here() != QuorumHere::Yes {
+        if self.quorum_here() != LocalQuorum::Yes {
             out.actions.push(answer(refused_conf("no-quorum", "changing the configuration requires quorum".into())));
             return;
         }
@@ -97,7 +104,7 @@ impl Engine {
         findings.extend(loaded.conf.as_ref().and_then(|next| self.refuse_loss_of_copy(next)));
         findings.retain(|finding| finding.severity == Severity::Error);
         let (Some(conf), true) = (loaded.conf, findings.is_empty()) else {
-            out.actions.push(answer(PutConf::Refused { findings }));
+            out.actions.push(answer(PutConfResult::Refused { findings }));
             return;
         };
         let conf = ConfText { version: conf.version, digest: shared::conf::digest(&text), text };
@@ -114,7 +121,7 @@ impl Engine {
     /// The version of cluster.conf that this node must offer, to record the data of databases.
     pub fn conf_with_data_ids(&self) -> Option<String> {
         let joined = self.joined.as_ref().filter(|joined| joined.state.coordinator() == Some(self.me))?;
-        let is_ready = self.quorum_here() == QuorumHere::Yes && self.offers.is_empty() && self.newer.is_none();
+        let is_ready = self.quorum_here() == LocalQuorum::Yes && self.offers.is_empty() && self.newer.is_none();
         if is_ready { joined.state.conf_with_data_ids(&joined.conf) } else { None }
     }
 
@@ -123,7 +130,7 @@ impl Engine {
         version: ConfVersion,
         digest: ConfDigest,
         stored: Result<(), String>,
-        out: &mut Out,
+        out: &mut EngineOutput,
     ) {
         if self.storing.as_ref().is_none_or(|conf| conf.version != version || conf.digest != digest) {
             return;
@@ -131,7 +138,14 @@ impl Engine {
         out.multicast(Message::ConfStored { version, digest, failed: stored.err() });
     }
 
-    pub(crate) fn handle_conf_offer(&mut self, at: Time, from: NodeId, conf: ConfText, origin: String, out: &mut Out) {
+    pub(crate) fn handle_conf_offer(
+        &mut self,
+        at: Time,
+        from: NodeId,
+        conf: ConfText,
+        origin: String,
+        out: &mut EngineOutput,
+    ) {
         let (mut taken, mut lacking) = (false, None);
         let compiled = shared::conf::load_view(&conf.text).filter(|_| shared::conf::digest(&conf.text) == conf.digest);
         // A node may have been cut off since the request. With older releases, a version that a member brings along
@@ -154,7 +168,7 @@ impl Engine {
     }
 
     /// Sends the newer configuration of this node to all members.
-    pub(crate) fn offer_newer(&mut self, now: Time, out: &mut Out) {
+    pub(crate) fn offer_newer(&mut self, now: Time, out: &mut EngineOutput) {
         self.is_newer_deferred = self.is_newer_deferred && self.cut_off().next().is_some();
         let (Some(joined), Some(newer), false) = (&self.joined, &self.newer, self.is_newer_deferred) else { return };
         let newest = joined.state.offer.as_ref().map_or(joined.state.conf.version, |offer| offer.conf.version);
@@ -192,13 +206,15 @@ impl Engine {
         }
     }
 
-    pub(crate) fn answer_offer(&mut self, conf: &ConfText, dropped: Option<String>, out: &mut Out) {
+    pub(crate) fn answer_offer(&mut self, conf: &ConfText, dropped: Option<String>, out: &mut EngineOutput) {
         let waiting: Vec<OfferId> =
             self.offers.iter().filter(|(_, offered)| offered.digest == conf.digest).map(|(id, _)| *id).collect();
         for offer in waiting {
             self.offers.remove(&offer);
             let result = match &dropped {
-                None => PutConf::Accepted { version: conf.version, digest: conf.digest.clone(), findings: Vec::new() },
+                None => {
+                    PutConfResult::Accepted { version: conf.version, digest: conf.digest.clone(), findings: Vec::new() }
+                }
                 Some(why) => refused_conf("not-stored", format!("version {} was rejected: {why}", conf.version)),
             };
             out.actions.push(Action::AnswerConf { offer, result });
@@ -211,7 +227,7 @@ impl Engine {
         conf: ConfText,
         compiled: Arc<Conf>,
         reload_corosync: bool,
-        out: &mut Out,
+        out: &mut EngineOutput,
     ) {
         self.disk = Some(conf.clone());
         self.disk_digest = Some(conf.digest.clone());
@@ -227,16 +243,16 @@ pub(crate) fn refused(code: ResultCode, text: Sentence) -> Answer {
 }
 
 fn about_nodes(rule: &str, (text, hint): (Sentence, Sentence)) -> Finding {
-    let place = Place { line: 1, column: 1, path: "/cluster/clusternodes".into() };
+    let place = ConfLocation { line: 1, column: 1, path: "/cluster/clusternodes".into() };
     Finding::new(rule, Severity::Error, place, text, hint)
 }
 
-pub(crate) fn refused_conf(rule: &str, text: String) -> PutConf {
-    let place = Place { line: 1, column: 1, path: "/cluster".into() };
+pub(crate) fn refused_conf(rule: &str, text: String) -> PutConfResult {
+    let place = ConfLocation { line: 1, column: 1, path: "/cluster".into() };
     let hint = match rule {
         "not-joined" => "wait until clustat shows rgmanager on this node, or use another node",
         "no-quorum" => "start more nodes, then try again; clustat shows which nodes are offline",
         _ => "check the active configuration and try again",
     };
-    PutConf::Refused { findings: vec![Finding::new(rule, Severity::Error, place, text, hint)] }
+    PutConfResult::Refused { findings: vec![Finding::new(rule, Severity::Error, place, text, hint)] }
 }

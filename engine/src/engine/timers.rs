@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shared::conf::watchdog::CorosyncTimes;
 use shared::ids::{BootId, NodeId, Time};
 
-use crate::state::watchdogs::Promise;
+use crate::state::watchdogs::WatchdogPromise;
 use crate::types::WatchdogDevice;
 
 /// The lease of this node.
@@ -18,7 +18,7 @@ pub(super) struct Lease {
     /// The time from which `until` is computed; `None` for the lease of an earlier daemon.
     pub(super) from: Option<Time>,
     /// The newest round, and whether it is still under way.
-    pub(super) round: Option<(Round, bool)>,
+    pub(super) round: Option<(LeaseRound, bool)>,
     /// The number of the newest beat.
     pub(super) number: u64,
     pub(super) next_round: Option<Time>,
@@ -54,10 +54,10 @@ pub(super) struct GuestQuery {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Round {
+pub(super) struct LeaseRound {
     pub(super) began: Time,
     pub(super) ring_seq: u64,
-    pub(super) promise: Option<Promise>,
+    pub(super) promise: Option<WatchdogPromise>,
     pub(super) is_first_beat: bool,
 }
 
@@ -66,14 +66,14 @@ pub(super) struct Round {
 pub(super) struct Countdown {
     /// By lost node with an armed watchdog: the last time at which it may have renewed its lease in this partition.
     pub(super) counts: BTreeMap<NodeId, Time>,
-    pub(super) steady: Option<Steady>,
+    pub(super) steady: Option<StablePeriod>,
     /// This member was in a quorate ring after this time (`lease`). Its clock alone proves nothing: it may have paused.
     pub(super) confirmed: Time,
 }
 
 /// A time in which no other partition can have had quorum.
 #[derive(Debug, Clone)]
-pub(super) struct Steady {
+pub(super) struct StablePeriod {
     pub(super) since: Time,
     pub(super) ring_seq: u64,
     /// The nodes that have stayed with this one.

@@ -1,16 +1,16 @@
 //! The attributes of agents (`shared::attributes`) in the shared state.
 
-use shared::attributes::{Change, Scope};
+use shared::attributes::{AttributeChange, Scope};
 use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::NodeId;
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use crate::state::replicated::Replicated;
+use crate::state::replicated::ReplicatedState;
 
-impl Replicated {
-    pub(crate) fn fold_attribute(&mut self, conf: &Conf, change: &Change) -> Result<(), Sentence> {
+impl ReplicatedState {
+    pub(crate) fn fold_attribute(&mut self, conf: &Conf, change: &AttributeChange) -> Result<(), Sentence> {
         if !self.supports(Feature::Promotion) {
             return Err(sentence!("a member runs an older release, which does not support attributes"));
         }

@@ -5,14 +5,14 @@ use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{BootId, NodeId, Time};
 use shared::sentence;
-use shared::status::{FactKind, FactSeverity, FenceAttempt, FenceVerdict, FencedHow, Subject};
+use shared::status::{FactKind, FactSeverity, FenceAttempt, FenceConfirmationKind, FenceVerdict, Subject};
 
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::state::doubts::method_named;
-use crate::state::replicated::{Replicated, node_name};
-use crate::types::MethodTried;
+use crate::state::replicated::{ReplicatedState, node_name};
+use crate::types::MethodAttempt;
 
-impl Replicated {
+impl ReplicatedState {
     pub(crate) fn fold_fencing_by_hand(&mut self, from: NodeId, victim: NodeId) {
         if self.supports(Feature::FenceByHand) {
             self.by_hand.insert(victim, from);
@@ -25,8 +25,8 @@ impl Replicated {
         conf: &Conf,
         from: NodeId,
         (victim, boot): (NodeId, Option<&BootId>),
-        tried: &[MethodTried],
-        folded: &mut Folded,
+        tried: &[MethodAttempt],
+        folded: &mut FoldEffects,
     ) {
         if !self.supports(Feature::FenceByHand) {
             return;
@@ -37,7 +37,7 @@ impl Replicated {
         for one in tried {
             self.record_proof(at, conf, from, (victim, &one.method), one.succeeded);
         }
-        let Some(MethodTried { method, succeeded: true }) = tried.last() else { return };
+        let Some(MethodAttempt { method, succeeded: true }) = tried.last() else { return };
         match self.members.get(&victim).map(|member| Some(&member.boot) != boot) {
             Some(true) => self.witness(at, conf, victim, method, true, folded),
             Some(false) => self.tell_still_running(at, conf, victim, method, folded),
@@ -53,7 +53,7 @@ impl Replicated {
         from: NodeId,
         (victim, boot): (NodeId, Option<&BootId>),
         method: &str,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         // `fence_node` runs a disproved method only as a test.
         let is_test = method_named(conf, victim, method).is_some_and(|method| self.is_disproved(victim, method));
@@ -61,7 +61,7 @@ impl Replicated {
         lost.ordered |= is_test;
         let by = node_name(conf, from);
         if !self.needs_witness(conf, victim, method) {
-            let how = FencedHow::Agent { by, method: method.to_owned() };
+            let how = FenceConfirmationKind::Agent { by, method: method.to_owned() };
             return self.account(at, conf, victim, how, true, folded);
         }
         // As after the cluster's own fencing, services wait until the node has rebooted.
@@ -71,7 +71,7 @@ impl Replicated {
         lost.last = Some(FenceAttempt { at, by, method, attempt, succeeded: true, devices: Vec::new() });
     }
 
-    fn tell_still_running(&mut self, at: Time, conf: &Conf, node: NodeId, method: &str, folded: &mut Folded) {
+    fn tell_still_running(&mut self, at: Time, conf: &Conf, node: NodeId, method: &str, folded: &mut FoldEffects) {
         if !self.doubt_without_reboot(at, conf, node, method) {
             return;
         }

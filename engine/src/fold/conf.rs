@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
-use shared::agents::footprint::Thing;
+use shared::agents::footprint::FootprintItem;
 use shared::conf::model::Conf;
 use shared::conf::renames;
 use shared::feature::Feature;
@@ -13,16 +13,16 @@ use shared::status::{FactKind, FactSeverity, Reason, Subject};
 use shared::text::{ResultCode, ServiceState};
 use shared::tree::start_order;
 
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::state::leftovers::{Leftover, held, left, shared_things};
-use crate::state::record::Record;
-use crate::state::replicated::{Offer, Replicated};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{Offer, ReplicatedState};
 use crate::state::watchdogs::watchdog_method;
 use crate::types::{AfterStop, ConfText};
 
-impl Replicated {
+impl ReplicatedState {
     /// A new configuration was sent. Law 7 is checked when it is activated; only obvious errors are refused here.
-    pub(crate) fn fold_offer(&mut self, at: Time, conf: ConfText, origin: String, folded: &mut Folded) -> bool {
+    pub(crate) fn fold_offer(&mut self, at: Time, conf: ConfText, origin: String, folded: &mut FoldEffects) -> bool {
         let newest = self.offer.as_ref().map_or(self.conf.version, |offer| offer.conf.version);
         if conf.version <= newest {
             folded.offer_dropped = Some((conf, format!("version {newest} was sent first")));
@@ -47,7 +47,7 @@ impl Replicated {
         from: NodeId,
         version: ConfVersion,
         failed: Option<&String>,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         let Some(offer) = &mut self.offer else { return };
         if offer.conf.version != version {
@@ -65,7 +65,7 @@ impl Replicated {
     }
 
     /// Updates the services after a configuration was activated.
-    pub(crate) fn fold_conf_in_force(&mut self, at: Time, before: &Conf, conf: &Conf, folded: &mut Folded) {
+    pub(crate) fn fold_conf_in_force(&mut self, at: Time, before: &Conf, conf: &Conf, folded: &mut FoldEffects) {
         let renames = renames::between(before, conf);
         let renamed = (!renames.is_empty()).then(|| before.renamed(&renames));
         let before = renamed.as_ref().unwrap_or(before);
@@ -75,7 +75,7 @@ impl Replicated {
         self.end_copies(before, conf);
         self.resume_returned(conf);
         for service in &conf.services {
-            self.services.add(&service.name, Record::default());
+            self.services.add(&service.name, ServiceRecord::default());
         }
         self.match_databases(conf);
         for name in self.services.select(|name, _| conf.service(name).is_none()) {
@@ -126,7 +126,7 @@ impl Replicated {
     }
 
     /// For servers that their service has again, and for a joining member of an older release.
-    pub(crate) fn forget_left_servers(&mut self, concerns: impl Fn(&ServiceName, &Thing) -> bool) {
+    pub(crate) fn forget_left_servers(&mut self, concerns: impl Fn(&ServiceName, &FootprintItem) -> bool) {
         self.leftovers.retain(|service, known| {
             known.retain(|left| left.thing.is_for_one_node() || !concerns(service, &left.thing));
             !known.is_empty()
@@ -135,7 +135,7 @@ impl Replicated {
 
     /// A service that is added again during the stop for its removal starts like a new one.
     fn resume_returned(&mut self, conf: &Conf) {
-        let has_returned = |name: &ServiceName, record: &Record| {
+        let has_returned = |name: &ServiceName, record: &ServiceRecord| {
             (record.state, record.stop.after) == (ServiceState::Stopping, AfterStop::Removed)
                 && conf.service(name).is_some_and(|service| service.autostart)
                 && self.supports(Feature::RequestGoals)

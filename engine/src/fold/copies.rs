@@ -8,12 +8,12 @@ use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Outcome, Reason};
 use shared::text::{ResultCode, ServiceState};
 
-use crate::fold::step::{Folded, Step};
+use crate::fold::step::{FoldEffects, Step};
 use crate::state::copies::{CopyState, is_in_domain};
-use crate::state::record::{Pause, Record, Round};
-use crate::state::replicated::Replicated;
+use crate::state::record::{Pause, PlacementRound, ServiceRecord};
+use crate::state::replicated::ReplicatedState;
 
-impl Replicated {
+impl ReplicatedState {
     /// Applies the report of a node about its copy.
     pub(crate) fn fold_copy(
         &mut self,
@@ -21,7 +21,7 @@ impl Replicated {
         conf: &Conf,
         from: NodeId,
         (service, copy): (&ServiceName, CopyState),
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         if conf.services_with_copies().contains(service) {
             let is_running = copy == CopyState::Running;
@@ -77,7 +77,7 @@ impl Replicated {
     }
 
     /// A request for a service with `copies="all"` ends when every node has started or stopped its copy, or failed to.
-    pub(crate) fn finish_copy_requests(&mut self, conf: &Conf, folded: &mut Folded) {
+    pub(crate) fn finish_copy_requests(&mut self, conf: &Conf, folded: &mut FoldEffects) {
         for name in conf.services_with_copies() {
             let Some((code, text)) = self.copy_result(conf, name) else { continue };
             let keeps_goal = self.supports(Feature::RequestGoals);
@@ -132,13 +132,13 @@ impl Replicated {
     }
 }
 
-impl Record {
+impl ServiceRecord {
     /// Starts, stops or disables a service with `copies="all"`. The nodes follow with their copies.
     pub(crate) fn settle_copies(&mut self, step: &mut Step<'_>, state: ServiceState, reason: Reason) {
         let nodes = std::mem::take(&mut self.copies.nodes);
         self.enter(state, step.at, reason.clone());
         self.copies.nodes = nodes;
-        (self.round, self.failure) = (Round::default(), None);
+        (self.round, self.failure) = (PlacementRound::default(), None);
         self.pause = Pause { parked: state != ServiceState::Started, ..Pause::default() };
         if let Some(order) = &mut self.order {
             // Another request may have replaced the one for which the decision was made.

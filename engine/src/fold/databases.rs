@@ -14,18 +14,18 @@ use shared::text::ServiceState;
 
 use crate::database::{Condition, FirstData, Roster, RosterVersion, SavedRoster, Timeline};
 use crate::fold::membership::names;
-use crate::fold::step::{Folded, Step};
-use crate::message::{DatabaseNews, RosterChange};
+use crate::fold::step::{FoldEffects, Step};
+use crate::message::{DatabaseMessage, RosterChange};
 use crate::state::database_view::{DatabaseView, could_have_quorum};
-use crate::state::replicated::{Replicated, node_name};
-use crate::state::replication::{CopyReport, Promotion, Purpose, Replication, Vacancy};
+use crate::state::replicated::{ReplicatedState, node_name};
+use crate::state::replication::{CopyReport, JobPurpose, PrimaryVacancy, Promotion, Replication};
 
-impl Replicated {
+impl ReplicatedState {
     /// Applies one change to the database of a service.
     fn change_database(
         &mut self,
         (at, conf, service): (Time, &Conf, &ServiceName),
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
         change: impl FnOnce(&mut Replication, &mut Step<'_>),
     ) {
         self.step(at, conf, service, folded, |record, step| {
@@ -42,8 +42,8 @@ impl Replicated {
         at: Time,
         conf: &Conf,
         from: NodeId,
-        (database, mut news): (&str, DatabaseNews),
-        folded: &mut Folded,
+        (database, mut news): (&str, DatabaseMessage),
+        folded: &mut FoldEffects,
     ) {
         let has_it = |name: &&ServiceName| self.database(conf, name).is_some_and(|it| it.replication.name == database);
         let Some(service) = conf.services_with_database().iter().find(has_it) else { return };
@@ -52,8 +52,8 @@ impl Replicated {
         }
         let compares_lineages = self.supports(Feature::DataIdentity);
         self.change_database((at, conf, service), folded, |replication, step| match news {
-            DatabaseNews::Disk(saved) => replication.note_disk(from, saved, compares_lineages),
-            DatabaseNews::Saved { roster, failed } if replication.roster.as_ref() == Some(&roster) => {
+            DatabaseMessage::Disk(saved) => replication.note_disk(from, saved, compares_lineages),
+            DatabaseMessage::Saved { roster, failed } if replication.roster.as_ref() == Some(&roster) => {
                 replication.saved_by.insert(from, failed.is_none());
                 if let Some(why) = failed {
                     let node = step.name_of(from);
@@ -62,8 +62,8 @@ impl Replicated {
                     step.fact(FactSeverity::Error, FactKind::DatabaseChanged, text, None);
                 }
             }
-            DatabaseNews::Saved { .. } => {}
-            DatabaseNews::Copy(report) => replication.note_report(step, from, report),
+            DatabaseMessage::Saved { .. } => {}
+            DatabaseMessage::Copy(report) => replication.note_report(step, from, report),
         });
     }
 
@@ -105,7 +105,7 @@ impl Replicated {
         for name in self.services.select(|name, record| record.database.as_ref().map(|it| &it.name) != configured(name))
         {
             let Some(mut record) = self.services.get_mut(&name) else { continue };
-            let vacancy = record.owner.is_none().then(Vacancy::default);
+            let vacancy = record.owner.is_none().then(PrimaryVacancy::default);
             record.database = configured(&name)
                 .map(|name| Box::new(Replication { name: name.clone(), vacancy, ..Replication::default() }));
         }
@@ -121,7 +121,7 @@ impl Replicated {
     }
 
     /// Draws the consequences of a change for the databases. Called after every change.
-    pub(crate) fn note_databases(&mut self, conf: &Conf, folded: &mut Folded) {
+    pub(crate) fn note_databases(&mut self, conf: &Conf, folded: &mut FoldEffects) {
         for name in conf.services_with_database() {
             for _ in 0..CONSEQUENCES_MAX {
                 let Some((at, consequence)) = self.database(conf, name).and_then(Consequence::next) else { break };
@@ -149,7 +149,7 @@ impl Replicated {
         conf: &Conf,
         name: &ServiceName,
         on: NodeId,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         let Some(view) = self.database(conf, name) else { return };
         let Some(mut roster) = view.replication.roster.clone() else { return };
@@ -188,7 +188,7 @@ impl Replicated {
         &mut self,
         place: (Time, &Conf, &ServiceName),
         change: &RosterChange,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         self.change_database(place, folded, |replication, step| {
             let Some(before) = replication.roster.clone() else { return };
@@ -250,7 +250,7 @@ impl Replicated {
     }
 
     /// Carries out an accepted request about a database.
-    pub(crate) fn fold_database_request(&mut self, at: Time, conf: &Conf, command: &Command, folded: &mut Folded) {
+    pub(crate) fn fold_database_request(&mut self, at: Time, conf: &Conf, command: &Command, folded: &mut FoldEffects) {
         let Some(service) = command.service() else { return };
         let Some(view) = self.database(conf, service) else { return };
         let absent: Vec<NodeId> = view
@@ -282,7 +282,7 @@ impl Replicated {
     }
 }
 
-impl DatabaseNews {
+impl DatabaseMessage {
     /// Makes the message equal to what an older member reads.
     fn forget_strays(&mut self) {
         match self {
@@ -302,7 +302,7 @@ enum Consequence {
     Departure,
     /// A member lacks `Feature::StrayCopies`.
     OlderMember,
-    /// The new value of `Vacancy::timeline`.
+    /// The new value of `PrimaryVacancy::timeline`.
     Timeline(Option<Timeline>),
     /// The primary has failed.
     Crash(Failure),
@@ -361,9 +361,9 @@ impl Consequence {
         let report = replication.report(owner).map(|report| (report.purpose, &report.observation.condition));
         match report {
             _ if is_other => Some(Self::Vacancy { has_crashed: false }),
-            Some((Purpose::Demote | Purpose::Stop, _)) => Some(Self::Vacancy { has_crashed: false }),
+            Some((JobPurpose::Demote | JobPurpose::Stop, _)) => Some(Self::Vacancy { has_crashed: false }),
             _ if record.frozen => None,
-            Some((Purpose::Lead(_), Condition::Failed(cause))) => Some(Self::Crash(Failure {
+            Some((JobPurpose::Lead(_), Condition::Failed(cause))) => Some(Self::Crash(Failure {
                 at: replication.heard_at,
                 node: node_name(view.conf, owner),
                 resource: ResourceName(format!("{ELEMENT}:{}", replication.name)),
@@ -371,7 +371,7 @@ impl Consequence {
                 code: Some(1),
                 output: with_cause("", cause.lines().next_back().unwrap_or_default()),
             })),
-            Some((Purpose::Watch, condition)) if replication.roster.is_none() => {
+            Some((JobPurpose::Watch, condition)) if replication.roster.is_none() => {
                 let runs = matches!(condition, Condition::Primary { .. } | Condition::Starting);
                 (!runs).then_some(Self::Vacancy { has_crashed: false })
             }
@@ -406,8 +406,12 @@ impl Replication {
             }
             Consequence::OlderMember => self.forget_strays(),
             Consequence::Timeline(timeline) => self.vacancy.iter_mut().for_each(|vacancy| vacancy.timeline = timeline),
-            Consequence::Crash(_) => self.vacancy = Some(Vacancy { has_crashed: true, ..Vacancy::default() }),
-            Consequence::Vacancy { has_crashed } => self.vacancy = Some(Vacancy { has_crashed, ..Vacancy::default() }),
+            Consequence::Crash(_) => {
+                self.vacancy = Some(PrimaryVacancy { has_crashed: true, ..PrimaryVacancy::default() })
+            }
+            Consequence::Vacancy { has_crashed } => {
+                self.vacancy = Some(PrimaryVacancy { has_crashed, ..PrimaryVacancy::default() })
+            }
             Consequence::Withdrawal => self.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = false),
             Consequence::OutdatedRoster(node) => {
                 if let Some(Some(saved)) = self.disks.get_mut(&node) {
@@ -502,7 +506,7 @@ impl Replication {
         self.propose(Roster { version, ..Roster::first(round, primary) });
         self.sole = None;
         self.erasures.clear();
-        self.vacancy = Some(Vacancy { first_data, ..Vacancy::default() });
+        self.vacancy = Some(PrimaryVacancy { first_data, ..PrimaryVacancy::default() });
         if first_data == Some(FirstData::Empty) {
             let (database, node) = (&self.name, step.name_of(primary));
             let text = sentence!("Starting database {database} on {node} without its former data", database, node);
@@ -551,7 +555,7 @@ impl Replication {
     fn note_report(&mut self, step: &mut Step<'_>, from: NodeId, report: CopyReport) {
         let before = self.reports.get(&from).map(|report| &report.observation.condition);
         let condition = &report.observation.condition;
-        if before != Some(condition) && !matches!(report.purpose, Purpose::Lead(_)) {
+        if before != Some(condition) && !matches!(report.purpose, JobPurpose::Lead(_)) {
             let (database, node) = (&self.name, step.name_of(from));
             let told = match condition {
                 Condition::Failed(why) => Some((
@@ -564,7 +568,7 @@ impl Replication {
                 Condition::Rewinding => {
                     Some((FactSeverity::Info, sentence!("Rewinding database {database} on {node}", database, node)))
                 }
-                Condition::Foreign if report.purpose == Purpose::Follow => Some((
+                Condition::Foreign if report.purpose == JobPurpose::Follow => Some((
                     FactSeverity::Warning,
                     sentence!("{node} has other data in the folder of database {database}", node, database),
                 )),

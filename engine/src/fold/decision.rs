@@ -7,19 +7,19 @@ use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Outcome, Subject};
 use shared::text::{ResultCode, ServiceState};
 
-use crate::fold::step::{Folded, Step};
-use crate::message::{Decide, Decision, Report, ReportOutcome};
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
+use crate::fold::step::{FoldEffects, Step};
+use crate::message::{Decision, DecisionMessage, Report, ReportOutcome};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::types::AfterStop;
 
 /// Number of finished requests that are remembered, so that a retry with the same ID gets the result and is not
 /// repeated.
 const REQUESTS_REMEMBERED: usize = 256;
 
-impl Replicated {
+impl ReplicatedState {
     /// Applies a lawful decision.
-    pub(crate) fn fold_decide(&mut self, conf: &Conf, decide: &Decide, folded: &mut Folded) {
+    pub(crate) fn fold_decide(&mut self, conf: &Conf, decide: &DecisionMessage, folded: &mut FoldEffects) {
         self.decided += 1;
         let at = decide.at;
         let reason = decide.reason.clone();
@@ -56,7 +56,7 @@ impl Replicated {
                 self.step(at, conf, service, folded, |record, step| record.settle(step, *state, reason));
             }
             Decision::Roster { service, change, .. } => self.fold_roster((at, conf, service), change, folded),
-            Decision::Stable { service, .. } => self.step(at, conf, service, folded, Record::confirm_stable),
+            Decision::Stable { service, .. } => self.step(at, conf, service, folded, ServiceRecord::confirm_stable),
             Decision::Decline { service, .. } => self.fold_decline(at, conf, service, folded),
             Decision::Fence { victim, by, method, attempt } => {
                 self.fold_fence(at, conf, *victim, *by, *method, *attempt, reason, folded);
@@ -104,8 +104,8 @@ impl Replicated {
         at: Time,
         conf: &Conf,
         service: &ServiceName,
-        folded: &mut Folded,
-        step: impl FnOnce(&mut Record, &mut Step<'_>),
+        folded: &mut FoldEffects,
+        step: impl FnOnce(&mut ServiceRecord, &mut Step<'_>),
     ) {
         let protocol = self.protocol();
         if let Some(mut record) = self.services.get_mut(service) {
@@ -114,7 +114,7 @@ impl Replicated {
     }
 
     /// Applies the owner's task result. Reports from other nodes or from an earlier epoch are ignored.
-    pub(crate) fn fold_report(&mut self, conf: &Conf, from: NodeId, report: &Report, folded: &mut Folded) {
+    pub(crate) fn fold_report(&mut self, conf: &Conf, from: NodeId, report: &Report, folded: &mut FoldEffects) {
         let is_current = self.members.get(&from).is_some_and(|member| member.incarnation == report.incarnation);
         let is_known = |id: NodeId| self.members.contains_key(&id) || self.lost.contains_key(&id);
         let (stops_again, protocol) = (self.stops_failed_again(from), self.protocol());
@@ -191,7 +191,7 @@ impl Replicated {
     }
 
     /// Propagates a change to the rest of the state. Called after every change.
-    pub(crate) fn note_steps(&mut self, conf: &Conf, folded: &mut Folded) {
+    pub(crate) fn note_steps(&mut self, conf: &Conf, folded: &mut FoldEffects) {
         self.note_databases(conf, folded);
         self.intents_changed += std::mem::take(&mut folded.intents_changed);
         for (id, outcome) in std::mem::take(&mut folded.ended) {
@@ -209,7 +209,7 @@ impl Replicated {
     }
 
     /// Removes the record of a service that runs nowhere. Its request, if it has one, ends with it.
-    fn remove_service(&mut self, service: &ServiceName, folded: &mut Folded) {
+    fn remove_service(&mut self, service: &ServiceName, folded: &mut FoldEffects) {
         let order = self.services.get(service).and_then(|record| record.order.clone());
         self.services.remove(service);
         let Some(order) = order else { return };
@@ -224,7 +224,7 @@ impl Replicated {
     }
 
     /// A request has finished: retries now get this result.
-    pub(crate) fn finish(&mut self, id: &RequestId, outcome: Outcome, folded: &mut Folded) {
+    pub(crate) fn finish(&mut self, id: &RequestId, outcome: Outcome, folded: &mut FoldEffects) {
         if let Some(record) = self.requests.iter_mut().find(|record| &record.id == id) {
             record.outcome = Some(outcome.clone());
         }

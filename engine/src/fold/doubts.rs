@@ -5,19 +5,19 @@ use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
 use shared::status::{FactKind, FactSeverity, Subject};
 
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::state::doubts::method_named;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::types::{Doubt, DoubtCause, MethodFinding};
 
-impl Replicated {
+impl ReplicatedState {
     pub(crate) fn fold_finding(
         &mut self,
         at: Time,
         conf: &Conf,
         from: NodeId,
         finding: &MethodFinding,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         let (node, by) = (finding.node, node_name(conf, from));
         let Some(method) = self.method_of_finding(conf, finding) else { return };

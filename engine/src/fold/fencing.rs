@@ -5,18 +5,18 @@ use shared::feature::Feature;
 use shared::ids::{NodeId, NodeName, Time};
 use shared::sentence;
 use shared::status::{
-    Command, FactKind, FactSeverity, FenceAttempt, FenceDeviceRun, FencedHow, Outcome, Reason, Subject,
+    Command, FactKind, FactSeverity, FenceAttempt, FenceConfirmationKind, FenceDeviceRun, Outcome, Reason, Subject,
 };
 use shared::text::ServiceState;
 
 use crate::fold::proof::tell_unwitnessed;
-use crate::fold::step::{Folded, Step, done, is_told};
+use crate::fold::step::{FoldEffects, Step, done, is_told};
 use crate::message::FenceReport;
-use crate::state::losses::{Fenced, Lost};
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::losses::{FenceConfirmation, LostNode};
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::state::watchdogs::watchdog_method;
 
-impl Replicated {
+impl ReplicatedState {
     #[expect(clippy::too_many_arguments, reason = "the fields of one decision")]
     pub(crate) fn fold_fence(
         &mut self,
@@ -27,7 +27,7 @@ impl Replicated {
         method: u32,
         attempt: u32,
         reason: Reason,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         let version = self.conf.version;
         let Some(lost) = self.lost.get_mut(&victim) else { return };
@@ -48,7 +48,13 @@ impl Replicated {
     }
 
     /// A fencing attempt has ended.
-    pub(crate) fn fold_fence_report(&mut self, conf: &Conf, from: NodeId, report: &FenceReport, folded: &mut Folded) {
+    pub(crate) fn fold_fence_report(
+        &mut self,
+        conf: &Conf,
+        from: NodeId,
+        report: &FenceReport,
+        folded: &mut FoldEffects,
+    ) {
         let is_on = self.supports(Feature::GuestFencing) && report.devices.iter().any(FenceDeviceRun::left_guest_on);
         let names_boot = self.supports(Feature::FencedBoot);
         let Some(lost) = self.lost.get_mut(&report.victim) else {
@@ -84,7 +90,7 @@ impl Replicated {
         if unwitnessed {
             tell_unwitnessed(conf, from, &method, report, folded);
         } else if report.succeeded {
-            let how = FencedHow::Agent { by: node_name(conf, from), method };
+            let how = FenceConfirmationKind::Agent { by: node_name(conf, from), method };
             self.account(report.at, conf, report.victim, how, report.witnessed_gone, folded);
             if report.devices.iter().any(FenceDeviceRun::may_be_suspended) {
                 tell_left_off(&victim, folded);
@@ -108,32 +114,36 @@ impl Replicated {
         at: Time,
         conf: &Conf,
         node: NodeId,
-        how: FencedHow,
+        how: FenceConfirmationKind,
         witnessed_gone: bool,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         let Some(lost) = self.lost.remove(&node) else { return };
         self.forget_attributes(conf, node);
         let how = self.end_promise(at, conf, (node, &lost), how);
         let name = node_name(conf, node);
         let text = match &how {
-            FencedHow::Agent { method, .. } if watchdog_method(conf, node) == Some(method.as_str()) => {
+            FenceConfirmationKind::Agent { method, .. } if watchdog_method(conf, node) == Some(method.as_str()) => {
                 sentence!("{name} was fenced by its watchdog", name)
             }
-            FencedHow::Agent { by, method } => {
+            FenceConfirmationKind::Agent { by, method } => {
                 sentence!("{name} was fenced from {by} with method {method}", name, by, method)
             }
-            FencedHow::Acknowledged { origin } => sentence!("{origin} confirmed that {name} is off", origin, name),
-            FencedHow::Rebooted => sentence!("{name} rebooted; no fencing needed", name),
-            FencedHow::Assumed => sentence!("{name} is assumed to be off, as configured in cluster.conf", name),
+            FenceConfirmationKind::Acknowledged { origin } => {
+                sentence!("{origin} confirmed that {name} is off", origin, name)
+            }
+            FenceConfirmationKind::Rebooted => sentence!("{name} rebooted; no fencing needed", name),
+            FenceConfirmationKind::Assumed => {
+                sentence!("{name} is assumed to be off, as configured in cluster.conf", name)
+            }
         };
         folded.fact(at, Subject::Node(name.clone()), FactSeverity::Info, FactKind::Fenced, text, None);
-        let witnessed_reboot = (how == FencedHow::Rebooted).then_some(true);
+        let witnessed_reboot = (how == FenceConfirmationKind::Rebooted).then_some(true);
         let reason = match &how {
-            FencedHow::Agent { .. } => Reason::OwnerFenced { node: name.clone() },
+            FenceConfirmationKind::Agent { .. } => Reason::OwnerFenced { node: name.clone() },
             other => Reason::OwnerDown { node: name.clone(), how: other.clone() },
         };
-        self.last_fenced.insert(node, Fenced { at, how, boot: lost.boot, witnessed_gone, witnessed_reboot });
+        self.last_fenced.insert(node, FenceConfirmation { at, how, boot: lost.boot, witnessed_gone, witnessed_reboot });
         let is_known = |id: NodeId| self.members.contains_key(&id) || self.lost.contains_key(&id);
         let protocol = self.protocol();
         for service in &self.owned_by(node).cloned().collect::<Vec<_>>() {
@@ -150,7 +160,7 @@ impl Replicated {
         self.finish_fence_requests(&name, &done(None), folded);
     }
 
-    pub(crate) fn finish_fence_requests(&self, node: &NodeName, outcome: &Outcome, folded: &mut Folded) {
+    pub(crate) fn finish_fence_requests(&self, node: &NodeName, outcome: &Outcome, folded: &mut FoldEffects) {
         let waiting = self.requests.iter().filter(|record| record.outcome.is_none() && record.refused.is_none());
         let fulfilled =
             waiting.filter(|record| matches!(&record.command, Command::Fence { node: wanted } if wanted == node));
@@ -171,19 +181,19 @@ impl Replicated {
         self.forget_preparations(node);
         let boot = self.members.remove(&node).map(|member| member.boot);
         let (version, tested) = (self.conf.version, boot.is_some() && self.watchdogs.contains_key(&node));
-        let lost = self.lost.entry(node).or_insert_with(|| Lost::new(boot, false, Some(at), version));
+        let lost = self.lost.entry(node).or_insert_with(|| LostNode::new(boot, false, Some(at), version));
         lost.tested |= tested;
         lost.victim = true;
         lost.since = lost.since.or(Some(at));
     }
 
-    pub(crate) fn acknowledge(&mut self, at: Time, conf: &Conf, node: NodeId, origin: &str, folded: &mut Folded) {
-        self.account(at, conf, node, FencedHow::Acknowledged { origin: origin.to_owned() }, false, folded);
+    pub(crate) fn acknowledge(&mut self, at: Time, conf: &Conf, node: NodeId, origin: &str, folded: &mut FoldEffects) {
+        self.account(at, conf, node, FenceConfirmationKind::Acknowledged { origin: origin.to_owned() }, false, folded);
     }
 }
 
 /// Extends the event of the fencing.
-fn tell_left_off(name: &NodeName, folded: &mut Folded) {
+fn tell_left_off(name: &NodeName, folded: &mut FoldEffects) {
     if let Some(fact) = folded.facts.iter_mut().rfind(|fact| fact.kind == FactKind::Fenced) {
         let text = sentence!(
             "{fenced}. It was already off and may be suspended, so it stays off; discard its saved state before you \

@@ -10,10 +10,10 @@ use shared::status::Command;
 use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::step::Step;
-use crate::state::record::{Order, Record};
+use crate::state::record::{ActiveRequest, ServiceRecord};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Progress {
+enum GoalProgress {
     Reached,
     /// Its own attempt has ended on another node (rhel6.md#requests).
     FellBack,
@@ -21,8 +21,8 @@ enum Progress {
     NotAttempted,
 }
 
-impl Record {
-    fn progress(&self, order: &Order, conf: &Conf) -> Progress {
+impl ServiceRecord {
+    fn progress(&self, order: &ActiveRequest, conf: &Conf) -> GoalProgress {
         let is_owner = |name: &NodeName| conf.node(name).is_some_and(|node| self.owner == Some(node.id));
         let is_disabled = self.state == ServiceState::Disabled && self.owner.is_none();
         let (is_reached, may_fall_back) = match &order.request.command {
@@ -37,9 +37,9 @@ impl Record {
             _ => (false, false),
         };
         match is_reached {
-            true => Progress::Reached,
-            false if may_fall_back && order.begun => Progress::FellBack,
-            false => Progress::NotAttempted,
+            true => GoalProgress::Reached,
+            false if may_fall_back && order.begun => GoalProgress::FellBack,
+            false => GoalProgress::NotAttempted,
         }
     }
 
@@ -53,7 +53,7 @@ impl Record {
             Command::Migrate { .. } => step.supports(Feature::MigrationTarget),
             _ => step.supports(Feature::RequestGoals),
         };
-        if progress == Progress::NotAttempted && continues {
+        if progress == GoalProgress::NotAttempted && continues {
             order.begun = false;
             if step.supports(Feature::RequestGoals) {
                 order.owner_before = self.owner;
@@ -61,7 +61,7 @@ impl Record {
             return;
         }
         let has_stayed = matches!(order.request.command, Command::Relocate { .. })
-            && progress != Progress::Reached
+            && progress != GoalProgress::Reached
             && owner == order.owner_before;
         let code = if has_stayed { ResultCode::OriginalOwner } else { ResultCode::Success };
         self.end_order(step.folded, code, owner.map(|node| step.name_of(node)), text);

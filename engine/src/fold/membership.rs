@@ -8,22 +8,22 @@ use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
 use shared::placement::level;
 use shared::sentence;
-use shared::status::{FactKind, FactSeverity, FencedHow, Placement, Reason, Subject};
+use shared::status::{FactKind, FactSeverity, FenceConfirmationKind, Placement, Reason, Subject};
 use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::requests::is_about_database;
-use crate::fold::step::{Folded, Step, done};
+use crate::fold::step::{FoldEffects, Step, done};
 use crate::hash::Fnv;
 use crate::message::Hello;
-use crate::state::losses::Lost;
+use crate::state::losses::LostNode;
 use crate::state::migration::can_migrate;
 use crate::state::placement::{eligible_nodes, situation};
-use crate::state::record::Record;
-use crate::state::replicated::{Member, Replicated, node_name};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{Member, ReplicatedState, node_name};
 use crate::state::services::Services;
 use crate::types::{Branch, Claim, ConfText, Incarnation, ViewTag};
 
-impl Replicated {
+impl ReplicatedState {
     /// The initial state of a cluster, built from the hellos of its first members (law 5, architecture.md#the-law;
     /// intents: architecture.md#quorum).
     pub(crate) fn found(
@@ -32,7 +32,7 @@ impl Replicated {
         conf_text: ConfText,
         view: ViewTag,
         hellos: &BTreeMap<NodeId, Hello>,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) -> Self {
         let intents = hellos
             .values()
@@ -68,7 +68,7 @@ impl Replicated {
         };
         for service in &conf.services {
             let intent = intents.services.get(&service.name).copied().unwrap_or_default();
-            state.services.add(&service.name, Record::with_intent(intent));
+            state.services.add(&service.name, ServiceRecord::with_intent(intent));
         }
         for (&id, hello) in hellos.iter().filter(|(id, _)| conf.node_by_id(**id).is_some()) {
             state.members.insert(id, Member::from_hello(hello, true));
@@ -80,7 +80,7 @@ impl Replicated {
             state.attributes.kept = intents.attributes.clone();
         }
         for node in conf.nodes.iter().filter(|node| !state.members.contains_key(&node.id)) {
-            state.lost.insert(node.id, Lost::new(None, true, Some(at), state.conf.version));
+            state.lost.insert(node.id, LostNode::new(None, true, Some(at), state.conf.version));
         }
         state.adopt_running(at, conf, |_, _| true, folded);
         state.match_databases(conf);
@@ -109,8 +109,8 @@ impl Replicated {
         &mut self,
         at: Time,
         conf: &Conf,
-        may_stay: impl Fn(NodeId, &Record) -> bool,
-        folded: &mut Folded,
+        may_stay: impl Fn(NodeId, &ServiceRecord) -> bool,
+        folded: &mut FoldEffects,
     ) {
         let mut claimants: BTreeMap<ServiceName, Vec<(NodeId, Claim)>> = BTreeMap::new();
         for (&id, member) in &self.members {
@@ -146,7 +146,7 @@ impl Replicated {
         conf: &Conf,
         view: ViewTag,
         left: &[NodeId],
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         for &id in left {
             self.forget_preparations(id);
@@ -159,7 +159,7 @@ impl Replicated {
                 folded.fact(at, Subject::Node(name), FactSeverity::Info, FactKind::NodeLeft, text, None);
             } else {
                 // The time of the loss differs between members, so it stays out of the shared state.
-                let mut lost = Lost::new(Some(member.boot), false, None, self.conf.version);
+                let mut lost = LostNode::new(Some(member.boot), false, None, self.conf.version);
                 lost.restarting = member.restarting;
                 self.lost.insert(id, lost);
                 if member.restarting {
@@ -187,7 +187,7 @@ impl Replicated {
 
     pub(crate) fn unpark(&mut self) {
         // Nodes on which the service failed to start are tried again.
-        let retries = |record: &Record| record.state == ServiceState::Stopped && !record.round.tried.is_empty();
+        let retries = |record: &ServiceRecord| record.state == ServiceState::Stopped && !record.round.tried.is_empty();
         for name in self.services.select(|_, record| record.pause.parked || retries(record)) {
             let Some(mut record) = self.services.get_mut(&name) else { continue };
             record.pause.parked = false;
@@ -207,7 +207,7 @@ impl Replicated {
     pub(crate) fn note_better_node(&mut self, conf: &Conf, node: NodeId, concerns: impl Fn(&Service) -> bool) {
         let eligible_nodes = eligible_nodes(self);
         let remembers = self.supports(Feature::LateFailback);
-        let is_better = |name: &ServiceName, record: &Record| {
+        let is_better = |name: &ServiceName, record: &ServiceRecord| {
             let Some(service) = conf.service(name).filter(|service| concerns(service)) else { return false };
             // Its next node may be chosen already. `keep_newcomers` compares the two.
             let is_moving =
@@ -224,7 +224,7 @@ impl Replicated {
     fn is_better_node(
         &self,
         conf: &Conf,
-        (service, record): (&Service, &Record),
+        (service, record): (&Service, &ServiceRecord),
         node: NodeId,
         online: &[NodeId],
     ) -> bool {
@@ -259,7 +259,7 @@ impl Replicated {
         conf: &Conf,
         from: NodeId,
         hello: &Hello,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) -> bool {
         if conf.node_by_id(from).is_none() || self.is_being_taken_out(from) {
             return false;
@@ -270,7 +270,8 @@ impl Replicated {
         }
         // A member of an older release would not understand the result of a migration in progress. It repeats its hello
         // soon.
-        let migrates = |record: &Record| record.migration.arriving.is_some() || record.state == ServiceState::Migrating;
+        let migrates =
+            |record: &ServiceRecord| record.migration.arriving.is_some() || record.state == ServiceState::Migrating;
         if !Feature::Migration.is_in(hello.protocol) && self.services.values().any(migrates) {
             return false;
         }
@@ -279,7 +280,7 @@ impl Replicated {
         if let Some(lost) = self.lost.get(&from) {
             let rebooted = lost.boot.as_ref().is_some_and(|boot| *boot != hello.boot);
             if rebooted {
-                let how = lost.claimed().unwrap_or(FencedHow::Rebooted);
+                let how = lost.claimed().unwrap_or(FenceConfirmationKind::Rebooted);
                 self.account(at, conf, from, how, true, folded);
             } else if self.stays_victim(from) {
                 self.disprove(at, conf, from, folded);
@@ -297,7 +298,7 @@ impl Replicated {
         {
             let rebooted = fenced.boot.as_ref().map(|boot| *boot != hello.boot);
             fenced.witnessed_reboot = rebooted;
-            if let (Some(rebooted), FencedHow::Agent { method, .. }) = (rebooted, fenced.how.clone()) {
+            if let (Some(rebooted), FenceConfirmationKind::Agent { method, .. }) = (rebooted, fenced.how.clone()) {
                 self.witness(at, conf, from, &method, rebooted, folded);
             }
         }
@@ -375,14 +376,14 @@ impl Replicated {
     }
 
     /// A node with too old a release never becomes a member. It need not be fenced if it runs no service.
-    fn turn_away(&mut self, at: Time, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
+    fn turn_away(&mut self, at: Time, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
         if let Some(member) = self.members.remove(&node) {
             self.forget_preparations(node);
-            self.lost.insert(node, Lost::new(Some(member.boot), false, None, self.conf.version));
+            self.lost.insert(node, LostNode::new(Some(member.boot), false, None, self.conf.version));
         }
         let Some(lost) = self.lost.get(&node) else { return };
         if lost.boot.as_ref().is_some_and(|boot| *boot != hello.boot) && hello.claims.is_empty() {
-            let how = lost.claimed().unwrap_or(FencedHow::Rebooted);
+            let how = lost.claimed().unwrap_or(FenceConfirmationKind::Rebooted);
             // It will not check a guest that has arrived.
             for name in
                 self.services.select(|_, record| record.owner == Some(node) && record.migration.may_outlive_loss)
@@ -412,7 +413,7 @@ impl Replicated {
     }
 
     /// For a joining member of an older release, in which a disabled service has no owner.
-    fn forget_stuck(&mut self, at: Time, conf: &Conf, folded: &mut Folded) {
+    fn forget_stuck(&mut self, at: Time, conf: &Conf, folded: &mut FoldEffects) {
         for service in self.services.select(|_, record| record.is_stuck()) {
             self.step(at, conf, &service, folded, |record, step| record.release(step));
         }
@@ -420,7 +421,7 @@ impl Replicated {
 
     /// Services that a node owns and reports as completely running stay there; services that it owns but does not run
     /// completely are recovered.
-    fn settle_claims(&mut self, at: Time, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
+    fn settle_claims(&mut self, at: Time, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
         let is_known = |id: NodeId| self.members.contains_key(&id) || self.lost.contains_key(&id);
         let protocol = self.protocol();
         for service in &self.owned_by(node).cloned().collect::<Vec<_>>() {
@@ -466,7 +467,7 @@ impl Replicated {
 
     /// A lost node that nobody has begun to fence has returned and reported what it runs: services that it owns and
     /// runs completely continue, the others are recovered.
-    fn forgive(&mut self, at: Time, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
+    fn forgive(&mut self, at: Time, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
         let never_seen = self.lost.remove(&node).is_some_and(|lost| lost.boot.is_none());
         let name = node_name(conf, node);
         self.keep_disabled(conf, node, hello, folded);
@@ -493,7 +494,7 @@ impl Replicated {
         conf: &Conf,
         from: NodeId,
         incarnation: Incarnation,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         if !self.supports(Feature::AnnouncedRestart) {
             return;
@@ -515,7 +516,7 @@ impl Replicated {
         from: NodeId,
         incarnation: Incarnation,
         clean: bool,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         let joins = self.joins + 1;
         let Some(member) = self.members.get_mut(&from).filter(|member| member.incarnation == incarnation) else {
@@ -555,7 +556,7 @@ impl Member {
     }
 
     /// Drops the node's claims on services that it owns.
-    fn forget_granted(&mut self, me: NodeId, services: &BTreeMap<ServiceName, Record>) {
+    fn forget_granted(&mut self, me: NodeId, services: &BTreeMap<ServiceName, ServiceRecord>) {
         self.claims.retain(|service, _| services.get(service).and_then(|record| record.owner) != Some(me));
     }
 }
@@ -622,10 +623,10 @@ mod tests {
     #[test]
     fn traces_of_a_removed_database_are_forgotten_only_for_an_older_member() {
         for (protocol, is_kept) in [(8, true), (7, false)] {
-            let (conf, folded) = (shared::conf::load_view(CONF).unwrap(), &mut Folded::default());
+            let (conf, folded) = (shared::conf::load_view(CONF).unwrap(), &mut FoldEffects::default());
             let text = ConfText { version: conf.version, digest: shared::conf::digest(CONF), text: CONF.into() };
             let mut state =
-                Replicated::found(Time(0), &conf, text, ViewTag(0), &[(NodeId(1), hello(8))].into(), folded);
+                ReplicatedState::found(Time(0), &conf, text, ViewTag(0), &[(NodeId(1), hello(8))].into(), folded);
             let service = ServiceName::parse("db");
             state.services.get_mut(&service).unwrap().reason = Reason::Database { why: DatabaseReason::NoCurrentCopy };
             let command = Command::AcceptLoss { service };

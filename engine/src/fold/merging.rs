@@ -8,13 +8,13 @@ use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Reason, Subject};
 use shared::text::{ResultCode, ServiceState};
 
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::message::{Hello, Rejoin};
-use crate::state::record::Record;
-use crate::state::replicated::{ConfConflict, Replicated, StoredConf, node_name};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ConfConflict, ReplicatedState, StoredConf, node_name};
 use crate::types::AfterStop;
 
-impl Replicated {
+impl ReplicatedState {
     /// The node has just become a member. `is_unseen`: this history was formed without it, during the split.
     pub(super) fn fold_rejoin(
         &mut self,
@@ -22,13 +22,14 @@ impl Replicated {
         (node, hello): (NodeId, &Hello),
         rejoin: Rejoin,
         is_unseen: bool,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         if rejoin.is_split_brain {
             self.note_split_brain(conf, node, hello, folded);
         } else if is_unseen {
             // A primary is chosen by the rosters, which this history has not compared yet.
-            let may_stay = |on, record: &Record| on == node && record.database.is_none() && record.order.is_none();
+            let may_stay =
+                |on, record: &ServiceRecord| on == node && record.database.is_none() && record.order.is_none();
             self.adopt_running(hello.at, conf, may_stay, folded);
         }
         if rejoin.has_conf_conflict {
@@ -37,7 +38,7 @@ impl Replicated {
     }
 
     /// An operator has disabled services of the node on its side of the split. They must not be recovered.
-    pub(super) fn keep_disabled(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
+    pub(super) fn keep_disabled(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
         let has_new_intents = hello.rejoin.is_some_and(|it| it.has_new_intents) && self.supports(Feature::MergedHalves);
         let Some(intents) = hello.intents.as_ref().filter(|_| has_new_intents) else { return };
         for name in self.owned_by(node).cloned().collect::<Vec<_>>() {
@@ -54,7 +55,7 @@ impl Replicated {
     }
 
     /// Both sides may have written to the data of each service. The policy disables them all, and a person chooses.
-    fn note_split_brain(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
+    fn note_split_brain(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
         let text = sentence!(
             "{node} and the rest of the cluster confirmed each other off during a network split; all services are \
              being disabled",
@@ -74,7 +75,7 @@ impl Replicated {
         }
     }
 
-    fn note_conf_conflict(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut Folded) {
+    fn note_conf_conflict(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
         let Some((theirs, coordinator)) = hello.conf.as_ref().zip(self.coordinator()) else { return };
         let versions = [(coordinator, &self.conf), (node, theirs)].map(|(node, conf)| StoredConf {
             node,

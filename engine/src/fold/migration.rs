@@ -12,9 +12,9 @@ use shared::sentence::Sentence;
 use shared::status::{Command, FactKind, FactSeverity, Failure, Reason};
 use shared::text::{ResultCode, ServiceState};
 
-use crate::fold::step::{Folded, Step};
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::fold::step::{FoldEffects, Step};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 
 /// OCF: the virtual machine does not run on its previous node.
 const OCF_NOT_RUNNING: i32 = 7;
@@ -25,7 +25,7 @@ const OCF_ERR_CONFIGURED: i32 = 6;
 /// Exit code of older agents: the migration failed, and the virtual machine runs on its previous node.
 const STAYED: i32 = 150;
 
-impl Record {
+impl ServiceRecord {
     /// Makes the other node of a migration responsible for stopping anything that may run there. `false`: nothing can
     /// be running there.
     pub(crate) fn hand_over(&mut self, is_known: impl Fn(NodeId) -> bool) -> bool {
@@ -122,11 +122,11 @@ impl Record {
     }
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// Declines an operator's request that can no longer be carried out.
-    pub(crate) fn fold_decline(&mut self, at: Time, conf: &Conf, service: &ServiceName, folded: &mut Folded) {
+    pub(crate) fn fold_decline(&mut self, at: Time, conf: &Conf, service: &ServiceName, folded: &mut FoldEffects) {
         // Another request may have replaced it before the decision was delivered.
-        let Some(to) = self.services.get(service).and_then(Record::asked_to_migrate) else { return };
+        let Some(to) = self.services.get(service).and_then(ServiceRecord::asked_to_migrate) else { return };
         let (code, text) = match (conf.node(to), conf.service(service)) {
             (Some(node), Some(configured)) => self.refuse_migration(conf, configured, node.id).unwrap_or((
                 ResultCode::Failure,

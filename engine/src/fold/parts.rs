@@ -11,9 +11,9 @@ use shared::text::ResultCode;
 
 use crate::fold::step::Step;
 use crate::message::{PartRemedy, ReportOutcome};
-use crate::state::record::Record;
+use crate::state::record::ServiceRecord;
 
-impl Record {
+impl ServiceRecord {
     /// The owner's report about a resource, for the current epoch of the service.
     pub(crate) fn part_reported(&mut self, step: &mut Step<'_>, from: NodeId, outcome: &ReportOutcome) {
         let service = step.service;

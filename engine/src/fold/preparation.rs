@@ -10,10 +10,10 @@ use shared::status::{FactKind, FactSeverity, Failure, Reason};
 use crate::fold::step::Step;
 use crate::message::ReportOutcome;
 use crate::state::copies::{Preparation, PreparationStep};
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 
-impl Record {
+impl ServiceRecord {
     /// Starts the overlapping resources on the next node. `None`: the service stays, and the node stops them again.
     pub(crate) fn prepare(&mut self, step: &mut Step<'_>, on: Option<NodeId>, reason: Reason) {
         self.copies.next = on.map(|on| Preparation { on, step: PreparationStep::Starting });
@@ -54,7 +54,7 @@ impl Step<'_> {
     }
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// Drops the preparations on a node that left, was lost or is rejoining.
     pub(crate) fn forget_preparations(&mut self, node: NodeId) {
         self.end_preparations(|it| it.on == node);

@@ -5,17 +5,17 @@ use shared::conf::model::{Conf, FenceMethod};
 use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
 use shared::sentence;
-use shared::status::{FactKind, FactSeverity, FenceDeviceRun, FenceVerdict, FencedHow, Subject};
+use shared::status::{FactKind, FactSeverity, FenceConfirmationKind, FenceDeviceRun, FenceVerdict, Subject};
 
-use crate::fold::step::{Folded, is_told};
+use crate::fold::step::{FoldEffects, is_told};
 use crate::message::FenceReport;
 use crate::state::doubts::method_named;
 use crate::state::losses::device_names;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::state::watchdogs::watchdog_method;
 use crate::types::{Doubt, DoubtCause, Proof};
 
-impl Replicated {
+impl ReplicatedState {
     /// The agents of a fence method have finished.
     pub(crate) fn record_proof(
         &mut self,
@@ -49,7 +49,7 @@ impl Replicated {
         node: NodeId,
         method: &str,
         rebooted: bool,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         if !rebooted && !self.doubt_without_reboot(at, conf, node, method) {
             return;
@@ -79,7 +79,7 @@ impl Replicated {
     }
 
     /// A node that boots quickly can join before the member that fenced it has reported the success.
-    pub(crate) fn credit_reboot(&mut self, conf: &Conf, by: NodeId, report: &FenceReport, folded: &mut Folded) {
+    pub(crate) fn credit_reboot(&mut self, conf: &Conf, by: NodeId, report: &FenceReport, folded: &mut FoldEffects) {
         let (node, runs) = (report.victim, &report.devices);
         let has_switched = report.succeeded && !runs.iter().all(FenceDeviceRun::was_already_off);
         if !has_switched || !self.supports(Feature::FenceDoubts) || !self.members.contains_key(&by) {
@@ -88,9 +88,9 @@ impl Replicated {
         let was_run =
             |method: &&FenceMethod| method.devices.iter().zip(runs).all(|(one, run)| one.device == run.device);
         let method = conf.node_by_id(node).and_then(|node| node.methods.iter().find(was_run));
-        let fenced = self.last_fenced.get_mut(&node).filter(|fenced| fenced.how == FencedHow::Rebooted);
+        let fenced = self.last_fenced.get_mut(&node).filter(|fenced| fenced.how == FenceConfirmationKind::Rebooted);
         let Some((method, fenced)) = method.filter(|method| method.stops_node()).zip(fenced) else { return };
-        fenced.how = FencedHow::Agent { by: node_name(conf, by), method: method.name.clone() };
+        fenced.how = FenceConfirmationKind::Agent { by: node_name(conf, by), method: method.name.clone() };
         self.record_proof(report.at, conf, by, (node, &method.name), true);
         self.witness(report.at, conf, node, &method.name, true, folded);
     }
@@ -111,16 +111,16 @@ impl Replicated {
 
     /// A node that is to be fenced has returned with its old boot ID. If an agent had reported success, that report was
     /// wrong, and the next attempt is due.
-    pub(crate) fn disprove(&mut self, at: Time, conf: &Conf, node: NodeId, folded: &mut Folded) {
+    pub(crate) fn disprove(&mut self, at: Time, conf: &Conf, node: NodeId, folded: &mut FoldEffects) {
         let claimed = self.lost.get_mut(&node).and_then(|lost| Some((lost.claimed()?, lost)));
-        let Some((FencedHow::Agent { method, .. }, lost)) = claimed else { return };
+        let Some((FenceConfirmationKind::Agent { method, .. }, lost)) = claimed else { return };
         lost.unwitnessed = false;
         self.witness(at, conf, node, &method, false, folded);
     }
 }
 
 /// An agent reported success, but a reboot is required as proof.
-pub(crate) fn tell_unwitnessed(conf: &Conf, by: NodeId, method: &str, report: &FenceReport, folded: &mut Folded) {
+pub(crate) fn tell_unwitnessed(conf: &Conf, by: NodeId, method: &str, report: &FenceReport, folded: &mut FoldEffects) {
     if !is_told(report.attempt) {
         return;
     }

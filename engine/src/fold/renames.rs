@@ -6,12 +6,12 @@ use shared::ids::Time;
 use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Subject};
 
-use crate::fold::step::Folded;
-use crate::state::replicated::Replicated;
+use crate::fold::step::FoldEffects;
+use crate::state::replicated::ReplicatedState;
 
-impl Replicated {
+impl ReplicatedState {
     /// `blocked_rename` has made sure that the new names are free.
-    pub(crate) fn fold_renames(&mut self, at: Time, renames: Renames, folded: &mut Folded) {
+    pub(crate) fn fold_renames(&mut self, at: Time, renames: Renames, folded: &mut FoldEffects) {
         for (old, new) in &renames {
             if let Some(mut record) = self.services.get(old).cloned() {
                 if let Some(service) = record.order.as_mut().and_then(|order| order.request.command.service_mut()) {

@@ -1,7 +1,7 @@
 //! Accepts or refuses requests: by the state of the service (`shared::admission`) and by the requested node. Every
 //! member checks them at delivery, so all agree.
 
-use shared::admission::{Admission, Standing};
+use shared::admission::{Admission, AdmissionState};
 use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{NodeId, NodeName, ServiceName, Time};
@@ -14,15 +14,15 @@ use shared::status::{
 };
 use shared::text::{ResultCode, ServiceState};
 
-use crate::fold::step::{Folded, Step, done};
+use crate::fold::step::{FoldEffects, Step, done};
 use crate::state::migration::can_migrate;
 use crate::state::placement::{Load, eligible_nodes, unequipped};
-use crate::state::record::{Order, Pause, Record};
-use crate::state::replicated::{Replicated, RequestRecord, node_name};
+use crate::state::record::{ActiveRequest, Pause, ServiceRecord};
+use crate::state::replicated::{ReplicatedState, RequestRecord, node_name};
 use crate::types::AfterStop;
 
 /// What to do with a request.
-enum Handling {
+enum RequestDisposition {
     Refuse(Refusal),
     /// Nothing to do: the requested state is already reached.
     Already(ResultCode),
@@ -34,13 +34,20 @@ enum Handling {
     MarkNode(NodeId),
 }
 
-fn refuse(code: ResultCode, text: Sentence) -> Handling {
-    Handling::Refuse(Refusal { code, text: text.into() })
+fn refuse(code: ResultCode, text: Sentence) -> RequestDisposition {
+    RequestDisposition::Refuse(Refusal { code, text: text.into() })
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// A delivered request: accepted or refused. Simple ones are carried out immediately.
-    pub(crate) fn fold_request(&mut self, at: Time, conf: &Conf, from: NodeId, request: &Request, folded: &mut Folded) {
+    pub(crate) fn fold_request(
+        &mut self,
+        at: Time,
+        conf: &Conf,
+        from: NodeId,
+        request: &Request,
+        folded: &mut FoldEffects,
+    ) {
         if let Some(known) = self.requests.iter().find(|record| record.id == request.id) {
             let answer = known.refused.clone().map_or(Answer::Accepted, Answer::Refused);
             folded.answers.push((request.id.clone(), answer));
@@ -49,7 +56,7 @@ impl Replicated {
         }
         let handling = self.admit(conf, from, &request.command);
         let refused = match &handling {
-            Handling::Refuse(refusal) => Some(refusal.clone()),
+            RequestDisposition::Refuse(refusal) => Some(refusal.clone()),
             _ => None,
         };
         let record = RequestRecord {
@@ -77,14 +84,14 @@ impl Replicated {
         folded.fact(at, subject, FactSeverity::Info, FactKind::RequestAccepted, text, None);
         folded.answers.push((request.id.clone(), Answer::Accepted));
         match handling {
-            Handling::Already(code) => {
+            RequestDisposition::Already(code) => {
                 let owner = request.command.service().and_then(|name| self.owner_name(conf, name));
                 folded.ended.push((request.id.clone(), Outcome { code, owner, text: String::new() }));
             }
-            Handling::Order => self.place_order(at, conf, from, request, folded),
-            Handling::Mark => self.carry_out_mark(at, conf, request, folded),
-            Handling::MarkNode(node) => self.carry_out_node_mark(at, conf, node, request, folded),
-            Handling::Refuse(_) => {}
+            RequestDisposition::Order => self.place_order(at, conf, from, request, folded),
+            RequestDisposition::Mark => self.carry_out_mark(at, conf, request, folded),
+            RequestDisposition::MarkNode(node) => self.carry_out_node_mark(at, conf, node, request, folded),
+            RequestDisposition::Refuse(_) => {}
         }
     }
 
@@ -93,7 +100,7 @@ impl Replicated {
         Some(node_name(conf, record.owner?))
     }
 
-    fn admit(&self, conf: &Conf, from: NodeId, command: &Command) -> Handling {
+    fn admit(&self, conf: &Conf, from: NodeId, command: &Command) -> RequestDisposition {
         let Some(service) = command.service() else { return self.admit_cluster_command(conf, command) };
         // A service that failed to stop before it was removed from cluster.conf can still be disabled; otherwise it
         // would never be removed. A frozen one must be unfrozen first, which older releases refuse.
@@ -104,7 +111,7 @@ impl Replicated {
         };
         if is_about_database(command) {
             let refusal = self.refuse_database_request(conf, command);
-            return refusal.map_or(Handling::Mark, |text| refuse(ResultCode::InvalidOperation, text));
+            return refusal.map_or(RequestDisposition::Mark, |text| refuse(ResultCode::InvalidOperation, text));
         }
         let holds = |to: &NodeName| conf.node(to).is_some_and(|node| record.owner == Some(node.id));
         let is_there =
@@ -117,7 +124,7 @@ impl Replicated {
         // Older members accept these despite a failed stop or a lock, and all must have the same state.
         let is_lenient =
             matches!(command, Command::Stop { .. } | Command::Restart { .. }) && !self.supports(Feature::RequestGoals);
-        let standing = Standing {
+        let standing = AdmissionState {
             state: record.state,
             is_frozen: record.frozen,
             is_partial: !record.stopped_parts.is_empty(),
@@ -140,11 +147,11 @@ impl Replicated {
                 let text = sentence!("the service is {state}; wait until it finishes", state = record.state.name());
                 return refuse(ResultCode::TryAgain, text);
             }
-            Admission::Already(code) => return Handling::Already(code),
+            Admission::Already(code) => return RequestDisposition::Already(code),
             Admission::Refused(obstacle) => return refuse(obstacle.code, obstacle.text),
         }
         let handling = match command {
-            Command::Enable { .. } if standing.has_copies => Handling::Order,
+            Command::Enable { .. } if standing.has_copies => RequestDisposition::Order,
             // Without a node name, the service starts on the node where the command was entered (rhel6.md#requests).
             Command::Enable { on: None, by_domain: false, .. } => {
                 self.admit_target(conf, service, &node_name(conf, from))
@@ -166,15 +173,15 @@ impl Replicated {
             Command::Relocate { to: None, .. } if self.lacks_replica(conf, service) => {
                 refuse(ResultCode::Failure, sentence!("no other copy can be promoted; see clustat --why"))
             }
-            Command::Relocate { to: None, .. } => {
-                self.lack_of_successor(conf, service).map_or(Handling::Order, |lack| refuse(ResultCode::Failure, lack))
-            }
-            Command::Migrate { .. } if is_there => Handling::Already(ResultCode::Success),
+            Command::Relocate { to: None, .. } => self
+                .lack_of_successor(conf, service)
+                .map_or(RequestDisposition::Order, |lack| refuse(ResultCode::Failure, lack)),
+            Command::Migrate { .. } if is_there => RequestDisposition::Already(ResultCode::Success),
             Command::Migrate { to, .. } => self.admit_migrate(conf, service, to),
-            Command::Freeze { .. } | Command::Unfreeze { .. } => Handling::Mark,
-            _ => Handling::Order,
+            Command::Freeze { .. } | Command::Unfreeze { .. } => RequestDisposition::Mark,
+            _ => RequestDisposition::Order,
         };
-        if !matches!(handling, Handling::Order) {
+        if !matches!(handling, RequestDisposition::Order) {
             return handling;
         }
         let lost: Vec<NodeName> = self.lost.keys().map(|&id| node_name(conf, id)).collect();
@@ -215,10 +222,10 @@ impl Replicated {
         service: &ServiceName,
         name: &NodeName,
         code: ResultCode,
-        handling: Handling,
-    ) -> Handling {
+        handling: RequestDisposition,
+    ) -> RequestDisposition {
         let (Some(node), Some(service)) = (conf.node(name), conf.service(service)) else { return handling };
-        if !matches!(handling, Handling::Order) {
+        if !matches!(handling, RequestDisposition::Order) {
             return handling;
         }
         match Load::of(self, conf).veto(node.id, service) {
@@ -235,7 +242,7 @@ impl Replicated {
         }
     }
 
-    fn admit_target(&self, conf: &Conf, service: &ServiceName, name: &NodeName) -> Handling {
+    fn admit_target(&self, conf: &Conf, service: &ServiceName, name: &NodeName) -> RequestDisposition {
         let Some(node) = conf.node(name) else {
             return refuse(ResultCode::NodeDead, sentence!("node {name} is not in cluster.conf", name));
         };
@@ -249,7 +256,7 @@ impl Replicated {
             return refuse(ResultCode::NodeDead, text);
         }
         if conf.service(service).is_some_and(|service| is_allowed(conf, service, node.id)) {
-            Handling::Order
+            RequestDisposition::Order
         } else {
             refuse(
                 ResultCode::Failure,
@@ -259,17 +266,17 @@ impl Replicated {
     }
 
     /// The nodes to which a virtual machine can migrate.
-    fn admit_migrate(&self, conf: &Conf, name: &ServiceName, to: &NodeName) -> Handling {
+    fn admit_migrate(&self, conf: &Conf, name: &ServiceName, to: &NodeName) -> RequestDisposition {
         let (Some(service), Some(node)) = (conf.service(name), conf.node(to)) else {
             return refuse(ResultCode::InvalidOperation, sentence!("node {name} is not in cluster.conf", name = to));
         };
         match self.refuse_migration(conf, service, node.id) {
             Some((code, text)) => refuse(code, text),
-            None => Handling::Order,
+            None => RequestDisposition::Order,
         }
     }
 
-    fn admit_cluster_command(&self, conf: &Conf, command: &Command) -> Handling {
+    fn admit_cluster_command(&self, conf: &Conf, command: &Command) -> RequestDisposition {
         match command {
             Command::Fence { node } => match conf.node(node) {
                 None => refuse(ResultCode::NodeDead, sentence!("node {name} is not in cluster.conf", name = node)),
@@ -281,22 +288,22 @@ impl Replicated {
                     ResultCode::InvalidOperation,
                     sentence!("{node} is the only member and cannot fence itself", node),
                 ),
-                Some(known) => Handling::MarkNode(known.id),
+                Some(known) => RequestDisposition::MarkNode(known.id),
             },
             Command::AcknowledgeFence { node } => match conf.node(node).map(|node| node.id) {
-                Some(id) if self.lost.contains_key(&id) => Handling::MarkNode(id),
+                Some(id) if self.lost.contains_key(&id) => RequestDisposition::MarkNode(id),
                 Some(_) => refuse(ResultCode::InvalidOperation, sentence!("{node} is not waiting to be fenced", node)),
                 None => refuse(ResultCode::NodeDead, sentence!("node {name} is not in cluster.conf", name = node)),
             },
             Command::Standby { node } | Command::Unstandby { node } => match conf.node(node) {
                 None => refuse(ResultCode::NodeDead, sentence!("node {name} is not in cluster.conf", name = node)),
-                Some(node) => Handling::MarkNode(node.id),
+                Some(node) => RequestDisposition::MarkNode(node.id),
             },
-            _ => Handling::Mark,
+            _ => RequestDisposition::Mark,
         }
     }
 
-    fn place_order(&mut self, at: Time, conf: &Conf, from: NodeId, request: &Request, folded: &mut Folded) {
+    fn place_order(&mut self, at: Time, conf: &Conf, from: NodeId, request: &Request, folded: &mut FoldEffects) {
         let Some(service) = request.command.service() else { return };
         self.step(at, conf, service, folded, |record, step| {
             record.end_order(step.folded, ResultCode::Failure, None, "replaced by another request".into());
@@ -304,7 +311,7 @@ impl Replicated {
         });
     }
 
-    fn carry_out_mark(&mut self, at: Time, conf: &Conf, request: &Request, folded: &mut Folded) {
+    fn carry_out_mark(&mut self, at: Time, conf: &Conf, request: &Request, folded: &mut FoldEffects) {
         let reason = requested(request);
         match &request.command {
             Command::Freeze { service } => {
@@ -326,7 +333,7 @@ impl Replicated {
         self.intents_changed += 1;
     }
 
-    fn carry_out_node_mark(&mut self, at: Time, conf: &Conf, id: NodeId, request: &Request, folded: &mut Folded) {
+    fn carry_out_node_mark(&mut self, at: Time, conf: &Conf, id: NodeId, request: &Request, folded: &mut FoldEffects) {
         match &request.command {
             // Complete when the node is fenced.
             Command::Fence { .. } => return self.order_fencing(conf, id, at),
@@ -353,7 +360,7 @@ pub(crate) fn requested(request: &Request) -> Reason {
     Reason::Requested { verb: request.command.verb().into(), origin: request.origin.clone() }
 }
 
-impl Record {
+impl ServiceRecord {
     /// Invalidates all decisions and reports about the previous state.
     fn bump(&mut self) {
         self.epoch.0 += 1;
@@ -362,7 +369,7 @@ impl Record {
     /// Makes this the service's current request.
     fn take_order(&mut self, at: Time, from: NodeId, request: &Request) {
         let owner_before = self.owner;
-        self.order = Some(Order {
+        self.order = Some(ActiveRequest {
             request: request.clone(),
             asked_on: from,
             since: at,

@@ -8,10 +8,10 @@ use shared::status::{FactKind, FactSeverity, Failure, Reason};
 use shared::text::ServiceState;
 
 use crate::fold::step::Step;
-use crate::state::record::{EARLY_MS, EarlyFailures, Record, Retry, retry_pause_ms};
-use crate::state::replicated::Replicated;
+use crate::state::record::{EARLY_MS, EarlyFailures, Retry, ServiceRecord, retry_pause_ms};
+use crate::state::replicated::ReplicatedState;
 
-impl Record {
+impl ServiceRecord {
     /// Sets or cancels the next attempt of a service that has just been marked as stopped or disabled.
     pub(crate) fn plan_retry(&mut self, step: &mut Step<'_>) {
         let before = self.pause.retry.take().map_or(0, |retry| retry.failed_rounds).max(self.restarts.early.pauses);
@@ -72,7 +72,7 @@ impl Record {
     }
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// A possible cause has ended: every pause ends now. If a round is in progress and fails, the shortest pause
     /// follows it.
     pub(crate) fn retry_now(&mut self, at: Time) {

@@ -9,12 +9,12 @@ use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Reason, Subject};
 use shared::text::ServiceState;
 
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::state::placement::{Load, eligible_nodes};
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
 
-impl Replicated {
+impl ReplicatedState {
     /// A service arrives on a node. Those that give way to it may move to any other node, once.
     pub(crate) fn note_arrival(&mut self, conf: &Conf, service: &ServiceName, node: NodeId) {
         for other in conf.apart_from(service, false).filter(|other| conf.precedence(other) > conf.precedence(service)) {
@@ -45,7 +45,8 @@ impl Replicated {
     /// A service has started. Its search ends only when its partners run, too: they may fail on this node in turn.
     pub(crate) fn end_search(&mut self, conf: &Conf, service: &ServiceName) {
         let group = || conf.partners(service).map(|partner| &partner.name).chain([service]);
-        let is_settled = |record: &Record| matches!(record.state, ServiceState::Started | ServiceState::Disabled);
+        let is_settled =
+            |record: &ServiceRecord| matches!(record.state, ServiceState::Started | ServiceState::Disabled);
         if !group().filter_map(|name| self.services.get(name)).all(is_settled) {
             return;
         }
@@ -62,7 +63,7 @@ impl Replicated {
         if !self.supports(Feature::RecoveryMoves) {
             return;
         }
-        let is_excluded = |name: &ServiceName, record: &Record| {
+        let is_excluded = |name: &ServiceName, record: &ServiceRecord| {
             let allows = |conf: &Conf| Some(is_allowed(conf, conf.service(name)?, record.owner?));
             (allows(before), allows(conf)) == (Some(true), Some(false))
         };
@@ -91,7 +92,7 @@ impl Replicated {
         at: Time,
         conf: &Conf,
         failed: (&ServiceName, NodeId),
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         let (service, id) = failed;
         let Some(configured) = conf.service(service).filter(|it| it.recovery == Recovery::Fence) else { return };

@@ -1,4 +1,4 @@
-//! Changes the record of one service. Consequences for the rest of the state go into `Folded`.
+//! Changes the record of one service. Consequences for the rest of the state go into `FoldEffects`.
 //!
 //! `migration` and `parts` contain their own changes. Nothing here depends on another service.
 
@@ -10,13 +10,15 @@ use shared::sentence::Sentence;
 use shared::status::{Command, FactKind, FactSeverity, Failure, Outcome, Reason};
 use shared::text::{ResultCode, ServiceState};
 
-use crate::fold::step::{Folded, Step};
+use crate::fold::step::{FoldEffects, Step};
 use crate::state::copies::CopyState;
-use crate::state::record::{IMMEDIATE_MS, Migration, Record, Round, StopAttempt, TargetMove, has_exceeded};
+use crate::state::record::{
+    IMMEDIATE_MS, Migration, PlacementRound, ServiceRecord, StopAttempt, TargetMove, has_exceeded,
+};
 use crate::state::replicated::node_name;
 use crate::types::{AfterStop, Intent};
 
-impl Record {
+impl ServiceRecord {
     /// The only function that changes the state of a service.
     pub(crate) fn enter(&mut self, state: ServiceState, at: Time, reason: Reason) {
         self.state = state;
@@ -60,14 +62,20 @@ impl Record {
     }
 
     /// Completes the current request of the service, if any. Without a text, its first failure explains the result.
-    pub(crate) fn end_order(&mut self, folded: &mut Folded, code: ResultCode, owner: Option<NodeName>, text: String) {
+    pub(crate) fn end_order(
+        &mut self,
+        folded: &mut FoldEffects,
+        code: ResultCode,
+        owner: Option<NodeName>,
+        text: String,
+    ) {
         let Some(order) = self.order.take() else { return };
         let text = order.failure.filter(|_| text.is_empty()).map_or(text, |failure| failure.with_node().text());
         folded.ended.push((order.request.id, Outcome { code, owner, text }));
     }
 }
 
-impl Record {
+impl ServiceRecord {
     /// The administrators' intent for the service when the cluster was formed.
     pub(crate) fn with_intent(intent: Intent) -> Self {
         let mut record = Self { frozen: intent.frozen, enabled_by_hand: intent.enabled, ..Self::default() };
@@ -264,7 +272,7 @@ impl Record {
             _ => ServiceState::Recovering,
         };
         self.release(step);
-        self.round = Round::default();
+        self.round = PlacementRound::default();
         self.pause.parked = next == ServiceState::Stopped && self.stop.after == AfterStop::Stopped && !self.frozen;
         if next == ServiceState::Disabled {
             self.enabled_by_hand = false;
@@ -305,7 +313,7 @@ impl Record {
 
     /// A start succeeded: failed nodes are forgotten, and the request is judged.
     pub(crate) fn complete_start(&mut self, step: &mut Step<'_>, on: NodeId) {
-        self.round = Round::default();
+        self.round = PlacementRound::default();
         self.failure = None;
         self.pause.retry = None;
         self.forget_home_on(on);
@@ -496,7 +504,7 @@ impl Record {
         self.enter(ServiceState::Stopped, step.at, Reason::NotQuorate);
         self.pause.parked = false;
         // The service is placed without regard to earlier requests or recoveries.
-        self.round = Round::default();
+        self.round = PlacementRound::default();
         self.end_order(step.folded, ResultCode::NeedsQuorum, None, "the cluster lost quorum".into());
     }
 }

@@ -7,12 +7,12 @@ use shared::ids::{NodeId, ServiceName, Time};
 use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Reason, Subject};
 
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::state::placement::{eligible_nodes, is_no_worse};
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
 
-impl Replicated {
+impl ReplicatedState {
     /// An operator put the node in standby, or ended standby.
     pub(crate) fn fold_standby(
         &mut self,
@@ -21,7 +21,7 @@ impl Replicated {
         id: NodeId,
         standby: bool,
         reason: Reason,
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         let changed = if standby { self.standby.insert(id) } else { self.standby.remove(&id) };
         if !changed {
@@ -53,7 +53,7 @@ impl Replicated {
     /// A service that has found a better node stays there, even if its domain changes later.
     fn forget_worse_homes(&mut self, conf: &Conf, home: NodeId) {
         let eligible_nodes = eligible_nodes(self);
-        let is_worse = |name: &ServiceName, record: &Record| {
+        let is_worse = |name: &ServiceName, record: &ServiceRecord| {
             let placed = conf.service(name).zip(record.owner).filter(|_| record.moves.home == Some(home));
             placed.is_some_and(|(service, owner)| !is_no_worse(conf, service, home, owner, &eligible_nodes))
         };

@@ -12,7 +12,7 @@ use crate::types::ConfText;
 
 /// The results of a change, identical on every member.
 #[derive(Debug, Default)]
-pub(crate) struct Folded {
+pub(crate) struct FoldEffects {
     pub(crate) facts: Vec<Fact>,
     pub(crate) answers: Vec<(RequestId, Answer)>,
     pub(crate) finished: Vec<(RequestId, Outcome)>,
@@ -27,7 +27,7 @@ pub(crate) struct Folded {
     pub(crate) intents_changed: u64,
 }
 
-impl Folded {
+impl FoldEffects {
     pub(crate) fn fact(
         &mut self,
         at: Time,
@@ -48,7 +48,7 @@ pub(crate) struct Step<'a> {
     pub(crate) service: &'a ServiceName,
     /// The protocol that every member supports.
     pub(crate) protocol: u8,
-    pub(crate) folded: &'a mut Folded,
+    pub(crate) folded: &'a mut FoldEffects,
 }
 
 impl Step<'_> {

@@ -6,10 +6,10 @@ use shared::ids::{NodeId, Time};
 use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Subject, TargetStatus};
 
-use crate::fold::step::Folded;
-use crate::state::replicated::{Replicated, node_name};
+use crate::fold::step::FoldEffects;
+use crate::state::replicated::{ReplicatedState, node_name};
 
-impl Replicated {
+impl ReplicatedState {
     /// Publishes the change. Services whose failover domain prefers a node that has regained a target may move there,
     /// as if it had just joined.
     pub(crate) fn fold_sees(
@@ -18,7 +18,7 @@ impl Replicated {
         conf: &Conf,
         from: NodeId,
         changed: &[&TargetStatus],
-        folded: &mut Folded,
+        folded: &mut FoldEffects,
     ) {
         // A member of an older release does not support this, and all members must have the same state.
         if !self.supports(Feature::Connectivity) {

@@ -9,13 +9,13 @@ use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Subject};
 use shared::text::ServiceState;
 
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::message::Hello;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::replicated::{ReplicatedState, node_name};
 
-impl Replicated {
+impl ReplicatedState {
     /// Reports requests that a node accepted after it was separated from the members of this history.
-    pub(crate) fn tell_unheard(&self, at: Time, conf: &Conf, from: NodeId, hello: &Hello, folded: &mut Folded) {
+    pub(crate) fn tell_unheard(&self, at: Time, conf: &Conf, from: NodeId, hello: &Hello, folded: &mut FoldEffects) {
         let Some(theirs) = &hello.intents else { return };
         let parted = theirs.history < self.history && (theirs.history, theirs.change) > self.inherited;
         if !parted && !hello.rejoin.is_some_and(|rejoin| rejoin.has_new_intents) {

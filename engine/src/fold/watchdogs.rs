@@ -3,19 +3,19 @@
 use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
-use shared::status::{FenceAttempt, FenceDeviceRun, FencedHow};
+use shared::status::{FenceAttempt, FenceConfirmationKind, FenceDeviceRun};
 
 use crate::fold::proof::tell_unwitnessed;
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::message::{FenceReport, GuestReport};
 use crate::state::guests::{GuestAnswers, may_be_paused};
-use crate::state::losses::Lost;
-use crate::state::replicated::{Replicated, node_name};
-use crate::state::watchdogs::{Promise, relies_on_times, watchdog_method};
+use crate::state::losses::LostNode;
+use crate::state::replicated::{ReplicatedState, node_name};
+use crate::state::watchdogs::{WatchdogPromise, relies_on_times, watchdog_method};
 use crate::types::GuestPower;
 
-impl Replicated {
-    pub(crate) fn fold_promise(&mut self, node: NodeId, promise: Option<Promise>) {
+impl ReplicatedState {
+    pub(crate) fn fold_promise(&mut self, node: NodeId, promise: Option<WatchdogPromise>) {
         match promise {
             Some(promise) => self.watchdogs.insert(node, promise),
             None => self.watchdogs.remove(&node),
@@ -37,7 +37,7 @@ impl Replicated {
 
     /// Nodes have left during the distribution of a configuration. A lost one may have activated it, so its times count
     /// for that node. It may also never have seen it, so no lease may grow by it.
-    pub(crate) fn interrupt_offer(&mut self, conf: &Conf, left: &[NodeId], folded: &mut Folded) {
+    pub(crate) fn interrupt_offer(&mut self, conf: &Conf, left: &[NodeId], folded: &mut FoldEffects) {
         let applies = !self.watchdogs.is_empty() && self.supports(Feature::InterruptedOffers);
         let Some(offer) = self.offer.as_ref().filter(|_| applies) else { return };
         let Some(next) = shared::conf::load_view(&offer.conf.text) else { return };
@@ -57,7 +57,13 @@ impl Replicated {
 
     /// A member has queried the hypervisor of a lost guest. Unless the guest is gone, the attempt with its watchdog fails,
     /// so that its fence devices are tried again.
-    pub(crate) fn fold_guest_report(&mut self, conf: &Conf, from: NodeId, report: &GuestReport, folded: &mut Folded) {
+    pub(crate) fn fold_guest_report(
+        &mut self,
+        conf: &Conf,
+        from: NodeId,
+        report: &GuestReport,
+        folded: &mut FoldEffects,
+    ) {
         let GuestReport { at, victim, attempt, power, .. } = *report;
         let is_asked = self.guest_queriers(conf, victim).contains(&from);
         let Some(lost) = self.lost.get_mut(&victim).filter(|lost| is_asked && lost.boot == report.boot) else { return };
@@ -82,32 +88,32 @@ impl Replicated {
         &mut self,
         at: Time,
         conf: &Conf,
-        (node, lost): (NodeId, &Lost),
-        how: FencedHow,
-    ) -> FencedHow {
+        (node, lost): (NodeId, &LostNode),
+        how: FenceConfirmationKind,
+    ) -> FenceConfirmationKind {
         self.watchdogs.remove(&node);
         let (Some(by), Some(name), true) = (self.coordinator(), watchdog_method(conf, node), lost.tested) else {
             return how;
         };
         let running = lost.running.and_then(|(_, index)| conf.node_by_id(node)?.methods.get(index as usize));
         let is_watchdog = match &how {
-            FencedHow::Agent { method, .. } => method == name,
-            FencedHow::Rebooted => running.is_some_and(|method| method.is_watchdog()),
-            FencedHow::Acknowledged { .. } | FencedHow::Assumed => false,
+            FenceConfirmationKind::Agent { method, .. } => method == name,
+            FenceConfirmationKind::Rebooted => running.is_some_and(|method| method.is_watchdog()),
+            FenceConfirmationKind::Acknowledged { .. } | FenceConfirmationKind::Assumed => false,
         };
         if !is_watchdog {
             return how;
         }
         self.record_proof(at, conf, by, (node, name), true);
-        FencedHow::Agent { by: node_name(conf, by), method: name.to_owned() }
+        FenceConfirmationKind::Agent { by: node_name(conf, by), method: name.to_owned() }
     }
 
     /// The wait for the watchdog of a lost node is over.
-    pub(crate) fn fold_reset(&mut self, at: Time, conf: &Conf, victim: NodeId, folded: &mut Folded) {
+    pub(crate) fn fold_reset(&mut self, at: Time, conf: &Conf, victim: NodeId, folded: &mut FoldEffects) {
         let (Some(by), Some(method)) = (self.coordinator(), watchdog_method(conf, victim)) else { return };
         let (name, method) = (node_name(conf, by), method.to_owned());
         if !self.needs_witness(conf, victim, &method) {
-            return self.account(at, conf, victim, FencedHow::Agent { by: name, method }, true, folded);
+            return self.account(at, conf, victim, FenceConfirmationKind::Agent { by: name, method }, true, folded);
         }
         let Some(lost) = self.lost.get_mut(&victim) else { return };
         let (attempt, boot) = (lost.attempt, lost.boot.clone());

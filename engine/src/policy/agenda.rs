@@ -7,11 +7,11 @@ use shared::conf::model::Conf;
 use shared::ids::{NodeId, ServiceName, Time};
 
 use crate::state::dependency::reachable;
-use crate::state::replicated::Replicated;
+use crate::state::replicated::ReplicatedState;
 
 /// The services to examine next.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Agenda {
+pub(crate) struct ServiceQueue {
     /// A change affects all services: members, losses, the configuration.
     everything: bool,
     changed: BTreeSet<ServiceName>,
@@ -23,7 +23,7 @@ pub(crate) struct Agenda {
     due: BTreeMap<ServiceName, Time>,
 }
 
-impl Agenda {
+impl ServiceQueue {
     pub(crate) fn everything() -> Self {
         Self { everything: true, ..Self::default() }
     }
@@ -80,7 +80,7 @@ impl Agenda {
     }
 
     /// The services to examine now, by name.
-    pub(crate) fn take(&mut self, state: &Replicated, now: Time) -> Vec<ServiceName> {
+    pub(crate) fn take(&mut self, state: &ReplicatedState, now: Time) -> Vec<ServiceName> {
         if std::mem::take(&mut self.everything) {
             *self = Self::default();
             return state.services.keys().cloned().collect();

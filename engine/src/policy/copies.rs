@@ -7,15 +7,15 @@ use shared::placement::is_allowed;
 use shared::status::{Command, Reason};
 use shared::text::ServiceState;
 
-use crate::policy::next::{Next, Wait};
+use crate::policy::next::{NextStep, Wait};
 use crate::policy::services::ServiceView;
 use crate::types::AfterStop;
 
 impl ServiceView<'_> {
-    pub(super) fn decide_copies(&self, service: &Service) -> Next {
+    pub(super) fn decide_copies(&self, service: &Service) -> NextStep {
         let record = self.record;
         if record.frozen {
-            return Next::Rest;
+            return NextStep::Rest;
         }
         if let Some(owner) = record.owner {
             return self.stop_owner(owner);
@@ -30,7 +30,7 @@ impl ServiceView<'_> {
             let is_under_way = order.begun && record.state == wanted;
             return Wait::OwnCopies.unless(self.settle(wanted, reason).filter(|_| !is_under_way));
         }
-        Next::from(match record.state {
+        NextStep::from(match record.state {
             ServiceState::Started | ServiceState::Disabled => None,
             ServiceState::Stopped if record.pause.parked => None,
             _ if !service.autostart && !record.enabled_by_hand && record.last_transition.is_none() => {
@@ -43,14 +43,14 @@ impl ServiceView<'_> {
     }
 
     /// The service had an owner before cluster.conf changed. The owner stops it before any copy starts.
-    fn stop_owner(&self, owner: NodeId) -> Next {
+    fn stop_owner(&self, owner: NodeId) -> NextStep {
         match self.record.state {
             ServiceState::Started => {
                 self.stop(AfterStop::Recover, Reason::ConfChanged { version: self.conf.version }).into()
             }
             ServiceState::Starting => self.decide_starting(owner),
             ServiceState::Failed | ServiceState::Disabled => self.decide_failed().into(),
-            _ => Next::Wait(Wait::Agents(owner)),
+            _ => NextStep::Wait(Wait::Agents(owner)),
         }
     }
 

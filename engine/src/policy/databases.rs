@@ -10,13 +10,13 @@ use shared::text::ServiceState;
 
 use crate::database::{Condition, Roster};
 use crate::message::{Decision, RosterChange};
-use crate::policy::next::{Hindrance, Next, Wait};
+use crate::policy::next::{NextStep, PrimaryObstacle, Wait};
 use crate::policy::obstacles::obstacle;
 use crate::policy::services::ServiceView;
 use crate::state::database_view::DatabaseView;
 use crate::state::placement::{Load, Rank, rank};
 use crate::state::replicated::node_name;
-use crate::state::replication::Purpose;
+use crate::state::replication::JobPurpose;
 use crate::types::AfterStop;
 
 /// After a promotion, commits wait this long for a standby that has not connected yet.
@@ -25,14 +25,14 @@ const CONNECT_GRACE_MS: u64 = 5_000;
 /// A planned promotion waits this long for the copy of the preferred node.
 const CATCH_UP_MS: u64 = 10_000;
 
-type Decided = Option<(Decision, Reason)>;
+type OptionalDecision = Option<(Decision, Reason)>;
 
 fn because(why: DatabaseReason) -> Reason {
     Reason::Database { why }
 }
 
 /// While nodes are upgraded one by one, the primary does not return to one of them just because it is preferred.
-fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, to: NodeId, reason: &Reason) -> Option<Hindrance> {
+fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, to: NodeId, reason: &Reason) -> Option<PrimaryObstacle> {
     if !matches!(reason, Reason::HomeAgain { .. } | Reason::BetterNode { targets: None, .. }) {
         return None;
     }
@@ -42,19 +42,19 @@ fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, to: NodeId, reason: &Re
         .replication
         .figures_pass(owner, |primary| view.replication.figures_pass(to, |next| !next.may_sort_unlike(primary)));
     if view.strands_a_copy(to) {
-        Some(Hindrance::NewerServer)
+        Some(PrimaryObstacle::NewerServer)
     } else if !sorts_alike {
-        Some(Hindrance::OtherLocales)
+        Some(PrimaryObstacle::OtherLocales)
     } else {
-        (serves(owner) && !serves(to)).then_some(Hindrance::Lacks)
+        (serves(owner) && !serves(to)).then_some(PrimaryObstacle::Lacks)
     }
 }
 
 impl ServiceView<'_> {
     /// For a service that is starting or started. `decided`: its next step if it had no database.
-    pub(super) fn decide_database(&self, load: &Load<'_>, now: Time, decided: Next) -> Next {
+    pub(super) fn decide_database(&self, load: &Load<'_>, now: Time, decided: NextStep) -> NextStep {
         let Some(view) = self.state.database(self.conf, self.name) else { return decided };
-        let Some(owner) = self.record.owner.filter(|_| !self.record.frozen) else { return Next::Rest };
+        let Some(owner) = self.record.owner.filter(|_| !self.record.frozen) else { return NextStep::Rest };
         if view.replication.vacancy.is_some() {
             let stop = decided.decision().filter(|(decision, _)| matches!(decision, Decision::Stop { .. }));
             return stop.or_else(|| self.stop(AfterStop::Recover, because(DatabaseReason::PrimaryStopped))).into();
@@ -68,14 +68,14 @@ impl ServiceView<'_> {
         };
         let hindrance = |to: NodeId, reason: &Reason| {
             let lacks_room = self.record.order.is_none() && !view.replication.figures_pass(to, CopyFigures::has_room);
-            if lacks_room { Some(Hindrance::NoRoom) } else { awaits_upgrade(view, owner, to, reason) }
+            if lacks_room { Some(PrimaryObstacle::NoRoom) } else { awaits_upgrade(view, owner, to, reason) }
         };
         let decided = match decided {
-            Next::Do(_, reason) if awaits_standby(&reason) => Next::Wait(Wait::Successor),
-            Next::Do(Decision::Stop { after: AfterStop::Relocate { to: Some(to) }, .. }, ref reason)
+            NextStep::Do(_, reason) if awaits_standby(&reason) => NextStep::Wait(Wait::Successor),
+            NextStep::Do(Decision::Stop { after: AfterStop::Relocate { to: Some(to) }, .. }, ref reason)
                 if let Some(why) = hindrance(to, reason) =>
             {
-                Next::Wait(Wait::FitCopy(to, why))
+                NextStep::Wait(Wait::FitCopy(to, why))
             }
             decided => decided,
         };
@@ -97,7 +97,7 @@ impl ServiceView<'_> {
 
     /// A primary that cannot write still answers queries. It stops only if a standby with room can take over without
     /// its report, because it may not start again.
-    fn leave_unwritable(&self, view: DatabaseView<'_>, load: &Load<'_>) -> Decided {
+    fn leave_unwritable(&self, view: DatabaseView<'_>, load: &Load<'_>) -> OptionalDecision {
         let replication = view.replication;
         let roster = replication.roster.as_ref().filter(|roster| !replication.can_write(roster.primary))?;
         let will_report = |node: &NodeId| {
@@ -122,7 +122,7 @@ impl ServiceView<'_> {
     }
 
     /// Widens the guarantors before the primary changes its acknowledgers, and narrows them afterwards.
-    fn change_roster(&self, view: DatabaseView<'_>, now: Time) -> Decided {
+    fn change_roster(&self, view: DatabaseView<'_>, now: Time) -> OptionalDecision {
         let replication = view.replication;
         let roster = replication.in_force().filter(|_| self.state.lost.is_empty() && replication.links().is_some())?;
         let acknowledgers = self.acknowledgers(view, roster, now);
@@ -167,7 +167,7 @@ impl ServiceView<'_> {
             if !roster.acknowledgers.contains(node) {
                 // The primary may not have noticed yet that the node was gone.
                 let follows = replication.report(*node).is_some_and(|report| {
-                    report.purpose == Purpose::Follow
+                    report.purpose == JobPurpose::Follow
                         && matches!(report.observation.condition, Condition::Standby { .. })
                 });
                 return follows && view.is_current(*node);
@@ -188,7 +188,7 @@ impl ServiceView<'_> {
     }
 
     /// The nodes on which the copy may be promoted now, best first. `Err`: what to do instead of choosing one.
-    pub(super) fn promotable(&self, service: &Service, load: &Load<'_>, now: Time) -> Result<Vec<Rank>, Box<Next>> {
+    pub(super) fn promotable(&self, service: &Service, load: &Load<'_>, now: Time) -> Result<Vec<Rank>, Box<NextStep>> {
         let ranked = self.ranked(service, load);
         let Some(view) = self.state.database(self.conf, self.name) else { return Ok(ranked) };
         if let Some(why) = view.obstacle() {
@@ -239,7 +239,7 @@ impl ServiceView<'_> {
             && now < until
         {
             self.look_again(Some(until));
-            return Err(Box::new(Next::Wait(Wait::CatchUp(node))));
+            return Err(Box::new(NextStep::Wait(Wait::CatchUp(node))));
         }
         let serving: Vec<Rank> = ranked.iter().copied().filter(serves).collect();
         Ok([ready, serving].into_iter().find(|nodes| !nodes.is_empty()).unwrap_or(ranked))
@@ -251,7 +251,7 @@ impl ServiceView<'_> {
     }
 
     /// A service that needs a database leaves the node of its primary for an equally suitable standby.
-    pub(super) fn leave_primary(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> Decided {
+    pub(super) fn leave_primary(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> OptionalDecision {
         let has_failed = matches!(&self.record.reason, Reason::Placed { because, .. } if matches!(**because, Reason::StartFailed { .. }));
         if has_failed || !load.has_needed_primary(service, owner) || !self.eligible_nodes.contains(&owner) {
             return None;

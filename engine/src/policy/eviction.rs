@@ -5,27 +5,27 @@
 use shared::conf::model::{Conf, Service};
 use shared::ids::NodeId;
 use shared::placement::rules::Veto;
-use shared::placement::{Level, level};
+use shared::placement::{RatingLevel, level};
 use shared::status::Reason;
 use shared::text::ServiceState;
 
 use crate::message::Decision;
-use crate::policy::next::{Next, Wait};
+use crate::policy::next::{NextStep, Wait};
 use crate::state::dependency;
 use crate::state::placement::{Load, situation};
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 use crate::types::AfterStop;
 
 /// Looks for a service to evict.
 pub(crate) fn evict(
-    state: &Replicated,
+    state: &ReplicatedState,
     conf: &Conf,
     service: &Service,
-    record: &Record,
+    record: &ServiceRecord,
     eligible_nodes: &[NodeId],
     load: &Load<'_>,
-) -> Option<Next> {
+) -> Option<NextStep> {
     if !conf.rm.central_processing || service.exclusive == 0 {
         return None;
     }
@@ -35,7 +35,8 @@ pub(crate) fn evict(
     });
     let situation = situation(record, eligible_nodes);
     let legal = |node: &NodeId| level(conf, service, *node, situation);
-    let mut nodes: Vec<NodeId> = eligible_nodes.iter().copied().filter(|node| legal(node) > Level::Illegal).collect();
+    let mut nodes: Vec<NodeId> =
+        eligible_nodes.iter().copied().filter(|node| legal(node) > RatingLevel::Illegal).collect();
     nodes.sort_by_key(|node| (std::cmp::Reverse(legal(node)), *node));
     nodes.into_iter().filter(|node| !record.round.tried.contains(node)).find_map(|node| {
         // Stopping the other service must be enough.
@@ -52,9 +53,9 @@ pub(crate) fn evict(
             ServiceState::Started => {
                 let after = AfterStop::Recover;
                 let stop = Decision::Stop { service: name.clone(), epoch: runs.epoch, after };
-                Some(Next::Do(stop, reason))
+                Some(NextStep::Do(stop, reason))
             }
-            ServiceState::Stopping if runs.reason == reason => Some(Next::Wait(Wait::Move(name.clone()))),
+            ServiceState::Stopping if runs.reason == reason => Some(NextStep::Wait(Wait::Move(name.clone()))),
             _ => None,
         }
     })

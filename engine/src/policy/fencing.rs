@@ -2,13 +2,13 @@
 
 use shared::conf::model::{Conf, FenceMethod, Node};
 use shared::ids::{NodeId, Time};
-use shared::status::{FencedHow, Reason};
+use shared::status::{FenceConfirmationKind, Reason};
 
 use crate::event::LeftReason;
 use crate::message::Decision;
-use crate::policy::plan::{Local, LossSeen, PendingDecision, Plan};
-use crate::state::losses::Lost;
-use crate::state::replicated::{Replicated, node_name};
+use crate::policy::plan::{LocalInputs, LossDetection, PendingDecision, Plan};
+use crate::state::losses::LostNode;
+use crate::state::replicated::{ReplicatedState, node_name};
 
 /// If rgmanager on a node fails while corosync still runs, the node has this long to restart it and to take over its
 /// services (architecture.md#fencing).
@@ -29,7 +29,7 @@ pub const NO_LINK_WAIT_MS: u64 = 15_000;
 /// How long a report that a node is off counts: a node needs longer to boot and to become able to fence.
 const FOUND_OFF_MS: u64 = 30_000;
 
-pub(crate) fn plan_fencing(state: &Replicated, conf: &Conf, local: &Local<'_>, plan: &mut Plan) {
+pub(crate) fn plan_fencing(state: &ReplicatedState, conf: &Conf, local: &LocalInputs<'_>, plan: &mut Plan) {
     for (&id, lost) in &state.lost {
         let pending_decisions = [PendingDecision::Node(id), PendingDecision::Fence(id, lost.attempt + 1)];
         let under_way = lost.running.is_some() || state.is_fenced_by_hand(id);
@@ -57,19 +57,19 @@ pub(crate) fn plan_fencing(state: &Replicated, conf: &Conf, local: &Local<'_>, p
 
 /// `clean_start` and `skip_undefined` apply only to nodes that were missing when the cluster was formed
 /// (rhel6.md#fence-methods).
-fn assumed(conf: &Conf, lost: &Lost, methods: usize) -> Option<FencedHow> {
+fn assumed(conf: &Conf, lost: &LostNode, methods: usize) -> Option<FenceConfirmationKind> {
     let daemon = &conf.fence_daemon;
     let skip = lost.startup && !lost.victim && (daemon.clean_start || (daemon.skip_undefined && methods == 0));
-    skip.then_some(FencedHow::Assumed)
+    skip.then_some(FenceConfirmationKind::Assumed)
 }
 
 /// When the next attempt to fence a lost node is due; `None`: never automatically.
 pub(crate) fn due(
-    state: &Replicated,
+    state: &ReplicatedState,
     conf: &Conf,
-    local: &Local<'_>,
+    local: &LocalInputs<'_>,
     id: NodeId,
-    lost: &Lost,
+    lost: &LostNode,
     methods: usize,
 ) -> Option<Time> {
     let due = due_by_itself(state, conf, local, id, lost, methods)?;
@@ -84,11 +84,11 @@ pub(crate) fn due(
 
 /// Like `due`, but ignores how long the cluster has been quorate.
 fn due_by_itself(
-    state: &Replicated,
+    state: &ReplicatedState,
     conf: &Conf,
-    local: &Local<'_>,
+    local: &LocalInputs<'_>,
     id: NodeId,
-    lost: &Lost,
+    lost: &LostNode,
     methods: usize,
 ) -> Option<Time> {
     if lost.unfenceable {
@@ -111,7 +111,7 @@ fn due_by_itself(
         let delay_s = conf.fence_daemon.post_join_delay_s?;
         return Some(state.formed_at.plus_ms(in_ms(delay_s)));
     }
-    let seen = local.losses.get(&id).copied().unwrap_or(LossSeen {
+    let seen = local.losses.get(&id).copied().unwrap_or(LossDetection {
         at: local.now,
         reason: LeftReason::NodeDown,
         quorum_back: None,
@@ -126,12 +126,12 @@ fn due_by_itself(
 }
 
 /// Members that can fence `victim`, the coordinator first.
-fn fencers(state: &Replicated, victim: NodeId) -> Vec<NodeId> {
+fn fencers(state: &ReplicatedState, victim: NodeId) -> Vec<NodeId> {
     state.members_with_state().filter(|&node| node != victim).collect()
 }
 
 /// All methods in document order by one member, then by the next one (architecture.md#fencing).
-fn next_attempt(state: &Replicated, victim: NodeId, lost: &Lost, methods: usize) -> Option<Decision> {
+fn next_attempt(state: &ReplicatedState, victim: NodeId, lost: &LostNode, methods: usize) -> Option<Decision> {
     let fencers = fencers(state, victim);
     let made = lost.attempt as usize;
     let by = *fencers.get((made / methods) % fencers.len().max(1))?;
@@ -142,7 +142,7 @@ fn next_attempt(state: &Replicated, victim: NodeId, lost: &Lost, methods: usize)
 /// Two equal halves must not fence each other at once: the half with fewer services waits, or with equal numbers the
 /// one without the lowest node ID. An administrator's own `delay` on a fence device disables this. A half that
 /// clients cannot reach waits longer. No half waits for one that is off.
-fn head_start_ms(state: &Replicated, conf: &Conf, local: &Local<'_>) -> u64 {
+fn head_start_ms(state: &ReplicatedState, conf: &Conf, local: &LocalInputs<'_>) -> u64 {
     let gone: Vec<NodeId> = state.lost.iter().filter(|(_, lost)| !lost.startup).map(|(&id, _)| id).collect();
     let here: Vec<NodeId> = state.members.keys().copied().collect();
     let votes =

@@ -24,14 +24,19 @@ use shared::conf::model::Conf;
 use shared::status::Reason;
 
 use crate::message::Decision;
-use crate::policy::agenda::Agenda;
+use crate::policy::agenda::ServiceQueue;
 use crate::policy::fencing::plan_fencing;
-use crate::policy::plan::{Local, PendingDecision, Plan};
+use crate::policy::plan::{LocalInputs, PendingDecision, Plan};
 use crate::policy::services::plan_services;
-use crate::state::replicated::Replicated;
+use crate::state::replicated::ReplicatedState;
 
-/// All decisions that are due now, for the cluster and the services on the agenda.
-pub(crate) fn make_plan(state: &Replicated, conf: &Conf, local: &Local<'_>, agenda: &mut Agenda) -> Plan {
+/// All decisions that are due now, for the cluster and the services in the queue.
+pub(crate) fn make_plan(
+    state: &ReplicatedState,
+    conf: &Conf,
+    local: &LocalInputs<'_>,
+    agenda: &mut ServiceQueue,
+) -> Plan {
     let mut plan = Plan::default();
     plan_fencing(state, conf, local, &mut plan);
     plan_switch(state, local, &mut plan);
@@ -39,7 +44,7 @@ pub(crate) fn make_plan(state: &Replicated, conf: &Conf, local: &Local<'_>, agen
     plan
 }
 
-fn plan_switch(state: &Replicated, local: &Local<'_>, plan: &mut Plan) {
+fn plan_switch(state: &ReplicatedState, local: &LocalInputs<'_>, plan: &mut Plan) {
     let Some(offer) = &state.offer else { return };
     let stored_by_all = state.members.keys().all(|node| offer.stored_by.contains(node));
     if stored_by_all && !local.pending_decisions.contains(&PendingDecision::Switch(offer.conf.version)) {

@@ -12,7 +12,7 @@ use crate::state::replicated::node_name;
 
 /// The next step of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Next {
+pub enum NextStep {
     /// It is as it should be.
     Rest,
     Do(Decision, Reason),
@@ -39,7 +39,7 @@ pub enum Wait {
     /// The copy of its database on the preferred node.
     CatchUp(NodeId),
     /// The repair or upgrade that lets the primary move to this node by itself.
-    FitCopy(NodeId, Hindrance),
+    FitCopy(NodeId, PrimaryObstacle),
     OwnCopies,
     PromotionScore,
     /// The copies of a service that it needs.
@@ -52,14 +52,14 @@ pub enum Wait {
 
 /// Why the primary of a database stays away from a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hindrance {
+pub enum PrimaryObstacle {
     NoRoom,
     NewerServer,
     OtherLocales,
     Lacks,
 }
 
-impl Hindrance {
+impl PrimaryObstacle {
     fn sentence(self, node: &NodeName) -> Sentence {
         match self {
             Self::NoRoom => {
@@ -79,15 +79,15 @@ impl Hindrance {
 }
 
 /// A rule that demands nothing leaves the service at rest.
-impl From<Option<(Decision, Reason)>> for Next {
+impl From<Option<(Decision, Reason)>> for NextStep {
     fn from(decided: Option<(Decision, Reason)>) -> Self {
         decided.map_or(Self::Rest, |(decision, reason)| Self::Do(decision, reason))
     }
 }
 
 impl Wait {
-    pub(crate) fn unless(self, decided: Option<(Decision, Reason)>) -> Next {
-        Next::Wait(self).or_do(|| decided)
+    pub(crate) fn unless(self, decided: Option<(Decision, Reason)>) -> NextStep {
+        NextStep::Wait(self).or_do(|| decided)
     }
 
     /// `None`: a check of the explanation says it.
@@ -111,7 +111,7 @@ impl Wait {
     }
 }
 
-impl Next {
+impl NextStep {
     pub(crate) fn decision(self) -> Option<(Decision, Reason)> {
         match self {
             Self::Do(decision, reason) => Some((decision, reason)),

@@ -10,15 +10,20 @@ use shared::status::{DatabaseReason, Reason};
 
 use crate::state::dependency;
 use crate::state::placement::{Load, blocking_vetoes, eligible_nodes};
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::state::rivals;
 
 /// A reason names this many nodes; the explanation of the service has all.
 const NODES_NAMED: usize = 3;
 
 /// Why a service that should start does not: the first reason, in the order of the checks.
-pub(crate) fn obstacle(state: &Replicated, conf: &Conf, name: &ServiceName, record: &Record) -> Option<Reason> {
+pub(crate) fn obstacle(
+    state: &ReplicatedState,
+    conf: &Conf,
+    name: &ServiceName,
+    record: &ServiceRecord,
+) -> Option<Reason> {
     if record.frozen {
         return Some(Reason::Frozen);
     }
@@ -38,12 +43,17 @@ pub(crate) fn obstacle(state: &Replicated, conf: &Conf, name: &ServiceName, reco
     dependency::missing(state, conf, name).map(|service| Reason::DependencyMissing { service })
 }
 
-pub(crate) fn fencing_pending(state: &Replicated, conf: &Conf) -> Reason {
+pub(crate) fn fencing_pending(state: &ReplicatedState, conf: &Conf) -> Reason {
     Reason::FencingPending { nodes: state.lost.keys().map(|&id| node_name(conf, id)).collect() }
 }
 
 /// Why no member can run the service now; `None`: at least one can.
-pub(crate) fn no_place(state: &Replicated, conf: &Conf, service: &Service, record: &Record) -> Option<Reason> {
+pub(crate) fn no_place(
+    state: &ReplicatedState,
+    conf: &Conf,
+    service: &Service,
+    record: &ServiceRecord,
+) -> Option<Reason> {
     let (eligible_nodes, load) = (eligible_nodes(state), Load::of(state, conf));
     if eligible_nodes.iter().any(|node| load.veto(*node, service).is_none()) {
         return None;
@@ -52,7 +62,12 @@ pub(crate) fn no_place(state: &Replicated, conf: &Conf, service: &Service, recor
 }
 
 /// Why other services, or their absence, exclude every node that is left; `None`: they are not the reason.
-pub(crate) fn blocked_by(service: &Service, record: &Record, nodes: &[NodeId], load: &Load<'_>) -> Option<Reason> {
+pub(crate) fn blocked_by(
+    service: &Service,
+    record: &ServiceRecord,
+    nodes: &[NodeId],
+    load: &Load<'_>,
+) -> Option<Reason> {
     let mut vetoes = blocking_vetoes(service, record, nodes, load);
     let is_rule = |veto: &Veto<'_>| matches!(veto, Veto::Rule(_) | Veto::Unpromotable(_) | Veto::Lacks(_));
     let lacks_data = vetoes.contains(&Veto::NoData) && record.round.tried.is_empty();

@@ -81,7 +81,7 @@ impl PendingDecisions {
 
 /// When this member detected a loss. This differs between members, so only the timing of decisions depends on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct LossSeen {
+pub(crate) struct LossDetection {
     /// When the node was first lost. A brief return does not restart the delay.
     pub(crate) at: Time,
     pub(crate) reason: LeftReason,
@@ -90,9 +90,9 @@ pub(crate) struct LossSeen {
 }
 
 /// The policy's inputs other than the shared state.
-pub(crate) struct Local<'a> {
+pub(crate) struct LocalInputs<'a> {
     pub(crate) now: Time,
-    pub(crate) losses: &'a BTreeMap<NodeId, LossSeen>,
+    pub(crate) losses: &'a BTreeMap<NodeId, LossDetection>,
     /// When the fence devices of a node reported that it is off.
     pub(crate) found_off: &'a BTreeMap<NodeId, Time>,
     pub(crate) pending_decisions: &'a PendingDecisions,

@@ -15,20 +15,20 @@ use shared::text::ServiceState;
 use crate::policy::obstacles::obstacle;
 use crate::state::dependency;
 use crate::state::placement::{Load, situation};
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 use crate::types::AfterStop;
 
 /// The services that are about to start.
 pub(crate) struct Queue<'a, 'l> {
-    pub(crate) state: &'a Replicated,
+    pub(crate) state: &'a ReplicatedState,
     pub(crate) conf: &'a Conf,
     pub(crate) eligible_nodes: &'a [NodeId],
     pub(crate) load: &'a Load<'l>,
 }
 
 /// It has no owner and should get one. A service that has failed on every node only retries, and displaces nothing.
-fn wants_start(service: &Service, record: &Record) -> bool {
+fn wants_start(service: &Service, record: &ServiceRecord) -> bool {
     let is_enabled = service.autostart || record.enabled_by_hand || record.last_transition.is_some();
     let by_itself = match record.state {
         ServiceState::Stopped => !record.pause.parked && is_enabled,
@@ -77,7 +77,7 @@ impl Queue<'_, '_> {
         true
     }
 
-    fn is_on_its_way(&self, service: &Service, record: &Record) -> bool {
+    fn is_on_its_way(&self, service: &Service, record: &ServiceRecord) -> bool {
         let (state, conf, name) = (self.state, self.conf, &service.name);
         if record.owner.is_some() {
             let returns = matches!(
@@ -111,7 +111,7 @@ impl Queue<'_, '_> {
             }
     }
 
-    fn untried(&self, record: &Record) -> impl Iterator<Item = NodeId> {
+    fn untried(&self, record: &ServiceRecord) -> impl Iterator<Item = NodeId> {
         self.eligible_nodes.iter().copied().filter(|node| !record.round.tried.contains(node))
     }
 
@@ -162,9 +162,9 @@ impl Queue<'_, '_> {
     }
 
     /// The service behind a veto, if it will leave the node for this one.
-    fn giving_way(&self, name: &ServiceName, node: NodeId, veto: Veto<'_>) -> Option<&Record> {
+    fn giving_way(&self, name: &ServiceName, node: NodeId, veto: Veto<'_>) -> Option<&ServiceRecord> {
         let Veto::Rule(Breach::Apart(other)) = veto else { return None };
-        let can_leave = |it: &&Record| !it.frozen && !it.is_stuck() && it.state != ServiceState::Failed;
+        let can_leave = |it: &&ServiceRecord| !it.frozen && !it.is_stuck() && it.state != ServiceState::Failed;
         let record = self.state.services.get(other).filter(|it| it.owner == Some(node)).filter(can_leave)?;
         (self.conf.precedence(other) > self.conf.precedence(name)).then_some(record)
     }

@@ -8,7 +8,7 @@ use shared::ids::NodeId;
 use shared::status::Reason;
 
 use crate::message::Decision;
-use crate::policy::next::{Next, Wait};
+use crate::policy::next::{NextStep, Wait};
 use crate::policy::obstacles::obstacle;
 use crate::policy::services::ServiceView;
 use crate::state::copies::PreparationStep;
@@ -17,27 +17,29 @@ use crate::types::AfterStop;
 
 impl ServiceView<'_> {
     /// Prepares the next node before a planned move. `decided`: the next step without preparation.
-    pub(super) fn prepare_move(&self, load: &Load<'_>, decided: Next) -> Next {
-        let Next::Do(decision, reason) = decided else { return decided.or_do(|| self.end_preparation()) };
+    pub(super) fn prepare_move(&self, load: &Load<'_>, decided: NextStep) -> NextStep {
+        let NextStep::Do(decision, reason) = decided else { return decided.or_do(|| self.end_preparation()) };
         let to = match &decision {
             Decision::Stop { after: AfterStop::Relocate { to }, .. } => *to,
             Decision::Stop { after: AfterStop::Recover, .. } => None,
-            _ => return Next::Do(decision, reason),
+            _ => return NextStep::Do(decision, reason),
         };
         let service = self.service.filter(|service| self.state.supports(Feature::PreparedMove) && has_overlap(service));
         // The copies of a `<replicated>` already run.
-        let Some(service) = service.filter(|service| !service.promotes()) else { return Next::Do(decision, reason) };
+        let Some(service) = service.filter(|service| !service.promotes()) else {
+            return NextStep::Do(decision, reason);
+        };
         match obstacle(self.state, self.conf, self.name, self.record) {
             // A node must first stop resources that it does not own. Until then the service keeps running.
-            Some(claim @ Reason::ClaimedBy { .. }) => return Next::Wait(Wait::Obstacle(claim)),
-            Some(_) => return Next::Do(decision, reason),
+            Some(claim @ Reason::ClaimedBy { .. }) => return NextStep::Wait(Wait::Obstacle(claim)),
+            Some(_) => return NextStep::Do(decision, reason),
             None => {}
         }
-        let Some(next) = self.next_node(service, to, load) else { return Next::Do(decision, reason) };
+        let Some(next) = self.next_node(service, to, load) else { return NextStep::Do(decision, reason) };
         match self.record.copies.next.filter(|it| it.on == next).map(|it| it.step) {
-            Some(PreparationStep::Starting) => Next::Wait(Wait::Preparation(next)),
-            Some(PreparationStep::Started | PreparationStep::Failed) => Next::Do(decision, reason),
-            None => Next::Do(self.prepare(Some(next)), reason),
+            Some(PreparationStep::Starting) => NextStep::Wait(Wait::Preparation(next)),
+            Some(PreparationStep::Started | PreparationStep::Failed) => NextStep::Do(decision, reason),
+            None => NextStep::Do(self.prepare(Some(next)), reason),
         }
     }
 

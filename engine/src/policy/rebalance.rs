@@ -11,14 +11,14 @@ use shared::placement::constraints::Position;
 use crate::policy::obstacles::obstacle;
 use crate::state::placement::{Load, eligible_nodes, rank};
 use crate::state::reachability::Reachability;
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 
 /// The most moves at a time.
 const MOVES_MAX: usize = 32;
 
 struct Balance<'a> {
-    state: &'a Replicated,
+    state: &'a ReplicatedState,
     conf: &'a Conf,
     nodes: Vec<NodeId>,
     /// Counts a moved service on both nodes, so that no move depends on another one.
@@ -31,7 +31,7 @@ struct Balance<'a> {
 }
 
 /// The services to move, and their new nodes. The moves can be made in any order, or at once.
-pub(crate) fn moves(state: &Replicated, conf: &Conf, reachability: &Reachability) -> Vec<(ServiceName, NodeId)> {
+pub(crate) fn moves(state: &ReplicatedState, conf: &Conf, reachability: &Reachability) -> Vec<(ServiceName, NodeId)> {
     let nodes = eligible_nodes(state);
     let counts = nodes.iter().map(|node| (*node, state.services.on(*node).len())).collect();
     let load = Load::of(state, conf).with_reachability(reachability);
@@ -71,7 +71,7 @@ impl<'a> Balance<'a> {
         }
         let crowd = *self.counts.get(&owner)?;
         // Rated as if it were stopped, so that `nofailback` does not count.
-        let ranked = rank(conf, service, &Record::default(), &self.nodes, &self.load);
+        let ranked = rank(conf, service, &ServiceRecord::default(), &self.nodes, &self.load);
         let count = |node: NodeId| self.counts.get(&node).copied().unwrap_or_default();
         let best =
             ranked.iter().filter(|it| it.node != owner).min_by_key(|it| (it.merit(), count(it.node), it.node))?;

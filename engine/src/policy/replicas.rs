@@ -2,7 +2,7 @@
 
 use shared::conf::model::Service;
 use shared::ids::{NodeId, Time};
-use shared::placement::promotion::{Hindrance, score};
+use shared::placement::promotion::{PromotionObstacle, score};
 use shared::status::Reason;
 use shared::text::ServiceState;
 
@@ -38,7 +38,8 @@ impl ServiceView<'_> {
 
     /// A missing score is no reason: scores are lost when all daemons restart, and the next check sets them again.
     pub(super) fn demote(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> Option<(Decision, Reason)> {
-        let is_forbidden = matches!(score(service, owner, load), Err(Hindrance::Banned(_) | Hindrance::Negative(_)));
+        let is_forbidden =
+            matches!(score(service, owner, load), Err(PromotionObstacle::Banned(_) | PromotionObstacle::Negative(_)));
         if !is_forbidden || !self.state.lost.is_empty() || self.state.locked {
             return None;
         }

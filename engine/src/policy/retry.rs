@@ -12,7 +12,7 @@ use shared::text::ServiceState;
 use crate::message::Decision;
 use crate::policy::services::ServiceView;
 use crate::state::placement::Load;
-use crate::state::record::{EARLY_MS, Record};
+use crate::state::record::{EARLY_MS, ServiceRecord};
 use crate::state::replicated::node_name;
 
 impl ServiceView<'_> {
@@ -43,7 +43,7 @@ impl ServiceView<'_> {
     }
 
     /// The record without its failed starts, once the pause is over.
-    pub(crate) fn record_for_retry(&self, now: Time) -> Option<Record> {
+    pub(crate) fn record_for_retry(&self, now: Time) -> Option<ServiceRecord> {
         if !self.record.is_crowded_out() || self.conf.rm.stay_stopped || !self.state.supports(Feature::CrowdedRetry) {
             return None;
         }

@@ -20,7 +20,7 @@ use crate::state::placement::{Load, Rank, rank};
 use crate::state::replicated::node_name;
 use crate::types::AfterStop;
 
-type Decided = Option<(Decision, Reason)>;
+type OptionalDecision = Option<(Decision, Reason)>;
 
 impl ServiceView<'_> {
     pub(crate) fn queue<'a, 'l>(&'a self, load: &'a Load<'l>) -> Queue<'a, 'l> {
@@ -28,7 +28,7 @@ impl ServiceView<'_> {
     }
 
     /// Moves or stops a started service that a rule no longer allows on its node.
-    pub(super) fn keep_rules(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> Decided {
+    pub(super) fn keep_rules(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> OptionalDecision {
         // It could not start again.
         if !self.conf.has_rules(self.name) || !self.state.lost.is_empty() || self.state.locked {
             return None;
@@ -56,7 +56,7 @@ impl ServiceView<'_> {
 
     /// Partners follow a move from its preparation on, so it outlasts its cause. Otherwise each would in turn end its
     /// own preparation and follow that of the other.
-    pub(super) fn finish_followed_move(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> Decided {
+    pub(super) fn finish_followed_move(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> OptionalDecision {
         let (state, conf) = (self.state, self.conf);
         let to = state.heading(conf, self.record).filter(|_| state.lost.is_empty() && !state.locked)?;
         let other = conf.partners(self.name).find(|it| state.position(conf, &it.name) == Position::Movable(owner))?;
@@ -101,7 +101,7 @@ impl ServiceView<'_> {
 
     /// `<apart>` without `always`: once the earlier service has started on its node, a service moves to a node that it
     /// need not share.
-    pub(super) fn give_way(&self, service: &Service, owner: NodeId, load: &Load<'_>, now: Time) -> Decided {
+    pub(super) fn give_way(&self, service: &Service, owner: NodeId, load: &Load<'_>, now: Time) -> OptionalDecision {
         let newcomers = Some(&self.record.moves.newcomers).filter(|nodes| !nodes.is_empty())?;
         let other = self.state.gives_way_on(self.conf, self.name, (owner, false))?;
         let is_calm = self.state.services.get(other).is_some_and(|record| record.state == ServiceState::Started)
@@ -163,7 +163,7 @@ impl ServiceView<'_> {
 
     /// The service has failed to start beside its partners: moves the first of them to a node that is left to try. The
     /// others follow.
-    pub(super) fn bring_partners(&self, service: &Service, load: &Load<'_>) -> Decided {
+    pub(super) fn bring_partners(&self, service: &Service, load: &Load<'_>) -> OptionalDecision {
         let (state, conf, round) = (self.state, self.conf, &self.record.round);
         // After a failed move, all return instead.
         if round.tried.is_empty() || self.record.returns_to().is_some() || !state.supports(Feature::RecoveryMoves) {

@@ -11,25 +11,31 @@ use shared::status::{Command, DatabaseReason, Placement, Reason};
 use shared::text::ServiceState;
 
 use crate::message::Decision;
-use crate::policy::agenda::Agenda;
+use crate::policy::agenda::ServiceQueue;
 use crate::policy::eviction::evict;
 use crate::policy::fencing::RESTART_GRACE_MS;
-use crate::policy::next::{Next, Wait};
+use crate::policy::next::{NextStep, Wait};
 use crate::policy::obstacles::{blocked_by, fencing_pending, obstacle};
-use crate::policy::plan::{Local, PendingDecision, Plan};
+use crate::policy::plan::{LocalInputs, PendingDecision, Plan};
 use crate::policy::standby;
 use crate::state::dependency;
 use crate::state::migration::can_migrate;
 use crate::state::placement::{Criterion, Load, Rank, eligible_nodes, is_no_worse, rank, situation, unequipped};
-use crate::state::record::{Record, has_restarts_left};
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::record::{ServiceRecord, has_restarts_left};
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::state::rivals;
 use crate::types::AfterStop;
 
 /// How long service starts wait for all founding members to become clean after the cluster forms.
 const FOUNDING_PATIENCE_MS: u64 = 3_000;
 
-pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, agenda: &mut Agenda, plan: &mut Plan) {
+pub(crate) fn plan_services(
+    state: &ReplicatedState,
+    conf: &Conf,
+    local: &LocalInputs<'_>,
+    agenda: &mut ServiceQueue,
+    plan: &mut Plan,
+) {
     let eligible_nodes = eligible_nodes(state);
     let mut load = Load::of(state, conf).with_reachability(local.reachability);
     // Founding members become clean within moments. If everything started on the first one, it would have to move.
@@ -58,7 +64,7 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
             agenda.postpone(name);
             continue;
         }
-        // The service is on the agenda again when that decision is delivered.
+        // The service is queued again when that decision is delivered.
         let own = PendingDecision::Service(name.clone(), record.epoch);
         if local.pending_decisions.contains(&own) {
             continue;
@@ -126,10 +132,10 @@ pub(super) enum Choice {
 }
 
 pub(crate) struct ServiceView<'a> {
-    pub(crate) state: &'a Replicated,
+    pub(crate) state: &'a ReplicatedState,
     pub(crate) conf: &'a Conf,
     pub(crate) name: &'a ServiceName,
-    pub(crate) record: &'a Record,
+    pub(crate) record: &'a ServiceRecord,
     /// `None`: removed from the configuration.
     pub(crate) service: Option<&'a Service>,
     pub(crate) eligible_nodes: &'a [NodeId],
@@ -139,10 +145,10 @@ pub(crate) struct ServiceView<'a> {
 
 impl<'a> ServiceView<'a> {
     pub(crate) fn new(
-        state: &'a Replicated,
+        state: &'a ReplicatedState,
         conf: &'a Conf,
         name: &'a ServiceName,
-        record: &'a Record,
+        record: &'a ServiceRecord,
         eligible_nodes: &'a [NodeId],
     ) -> Self {
         Self { state, conf, name, record, service: conf.service(name), eligible_nodes, due: Cell::new(None) }
@@ -155,7 +161,7 @@ impl<'a> ServiceView<'a> {
 }
 
 impl ServiceView<'_> {
-    pub(crate) fn decide(&self, load: &Load<'_>, now: Time) -> Next {
+    pub(crate) fn decide(&self, load: &Load<'_>, now: Time) -> NextStep {
         // Only a live member can stop a service; a lost one is fenced first.
         if self.record.owner.is_some_and(|owner| !self.state.members.contains_key(&owner)) {
             return self.await_fencing();
@@ -164,7 +170,7 @@ impl ServiceView<'_> {
             return self.decide_copies(service);
         }
         if let Some((decision, reason)) = self.disable_after_split_brain() {
-            return Next::Do(decision, reason);
+            return NextStep::Do(decision, reason);
         }
         let Some(owner) = self.record.owner else { return self.decide_unowned(load, now) };
         match self.record.state {
@@ -175,7 +181,7 @@ impl ServiceView<'_> {
             ServiceState::Disabled => self.decide_stuck(owner, load, now),
             ServiceState::Failed => self.decide_failed().into(),
             ServiceState::Starting => self.decide_database(load, now, self.decide_starting(owner)),
-            _ => Next::Wait(Wait::Agents(owner)),
+            _ => NextStep::Wait(Wait::Agents(owner)),
         }
     }
 
@@ -190,8 +196,8 @@ impl ServiceView<'_> {
         }
     }
 
-    fn await_fencing(&self) -> Next {
-        Next::Wait(Wait::Obstacle(fencing_pending(self.state, self.conf)))
+    fn await_fencing(&self) -> NextStep {
+        NextStep::Wait(Wait::Obstacle(fencing_pending(self.state, self.conf)))
     }
 
     /// A request does not fall back to another node just because the daemon of its own node restarts.
@@ -222,15 +228,15 @@ impl ServiceView<'_> {
 
     /// A disable or stop does not wait for a start, which may hang: the service is stopped immediately
     /// (rhel6.md#admission).
-    pub(super) fn decide_starting(&self, owner: NodeId) -> Next {
+    pub(super) fn decide_starting(&self, owner: NodeId) -> NextStep {
         let after = self.after_order(owner).filter(|_| self.record.is_ordered_down());
         Wait::Agents(owner).unless(after.and_then(|after| self.stop(after, self.requested()?)))
     }
 
-    fn decide_started(&self, owner: NodeId, load: &Load<'_>, now: Time) -> Next {
+    fn decide_started(&self, owner: NodeId, load: &Load<'_>, now: Time) -> NextStep {
         let Some(service) = self.service else { return self.stop(AfterStop::Removed, Reason::Removed).into() };
         if self.record.frozen {
-            return Next::Rest;
+            return NextStep::Rest;
         }
         if self.record.order.is_some() {
             return self.carry_out_order(service, owner, load, now);
@@ -249,7 +255,7 @@ impl ServiceView<'_> {
         }
         if self.state.standby.contains(&owner) {
             if unequipped(service, owner, self.eligible_nodes, load).is_some() {
-                return Next::Wait(Wait::Successor);
+                return NextStep::Wait(Wait::Successor);
             }
             let node = node_name(self.conf, owner);
             let reason = Reason::Standby { node };
@@ -261,21 +267,21 @@ impl ServiceView<'_> {
             .into()
     }
 
-    fn carry_out_order(&self, service: &Service, owner: NodeId, load: &Load<'_>, now: Time) -> Next {
-        let Some((order, reason)) = self.record.order.as_ref().zip(self.requested()) else { return Next::Rest };
+    fn carry_out_order(&self, service: &Service, owner: NodeId, load: &Load<'_>, now: Time) -> NextStep {
+        let Some((order, reason)) = self.record.order.as_ref().zip(self.requested()) else { return NextStep::Rest };
         if self.record.asked_to_migrate().is_some() {
             return Wait::Upgrade.unless(self.migrate_order(service, reason));
         }
         if let Command::Convalesce { .. } = order.request.command {
-            return Next::Wait(Wait::Agents(owner));
+            return NextStep::Wait(Wait::Agents(owner));
         }
-        let Some(after) = self.after_order(owner) else { return Next::Rest };
+        let Some(after) = self.after_order(owner) else { return NextStep::Rest };
         match self.with_destination(service, after, load) {
             // If the service stopped now, it could not start before the lost node is fenced.
             AfterStop::Relocate { .. } | AfterStop::Restart { .. } if !self.state.lost.is_empty() => {
                 self.await_fencing()
             }
-            AfterStop::Relocate { to } if let Some(wait) = self.await_reload(to, now) => Next::Wait(wait),
+            AfterStop::Relocate { to } if let Some(wait) = self.await_reload(to, now) => NextStep::Wait(wait),
             after => self.stop(after, reason).into(),
         }
     }
@@ -399,19 +405,19 @@ impl ServiceView<'_> {
 
     /// The service is disabled but may still run on its owner. It can start there directly; before it starts on
     /// another node, its owner stops it.
-    fn decide_stuck(&self, owner: NodeId, load: &Load<'_>, now: Time) -> Next {
+    fn decide_stuck(&self, owner: NodeId, load: &Load<'_>, now: Time) -> NextStep {
         if self.record.is_ordered_down() {
             return self.decide_failed().into();
         }
         match self.decide_unowned(load, now) {
-            Next::Do(Decision::Start { on, .. }, _) if on != owner => self.decide_failed().into(),
-            Next::Do(Decision::Settle { .. }, reason) => self.settle(ServiceState::Disabled, reason).into(),
+            NextStep::Do(Decision::Start { on, .. }, _) if on != owner => self.decide_failed().into(),
+            NextStep::Do(Decision::Settle { .. }, reason) => self.settle(ServiceState::Disabled, reason).into(),
             next => next,
         }
     }
 
-    fn decide_unowned(&self, load: &Load<'_>, now: Time) -> Next {
-        let Some(service) = self.service.filter(|_| !self.record.frozen) else { return Next::Rest };
+    fn decide_unowned(&self, load: &Load<'_>, now: Time) -> NextStep {
+        let Some(service) = self.service.filter(|_| !self.record.frozen) else { return NextStep::Rest };
         let order = self.record.order.as_ref();
         if let Some(order) = order.filter(|order| order.wants_down()) {
             let disable = matches!(order.request.command, Command::Disable { .. });
@@ -419,7 +425,7 @@ impl ServiceView<'_> {
             return self.requested().and_then(|reason| self.settle(state, reason)).into();
         }
         match self.record.state {
-            ServiceState::Disabled if order.is_none() => return Next::Rest,
+            ServiceState::Disabled if order.is_none() => return NextStep::Rest,
             ServiceState::Stopped if order.is_none() => {
                 if !service.autostart && !self.record.enabled_by_hand && self.record.last_transition.is_none() {
                     return self.settle(ServiceState::Disabled, Reason::NoAutostart).into();
@@ -427,18 +433,18 @@ impl ServiceView<'_> {
                 let next_attempt = self.record.next_attempt();
                 if self.record.pause.parked && next_attempt.is_none_or(|at| at > now) {
                     self.look_again(next_attempt);
-                    return next_attempt.map_or(Next::Rest, |_| Next::Wait(Wait::NextAttempt));
+                    return next_attempt.map_or(NextStep::Rest, |_| NextStep::Wait(Wait::NextAttempt));
                 }
             }
             _ => {}
         }
         if let Some((decision, reason)) = self.give_up_by_policy(service, now) {
-            return Next::Do(decision, reason);
+            return NextStep::Do(decision, reason);
         }
         match obstacle(self.state, self.conf, self.name, self.record) {
             None => self.place(service, load, now),
             Some(Reason::DependencyMissing { service }) if self.is_followed_by(&service, load) => {
-                Next::Wait(Wait::Start(service))
+                NextStep::Wait(Wait::Start(service))
             }
             // The request gets a result, and a recovering service is stopped; it starts when its dependency has
             // started (rhel6.md#service-attributes).
@@ -448,7 +454,7 @@ impl ServiceView<'_> {
                 let disabled = self.record.state == ServiceState::Disabled;
                 self.settle(if disabled { ServiceState::Disabled } else { ServiceState::Stopped }, reason).into()
             }
-            Some(reason) => Next::Wait(Wait::Obstacle(reason)),
+            Some(reason) => NextStep::Wait(Wait::Obstacle(reason)),
         }
     }
 
@@ -474,12 +480,12 @@ impl ServiceView<'_> {
     }
 
     /// Selects the node, or waits until something changes.
-    pub(super) fn place(&self, service: &Service, load: &Load<'_>, now: Time) -> Next {
+    pub(super) fn place(&self, service: &Service, load: &Load<'_>, now: Time) -> NextStep {
         let queue = self.queue(load);
         let turn = queue.awaited(service).cloned().map(Wait::Start);
         let turn = turn.or_else(|| queue.leaving_dependency(service).cloned().map(Wait::Move));
         if let Some(wait) = turn.or_else(|| self.await_reload(self.wanted_node(), now)) {
-            return Next::Wait(wait);
+            return NextStep::Wait(wait);
         }
         let mut ranked = match self.promotable(service, load, now) {
             Ok(ranked) => ranked,
@@ -490,15 +496,15 @@ impl ServiceView<'_> {
         // A first start waits for all copies, so that the fastest node does not get every service.
         let copies = if waits_quietly || ranked.is_empty() { self.await_copies(service) } else { None };
         if let Some(wait) = copies.or_else(|| self.await_replicas(service, &ranked, now)) {
-            return Next::Wait(wait);
+            return NextStep::Wait(wait);
         }
         let gives_way = self.keep_clear(&mut ranked, load);
         let Some((node, choice)) = self.choose(service, &ranked, now) else {
             if let Some(wait) = gives_way.or_else(|| self.await_room(load)) {
-                return Next::Wait(wait);
+                return NextStep::Wait(wait);
             }
             if let Some((decision, reason)) = self.bring_partners(service, load) {
-                return Next::Do(decision, reason);
+                return NextStep::Do(decision, reason);
             }
             if let Some(next) = evict(self.state, self.conf, service, self.record, self.eligible_nodes, load) {
                 return next;
@@ -519,10 +525,10 @@ impl ServiceView<'_> {
             return self.settle(ServiceState::Stopped, reason).into();
         };
         if let Some((decision, reason)) = self.pause_recovery(node) {
-            return Next::Do(decision, reason);
+            return NextStep::Do(decision, reason);
         }
         if let Some(wait) = self.await_partners(service, node) {
-            return Next::Wait(wait);
+            return NextStep::Wait(wait);
         }
         // Released members and consoles do not know the values of `Placement` for placement rules.
         let (placement, ready, targets) = match choice {
@@ -543,7 +549,7 @@ impl ServiceView<'_> {
         let (name, because) = (node_name(self.conf, node), Box::new(because));
         let reason = Reason::Placed { node: name, because, placement, ready, targets };
         let decision = Decision::Start { service: self.name.clone(), epoch: self.record.epoch, on: node };
-        Next::Do(decision, reason)
+        NextStep::Do(decision, reason)
     }
 
     /// The nodes that can run it now, best first.

@@ -5,16 +5,16 @@ use shared::ids::NodeId;
 
 use crate::policy::obstacles::obstacle;
 use crate::state::placement::{Load, is_no_worse};
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 
 /// The node to which a service returns after standby: it takes services again, and is at least as good as the current
 /// one.
 pub(crate) fn home(
-    state: &Replicated,
+    state: &ReplicatedState,
     conf: &Conf,
     service: &Service,
-    record: &Record,
+    record: &ServiceRecord,
     eligible_nodes: &[NodeId],
     load: &Load<'_>,
 ) -> Option<NodeId> {

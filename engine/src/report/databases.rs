@@ -7,10 +7,10 @@ use shared::ids::{NodeId, NodeName};
 use shared::status::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
 
 use crate::database::{Condition, Link, Observation, Position, Role};
-use crate::message::DatabaseNews;
+use crate::message::DatabaseMessage;
 use crate::state::database_view::DatabaseView;
 use crate::state::replicated::node_name;
-use crate::state::replication::{CopyReport, Purpose};
+use crate::state::replication::{CopyReport, JobPurpose};
 
 impl DatabaseView<'_> {
     pub(super) fn status(&self) -> DatabaseStatus {
@@ -102,24 +102,25 @@ impl DatabaseView<'_> {
     }
 
     /// The next report of a member if its disk and its driver succeed at once. Copies that are broken stay so.
-    pub(super) fn predicted_news(&self, node: NodeId) -> Option<DatabaseNews> {
+    pub(super) fn predicted_news(&self, node: NodeId) -> Option<DatabaseMessage> {
         let replication = self.replication;
         if !replication.disks.contains_key(&node) {
-            return Some(DatabaseNews::Disk(None));
+            return Some(DatabaseMessage::Disk(None));
         }
         if let Some(roster) = replication.roster.clone().filter(|_| !replication.saved_by.contains_key(&node)) {
-            return Some(DatabaseNews::Saved { roster, failed: None });
+            return Some(DatabaseMessage::Saved { roster, failed: None });
         }
         if replication.roster.is_none() && replication.term() == 0 {
             let (conf_version, observation) = (self.conf.version, Condition::Empty.into());
-            let report = CopyReport { term: 0, conf_version, purpose: Purpose::Demote, observation };
+            let report = CopyReport { term: 0, conf_version, purpose: JobPurpose::Demote, observation };
             let is_due = self.involves(node) && !replication.reports.contains_key(&node);
-            return is_due.then_some(DatabaseNews::Copy(report));
+            return is_due.then_some(DatabaseMessage::Copy(report));
         }
         let (role, purpose) = self.role(node).filter(|_| self.involves(node))?;
         let before = replication.reports.get(&node);
-        if let Some(before) = before.filter(|_| purpose == Purpose::Freeze && replication.is_stray(node)) {
-            return (before.purpose != purpose).then(|| DatabaseNews::Copy(CopyReport { purpose, ..before.clone() }));
+        if let Some(before) = before.filter(|_| purpose == JobPurpose::Freeze && replication.is_stray(node)) {
+            return (before.purpose != purpose)
+                .then(|| DatabaseMessage::Copy(CopyReport { purpose, ..before.clone() }));
         }
         let standby = |position| Condition::Standby { position, is_complete: true };
         let condition = match (&role, before.map(|report| (report.purpose, &report.observation.condition))) {
@@ -130,14 +131,14 @@ impl DatabaseView<'_> {
             (Role::Erase { .. }, _) => Condition::Empty,
             (Role::Demote, _) => Condition::Stopped { position: None },
             (_, Some((_, broken @ (Condition::Foreign | Condition::Failed(_))))) => broken.clone(),
-            (Role::Standby { source: Some(_), .. }, _) if purpose == Purpose::Follow => standby(Position::default()),
+            (Role::Standby { source: Some(_), .. }, _) if purpose == JobPurpose::Follow => standby(Position::default()),
             (_, Some((_, Condition::Empty | Condition::Copying | Condition::Rewinding))) => Condition::Empty,
             (Role::Stop, _) => Condition::Stopped { position: None },
-            (_, Some((Purpose::Freeze, known @ Condition::Standby { .. }))) if purpose == Purpose::Freeze => {
+            (_, Some((JobPurpose::Freeze, known @ Condition::Standby { .. }))) if purpose == JobPurpose::Freeze => {
                 known.clone()
             }
             (_, last) => {
-                let has_caught_up = purpose == Purpose::CatchUp || matches!(last, Some((Purpose::CatchUp, _)));
+                let has_caught_up = purpose == JobPurpose::CatchUp || matches!(last, Some((JobPurpose::CatchUp, _)));
                 let has_all = replication.newest().is_some_and(|roster| roster.informants().contains(&node));
                 standby(if has_caught_up || has_all { self.predicted_end() } else { Position::default() })
             }
@@ -146,7 +147,7 @@ impl DatabaseView<'_> {
         let figures = before.map(|report| report.observation.figures.clone()).unwrap_or_default();
         let report =
             CopyReport { term, conf_version, purpose, observation: Observation { figures, ..condition.into() } };
-        (before != Some(&report)).then_some(DatabaseNews::Copy(report))
+        (before != Some(&report)).then_some(DatabaseMessage::Copy(report))
     }
 
     /// Stands for the end of the log.
@@ -158,7 +159,7 @@ impl DatabaseView<'_> {
 
     fn predicted_links(&self) -> BTreeMap<NodeName, Link> {
         let follows = |node: &NodeId| {
-            self.replication.report(*node).is_some_and(|report| report.purpose == Purpose::Follow)
+            self.replication.report(*node).is_some_and(|report| report.purpose == JobPurpose::Follow)
                 && !self.replication.is_unusable(*node)
         };
         let names = self.names(self.copy_nodes().into_iter().filter(follows));

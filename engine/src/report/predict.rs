@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use shared::attributes::{Change, Scope, score_name};
+use shared::attributes::{AttributeChange, Scope, score_name};
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
 use shared::sentence;
@@ -16,18 +16,18 @@ use shared::status::{Answer, Command, Fact, FactKind, FactSeverity, Failure, Rea
 use shared::text::{ResultCode, ServiceState};
 use shared::why::{Assumption, PredictedChange, Prediction};
 
-use crate::engine::{Engine, Joined};
+use crate::engine::{Engine, JoinedState};
 use crate::event::LeftReason;
-use crate::fold::step::Folded;
+use crate::fold::step::FoldEffects;
 use crate::law::Proposal;
-use crate::message::{Decide, Decision, FenceReport, Report, ReportOutcome};
-use crate::policy::agenda::Agenda;
-use crate::policy::plan::{Local, LossSeen, PendingDecisions};
+use crate::message::{Decision, DecisionMessage, FenceReport, Report, ReportOutcome};
+use crate::policy::agenda::ServiceQueue;
+use crate::policy::plan::{LocalInputs, LossDetection, PendingDecisions};
 use crate::policy::{make_plan, rebalance};
 use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::state::watchdogs::watchdog_method;
 use crate::types::{ConfText, ViewTag};
 
@@ -83,19 +83,19 @@ pub(crate) fn refused(refusal: Refusal) -> Prediction {
 
 #[derive(Clone)]
 pub(super) struct Simulation<'a> {
-    pub(super) state: Replicated,
+    pub(super) state: ReplicatedState,
     pub(super) conf: Arc<Conf>,
-    before: &'a Joined,
+    before: &'a JoinedState,
     engine: &'a Engine,
     now: Time,
     until: Time,
-    losses: BTreeMap<NodeId, LossSeen>,
+    losses: BTreeMap<NodeId, LossDetection>,
     pub(super) ring: Vec<NodeId>,
     steps: Vec<Fact>,
 }
 
 impl<'a> Simulation<'a> {
-    fn of(joined: &'a Joined, engine: &'a Engine, now: Time) -> Self {
+    fn of(joined: &'a JoinedState, engine: &'a Engine, now: Time) -> Self {
         let mut state = joined.state.clone();
         // A configuration that is being activated is applied in any case; it has its own preview.
         state.offer = None;
@@ -112,8 +112,8 @@ impl<'a> Simulation<'a> {
         }
     }
 
-    fn change(&mut self, change: impl FnOnce(&mut Replicated, &Conf, &mut Folded)) -> Folded {
-        let mut folded = Folded::default();
+    fn change(&mut self, change: impl FnOnce(&mut ReplicatedState, &Conf, &mut FoldEffects)) -> FoldEffects {
+        let mut folded = FoldEffects::default();
         change(&mut self.state, &self.conf, &mut folded);
         self.state.note_steps(&self.conf, &mut folded);
         self.steps.append(&mut folded.facts);
@@ -166,7 +166,7 @@ impl<'a> Simulation<'a> {
     pub(super) fn lose_all(&mut self, nodes: &[NodeId]) {
         let at = self.now;
         self.ring.retain(|other| !nodes.contains(other));
-        let seen = LossSeen { at, reason: LeftReason::NodeDown, quorum_back: None };
+        let seen = LossDetection { at, reason: LeftReason::NodeDown, quorum_back: None };
         self.losses.extend(nodes.iter().map(|id| (*id, seen)));
         self.until = at.plus_ms(HORIZON_MS).plus_ms(self.conf.fence_daemon.post_fail_delay_s.saturating_mul(1000));
         self.change(|state, conf, folded| state.fold_membership(at, conf, ViewTag(0), nodes, folded));
@@ -254,7 +254,7 @@ impl<'a> Simulation<'a> {
             let plan = make_plan(
                 &self.state,
                 &self.conf,
-                &Local {
+                &LocalInputs {
                     now: self.now,
                     losses: &self.losses,
                     found_off: &BTreeMap::new(),
@@ -263,7 +263,7 @@ impl<'a> Simulation<'a> {
                     service_link_works: self.engine.serves_clients(),
                     reachability: &self.engine.connectivity.members,
                 },
-                &mut Agenda::everything(),
+                &mut ServiceQueue::everything(),
             );
             let decided = plan.decisions.into_iter().filter(|(decision, reason)| self.decide(decision, reason)).count();
             let reported = self.report(failing);
@@ -277,7 +277,7 @@ impl<'a> Simulation<'a> {
 
     fn decide(&mut self, decision: &Decision, reason: &Reason) -> bool {
         let from = self.state.coordinator().unwrap_or(self.engine.me);
-        let decide = Decide {
+        let decide = DecisionMessage {
             view: ViewTag(0),
             branch: self.state.branch,
             at: self.now,
@@ -324,9 +324,9 @@ impl<'a> Simulation<'a> {
         reported |= self.report_copies();
         reported |= self.report_replicas();
         reported |= self.report_databases();
-        let Replicated { leftovers, services, .. } = &mut self.state;
+        let ReplicatedState { leftovers, services, .. } = &mut self.state;
         let known = leftovers.len();
-        let stays = |record: &Record| record.frozen || record.state != ServiceState::Started;
+        let stays = |record: &ServiceRecord| record.frozen || record.state != ServiceState::Started;
         leftovers.retain(|service, _| services.get(service).is_some_and(stays));
         reported |= leftovers.len() != known;
         reported
@@ -417,8 +417,11 @@ impl<'a> Simulation<'a> {
                 }
                 for name in service.promoted.iter().map(|instance| score_name(instance)) {
                     if self.state.attribute(&conf, node, &name).is_none() {
-                        let change =
-                            Change { scope: Scope::Boot(node_name(&conf, node)), name, value: Some("0".into()) };
+                        let change = AttributeChange {
+                            scope: Scope::Boot(node_name(&conf, node)),
+                            name,
+                            value: Some("0".into()),
+                        };
                         reported |= self.state.fold_attribute(&conf, &change).is_ok();
                     }
                 }
@@ -443,7 +446,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// Without quorum no decisions are made; every running service is stopped.
-    fn stop_everything(mut self, before: &Joined) -> Prediction {
+    fn stop_everything(mut self, before: &JoinedState) -> Prediction {
         let text = sentence!("Quorum Dissolved: all services stop until enough nodes are back").into();
         self.steps.push(Fact {
             at: self.now,
@@ -480,7 +483,7 @@ pub(crate) fn outcome(state: ServiceState, leaves: bool) -> Option<ReportOutcome
     }
 }
 
-fn changes(before: &Joined, after: &Replicated, conf: &Conf) -> Vec<PredictedChange> {
+fn changes(before: &JoinedState, after: &ReplicatedState, conf: &Conf) -> Vec<PredictedChange> {
     let old = &before.state.services;
     let known = old.iter().filter_map(|(name, record)| {
         let (name, from) = (after.renamed.get(name).unwrap_or(name), shown(&before.conf, record));
@@ -501,6 +504,6 @@ fn changes(before: &Joined, after: &Replicated, conf: &Conf) -> Vec<PredictedCha
     known.chain(added).collect()
 }
 
-pub(crate) fn shown(conf: &Conf, record: &Record) -> (ServiceState, Option<NodeName>) {
+pub(crate) fn shown(conf: &Conf, record: &ServiceRecord) -> (ServiceState, Option<NodeName>) {
     (record.state, record.owner.map(|owner| node_name(conf, owner)))
 }

@@ -7,11 +7,11 @@ use shared::status::{
     ApplicationFault, ApplicationStatus, FolderCopy, FolderReport, FolderState, FolderStatus, NodeFault,
 };
 
-use crate::state::replicated::Replicated;
+use crate::state::replicated::ReplicatedState;
 
 /// Each node that may run the service, with its report. `Err`: it is no member.
 fn reports<'a>(
-    state: &'a Replicated,
+    state: &'a ReplicatedState,
     conf: &'a Conf,
     service: &'a Service,
     prerequisite: &Prerequisite,
@@ -20,7 +20,7 @@ fn reports<'a>(
     nodes.map(move |node| (node, state.members.get(&node.id).map(|_| state.attribute(conf, node.id, &name)).ok_or(())))
 }
 
-pub(super) fn folders(state: &Replicated, conf: &Conf, service: &Service) -> Vec<FolderStatus> {
+pub(super) fn folders(state: &ReplicatedState, conf: &Conf, service: &Service) -> Vec<FolderStatus> {
     let folder = |prerequisite: &Prerequisite| {
         let Prerequisite::Folder { name, mountpoint } = prerequisite else { return None };
         let copy = |(node, value): (&Node, Result<Option<&str>, ()>)| FolderCopy {
@@ -42,7 +42,7 @@ pub(super) fn folders(state: &Replicated, conf: &Conf, service: &Service) -> Vec
     service.prerequisites.iter().filter_map(folder).collect()
 }
 
-pub(super) fn applications(state: &Replicated, conf: &Conf, service: &Service) -> Vec<ApplicationStatus> {
+pub(super) fn applications(state: &ReplicatedState, conf: &Conf, service: &Service) -> Vec<ApplicationStatus> {
     let application = |prerequisite: &Prerequisite| {
         let Prerequisite::Application { project } = prerequisite else { return None };
         let faults = reports(state, conf, service, prerequisite).filter_map(|(node, value)| {

@@ -15,18 +15,18 @@ use shared::status::{
 use shared::text::{ServiceState, shell_word};
 
 use crate::engine::Engine;
-use crate::engine::progress::Stage;
+use crate::engine::progress::DaemonPhase;
 use crate::event::LeftReason;
 use crate::policy::fencing::due;
 use crate::policy::obstacles::{no_place, obstacle};
-use crate::policy::plan::Local;
+use crate::policy::plan::LocalInputs;
 use crate::policy::precedence::Queue;
-use crate::runner::assignment::QuorumHere;
+use crate::runner::assignment::LocalQuorum;
 use crate::state::copies::{CopyState, is_in_domain};
-use crate::state::losses::{Lost, device_names};
+use crate::state::losses::{LostNode, device_names};
 use crate::state::placement::{Load, eligible_nodes};
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::types::{Doubt, DoubtCause};
 
 impl Engine {
@@ -45,7 +45,7 @@ impl Engine {
                 votes: self.quorum.and_then(|report| report.votes),
                 votes_expected: self.quorum.and_then(|report| report.votes_expected),
             },
-            coordinator: state.and_then(Replicated::coordinator),
+            coordinator: state.and_then(ReplicatedState::coordinator),
             locked: state.is_some_and(|state| state.locked),
             nodes: self.nodes(),
             services: match (state, conf) {
@@ -53,7 +53,7 @@ impl Engine {
                 _ => Vec::new(),
             },
             evidence: None,
-            protocol: state.map(Replicated::protocol),
+            protocol: state.map(ReplicatedState::protocol),
             waits_for_fencing_of: state
                 .map(|state| state.lost.keys().map(|&id| self.name_of(id)).collect())
                 .unwrap_or_default(),
@@ -65,7 +65,7 @@ impl Engine {
             return Phase::Leaving;
         }
         match (self.stage, self.replicated().and_then(|state| state.members.get(&self.me))) {
-            (Stage::New | Stage::Probing, _) => Phase::Probing,
+            (DaemonPhase::New | DaemonPhase::Probing, _) => Phase::Probing,
             (_, None) => Phase::Joining,
             (_, Some(member)) if member.clean => Phase::Member,
             (_, Some(_)) => Phase::Cleaning,
@@ -190,7 +190,7 @@ impl Engine {
     }
 
     /// For every configured method, including unused ones.
-    fn fence_proofs(&self, state: &Replicated, id: NodeId) -> Vec<FenceProof> {
+    fn fence_proofs(&self, state: &ReplicatedState, id: NodeId) -> Vec<FenceProof> {
         let Some(node) = self.conf().and_then(|conf| conf.node_by_id(id)) else { return Vec::new() };
         let methods = node.methods.iter().map(|method| {
             let proof = state.proofs.get(&id).and_then(|proofs| proofs.get(&method.name));
@@ -213,10 +213,10 @@ impl Engine {
         methods.collect()
     }
 
-    pub(crate) fn fencing(&self, id: NodeId, lost: &Lost) -> FencingStatus {
+    pub(crate) fn fencing(&self, id: NodeId, lost: &LostNode) -> FencingStatus {
         let name = self.name_of(id);
         let step = match (self.quorum_here(), lost.unfenceable, lost.running) {
-            (QuorumHere::No, _, _) => FencingStep::NoQuorum,
+            (LocalQuorum::No, _, _) => FencingStep::NoQuorum,
             (_, true, _) => FencingStep::NoMethod,
             (_, _, Some(_)) => FencingStep::Running,
             _ if lost.unwitnessed => FencingStep::Unwitnessed,
@@ -244,9 +244,9 @@ impl Engine {
     }
 
     /// The end of the policy's delay. It is computed as of the loss, so that the status does not change with the time.
-    fn fencing_due(&self, id: NodeId, lost: &Lost, since: Time) -> Option<Time> {
+    fn fencing_due(&self, id: NodeId, lost: &LostNode, since: Time) -> Option<Time> {
         let (state, conf) = (self.replicated()?, self.conf()?);
-        let local = Local {
+        let local = LocalInputs {
             now: since,
             losses: &self.losses,
             found_off: &self.found_off,
@@ -260,17 +260,17 @@ impl Engine {
         due(state, conf, &local, id, lost, methods).filter(|at| methods > 0 && *at > latest)
     }
 
-    pub(crate) fn services(&self, state: &Replicated, conf: &Conf) -> Vec<ServiceStatus> {
+    pub(crate) fn services(&self, state: &ReplicatedState, conf: &Conf) -> Vec<ServiceStatus> {
         state.services.iter().map(|(name, record)| self.service(state, conf, name, record)).collect()
     }
 
     /// One service, as seen by this node.
     pub(crate) fn service(
         &self,
-        state: &Replicated,
+        state: &ReplicatedState,
         conf: &Conf,
         name: &ServiceName,
-        record: &Record,
+        record: &ServiceRecord,
     ) -> ServiceStatus {
         let node = |id: Option<NodeId>| -> Option<NodeName> { id.map(|id| node_name(conf, id)) };
         // It is unknown whether the service still runs there, so it is not shown as started: it is recovered when the
@@ -330,7 +330,7 @@ impl Engine {
     }
 
     /// A node whose copy has failed to stop. The state lacks that for ready resources, which also hold a leaving node.
-    fn unstopped_copy(&self, name: &ServiceName, record: &Record, has_copies: bool) -> Option<NodeId> {
+    fn unstopped_copy(&self, name: &ServiceName, record: &ServiceRecord, has_copies: bool) -> Option<NodeId> {
         if self.departure.is_leaving() && record.owner != Some(self.me) && self.runner.is_unstopped(name) {
             return Some(self.me);
         }
@@ -339,7 +339,13 @@ impl Engine {
 
     /// On which other nodes resources of the service are ready, and why not on the others. Empty if the service does
     /// not run.
-    fn readiness(&self, state: &Replicated, conf: &Conf, name: &ServiceName, record: &Record) -> Vec<NodeReadiness> {
+    fn readiness(
+        &self,
+        state: &ReplicatedState,
+        conf: &Conf,
+        name: &ServiceName,
+        record: &ServiceRecord,
+    ) -> Vec<NodeReadiness> {
         let is_everywhere = conf.services_with_copies().contains(name);
         let has_copies = is_everywhere || conf.always_ready_services().contains(name);
         let has_replicas = || conf.service(name).is_some_and(|it| it.promotes() && record.wants_replicas(it));
@@ -364,7 +370,7 @@ impl Engine {
     }
 
     /// The service is started and will be stopped and started again, on this or another node.
-    fn wants_to_move(&self, state: &Replicated, record: &Record) -> bool {
+    fn wants_to_move(&self, state: &ReplicatedState, record: &ServiceRecord) -> bool {
         let asked = record.order.as_ref().filter(|order| !order.begun).map(|order| &order.request.command);
         let asked = matches!(asked, Some(Command::Relocate { .. } | Command::Restart { .. }));
         let driven_out = record.owner.is_some_and(|owner| state.standby.contains(&owner));
@@ -374,15 +380,15 @@ impl Engine {
     /// Why a service does not start, does not move, or cannot be recovered from its lost owner.
     pub(crate) fn waits_for(
         &self,
-        state: &Replicated,
+        state: &ReplicatedState,
         conf: &Conf,
         name: &ServiceName,
-        record: &Record,
+        record: &ServiceRecord,
     ) -> Option<Reason> {
         let owner_lost = record.owner.filter(|owner| state.lost.contains_key(owner) && !record.is_stuck());
         if record.owner.is_none() && conf.services_with_copies().contains(name) {
             let is_pending = state.members.keys().any(|node| state.is_copy_pending(conf, name, *node));
-            let no_quorum = (self.quorum_here() == QuorumHere::No).then_some(Reason::NotQuorate);
+            let no_quorum = (self.quorum_here() == LocalQuorum::No).then_some(Reason::NotQuorate);
             let obstacle = obstacle(state, conf, name, record).filter(|it| !matches!(it, Reason::ClaimedBy { .. }));
             let has_copy = |node: &NodeId| match record.copies.nodes.get(node) {
                 Some(CopyState::Failed(_)) if state.awaits_dependency(conf, name, *node) => false,
@@ -407,7 +413,7 @@ impl Engine {
         if owner_lost.is_none() && !wants_start && !wants_to_move {
             return None;
         }
-        if self.quorum_here() == QuorumHere::No {
+        if self.quorum_here() == LocalQuorum::No {
             return Some(Reason::NotQuorate);
         }
         if wants_to_move && owner_lost.is_none() {
@@ -432,7 +438,7 @@ impl Engine {
 }
 
 /// A service with `copies="all"` is shown as started while at least one copy runs.
-fn copies_state(state: &Replicated, conf: &Conf, name: &ServiceName, record: &Record) -> ServiceState {
+fn copies_state(state: &ReplicatedState, conf: &Conf, name: &ServiceName, record: &ServiceRecord) -> ServiceState {
     let copies = &record.copies.nodes;
     match record.state {
         ServiceState::Started if record.copies.runs_anywhere() => ServiceState::Started,
@@ -449,7 +455,7 @@ fn copies_state(state: &Replicated, conf: &Conf, name: &ServiceName, record: &Re
 }
 
 /// If every copy has failed, that is the reason for the state.
-fn copies_reason(record: &Record, shown: ServiceState) -> Reason {
+fn copies_reason(record: &ServiceRecord, shown: ServiceState) -> Reason {
     let Some(failure) = record.copies.failure().filter(|_| shown == ServiceState::Recovering) else {
         return record.reason.clone();
     };

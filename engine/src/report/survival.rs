@@ -7,13 +7,13 @@ use shared::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use shared::agents::sbd::{self, SbdUse};
 use shared::conf::model::{Conf, FenceDevice, FenceMethod, Node};
 use shared::conf::watchdog;
-use shared::forecast::{Circumstances, FencedAfter, Forecast, NodeFailure};
+use shared::forecast::{FencingTimes, Forecast, ForecastContext, NodeFailure};
 use shared::ids::{NodeId, NodeName, ServiceName, Time};
 use shared::sentence;
 use shared::status::{Reason, Refusal};
-use shared::survival::{Fault, Survival, SurvivalQuery, WeakPoint, Weakness};
+use shared::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause};
 use shared::text::{ResultCode, ServiceState};
-use shared::why::Verdict;
+use shared::why::NodeEligibility;
 
 use crate::engine::Engine;
 use crate::policy::obstacles::{no_place, obstacle};
@@ -47,11 +47,11 @@ struct Trial {
 }
 
 /// The wait for each watchdog that the members can rely on.
-type Armed = BTreeMap<NodeId, u64>;
+type WatchdogWaits = BTreeMap<NodeId, u64>;
 
 /// What follows for a running service when its node fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Outlook {
+pub struct FailoverPrediction {
     /// `None` for a service that consists of copies.
     pub owner: Option<NodeName>,
     /// Set if the service stays down.
@@ -64,8 +64,8 @@ pub struct Outlook {
 
 impl Engine {
     /// The part of `survival` that health needs. Empty without quorum.
-    pub fn outlooks(&self, now: Time) -> BTreeMap<ServiceName, Outlook> {
-        let mut all: BTreeMap<ServiceName, Outlook> = BTreeMap::new();
+    pub fn outlooks(&self, now: Time) -> BTreeMap<ServiceName, FailoverPrediction> {
+        let mut all: BTreeMap<ServiceName, FailoverPrediction> = BTreeMap::new();
         let Ok(before) = self.simulation(now) else { return all };
         let (conf, armed) = (&before.conf, self.armed_watchdogs(now, &before.conf));
         let members: Vec<&Node> = conf.nodes.iter().filter(|it| before.state.members.contains_key(&it.id)).collect();
@@ -90,12 +90,17 @@ impl Engine {
                 let owner = owner_in(&before);
                 let next = after.as_ref().and_then(owner_in).filter(|next| Some(next) != owner.as_ref());
                 let nodes = owner.as_ref().and_then(|_| self.explain(now, name)).into_iter().flat_map(|it| it.nodes);
-                let others = nodes.filter(|it| matches!(it.verdict, Verdict::Candidate { .. })).map(|it| it.node);
+                let others =
+                    nodes.filter(|it| matches!(it.verdict, NodeEligibility::Candidate { .. })).map(|it| it.node);
                 let standbys = next.iter().cloned().chain(others.filter(|it| Some(it) != next.as_ref())).collect();
                 let fatal = worse.iter().filter(|(_, after)| after.as_ref().is_none_or(|after| !runs(after, name)));
                 let exceptions = fatal.map(|(fault, _)| (*fault).clone()).collect();
-                let outlook =
-                    all.entry(name.clone()).or_insert(Outlook { owner, weak_point: None, exceptions, standbys });
+                let outlook = all.entry(name.clone()).or_insert(FailoverPrediction {
+                    owner,
+                    weak_point: None,
+                    exceptions,
+                    standbys,
+                });
                 if let Some(WeakPoint { failure, cause, .. }) = points.iter().find(|it| it.services.contains(name)) {
                     let services = vec![name.clone()];
                     outlook.weak_point = Some(WeakPoint { failure: failure.clone(), services, cause: cause.clone() });
@@ -223,9 +228,9 @@ impl Engine {
     }
 
     /// A watchdog that only a new configuration has is expected to work.
-    fn armed_watchdogs(&self, now: Time, conf: &Conf) -> Armed {
+    fn armed_watchdogs(&self, now: Time, conf: &Conf) -> WatchdogWaits {
         if !watchdog::is_used(conf) {
-            return Armed::new();
+            return WatchdogWaits::new();
         }
         let status = self.status(now);
         let wait = |node: &Node| {
@@ -240,7 +245,12 @@ impl Engine {
     }
 
     /// The cluster after a failure; `None` if it has lost quorum.
-    fn after_failure<'a>(&self, before: &Simulation<'a>, trial: &Trial, armed: &Armed) -> Option<Simulation<'a>> {
+    fn after_failure<'a>(
+        &self,
+        before: &Simulation<'a>,
+        trial: &Trial,
+        armed: &WatchdogWaits,
+    ) -> Option<Simulation<'a>> {
         let mut after = before.clone();
         after.lose_all(&trial.lost);
         let has_witness = !matches!(trial.fault, Fault::Witness { .. });
@@ -263,7 +273,7 @@ fn weak_points(
         running.iter().copied().filter(|name| after.is_none_or(|after| !runs(after, name))).collect();
     for &service in &down {
         let cause = match (&trial.fault, after) {
-            (Fault::SbdDisk { .. }, _) => Weakness::OnlySbdDisk,
+            (Fault::SbdDisk { .. }, _) => WeakPointCause::OnlySbdDisk,
             (_, Some(after)) => weakness(after, service, &down),
             (_, None) => no_quorum(before),
         };
@@ -276,8 +286,13 @@ fn weak_points(
 }
 
 /// `after`: the cluster without the node.
-fn forecasts(before: &Simulation<'_>, after: Option<&Simulation<'_>>, node: &Node, armed: &Armed) -> [Forecast; 3] {
-    let given = after.filter(|after| !after.state.lost.contains_key(&node.id)).map(|after| Circumstances {
+fn forecasts(
+    before: &Simulation<'_>,
+    after: Option<&Simulation<'_>>,
+    node: &Node,
+    armed: &WatchdogWaits,
+) -> [Forecast; 3] {
+    let given = after.filter(|after| !after.state.lost.contains_key(&node.id)).map(|after| ForecastContext {
         remaining: after.state.members.len(),
         delay_ms: after.first_fencing_ms(before),
         watchdog_wait_ms: armed.get(&node.id).copied(),
@@ -286,7 +301,7 @@ fn forecasts(before: &Simulation<'_>, after: Option<&Simulation<'_>>, node: &Nod
         node: node.name.clone(),
         failure,
         runs_services: before.state.owned_by(node.id).next().is_some(),
-        recovery: given.and_then(|given| FencedAfter::estimate(&before.conf, node, failure, given)),
+        recovery: given.and_then(|given| FencingTimes::estimate(&before.conf, node, failure, given)),
     })
 }
 
@@ -318,7 +333,7 @@ fn pairs(members: &[&Node], services: usize) -> Result<Vec<Trial>, Refusal> {
 }
 
 /// The methods that use the failed device or a watchdog that is not armed, and those that the failure itself defeats.
-fn failing_methods(conf: &Conf, trial: &Trial, armed: &Armed) -> FailingMethods {
+fn failing_methods(conf: &Conf, trial: &Trial, armed: &WatchdogWaits) -> FailingMethods {
     let is_broken = |name: &str| matches!(&trial.fault, Fault::FenceDevice { device, .. } if device == name);
     let failure =
         if matches!(trial.fault, Fault::PlugPulled { .. }) { NodeFailure::PlugPulled } else { NodeFailure::PowerOff };
@@ -349,23 +364,23 @@ fn runs(simulation: &Simulation<'_>, name: &ServiceName) -> bool {
     })
 }
 
-fn no_quorum(before: &Simulation<'_>) -> Weakness {
+fn no_quorum(before: &Simulation<'_>) -> WeakPointCause {
     if before.conf.nodes.len() == 1 {
-        return Weakness::NoOtherNode { domain: None };
+        return WeakPointCause::NoOtherNode { domain: None };
     }
     let offline = before.conf.nodes.iter().filter(|node| !before.state.members.contains_key(&node.id));
-    Weakness::NoQuorum { offline: offline.map(|node| node.name.clone()).collect() }
+    WeakPointCause::NoQuorum { offline: offline.map(|node| node.name.clone()).collect() }
 }
 
 /// Why a service is down in a quorate cluster. A service that waits for another one in `down` shares its cause.
-fn weakness(after: &Simulation<'_>, service: &ServiceName, down: &BTreeSet<&ServiceName>) -> Weakness {
+fn weakness(after: &Simulation<'_>, service: &ServiceName, down: &BTreeSet<&ServiceName>) -> WeakPointCause {
     let Simulation { state, conf, .. } = after;
     if let Some((&id, lost)) = state.lost.iter().next() {
         let node = node_name(conf, id);
         return match (lost.unfenceable, lost.unwitnessed) {
-            (true, _) => Weakness::NoFenceMethod { node },
-            (false, true) => Weakness::RebootRequired { node },
-            (false, false) => Weakness::FencingFails { node },
+            (true, _) => WeakPointCause::NoFenceMethod { node },
+            (false, true) => WeakPointCause::RebootRequired { node },
+            (false, false) => WeakPointCause::FencingFails { node },
         };
     }
     let reason_of = |name: &ServiceName| {
@@ -384,9 +399,9 @@ fn weakness(after: &Simulation<'_>, service: &ServiceName, down: &BTreeSet<&Serv
             let configured = conf.service(&name);
             let domain = configured.and_then(|service| conf.domain(service.domain.as_ref()?));
             let domain = domain.filter(|domain| domain.restricted || configured.is_some_and(|it| it.copies));
-            Weakness::NoOtherNode { domain: domain.map(|domain| domain.name.clone()) }
+            WeakPointCause::NoOtherNode { domain: domain.map(|domain| domain.name.clone()) }
         }
-        Some((_, reason)) => Weakness::Blocked { reason },
-        None => Weakness::NoOtherNode { domain: None },
+        Some((_, reason)) => WeakPointCause::Blocked { reason },
+        None => WeakPointCause::NoOtherNode { domain: None },
     }
 }

@@ -6,22 +6,24 @@ use std::collections::BTreeMap;
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeId, ServiceName, Time};
 use shared::placement::rules::{Usage as _, Veto};
-use shared::placement::{Judgement, Level, Situation, Why, constraints, evaluate};
+use shared::placement::{NodeRating, RatingContext, RatingLevel, RatingReason, constraints, evaluate};
 use shared::sentence;
 use shared::status::RequestStatus;
 use shared::text::ServiceState;
-use shared::why::{Explanation, NodeExplanation, NodeTargets, Outcome, RuleKind, TargetMoves, Test, Verdict};
+use shared::why::{
+    Explanation, NodeEligibility, NodeExplanation, NodeTargets, RuleKind, TargetMoves, Test, TestOutcome,
+};
 
 use crate::engine::Engine;
-use crate::policy::next::Next;
+use crate::policy::next::NextStep;
 use crate::policy::precedence::Queue;
 use crate::policy::services::{ServiceView, choose_node};
-use crate::runner::assignment::QuorumHere;
+use crate::runner::assignment::LocalQuorum;
 use crate::state::copies::{CopyState, is_in_domain};
 use crate::state::dependency;
 use crate::state::placement::{Load, eligible_nodes, situation};
-use crate::state::record::{Record, restarts_used};
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::record::{ServiceRecord, restarts_used};
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::state::rivals;
 
 impl Engine {
@@ -43,19 +45,19 @@ impl Engine {
             target_moves: target_moves(conf, service, record, now),
             next_attempt_s: record.next_attempt().map(|at| at.since_ms(now).div_ceil(1000)),
             waits_for: match self.next_step(now, service) {
-                Some(Next::Wait(wait)) if self.is_quorate() => wait.sentence(conf),
+                Some(NextStep::Wait(wait)) if self.is_quorate() => wait.sentence(conf),
                 _ => None,
             },
         })
     }
 
     /// What the policy would do with each service. For the simulator.
-    pub fn next_steps(&self, now: Time) -> BTreeMap<ServiceName, Next> {
+    pub fn next_steps(&self, now: Time) -> BTreeMap<ServiceName, NextStep> {
         let names = self.replicated().into_iter().flat_map(|state| state.services.keys());
         names.filter_map(|name| Some((name.clone(), self.next_step(now, name)?))).collect()
     }
 
-    fn next_step(&self, now: Time, name: &ServiceName) -> Option<Next> {
+    fn next_step(&self, now: Time, name: &ServiceName) -> Option<NextStep> {
         let (state, conf) = (self.replicated()?, self.conf()?);
         let load = Load::of(state, conf).with_reachability(&self.connectivity.members);
         Some(ServiceView::new(state, conf, name, state.services.get(name)?, &eligible_nodes(state)).decide(&load, now))
@@ -63,9 +65,9 @@ impl Engine {
 
     fn quorum_test(&self) -> Test {
         let quorate = match self.quorum_here() {
-            QuorumHere::Yes => Some(true),
-            QuorumHere::No => Some(false),
-            QuorumHere::Unknown => None,
+            LocalQuorum::Yes => Some(true),
+            LocalQuorum::No => Some(false),
+            LocalQuorum::Unknown => None,
         };
         let report = self.quorum;
         Test::Quorate {
@@ -75,7 +77,7 @@ impl Engine {
         }
     }
 
-    fn fencing_test(&self, state: &Replicated, conf: &Conf) -> Test {
+    fn fencing_test(&self, state: &ReplicatedState, conf: &Conf) -> Test {
         let waits_for: Vec<_> = state.lost.keys().map(|&id| node_name(conf, id)).collect();
         let awaits_daemon =
             !waits_for.is_empty() && state.lost.iter().all(|(&id, lost)| self.in_grace(id) && !lost.victim);
@@ -84,10 +86,10 @@ impl Engine {
 
     fn explain_nodes(
         &self,
-        state: &Replicated,
+        state: &ReplicatedState,
         conf: &Conf,
         name: &ServiceName,
-        record: &Record,
+        record: &ServiceRecord,
         now: Time,
     ) -> Vec<NodeExplanation> {
         let Some(service) = conf.service(name) else { return Vec::new() };
@@ -97,7 +99,7 @@ impl Engine {
         let record = retried.as_ref().unwrap_or(record);
         let online = &self.ring.members;
         let around =
-            Surroundings { state, conf, service, record, eligible_nodes: &eligible_nodes, load: &load, online };
+            ExplanationContext { state, conf, service, record, eligible_nodes: &eligible_nodes, load: &load, online };
         let mut nodes: Vec<(NodeId, NodeExplanation)> =
             conf.nodes.iter().map(|node| (node.id, around.explain(node.id))).collect();
         if service.copies {
@@ -108,16 +110,16 @@ impl Engine {
         let others = order.iter().filter(|id| record.is_stuck() || record.owner != Some(**id));
         for (rank, id) in (1..).zip(others) {
             if let Some((_, node)) = nodes.iter_mut().find(|(node, _)| node == id) {
-                node.verdict = Verdict::Candidate { rank };
+                node.verdict = NodeEligibility::Candidate { rank };
             }
         }
         let place = |id: NodeId| order.iter().position(|other| *other == id).unwrap_or(usize::MAX);
-        nodes.sort_by_key(|(id, node)| (node.verdict != Verdict::Owner, place(*id), *id));
+        nodes.sort_by_key(|(id, node)| (node.verdict != NodeEligibility::Owner, place(*id), *id));
         nodes.into_iter().map(|(_, node)| node).collect()
     }
 }
 
-fn target_moves(conf: &Conf, name: &ServiceName, record: &Record, now: Time) -> Option<TargetMoves> {
+fn target_moves(conf: &Conf, name: &ServiceName, record: &ServiceRecord, now: Time) -> Option<TargetMoves> {
     let rules = &conf.connectivity;
     let counts = conf.service(name).is_some_and(|service| !conf.targets_of(service).is_empty());
     let moves = record.moves.for_targets.iter().filter(|made| made.at.plus_ms(rules.window_ms) > now).count();
@@ -126,7 +128,13 @@ fn target_moves(conf: &Conf, name: &ServiceName, record: &Record, now: Time) -> 
 }
 
 /// Checks that do not depend on the node, in the order of the law and of `policy::obstacles`.
-fn service_tests(state: &Replicated, conf: &Conf, name: &ServiceName, record: &Record, now: Time) -> Vec<Test> {
+fn service_tests(
+    state: &ReplicatedState,
+    conf: &Conf,
+    name: &ServiceName,
+    record: &ServiceRecord,
+    now: Time,
+) -> Vec<Test> {
     let mut tests = Vec::new();
     if record.state == ServiceState::Failed
         && let Some(owner) = record.owner
@@ -182,31 +190,36 @@ fn service_tests(state: &Replicated, conf: &Conf, name: &ServiceName, record: &R
     tests
 }
 
-fn after_test(state: &Replicated, conf: &Conf, (name, record): (&ServiceName, &Record), service: &ServiceName) -> Test {
+fn after_test(
+    state: &ReplicatedState,
+    conf: &Conf,
+    (name, record): (&ServiceName, &ServiceRecord),
+    service: &ServiceName,
+) -> Test {
     let queue = Queue { state, conf, eligible_nodes: &eligible_nodes(state), load: &Load::of(state, conf) };
     let (outcome, why) = if record.owner.is_some() || !queue.waits_for(name, service) {
-        (Outcome::Passes, sentence!("the service starts after {service}, but does not wait for it now", service))
+        (TestOutcome::Passes, sentence!("the service starts after {service}, but does not wait for it now", service))
     } else {
         // Until the other one has a node, a third service may take its place.
         let is_placed = state.services.get(service).is_some_and(|other| other.owner.is_some());
-        let outcome = if is_placed { Outcome::Blocks } else { Outcome::Told };
+        let outcome = if is_placed { TestOutcome::Blocks } else { TestOutcome::Told };
         (outcome, sentence!("the service starts after {service}, which is starting", service))
     };
     Test::Rule { rule: RuleKind::After, outcome, why }
 }
 
-struct Surroundings<'a> {
-    state: &'a Replicated,
+struct ExplanationContext<'a> {
+    state: &'a ReplicatedState,
     conf: &'a Conf,
     service: &'a Service,
-    record: &'a Record,
+    record: &'a ServiceRecord,
     eligible_nodes: &'a [NodeId],
     load: &'a Load<'a>,
     /// Online according to corosync.
     online: &'a [NodeId],
 }
 
-impl Surroundings<'_> {
+impl ExplanationContext<'_> {
     fn explain(&self, id: NodeId) -> NodeExplanation {
         let member = self.state.members.get(&id);
         let mut tests = vec![Test::Member {
@@ -220,7 +233,7 @@ impl Surroundings<'_> {
         if member.is_some_and(|member| member.clean) && !eligible_nodes.contains(&id) {
             eligible_nodes.push(id);
         }
-        let situation: Situation<'_> = situation(self.record, &eligible_nodes);
+        let situation: RatingContext<'_> = situation(self.record, &eligible_nodes);
         tests.push(Test::Domain { judgement: evaluate(self.conf, self.service, id, situation) });
         let with = self.load.excluded_by(id, self.service);
         let exclusive_matters = self.service.exclusive > 0 || !with.is_empty();
@@ -250,7 +263,7 @@ impl Surroundings<'_> {
         let services = u32::try_from(self.load.count_others(id, &self.service.name)).unwrap_or(u32::MAX);
         tests.push(Test::Load { services });
         let owner = self.record.owner == Some(id) && !self.record.is_stuck();
-        let verdict = if owner { Verdict::Owner } else { Verdict::MayNot };
+        let verdict = if owner { NodeEligibility::Owner } else { NodeEligibility::MayNot };
         NodeExplanation { node: node_name(self.conf, id), verdict, tests, targets: self.targets(id) }
     }
 
@@ -259,15 +272,17 @@ impl Surroundings<'_> {
         node.tests.retain(|test| matches!(test, Test::Member { .. } | Test::Dependency { .. } | Test::Rule { .. }));
         node.targets = None;
         if !is_in_domain(self.conf, &self.service.name, id) {
-            node.tests.push(Test::Domain { judgement: Judgement { level: Level::Illegal, why: Why::Outside } });
+            node.tests.push(Test::Domain {
+                judgement: NodeRating { level: RatingLevel::Illegal, why: RatingReason::Outside },
+            });
         }
         if let Some(CopyState::Failed(failure)) = self.record.copies.nodes.get(&id) {
             node.tests.push(Test::LastFailure { failure: failure.clone() });
         }
         if self.record.copies.runs_on(id) {
-            node.verdict = Verdict::Owner;
-        } else if node.tests.iter().all(|test| test.outcome() != Outcome::Blocks) {
-            node.verdict = Verdict::Candidate { rank: 1 };
+            node.verdict = NodeEligibility::Owner;
+        } else if node.tests.iter().all(|test| test.outcome() != TestOutcome::Blocks) {
+            node.verdict = NodeEligibility::Candidate { rank: 1 };
         }
         node
     }
@@ -283,7 +298,7 @@ impl Surroundings<'_> {
 
 /// Whether the service could run on some node: no check fails, and a node can run it.
 pub fn lets_run(explanation: &Explanation) -> bool {
-    let blocks = |tests: &[Test]| tests.iter().any(|test| test.outcome() == Outcome::Blocks);
+    let blocks = |tests: &[Test]| tests.iter().any(|test| test.outcome() == TestOutcome::Blocks);
     !blocks(&explanation.tests)
-        && explanation.nodes.iter().any(|node| node.verdict != Verdict::MayNot && !blocks(&node.tests))
+        && explanation.nodes.iter().any(|node| node.verdict != NodeEligibility::MayNot && !blocks(&node.tests))
 }

@@ -11,8 +11,8 @@ use crate::message::ReportOutcome;
 use crate::state::copies::CopyState;
 use crate::state::copy_tasks::CopyTask;
 use crate::state::leftovers::Leftover;
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 
 /// The task of this node for a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub(crate) enum Assignment {
 
 /// The reason for a stop. It determines the report at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum StopFor {
+pub(crate) enum StopPurpose {
     Assignment(Epoch),
     /// Quorum was lost in this epoch of the service.
     Inquorate(Epoch),
@@ -49,7 +49,7 @@ pub(crate) enum StopFor {
     Foreign,
 }
 
-impl StopFor {
+impl StopPurpose {
     /// The epoch of the report.
     pub(crate) fn epoch(self) -> Option<Epoch> {
         match self {
@@ -61,17 +61,17 @@ impl StopFor {
 
 /// The state of a service on this node, and its context.
 #[derive(Clone, Copy)]
-pub(crate) struct Ask<'a> {
+pub(crate) struct AssignmentContext<'a> {
     pub(crate) assignment: Assignment,
-    pub(crate) record: Option<&'a Record>,
+    pub(crate) record: Option<&'a ServiceRecord>,
     pub(crate) conf: Option<&'a Conf>,
-    pub(crate) quorum: QuorumHere,
+    pub(crate) quorum: LocalQuorum,
     pub(crate) me: shared::ids::NodeId,
     /// The lowest protocol of all members.
     pub(crate) protocol: u8,
 }
 
-impl<'a> Ask<'a> {
+impl<'a> AssignmentContext<'a> {
     pub(crate) fn is_frozen(&self) -> bool {
         self.record.is_some_and(|record| record.frozen)
     }
@@ -100,27 +100,27 @@ impl<'a> Ask<'a> {
 /// The tasks of this node, and which of them have changed.
 #[derive(Clone, Copy)]
 pub(crate) struct Grants<'a> {
-    pub(crate) state: Option<(&'a Replicated, &'a Conf)>,
+    pub(crate) state: Option<(&'a ReplicatedState, &'a Conf)>,
     pub(crate) me: shared::ids::NodeId,
-    pub(crate) quorum: QuorumHere,
+    pub(crate) quorum: LocalQuorum,
     /// Services that have changed since the last event; `None`: any of them may have changed.
     pub(crate) changed: Option<&'a BTreeSet<ServiceName>>,
 }
 
 impl<'a> Grants<'a> {
-    pub(crate) fn record(&self, service: &ServiceName) -> Option<&'a Record> {
+    pub(crate) fn record(&self, service: &ServiceName) -> Option<&'a ServiceRecord> {
         self.state.and_then(|(state, _)| state.services.get(service))
     }
 
     /// The record of a service that this node owns.
-    pub(crate) fn granted(&self, service: &ServiceName) -> Option<&'a Record> {
+    pub(crate) fn granted(&self, service: &ServiceName) -> Option<&'a ServiceRecord> {
         self.record(service).filter(|record| record.owner == Some(self.me))
     }
 
     /// Whether the resources of a service that this node owns wait for its database.
     pub(crate) fn waits_for_database(&self, service: &ServiceName) -> bool {
         let database = self.state.and_then(|(state, conf)| state.database(conf, service));
-        self.quorum != QuorumHere::No
+        self.quorum != LocalQuorum::No
             && database.is_some_and(|it| it.record.owner == Some(self.me) && it.holds_resources())
     }
 
@@ -135,9 +135,9 @@ impl<'a> Grants<'a> {
         records.filter(|(service, record)| self.is_mine(service, record)).map(|(service, _)| service)
     }
 
-    fn is_mine(&self, service: &ServiceName, record: &Record) -> bool {
+    fn is_mine(&self, service: &ServiceName, record: &ServiceRecord) -> bool {
         let has_copy_task =
-            |(state, conf): (&Replicated, &Conf)| state.copy_task(conf, service, self.me) == Some(CopyTask::Start);
+            |(state, conf): (&ReplicatedState, &Conf)| state.copy_task(conf, service, self.me) == Some(CopyTask::Start);
         record.owner == Some(self.me) || record.copies.is_prepared_on(self.me) || self.state.is_some_and(has_copy_task)
     }
 }
@@ -182,14 +182,19 @@ pub(crate) enum LocalReport {
 
 /// Whether starting is allowed, and whether everything must stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum QuorumHere {
+pub(crate) enum LocalQuorum {
     Yes,
     No,
     /// Between a membership change and the report of the quorum service.
     Unknown,
 }
 
-pub(crate) fn assignment(state: &Replicated, conf: &Conf, name: &ServiceName, me: shared::ids::NodeId) -> Assignment {
+pub(crate) fn assignment(
+    state: &ReplicatedState,
+    conf: &Conf,
+    name: &ServiceName,
+    me: shared::ids::NodeId,
+) -> Assignment {
     let Some(record) = state.services.get(name) else { return Assignment::Foreign };
     if record.owner != Some(me) {
         let stays = state.members.get(&me).is_some_and(|member| member.clean && !member.leaving);

@@ -16,7 +16,7 @@ use crate::runner::subtree::{non_critical_part, subtree_of};
 
 /// The reason for a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Aim {
+pub(crate) enum ChangePurpose {
     Repair(Repair),
     /// An operator requested the start of the stopped resources.
     Convalesce(RequestId),
@@ -26,8 +26,8 @@ pub(crate) enum Aim {
 
 /// A change in progress: first resources are stopped, then resources are started. Either part may be empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Change {
-    pub(crate) aim: Aim,
+pub(crate) struct RunningChange {
+    pub(crate) aim: ChangePurpose,
     pub(crate) stop: Sequence,
     pub(crate) start: Sequence,
     /// The stop has finished, the start is in progress.
@@ -36,7 +36,7 @@ pub(crate) struct Change {
     pub(crate) touched: BTreeSet<ResourceName>,
 }
 
-impl Change {
+impl RunningChange {
     pub(crate) fn sequence(&self) -> &Sequence {
         if self.starting { &self.start } else { &self.stop }
     }
@@ -46,7 +46,7 @@ impl Change {
     }
 
     pub(crate) fn new(
-        aim: Aim,
+        aim: ChangePurpose,
         old: &Service,
         stop: &BTreeSet<ResourceName>,
         new: &Service,
@@ -72,7 +72,7 @@ impl Change {
             }
             Repair::Rest(_) => BTreeSet::new(),
         };
-        (!names.is_empty()).then(|| Self::new(Aim::Repair(repair), service, &names, service, &started))
+        (!names.is_empty()).then(|| Self::new(ChangePurpose::Repair(repair), service, &names, service, &started))
     }
 
     /// Starts all stopped parts and resets their restart counts.
@@ -81,7 +81,7 @@ impl Change {
         for part in std::mem::take(&mut parts.stopped) {
             parts.revive(&part);
         }
-        Self::new(Aim::Convalesce(request), service, &BTreeSet::new(), service, &names)
+        Self::new(ChangePurpose::Convalesce(request), service, &BTreeSet::new(), service, &names)
     }
 
     pub(crate) fn reload(old: &Service, parts: &mut Parts, next: Arc<Service>) -> Self {
@@ -98,21 +98,21 @@ impl Change {
         }
         let resting = parts.resting(&next);
         start.retain(|name| !resting.contains(name));
-        Self::new(Aim::Reload(Arc::clone(&next)), old, &stop, &next, &start)
+        Self::new(ChangePurpose::Reload(Arc::clone(&next)), old, &stop, &next, &start)
     }
 }
 
 /// A service that runs on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Running {
+pub(crate) struct RunningService {
     pub(crate) epoch: Epoch,
     pub(crate) checks: Vec<Check>,
-    pub(crate) change: Option<Box<Change>>,
+    pub(crate) change: Option<Box<RunningChange>>,
     /// Failed subtrees that are queued for recovery.
     pub(crate) queue: VecDeque<Repair>,
 }
 
-impl Running {
+impl RunningService {
     pub(crate) fn new(epoch: Epoch) -> Self {
         Self { epoch, checks: Vec::new(), change: None, queue: VecDeque::new() }
     }

@@ -8,16 +8,16 @@ use shared::conf::overlap::always_ready;
 use shared::ids::Time;
 use shared::status::ResourceState;
 
-use crate::runner::assignment::{Ask, Assignment, LocalReport, QuorumHere, StopFor};
-use crate::runner::ready::Ready;
+use crate::runner::assignment::{Assignment, AssignmentContext, LocalQuorum, LocalReport, StopPurpose};
+use crate::runner::ready::ReadyResources;
 use crate::runner::sequence::{Agents, Sequence, statuses};
-use crate::runner::service::{LocalService, Work};
+use crate::runner::service::{LocalService, ServiceActivity};
 use crate::state::copies::CopyState;
 use crate::state::copy_tasks::CopyTask;
 
 impl LocalService {
     /// Keeps the resources ready. No other resources of the service run here.
-    pub(crate) fn keep_copy(&mut self, now: Time, task: CopyTask, ask: Ask<'_>, agents: &mut Agents<'_>) {
+    pub(crate) fn keep_copy(&mut self, now: Time, task: CopyTask, ask: AssignmentContext<'_>, agents: &mut Agents<'_>) {
         let Some(part) = ask.service(&self.local.service.name).map(always_ready) else { return };
         let is_same_kind = part.copies == self.local.service.copies;
         // A frozen service gets its new tree when it is unfrozen.
@@ -25,26 +25,26 @@ impl LocalService {
         if is_known && part.needs != self.local.service.needs {
             self.local.service = Arc::new(part.clone());
         }
-        if let Work::Preparing { sequence, .. } = &self.work {
+        if let ServiceActivity::Preparing { sequence, .. } = &self.work {
             // The planned move was canceled. The completed start is recorded only on the other nodes.
             let cancelled = sequence.cancelled && sequence.current.is_some();
-            self.work = Work::Ready(Ready::new(Sequence { cancelled, ..sequence.clone() }));
+            self.work = ServiceActivity::Ready(ReadyResources::new(Sequence { cancelled, ..sequence.clone() }));
         }
         match &self.work {
-            Work::Ready(ready) => {
+            ServiceActivity::Ready(ready) => {
                 let has_failed = ready.has_failed();
                 if has_failed {
                     self.local.attempts.note(ready.since, ready.first_failure().cloned(), now);
                 }
-                if has_failed || !is_known || ask.quorum == QuorumHere::No {
-                    self.begin_stop(StopFor::Foreign, agents);
+                if has_failed || !is_known || ask.quorum == LocalQuorum::No {
+                    self.begin_stop(StopPurpose::Foreign, agents);
                 }
             }
-            _ if task == CopyTask::Keep || ask.quorum != QuorumHere::Yes => self.local.attempts.next = None,
+            _ if task == CopyTask::Keep || ask.quorum != LocalQuorum::Yes => self.local.attempts.next = None,
             _ if is_known && self.local.attempts.next.is_some_and(|next| next > now) => {}
             _ => {
                 self.local.attempts.next = None;
-                self.work = Work::Ready(Ready::new(Sequence::start(&part)));
+                self.work = ServiceActivity::Ready(ReadyResources::new(Sequence::start(&part)));
                 self.local.resources = statuses(&part, ResourceState::Stopped, now);
                 self.local.service = Arc::new(part);
             }
@@ -52,21 +52,21 @@ impl LocalService {
     }
 
     /// The state of the copy. For `copies="all"`, that includes its stop, which other services wait for.
-    pub(crate) fn report_copy(&self, ask: Ask<'_>) -> Option<LocalReport> {
+    pub(crate) fn report_copy(&self, ask: AssignmentContext<'_>) -> Option<LocalReport> {
         let (record, service) = (ask.record?, &self.local.service);
         let known = record.copies.nodes.get(&ask.me);
         let is_whole = record.owner.is_none() && (service.copies || known == Some(&CopyState::Stopping));
         let is_assigned = matches!(ask.assignment, Assignment::Copy(_));
         let copy = match (&self.work, &self.local.attempts.failure) {
             _ if !is_whole && (service.copies || !is_assigned) => return None,
-            (Work::StopFailed { .. }, _) if is_whole => {
+            (ServiceActivity::StopFailed { .. }, _) if is_whole => {
                 self.local.stop_failure.clone().map_or(CopyState::Stopping, CopyState::Failed)
             }
-            (Work::Ready(ready), None) if ready.since.is_some() => CopyState::Running,
+            (ServiceActivity::Ready(ready), None) if ready.since.is_some() => CopyState::Running,
             (_, Some(failure)) if is_assigned => CopyState::Failed(failure.clone()),
             _ if !is_whole => CopyState::Starting,
-            (Work::Ready(_), _) => CopyState::Starting,
-            (Work::Stopped { .. }, _) => CopyState::Stopped,
+            (ServiceActivity::Ready(_), _) => CopyState::Starting,
+            (ServiceActivity::Stopped { .. }, _) => CopyState::Stopped,
             _ => CopyState::Stopping,
         };
         let is_known = copy == *known.unwrap_or(if is_whole { &CopyState::Stopped } else { &CopyState::Starting });
@@ -77,8 +77,8 @@ impl LocalService {
     pub(crate) fn start_rest(&mut self, service: &Service, now: Time, agents: &mut Agents<'_>) -> Sequence {
         let mut sequence = Sequence::start(service);
         let current = match &mut self.work {
-            Work::Preparing { sequence, .. } => sequence.current.take(),
-            Work::Ready(ready) => {
+            ServiceActivity::Preparing { sequence, .. } => sequence.current.take(),
+            ServiceActivity::Ready(ready) => {
                 agents.abort_checks(&ready.checks);
                 ready.sequence.current.take()
             }

@@ -9,10 +9,10 @@ use shared::ids::{ConfVersion, NodeId, Time};
 
 use crate::database::{Condition, FirstData, Job, JobId, Observation, Position, Role, Roster, SavedRoster};
 use crate::event::Action;
-use crate::message::DatabaseNews;
+use crate::message::DatabaseMessage;
 use crate::state::database_view::DatabaseView;
-use crate::state::replicated::{Replicated, node_name};
-use crate::state::replication::{CopyReport, Purpose};
+use crate::state::replicated::{ReplicatedState, node_name};
+use crate::state::replication::{CopyReport, JobPurpose};
 
 /// The pause before a failed job or a failed save is repeated. It doubles with each further failure.
 const RETRY_MS: u64 = 1_000;
@@ -34,11 +34,11 @@ pub(crate) struct Databases {
 
 /// What this node is doing, as far as it concerns its databases.
 #[derive(Clone, Copy)]
-pub(crate) struct Circumstances<'a> {
+pub(crate) struct NodeContext<'a> {
     pub(crate) now: Time,
     pub(crate) me: NodeId,
     pub(crate) conf: &'a Conf,
-    pub(crate) state: Option<&'a Replicated>,
+    pub(crate) state: Option<&'a ReplicatedState>,
     /// Everything on this node must stop.
     pub(crate) stops: bool,
     pub(crate) is_leaving: bool,
@@ -50,7 +50,7 @@ pub(crate) struct Circumstances<'a> {
 #[derive(Debug, Clone, Default)]
 struct LocalCopy {
     disk: Disk,
-    job: Option<Given>,
+    job: Option<AssignedJob>,
     /// The driver has confirmed that the copy acknowledges nothing.
     is_demoted: bool,
     /// The last lineage and term in which this node has demoted or stopped its primary. Others may rely on that.
@@ -65,10 +65,10 @@ struct LocalCopy {
 }
 
 #[derive(Debug, Clone)]
-struct Given {
+struct AssignedJob {
     id: JobId,
     job: Job,
-    purpose: Purpose,
+    purpose: JobPurpose,
     observation: Option<Observation>,
 }
 
@@ -176,10 +176,10 @@ impl Databases {
     /// Reconciles the copies with the state, after every event. Returns the reports, and whether the state has each.
     pub(crate) fn follow(
         &mut self,
-        here: Circumstances<'_>,
+        here: NodeContext<'_>,
         actions: &mut Vec<Action>,
-    ) -> Vec<(String, DatabaseNews, bool)> {
-        let Circumstances { now, conf, .. } = here;
+    ) -> Vec<(String, DatabaseMessage, bool)> {
+        let NodeContext { now, conf, .. } = here;
         let services = || conf.services_with_database().iter().filter_map(|name| conf.service(name));
         if here.is_leaving && !std::mem::replace(&mut self.is_leaving, true) && services().next().is_some() {
             self.lingers_until = Some(now.plus_ms(LINGER_MS));
@@ -205,7 +205,7 @@ impl Databases {
             let heard = view.filter(|view| view.replication.disks.contains_key(&here.me));
             // The state learns what is on the disk before this node overwrites it.
             if view.is_some() && heard.is_none() && copy.disk.saving.is_none() {
-                news.push((database.name.clone(), DatabaseNews::Disk(copy.disk.saved.clone()), false));
+                news.push((database.name.clone(), DatabaseMessage::Disk(copy.disk.saved.clone()), false));
             }
             copy.disk.failures.take_due(now);
             if let Some(view) = heard {
@@ -215,14 +215,14 @@ impl Databases {
             if let Some(job) = copy.next_job(here, service, heard, role) {
                 self.jobs += 1;
                 let id = JobId(self.jobs);
-                copy.job = Some(Given { id, job: job.0.clone(), purpose: job.1, observation: None });
+                copy.job = Some(AssignedJob { id, job: job.0.clone(), purpose: job.1, observation: None });
                 actions.push(Action::RunDatabase { id, job: Box::new(job.0) });
             }
             if let Some(view) = heard
                 && let Some(report) = copy.report(view, here.me)
             {
                 let is_known = copy.is_known(view, here.me, &report);
-                news.push((database.name.clone(), DatabaseNews::Copy(report), is_known));
+                news.push((database.name.clone(), DatabaseMessage::Copy(report), is_known));
             }
         }
         news
@@ -254,7 +254,7 @@ impl LocalCopy {
         Some(SavedRoster { roster, is_sole })
     }
 
-    fn save(&mut self, view: DatabaseView<'_>, me: NodeId, actions: &mut Vec<Action>) -> Option<DatabaseNews> {
+    fn save(&mut self, view: DatabaseView<'_>, me: NodeId, actions: &mut Vec<Action>) -> Option<DatabaseMessage> {
         let wanted = self.wanted_on_disk(view, me)?;
         self.was_primary = wanted.roster.primary == me && wanted.roster.term > 0;
         let disk = &mut self.disk;
@@ -267,17 +267,17 @@ impl LocalCopy {
         }
         let is_saved = disk.saved.as_ref().is_some_and(|saved| saved.roster == wanted.roster);
         let is_lacking = (is_saved || failed.is_some()) && view.replication.saved_by.get(&me) != Some(&is_saved);
-        is_lacking.then(|| DatabaseNews::Saved { roster: wanted.roster, failed: failed.filter(|_| !is_saved) })
+        is_lacking.then(|| DatabaseMessage::Saved { roster: wanted.roster, failed: failed.filter(|_| !is_saved) })
     }
 
     /// What the copy must be. `None`: its job continues.
     fn role(
         &mut self,
-        here: Circumstances<'_>,
+        here: NodeContext<'_>,
         service: &Service,
         view: Option<DatabaseView<'_>>,
         is_overdue: bool,
-    ) -> Option<(Role, Purpose)> {
+    ) -> Option<(Role, JobPurpose)> {
         let me = here.me;
         let is_involved = view.map_or_else(
             || {
@@ -294,13 +294,13 @@ impl LocalCopy {
         if !is_involved && !leads {
             // The node may have had a copy in an earlier configuration.
             let may_run = self.job.is_some() || (self.was_involved && view.is_some());
-            return may_run.then_some((Role::Stop, Purpose::Stop));
+            return may_run.then_some((Role::Stop, JobPurpose::Stop));
         }
         if here.stops || self.must_stop || (here.is_leaving && (is_overdue || view.is_none()) && !is_owner) {
-            return Some((Role::Stop, Purpose::Stop));
+            return Some((Role::Stop, JobPurpose::Stop));
         }
         let view = view?;
-        let demote = Some((Role::Demote, Purpose::Demote));
+        let demote = Some((Role::Demote, JobPurpose::Demote));
         let term = view.replication.newest().map(|roster| (roster.lineage, roster.term));
         if leads && term.is_some() && self.ended_term == term {
             return demote;
@@ -309,7 +309,7 @@ impl LocalCopy {
             self.job.as_ref().is_some_and(|it| it.job.role == Role::Stop && it.job.term == view.replication.term());
         match view.role(me) {
             None if self.job.is_some() => None,
-            None if leads => Some((Role::Watch, Purpose::Watch)),
+            None if leads => Some((Role::Watch, JobPurpose::Watch)),
             role @ Some((Role::Watch | Role::Primary { .. } | Role::Stop, _)) => role,
             Some((Role::Demote, _)) if self.is_demoted && is_stopping => None,
             role if self.is_demoted => role,
@@ -320,11 +320,11 @@ impl LocalCopy {
     /// The job to give to the driver now, if there is a new one or a failed one is due again.
     fn next_job(
         &mut self,
-        here: Circumstances<'_>,
+        here: NodeContext<'_>,
         service: &Service,
         view: Option<DatabaseView<'_>>,
-        role: Option<(Role, Purpose)>,
-    ) -> Option<(Job, Purpose)> {
+        role: Option<(Role, JobPurpose)>,
+    ) -> Option<(Job, JobPurpose)> {
         let is_due = self.failures.take_due(here.now);
         let Some((role, purpose)) = role else {
             return self.job.as_ref().filter(|_| is_due).map(|given| (given.job.clone(), given.purpose));
@@ -345,7 +345,7 @@ impl LocalCopy {
             self.ended_term = Some((job.lineage, job.term));
         }
         if let Some(given) = self.job.as_mut().filter(|given| given.job == job && !is_due)
-            && (given.purpose == purpose || matches!(purpose, Purpose::Lead(_)))
+            && (given.purpose == purpose || matches!(purpose, JobPurpose::Lead(_)))
         {
             // A primary whose acknowledgers stay the same has nothing to do for a new roster.
             given.purpose = purpose;
@@ -370,7 +370,7 @@ impl LocalCopy {
             (Some((roster, why)), Some(given)) if given.job.term < roster.term => CopyReport {
                 term: roster.term,
                 conf_version: view.conf.version,
-                purpose: Purpose::Lead(roster.version),
+                purpose: JobPurpose::Lead(roster.version),
                 observation: Condition::Failed(why.clone()).into(),
             },
             (_, given) => {
@@ -394,7 +394,7 @@ impl LocalCopy {
             }
         }
         // Nothing depends on the position of a standby while it follows the primary.
-        if let (Purpose::Follow | Purpose::Watch | Purpose::Demote, Condition::Standby { position, .. }) =
+        if let (JobPurpose::Follow | JobPurpose::Watch | JobPurpose::Demote, Condition::Standby { position, .. }) =
             (report.purpose, &mut report.observation.condition)
         {
             *position = Position::default();

@@ -10,17 +10,17 @@ use shared::tree::start_order;
 
 use crate::event::Operation;
 use crate::message::ReportOutcome;
-use crate::runner::assignment::{Ask, LocalReport, QuorumHere, StopFor};
-use crate::runner::ready::Ready;
+use crate::runner::assignment::{AssignmentContext, LocalQuorum, LocalReport, StopPurpose};
+use crate::runner::ready::ReadyResources;
 use crate::runner::sequence::{Agents, Sequence, statuses};
-use crate::runner::service::{LocalService, Work};
-use crate::state::record::Record;
+use crate::runner::service::{LocalService, ServiceActivity};
+use crate::state::record::ServiceRecord;
 
 impl LocalService {
     /// Takes the always-ready resources out of the stop that has just begun.
-    pub(crate) fn spare_replicas(&mut self, ask: Ask<'_>) {
-        let stays = ask.quorum == QuorumHere::Yes && ask.record.is_some_and(Record::stop_spares_replicas);
-        let Work::Stopping { sequence, .. } = &mut self.work else { return };
+    pub(crate) fn spare_replicas(&mut self, ask: AssignmentContext<'_>) {
+        let stays = ask.quorum == LocalQuorum::Yes && ask.record.is_some_and(ServiceRecord::stop_spares_replicas);
+        let ServiceActivity::Stopping { sequence, .. } = &mut self.work else { return };
         if stays && self.local.service.promotes() {
             let part = always_ready(&self.local.service);
             let names: BTreeSet<&ResourceName> =
@@ -34,21 +34,21 @@ impl LocalService {
     pub(crate) fn end_demotion(
         &mut self,
         now: Time,
-        purpose: StopFor,
+        purpose: StopPurpose,
         agents: &mut Agents<'_>,
         reports: &mut Vec<LocalReport>,
     ) {
         let part = Arc::new(always_ready(&self.local.service));
-        let check = Ready::new(Sequence::new(Operation::Monitor, start_order(&part)));
+        let check = ReadyResources::new(Sequence::new(Operation::Monitor, start_order(&part)));
         self.local.resources = statuses(&part, ResourceState::Started, now);
         self.local.service = part;
-        self.work = Work::Ready(Ready { demoted_in: purpose.epoch(), ..check });
+        self.work = ServiceActivity::Ready(ReadyResources { demoted_in: purpose.epoch(), ..check });
         match purpose {
-            StopFor::Assignment(epoch) => reports.push(self.local.report(epoch, ReportOutcome::Stopped)),
+            StopPurpose::Assignment(epoch) => reports.push(self.local.report(epoch, ReportOutcome::Stopped)),
             // The reason has changed meanwhile, and now covers the copy, too.
-            StopFor::Inquorate(_) | StopFor::Again(_) | StopFor::Foreign => {
+            StopPurpose::Inquorate(_) | StopPurpose::Again(_) | StopPurpose::Foreign => {
                 self.begin_stop(purpose, agents);
-                self.advance(now, QuorumHere::Unknown, agents, reports);
+                self.advance(now, LocalQuorum::Unknown, agents, reports);
             }
         }
     }

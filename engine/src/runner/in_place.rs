@@ -9,16 +9,16 @@ use shared::ids::{Epoch, ResourceName, Time};
 use shared::status::{Failure, ResourceState, ResourceStatus};
 
 use crate::message::{PartRemedy, ReportOutcome};
-use crate::runner::assignment::{Ask, LocalReport, QuorumHere};
-use crate::runner::change::{Aim, Change, Running};
+use crate::runner::assignment::{AssignmentContext, LocalQuorum, LocalReport};
+use crate::runner::change::{ChangePurpose, RunningChange, RunningService};
 use crate::runner::checks::Check;
-use crate::runner::isolation::{Repair, Verdict};
-use crate::runner::local::Local;
+use crate::runner::isolation::{FailureEffect, Repair};
+use crate::runner::local::LocalServiceData;
 use crate::runner::sequence::{Agents, Sequence, statuses};
 use crate::runner::subtree::{find, subtree_of};
-use crate::runner::uses::Uses;
+use crate::runner::uses::ResourceUses;
 
-impl Local {
+impl LocalServiceData {
     /// The service has started and the state reflects that: parts that failed to start are handled, the others are
     /// checked.
     pub(crate) fn run(
@@ -27,8 +27,8 @@ impl Local {
         epoch: Epoch,
         skipped: Vec<(ResourceName, Failure)>,
         agents: &mut Agents<'_>,
-    ) -> Running {
-        let mut running = Running::new(epoch);
+    ) -> RunningService {
+        let mut running = RunningService::new(epoch);
         for (part, _) in skipped {
             running.enqueue(self.parts.handle_failed_start(&self.service, &part, now));
         }
@@ -37,14 +37,14 @@ impl Local {
     }
 }
 
-impl Running {
+impl RunningService {
     /// The service is marked as started on this node: update the checks, report stopped parts, start the next change.
     pub(crate) fn follow(
         &mut self,
-        local: &mut Local,
+        local: &mut LocalServiceData,
         now: Time,
         epoch: Epoch,
-        ask: Ask<'_>,
+        ask: AssignmentContext<'_>,
         agents: &mut Agents<'_>,
         reports: &mut Vec<LocalReport>,
     ) {
@@ -52,11 +52,11 @@ impl Running {
             reports.push(local.progress(epoch));
         }
         local.parts.may_pause = Feature::RecoveryPauses.is_in(ask.protocol);
-        if !ask.is_frozen() && ask.quorum == QuorumHere::Yes {
+        if !ask.is_frozen() && ask.quorum == LocalQuorum::Yes {
             local.parts.resume(now).into_iter().for_each(|restart| self.enqueue(restart));
         }
         // Parts that are being started again count as running only when they have started.
-        let convalesces = self.change.as_ref().is_some_and(|change| matches!(change.aim, Aim::Convalesce(_)));
+        let convalesces = self.change.as_ref().is_some_and(|change| matches!(change.aim, ChangePurpose::Convalesce(_)));
         if ask.record.is_some_and(|record| record.stopped_parts != local.parts.stopped) && !convalesces {
             reports.push(local.lacking(epoch, ReportOutcome::PartsStopped { parts: local.parts.stopped.clone() }));
         }
@@ -73,7 +73,7 @@ impl Running {
 
     /// Adopts the epoch from the state. The first epoch after a takeover starts the checks. Returns whether it is the
     /// first.
-    fn take_epoch(&mut self, local: &mut Local, now: Time, epoch: Epoch, agents: &mut Agents<'_>) -> bool {
+    fn take_epoch(&mut self, local: &mut LocalServiceData, now: Time, epoch: Epoch, agents: &mut Agents<'_>) -> bool {
         let adopted = self.epoch != epoch && self.checks.is_empty() && self.change.is_none();
         self.epoch = epoch;
         if !adopted {
@@ -90,12 +90,18 @@ impl Running {
     }
 
     /// The next change: failed parts first, then those of a new configuration, then requests of an operator.
-    fn next_change(&mut self, local: &mut Local, epoch: Epoch, ask: Ask<'_>, uses: &Uses) -> Option<Change> {
+    fn next_change(
+        &mut self,
+        local: &mut LocalServiceData,
+        epoch: Epoch,
+        ask: AssignmentContext<'_>,
+        uses: &ResourceUses,
+    ) -> Option<RunningChange> {
         if self.change.is_some() {
             return None;
         }
         while let Some(repair) = self.queue.pop_front() {
-            let change = Change::repair(&local.service, &local.parts, repair);
+            let change = RunningChange::repair(&local.service, &local.parts, repair);
             if change.is_some() {
                 return change;
             }
@@ -104,13 +110,13 @@ impl Running {
             && let Some(next) = conf.service(&local.service.name).filter(|next| **next != *local.service)
             && !uses.must_wait(conf, next)
         {
-            return Some(Change::reload(&local.service, &mut local.parts, Arc::new(next.clone())));
+            return Some(RunningChange::reload(&local.service, &mut local.parts, Arc::new(next.clone())));
         }
         let request = ask.convalesce()?.clone();
         if local.convalesced.as_ref() == Some(&(epoch, request.clone())) {
             return None;
         }
-        Some(Change::convalesce(&local.service, &mut local.parts, request))
+        Some(RunningChange::convalesce(&local.service, &mut local.parts, request))
     }
 
     /// Whether a failed part waits for a change that could start.
@@ -121,7 +127,7 @@ impl Running {
     /// A check has failed: it is tolerated, the part is restarted, or the service is reported as failed.
     pub(crate) fn take_check_failure(
         &mut self,
-        local: &mut Local,
+        local: &mut LocalServiceData,
         now: Time,
         failure: Failure,
         reports: &mut Vec<LocalReport>,
@@ -131,19 +137,19 @@ impl Running {
             return;
         }
         let outcome = match local.parts.handle_failed_check(&local.service, &failure.resource, now) {
-            Verdict::Tolerated { count, max } => ReportOutcome::Tolerated { failure, count, max },
-            Verdict::Repair(repair) => {
+            FailureEffect::Tolerated { count, max } => ReportOutcome::Tolerated { failure, count, max },
+            FailureEffect::Repair(repair) => {
                 local.mark(&failure.resource, ResourceState::Failed, now);
                 let (part, remedy) = (repair.top().clone(), repair.remedy());
                 self.enqueue(repair);
                 ReportOutcome::PartFailed { part, failure, remedy }
             }
-            Verdict::Pause { part, pause_ms } => {
+            FailureEffect::Pause { part, pause_ms } => {
                 local.mark(&failure.resource, ResourceState::Failed, now);
                 self.enqueue(Repair::Rest(part.clone()));
                 ReportOutcome::PartPaused { part, failure, pause_ms }
             }
-            Verdict::Service => {
+            FailureEffect::Service => {
                 local.mark(&failure.resource, ResourceState::Failed, now);
                 // Further checks would only repeat the result; the state now requests the stop.
                 self.checks.iter_mut().for_each(|check| check.postpone(now));
@@ -156,9 +162,9 @@ impl Running {
     /// Continues the current change, if any. An error: the service has failed.
     pub(crate) fn advance(
         &mut self,
-        local: &mut Local,
+        local: &mut LocalServiceData,
         now: Time,
-        quorum: QuorumHere,
+        quorum: LocalQuorum,
         agents: &mut Agents<'_>,
         reports: &mut Vec<LocalReport>,
     ) -> Result<(), Failure> {
@@ -180,12 +186,12 @@ impl Running {
     /// The stop part of the change has finished, successfully or not; the start part follows.
     fn end_stop(
         &mut self,
-        mut change: Box<Change>,
-        local: &mut Local,
+        mut change: Box<RunningChange>,
+        local: &mut LocalServiceData,
         now: Time,
     ) -> Result<Vec<ReportOutcome>, Failure> {
         let outcomes = match (&change.aim, change.stop.failure.take()) {
-            (Aim::Reload(next), None) => {
+            (ChangePurpose::Reload(next), None) => {
                 local.resources = carried_over(&local.resources, next, now);
                 local.service = Arc::clone(next);
                 Vec::new()
@@ -193,7 +199,7 @@ impl Running {
             (_, None) => Vec::new(),
             // A failed stop of a part does not fail the service (rhel6.md#fault-isolation): the service runs without
             // it.
-            (Aim::Repair(repair), Some(failure)) if is_non_critical(&local.service, repair.top()) => {
+            (ChangePurpose::Repair(repair), Some(failure)) if is_non_critical(&local.service, repair.top()) => {
                 change.start.todo.clear();
                 let part = repair.top().clone();
                 local.parts.give_up(&part);
@@ -209,14 +215,14 @@ impl Running {
     /// The start part of the change has finished, successfully or not: the change is complete.
     fn end_start(
         &mut self,
-        change: Change,
-        local: &mut Local,
+        change: RunningChange,
+        local: &mut LocalServiceData,
         now: Time,
         agents: &mut Agents<'_>,
     ) -> Result<Vec<ReportOutcome>, Failure> {
         let Sequence { skipped, failure, .. } = change.start;
         let failure = match (&change.aim, failure) {
-            (Aim::Reload(_), Some(failure)) => return Err(failure),
+            (ChangePurpose::Reload(_), Some(failure)) => return Err(failure),
             (_, failure) => failure,
         };
         let mut outcomes = Vec::new();
@@ -224,22 +230,24 @@ impl Running {
         for (part, failure) in skipped {
             let next = match change.aim {
                 // The start requested by the operator failed: the part stays stopped.
-                Aim::Convalesce(_) => local.parts.give_up(&part),
-                Aim::Repair(_) | Aim::Reload(_) => local.parts.handle_failed_start(&local.service, &part, now),
+                ChangePurpose::Convalesce(_) => local.parts.give_up(&part),
+                ChangePurpose::Repair(_) | ChangePurpose::Reload(_) => {
+                    local.parts.handle_failed_start(&local.service, &part, now)
+                }
             };
             outcomes.push(ReportOutcome::PartFailed { part, failure, remedy: next.remedy() });
             self.enqueue(next);
         }
         match (change.aim, failure) {
             // Its next check fails, which counts against its restarts.
-            (Aim::Repair(repair), Some(failure)) => {
+            (ChangePurpose::Repair(repair), Some(failure)) => {
                 let part = repair.top().clone();
                 outcomes.push(ReportOutcome::PartFailed { part, failure, remedy: PartRemedy::Check });
             }
-            (Aim::Repair(Repair::Restart(part)), None) if whole && !local.parts.stopped.contains(&part) => {
+            (ChangePurpose::Repair(Repair::Restart(part)), None) if whole && !local.parts.stopped.contains(&part) => {
                 outcomes.push(ReportOutcome::PartRestarted { part });
             }
-            (Aim::Convalesce(request), _) => {
+            (ChangePurpose::Convalesce(request), _) => {
                 local.convalesced = Some((self.epoch, request.clone()));
                 outcomes.push(ReportOutcome::Convalesced { request, stopped: local.parts.stopped.clone() });
             }

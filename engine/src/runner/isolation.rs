@@ -38,7 +38,7 @@ impl Repair {
 
 /// The effect of a failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum FailureEffect {
     /// The limit `__max_failures` within `__failure_expire_time` is not reached.
     Tolerated { count: u32, max: u32 },
     /// The service keeps running.
@@ -66,7 +66,12 @@ pub(crate) struct Parts {
 
 impl Parts {
     /// A check of the resource has failed.
-    pub(crate) fn handle_failed_check(&mut self, service: &Service, resource: &ResourceName, now: Time) -> Verdict {
+    pub(crate) fn handle_failed_check(
+        &mut self,
+        service: &Service,
+        resource: &ResourceName,
+        now: Time,
+    ) -> FailureEffect {
         let limits = find(service, resource).map(|resource| resource.isolation).unwrap_or_default();
         if limits.max_failures > 0 && limits.failure_expire_ms > 0 {
             let seen = self.failures.entry(resource.clone()).or_default();
@@ -74,29 +79,29 @@ impl Parts {
             seen.push(now);
             let count = u32::try_from(seen.len()).unwrap_or(u32::MAX);
             if count <= limits.max_failures {
-                return Verdict::Tolerated { count, max: limits.max_failures };
+                return FailureEffect::Tolerated { count, max: limits.max_failures };
             }
             seen.clear();
         }
         match self.choose_repair(service, resource, now) {
             Some(Repair::Restart(part)) => self.restart_or_pause(service, part, now),
-            Some(repair) => Verdict::Repair(repair),
-            None => Verdict::Service,
+            Some(repair) => FailureEffect::Repair(repair),
+            None => FailureEffect::Service,
         }
     }
 
-    fn restart_or_pause(&mut self, service: &Service, part: ResourceName, now: Time) -> Verdict {
+    fn restart_or_pause(&mut self, service: &Service, part: ResourceName, now: Time) -> FailureEffect {
         let is_unlimited = find(service, &part).is_some_and(|part| !is_bounded(part.isolation));
         let early = self.early.get(&part).filter(|(restarted, _)| now.since_ms(*restarted) < EARLY_MS);
         let count = early.map_or(0, |(_, count)| count.saturating_add(1));
         self.early.insert(part.clone(), (now, count));
         if count <= EARLY_MAX || !is_unlimited || !self.may_pause {
-            return Verdict::Repair(Repair::Restart(part));
+            return FailureEffect::Repair(Repair::Restart(part));
         }
         let pause_ms = retry_pause_ms(count - EARLY_MAX - 1);
         self.stopped.insert(part.clone());
         self.paused.insert(part.clone(), now.plus_ms(pause_ms));
-        Verdict::Pause { part, pause_ms }
+        FailureEffect::Pause { part, pause_ms }
     }
 
     /// When the next pause ends.
@@ -199,19 +204,19 @@ mod tests {
     }
 
     /// The effect of failures at these seconds.
-    fn verdicts(inside: &str, resource: &str, seconds: &[u64]) -> Vec<Verdict> {
+    fn verdicts(inside: &str, resource: &str, seconds: &[u64]) -> Vec<FailureEffect> {
         let (service, mut parts) = (service(inside), Parts::default());
         let name = ResourceName::from(resource);
         seconds.iter().map(|second| parts.handle_failed_check(&service, &name, Time(second * 1000))).collect()
     }
 
-    fn restart(name: &str) -> Verdict {
-        Verdict::Repair(Repair::Restart(ResourceName::from(name)))
+    fn restart(name: &str) -> FailureEffect {
+        FailureEffect::Repair(Repair::Restart(ResourceName::from(name)))
     }
 
     #[test]
     fn failure_without_isolation_fails_the_service() {
-        assert_eq!(verdicts("<script name='a' file='/a'/>", "script:a", &[0]), [Verdict::Service]);
+        assert_eq!(verdicts("<script name='a' file='/a'/>", "script:a", &[0]), [FailureEffect::Service]);
     }
 
     #[test]
@@ -225,7 +230,7 @@ mod tests {
     fn restarts_are_bounded_only_if_both_limits_are_given() {
         let script = |more: &str| format!("<script name='a' file='/a' __independent_subtree='yes' {more}/>");
         let both = script("__max_restarts='1' __restart_expire_time='1m'");
-        assert_eq!(verdicts(&both, "script:a", &[0, 59]), [restart("script:a"), Verdict::Service]);
+        assert_eq!(verdicts(&both, "script:a", &[0, 59]), [restart("script:a"), FailureEffect::Service]);
         assert_eq!(verdicts(&both, "script:a", &[0, 60]), [restart("script:a"), restart("script:a")]);
         let one = script("__max_restarts='1'");
         assert_eq!(verdicts(&one, "script:a", &[0, 1]), [restart("script:a"), restart("script:a")]);
@@ -234,7 +239,7 @@ mod tests {
     #[test]
     fn a_non_critical_subtree_is_given_up_at_once_or_when_its_restarts_are_used_up() {
         let script = |more: &str| format!("<script name='a' file='/a' __independent_subtree='non-critical' {more}/>");
-        let rest = || Verdict::Repair(Repair::Rest(ResourceName::from("script:a")));
+        let rest = || FailureEffect::Repair(Repair::Rest(ResourceName::from("script:a")));
         assert_eq!(verdicts(&script(""), "script:a", &[0]), [rest()]);
         let counted = script("__max_restarts='2' __restart_expire_time='10m'");
         assert_eq!(verdicts(&counted, "script:a", &[0, 1, 2]), [restart("script:a"), restart("script:a"), rest()]);
@@ -251,11 +256,11 @@ mod tests {
     #[test]
     fn failures_are_tolerated_within_their_window_only_if_both_limits_are_given() {
         let script = |more: &str| format!("<script name='a' file='/a' {more}/>");
-        let tolerated = |count| Verdict::Tolerated { count, max: 2 };
+        let tolerated = |count| FailureEffect::Tolerated { count, max: 2 };
         let both = script("__max_failures='2' __failure_expire_time='1m'");
-        assert_eq!(verdicts(&both, "script:a", &[0, 10, 20]), [tolerated(1), tolerated(2), Verdict::Service]);
+        assert_eq!(verdicts(&both, "script:a", &[0, 10, 20]), [tolerated(1), tolerated(2), FailureEffect::Service]);
         assert_eq!(verdicts(&both, "script:a", &[0, 10, 60]), [tolerated(1), tolerated(2), tolerated(2)]);
-        assert_eq!(verdicts(&script("__max_failures='2'"), "script:a", &[0]), [Verdict::Service]);
+        assert_eq!(verdicts(&script("__max_failures='2'"), "script:a", &[0]), [FailureEffect::Service]);
     }
 
     #[test]

@@ -9,14 +9,14 @@ use shared::status::{Failure, ResourceState, ResourceStatus};
 
 use crate::event::Operation;
 use crate::message::ReportOutcome;
-use crate::runner::assignment::{LocalReport, QuorumHere};
+use crate::runner::assignment::{LocalQuorum, LocalReport};
 use crate::runner::attempts::Attempts;
 use crate::runner::isolation::Parts;
 use crate::runner::sequence::{Agents, Sequence};
 
 /// Node-local data about a service, in any state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Local {
+pub(crate) struct LocalServiceData {
     /// The service as it was started or found, under the name of its record.
     pub(crate) service: Arc<Service>,
     pub(crate) resources: Vec<ResourceStatus>,
@@ -33,19 +33,19 @@ pub(crate) struct Local {
     pub(crate) is_needed: bool,
 }
 
-impl Local {
+impl LocalServiceData {
     /// Starts the next agent of an operation, unless one is running. Returns whether the operation has just finished.
     pub(crate) fn step(
         &mut self,
         sequence: &mut Sequence,
         epoch: Option<Epoch>,
         now: Time,
-        quorum: QuorumHere,
+        quorum: LocalQuorum,
         agents: &mut Agents<'_>,
         reports: &mut Vec<LocalReport>,
     ) -> bool {
         // A start waits while votes are being counted.
-        let waits = sequence.operation != Operation::Stop && quorum != QuorumHere::Yes && !sequence.todo.is_empty();
+        let waits = sequence.operation != Operation::Stop && quorum != LocalQuorum::Yes && !sequence.todo.is_empty();
         let waits = waits || (sequence.operation == Operation::Stop && self.is_needed && !sequence.todo.is_empty());
         if sequence.current.is_some() || waits {
             return false;

@@ -4,9 +4,9 @@ use shared::ids::{Epoch, Time};
 
 use crate::event::Operation;
 use crate::message::ReportOutcome;
-use crate::runner::assignment::{Ask, Assignment, LocalReport, QuorumHere, StopFor};
+use crate::runner::assignment::{Assignment, AssignmentContext, LocalQuorum, LocalReport, StopPurpose};
 use crate::runner::sequence::{Agents, Sequence};
-use crate::runner::service::{LocalService, Work};
+use crate::runner::service::{LocalService, ServiceActivity};
 use crate::state::replicated::node_name;
 
 impl LocalService {
@@ -15,7 +15,7 @@ impl LocalService {
         &mut self,
         now: Time,
         epoch: Epoch,
-        ask: Ask<'_>,
+        ask: AssignmentContext<'_>,
         agents: &mut Agents<'_>,
         reports: &mut Vec<LocalReport>,
     ) {
@@ -27,32 +27,33 @@ impl LocalService {
         let peer = peer.zip(ask.conf).map(|(peer, conf)| node_name(conf, peer)).unwrap_or_default();
         match (ask.assignment, &mut *work) {
             // In progress, or reported and waiting for the state.
-            (_, Work::Moving { .. } | Work::Stopping { .. }) => {}
-            (Assignment::MigrateTo(_), Work::Stopped { purpose }) if purpose.epoch() == Some(epoch) => {}
+            (_, ServiceActivity::Moving { .. } | ServiceActivity::Stopping { .. }) => {}
+            (Assignment::MigrateTo(_), ServiceActivity::Stopped { purpose }) if purpose.epoch() == Some(epoch) => {}
             // The service was being stopped for lack of quorum when the decision was made: its report came too late.
-            (Assignment::MigrateTo(_), Work::Stopped { purpose }) => {
-                *purpose = StopFor::Inquorate(epoch);
+            (Assignment::MigrateTo(_), ServiceActivity::Stopped { purpose }) => {
+                *purpose = StopPurpose::Inquorate(epoch);
                 reports.push(local.report(epoch, ReportOutcome::StoppedInquorate));
             }
-            (Assignment::MigrateTo(_), Work::Running(running)) => {
+            (Assignment::MigrateTo(_), ServiceActivity::Running(running)) => {
                 if running.change.is_some() {
                     return;
                 }
                 agents.abort_checks(&running.checks);
                 let sequence = Sequence::migrate(&local.service, Operation::MigrateTo, peer);
-                *work = Work::Moving { epoch, sequence };
+                *work = ServiceActivity::Moving { epoch, sequence };
             }
             // It was found stopped while the decision was being delivered.
             (
                 Assignment::MigrateTo(_),
-                Work::StopFailed { epoch: reported_in, .. } | Work::StartFailed { epoch: reported_in },
+                ServiceActivity::StopFailed { epoch: reported_in, .. }
+                | ServiceActivity::StartFailed { epoch: reported_in },
             ) if *reported_in != epoch => {
                 *reported_in = epoch;
                 reports.push(local.report(epoch, ReportOutcome::MigrationFailed { failure: local.not_whole(now) }));
             }
-            (Assignment::MigrateFrom(_), _) if ask.quorum == QuorumHere::Yes => {
+            (Assignment::MigrateFrom(_), _) if ask.quorum == LocalQuorum::Yes => {
                 let sequence = Sequence::migrate(&local.service, Operation::MigrateFrom, peer);
-                *work = Work::Moving { epoch, sequence };
+                *work = ServiceActivity::Moving { epoch, sequence };
             }
             _ => {}
         }

@@ -33,13 +33,15 @@ use shared::status::{Failure, ResourceState};
 use shared::text::ServiceState;
 
 use crate::event::{Action, Operation, RunId};
-use crate::runner::assignment::{Ask, Assignment, Grants, LocalReport, QuorumHere, StopFor, assignment};
-use crate::runner::change::Running;
+use crate::runner::assignment::{
+    Assignment, AssignmentContext, Grants, LocalQuorum, LocalReport, StopPurpose, assignment,
+};
+use crate::runner::change::RunningService;
 use crate::runner::isolation::Repair;
-use crate::runner::probe::Probing;
-use crate::runner::ready::Ready;
+use crate::runner::probe::StartupProbe;
+use crate::runner::ready::ReadyResources;
 use crate::runner::sequence::{Agents, Runs, Sequence, run_agent, statuses};
-use crate::runner::service::{LocalService, Work};
+use crate::runner::service::{LocalService, ServiceActivity};
 use crate::runner::timetable::Timetable;
 use crate::state::dependency::reachable;
 use crate::state::migration::can_migrate;
@@ -50,7 +52,7 @@ use crate::types::Claim;
 pub(crate) struct Runner {
     pub(crate) services: BTreeMap<ServiceName, LocalService>,
     pub(crate) runs: Runs,
-    probing: Probing,
+    probing: StartupProbe,
     /// The results of the initial probes have been processed.
     claimed: bool,
     /// The content of `Action::KeepStarted`.
@@ -62,7 +64,7 @@ pub(crate) struct Runner {
 
 /// What keeps running on a node that has discarded its state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Keep {
+pub(crate) enum ServicesToKeep {
     Nothing,
     /// Services that run completely, and always-ready resources. The next state decides about them, as after a restart
     /// of the daemon.
@@ -83,7 +85,7 @@ impl Runner {
         let started = renames::started_as_in(conf, started);
         let trees = conf.services.iter().chain(started.values().filter_map(|trees| trees.first()));
         let instances: BTreeMap<_, _> = trees.map(|tree| (tree.name.clone(), tree.instance().clone())).collect();
-        self.probing = Probing::new(conf, started);
+        self.probing = StartupProbe::new(conf, started);
         for (id, service, resource) in self.probing.ask(|| self.runs.new_id()) {
             let names = (&service, instances.get(&service).unwrap_or(&service));
             actions.push(run_agent(id, names, &resource, Operation::Monitor, 0, None));
@@ -103,17 +105,17 @@ impl Runner {
                 Claim::Part if found.is_ready => {
                     self.runs.uses.take_all(&entry.local.service);
                     entry.local.resources = statuses(&entry.local.service, ResourceState::Started, Time(0));
-                    Work::Ready(Ready::new(Sequence::start(&Service::empty(name.clone()))))
+                    ServiceActivity::Ready(ReadyResources::new(Sequence::start(&Service::empty(name.clone()))))
                 }
                 Claim::Full => {
                     self.runs.uses.take_all(&entry.local.service);
-                    let mut running = Running::new(Epoch(u64::MAX));
+                    let mut running = RunningService::new(Epoch(u64::MAX));
                     // If a part runs only partially, its running resources are stopped.
                     running.queue.extend(found.stopped_parts.iter().cloned().map(Repair::Rest));
                     entry.local.parts.stopped = found.stopped_parts;
-                    Work::Running(running)
+                    ServiceActivity::Running(running)
                 }
-                Claim::Part => Work::StartFailed { epoch: Epoch(u64::MAX) },
+                Claim::Part => ServiceActivity::StartFailed { epoch: Epoch(u64::MAX) },
             };
             self.services.insert(name, entry);
         }
@@ -125,36 +127,40 @@ impl Runner {
         self.services
             .iter()
             // Always-ready resources may run alongside the service.
-            .filter(|(_, entry)| !matches!(entry.work, Work::Stopped { .. } | Work::Ready(_)))
+            .filter(|(_, entry)| !matches!(entry.work, ServiceActivity::Stopped { .. } | ServiceActivity::Ready(_)))
             .map(|(name, entry)| (name.clone(), if entry.work.runs_completely() { Claim::Full } else { Claim::Part }))
             .collect()
     }
 
     /// Whether no resource is still stopping or has failed to stop.
     pub(crate) fn is_idle(&self) -> bool {
-        self.services.values().all(|entry| matches!(entry.work, Work::Stopped { .. }))
+        self.services.values().all(|entry| matches!(entry.work, ServiceActivity::Stopped { .. }))
     }
 
     /// No agent starts, stops or changes resources on this node, and none is about to.
     pub(crate) fn is_steady(&self) -> bool {
         self.services.values().all(|entry| match &entry.work {
-            Work::Starting { .. } => false,
+            ServiceActivity::Starting { .. } => false,
             // The service that needs a copy may be waiting for an operator.
-            Work::Stopping { sequence, .. } => {
+            ServiceActivity::Stopping { sequence, .. } => {
                 entry.local.is_needed && sequence.current.is_none() && !sequence.todo.is_empty()
             }
             // After a failed migration, `Moving` lasts until an operator disables the service.
-            Work::Moving { sequence, .. } | Work::Preparing { sequence, .. } | Work::Ready(Ready { sequence, .. }) => {
+            ServiceActivity::Moving { sequence, .. }
+            | ServiceActivity::Preparing { sequence, .. }
+            | ServiceActivity::Ready(ReadyResources { sequence, .. }) => {
                 sequence.current.is_none() && sequence.todo.is_empty()
             }
-            Work::Running(running) => running.change.is_none() && running.queue.is_empty(),
-            Work::Stopped { .. } | Work::StartFailed { .. } | Work::StopFailed { .. } => true,
+            ServiceActivity::Running(running) => running.change.is_none() && running.queue.is_empty(),
+            ServiceActivity::Stopped { .. }
+            | ServiceActivity::StartFailed { .. }
+            | ServiceActivity::StopFailed { .. } => true,
         })
     }
 
     /// Services that run, or may run, on this node.
     pub(crate) fn not_stopped(&self) -> Vec<ServiceName> {
-        let running = self.services.iter().filter(|(_, entry)| !matches!(entry.work, Work::Stopped { .. }));
+        let running = self.services.iter().filter(|(_, entry)| !matches!(entry.work, ServiceActivity::Stopped { .. }));
         running.map(|(name, _)| name.clone()).collect()
     }
 
@@ -162,7 +168,7 @@ impl Runner {
     pub(crate) fn failed_to_stop(&self) -> Vec<ServiceName> {
         self.services
             .iter()
-            .filter(|(_, entry)| matches!(entry.work, Work::StopFailed { .. }))
+            .filter(|(_, entry)| matches!(entry.work, ServiceActivity::StopFailed { .. }))
             .map(|(name, _)| name.clone())
             .collect()
     }
@@ -170,13 +176,16 @@ impl Runner {
     /// Whether the last stop of the service has failed, also while it is repeated.
     pub(crate) fn is_unstopped(&self, name: &ServiceName) -> bool {
         self.services.get(name).is_some_and(|entry| {
-            entry.local.stop_failure.is_some() && matches!(entry.work, Work::StopFailed { .. } | Work::Stopping { .. })
+            entry.local.stop_failure.is_some()
+                && matches!(entry.work, ServiceActivity::StopFailed { .. } | ServiceActivity::Stopping { .. })
         })
     }
 
     /// Every stop has finished, successfully or not.
     pub(crate) fn is_settled(&self) -> bool {
-        self.services.values().all(|entry| matches!(entry.work, Work::Stopped { .. } | Work::StopFailed { .. }))
+        self.services
+            .values()
+            .all(|entry| matches!(entry.work, ServiceActivity::Stopped { .. } | ServiceActivity::StopFailed { .. }))
     }
 
     /// Reconciles this node with any changes in the state. Called after every event.
@@ -223,7 +232,7 @@ impl Runner {
         let kept = self.keep_started(&names);
         // Returned before the starts that it records.
         actions.splice(first..first, kept);
-        if grants.quorum != QuorumHere::No {
+        if grants.quorum != LocalQuorum::No {
             self.start_checks(now, grants, &names, actions);
         }
         for name in &names {
@@ -238,8 +247,8 @@ impl Runner {
         let below = reachable(name, |it| self.services.get(it).into_iter().flat_map(|it| &it.local.service.needs));
         self.services.iter().filter(|(user, _)| !below.contains(user)).any(|(_, entry)| {
             let has_ended = match entry.work {
-                Work::Stopped { .. } => true,
-                Work::StopFailed { .. } => entry.local.stop_failure.is_some(),
+                ServiceActivity::Stopped { .. } => true,
+                ServiceActivity::StopFailed { .. } => entry.local.stop_failure.is_some(),
                 _ => false,
             };
             !has_ended && entry.local.service.needs.contains(name)
@@ -286,14 +295,20 @@ impl Runner {
         let assignment = match state {
             // A daemon that restarts without quorum must stop the services that the previous one had to stop
             // (architecture.md#quorum).
-            None if quorum == QuorumHere::No => Assignment::Foreign,
+            None if quorum == LocalQuorum::No => Assignment::Foreign,
             None => Assignment::Wait,
             Some(_) if grants.waits_for_database(name) => Assignment::Wait,
             Some((state, conf)) => assignment(state, conf, name, me),
         };
         let protocol = state.map_or(1, |(state, _)| state.protocol());
-        let ask =
-            Ask { assignment, record: grants.record(name), conf: state.map(|(_, conf)| conf), quorum, me, protocol };
+        let ask = AssignmentContext {
+            assignment,
+            record: grants.record(name),
+            conf: state.map(|(_, conf)| conf),
+            quorum,
+            me,
+            protocol,
+        };
         let (had_sequence, earlier) = (entry.work.sequence().is_some(), reports.len());
         entry.follow(now, ask, &mut Agents { runs: &mut self.runs, actions }, reports);
         if let Some(left) =
@@ -309,7 +324,7 @@ impl Runner {
         }
         // Resources that wait for their next attempt are kept.
         let waits = matches!(assignment, Assignment::Copy(_));
-        if !waits && grants.granted(name).is_none() && matches!(entry.work, Work::Stopped { .. }) {
+        if !waits && grants.granted(name).is_none() && matches!(entry.work, ServiceActivity::Stopped { .. }) {
             self.services.remove(name);
         }
     }
@@ -339,12 +354,12 @@ impl Runner {
     }
 
     /// Stops the services on this node, regardless of the state; for a node that has discarded its state.
-    pub(crate) fn stop_all(&mut self, keep: Keep, actions: &mut Vec<Action>) {
+    pub(crate) fn stop_all(&mut self, keep: ServicesToKeep, actions: &mut Vec<Action>) {
         let mut agents = Agents { runs: &mut self.runs, actions };
         for (name, entry) in &mut self.services {
-            let is_running = entry.work.runs_completely() || matches!(entry.work, Work::Ready(_));
-            if keep == Keep::Nothing || !is_running {
-                entry.begin_stop(StopFor::Foreign, &mut agents);
+            let is_running = entry.work.runs_completely() || matches!(entry.work, ServiceActivity::Ready(_));
+            if keep == ServicesToKeep::Nothing || !is_running {
+                entry.begin_stop(StopPurpose::Foreign, &mut agents);
             }
             self.noted.insert(name.clone());
         }
@@ -360,9 +375,9 @@ impl Runner {
         name: &ServiceName,
         state: ServiceState,
         epoch: Epoch,
-        quorum: QuorumHere,
+        quorum: LocalQuorum,
     ) {
-        if matches!(state, ServiceState::Starting | ServiceState::Migrating) && quorum != QuorumHere::Yes {
+        if matches!(state, ServiceState::Starting | ServiceState::Migrating) && quorum != LocalQuorum::Yes {
             return;
         }
         // The service was removed while it was failed, under an earlier daemon. No running resource was found, but
@@ -371,12 +386,12 @@ impl Runner {
         let mut entry = LocalService::new(Arc::clone(&service));
         entry.local.resources = statuses(&service, ResourceState::Stopped, now);
         entry.work = match state {
-            ServiceState::Starting => Work::Starting { epoch, sequence: Sequence::start(&service) },
+            ServiceState::Starting => ServiceActivity::Starting { epoch, sequence: Sequence::start(&service) },
             // A virtual machine that has migrated here is handled first.
-            ServiceState::Migrating => Work::Stopped { purpose: StopFor::Foreign },
+            ServiceState::Migrating => ServiceActivity::Stopped { purpose: StopPurpose::Foreign },
             // The state expects a service here that this node does not know: stop it before anything else.
-            ServiceState::Failed => Work::StopFailed { epoch, again: None },
-            _ => Work::StartFailed { epoch: Epoch(u64::MAX) },
+            ServiceState::Failed => ServiceActivity::StopFailed { epoch, again: None },
+            _ => ServiceActivity::StartFailed { epoch: Epoch(u64::MAX) },
         };
         self.services.insert(name.clone(), entry);
     }
@@ -424,10 +439,10 @@ impl Runner {
         let Some(failure) = failure.filter(|_| checked) else { return };
         match work {
             // Resources are expected to disappear while their part is being changed.
-            Work::Running(running) if running.change.is_none() => {
+            ServiceActivity::Running(running) if running.change.is_none() => {
                 running.take_check_failure(local, now, failure, reports);
             }
-            Work::Ready(ready) => ready.failure = Some(failure),
+            ServiceActivity::Ready(ready) => ready.failure = Some(failure),
             _ => {}
         }
     }
@@ -440,7 +455,7 @@ impl Runner {
         failure: Failure,
         reports: &mut Vec<LocalReport>,
     ) {
-        if let Some(LocalService { local, work: Work::Running(running) }) = self.services.get_mut(service)
+        if let Some(LocalService { local, work: ServiceActivity::Running(running) }) = self.services.get_mut(service)
             && running.change.is_none()
         {
             running.take_check_failure(local, now, failure, reports);
@@ -501,8 +516,8 @@ impl Runner {
                 continue;
             }
             let mut entry = LocalService::new(Arc::new(service.clone()));
-            entry.work = Work::StartFailed { epoch: Epoch(u64::MAX) };
-            entry.begin_stop(StopFor::Foreign, &mut Agents { runs: &mut self.runs, actions });
+            entry.work = ServiceActivity::StartFailed { epoch: Epoch(u64::MAX) };
+            entry.begin_stop(StopPurpose::Foreign, &mut Agents { runs: &mut self.runs, actions });
             self.services.insert(service.name.clone(), entry);
             self.noted.insert(service.name.clone());
         }

@@ -18,21 +18,21 @@ use crate::types::Claim;
 
 /// The checks in progress, and their results.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Probing {
+pub(crate) struct StartupProbe {
     runs: BTreeMap<RunId, (ServiceName, usize)>,
-    services: BTreeMap<ServiceName, Asked>,
+    services: BTreeMap<ServiceName, ServiceProbe>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Asked {
+struct ServiceProbe {
     configured: Option<Service>,
     /// More than one: a tree was being replaced by another when the earlier daemon stopped.
     started: Vec<Service>,
-    resources: Vec<(Resource, Option<Found>)>,
+    resources: Vec<(Resource, Option<ProbeResult>)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum ProbeResult {
     Running,
     Absent,
     /// Unknown: the resource may run.
@@ -41,7 +41,7 @@ pub(crate) enum Found {
 
 /// A service that already runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct FoundService {
+pub(crate) struct DiscoveredService {
     pub(crate) tree: Arc<Service>,
     pub(crate) claim: Claim,
     /// Non-critical parts of a complete service that do not run, identified by their root resource.
@@ -50,9 +50,9 @@ pub(crate) struct FoundService {
     pub(crate) is_ready: bool,
 }
 
-impl Probing {
+impl StartupProbe {
     pub(crate) fn new(conf: &Conf, started: BTreeMap<ServiceName, Vec<Service>>) -> Self {
-        let mut services: BTreeMap<ServiceName, Asked> = BTreeMap::new();
+        let mut services: BTreeMap<ServiceName, ServiceProbe> = BTreeMap::new();
         for (name, started) in started {
             services.entry(name).or_default().started = started;
         }
@@ -89,10 +89,10 @@ impl Probing {
     pub(crate) fn handle_run_finished(&mut self, id: RunId, code: Option<i32>) -> bool {
         let Some((service, index)) = self.runs.remove(&id) else { return false };
         let found = match code {
-            Some(0) => Found::Running,
+            Some(0) => ProbeResult::Running,
             // 7: not running; 5: not installed, so nothing can run.
-            Some(7 | 5) => Found::Absent,
-            _ => Found::Uncertain,
+            Some(7 | 5) => ProbeResult::Absent,
+            _ => ProbeResult::Uncertain,
         };
         if let Some((_, answer)) = self.services.get_mut(&service).and_then(|asked| asked.resources.get_mut(index)) {
             *answer = Some(found);
@@ -105,15 +105,15 @@ impl Probing {
     }
 
     /// The running services, each with its tree and whether that tree runs completely.
-    pub(crate) fn take_found(&mut self) -> Vec<(ServiceName, FoundService)> {
+    pub(crate) fn take_found(&mut self) -> Vec<(ServiceName, DiscoveredService)> {
         let services = std::mem::take(&mut self.services);
         services.into_iter().filter_map(|(name, asked)| asked.evaluate().map(|found| (name, found))).collect()
     }
 }
 
-impl Asked {
-    pub(crate) fn evaluate(self) -> Option<FoundService> {
-        if self.resources.iter().all(|(_, found)| *found == Some(Found::Absent)) {
+impl ServiceProbe {
+    pub(crate) fn evaluate(self) -> Option<DiscoveredService> {
+        if self.resources.iter().all(|(_, found)| *found == Some(ProbeResult::Absent)) {
             return None;
         }
         let trees = || self.started.iter().chain(&self.configured);
@@ -126,9 +126,9 @@ impl Asked {
         let whole =
             trees().filter(|tree| !replaced && !is_part(tree) && self.runs_as_owner()).find(|tree| self.is_whole(tree));
         if let Some(whole) = whole {
-            let missing = self.resources.iter().filter(|(_, found)| *found != Some(Found::Running));
+            let missing = self.resources.iter().filter(|(_, found)| *found != Some(ProbeResult::Running));
             let stopped_parts = missing.filter_map(|(resource, _)| non_critical_part(whole, &resource.name)).collect();
-            return Some(FoundService {
+            return Some(DiscoveredService {
                 tree: Arc::new(whole.clone()),
                 claim: Claim::Full,
                 stopped_parts,
@@ -137,10 +137,20 @@ impl Asked {
         }
         if let Some(ready) = ready.filter(|part| !replaced && self.is_whole(part)) {
             let stopped_parts = BTreeSet::new();
-            return Some(FoundService { tree: Arc::new(ready), claim: Claim::Part, stopped_parts, is_ready: true });
+            return Some(DiscoveredService {
+                tree: Arc::new(ready),
+                claim: Claim::Part,
+                stopped_parts,
+                is_ready: true,
+            });
         }
         let both = trees().cloned().reduce(|both, tree| joined(&both, &tree))?;
-        Some(FoundService { tree: Arc::new(both), claim: Claim::Part, stopped_parts: BTreeSet::new(), is_ready: false })
+        Some(DiscoveredService {
+            tree: Arc::new(both),
+            claim: Claim::Part,
+            stopped_parts: BTreeSet::new(),
+            is_ready: false,
+        })
     }
 
     /// Whether any single-node resource is running. The others may have been started here before a move, while the
@@ -152,7 +162,7 @@ impl Asked {
         };
         let shared: BTreeSet<ResourceName> = trees.flat_map(names).collect();
         let mut alone = self.resources.iter().filter(|(resource, _)| !shared.contains(&resource.name)).peekable();
-        alone.peek().is_none() || alone.any(|(_, found)| *found == Some(Found::Running))
+        alone.peek().is_none() || alone.any(|(_, found)| *found == Some(ProbeResult::Running))
     }
 
     /// The whole tree runs, except for non-critical parts, and nothing else does. A resource with the same name in
@@ -161,9 +171,9 @@ impl Asked {
         let own: Vec<Resource> = shared::tree::start_order(tree).into_iter().map(without_children).collect();
         let names: BTreeSet<&ResourceName> = own.iter().map(|resource| &resource.name).collect();
         self.resources.iter().all(|(resource, found)| match found {
-            Some(Found::Running) => names.contains(&resource.name),
-            Some(Found::Absent) => !own.contains(resource) || non_critical_part(tree, &resource.name).is_some(),
-            Some(Found::Uncertain) => own.contains(resource) && non_critical_part(tree, &resource.name).is_some(),
+            Some(ProbeResult::Running) => names.contains(&resource.name),
+            Some(ProbeResult::Absent) => !own.contains(resource) || non_critical_part(tree, &resource.name).is_some(),
+            Some(ProbeResult::Uncertain) => own.contains(resource) && non_critical_part(tree, &resource.name).is_some(),
             None => false,
         })
     }
@@ -203,7 +213,7 @@ mod tests {
         let trees: Vec<Service> = started.iter().map(|inside| conf_of(inside).services.remove(0)).collect();
         let name = ServiceName::from("service:web");
         let journal = if trees.is_empty() { BTreeMap::new() } else { BTreeMap::from([(name, trees)]) };
-        let mut probing = Probing::new(&conf, journal);
+        let mut probing = StartupProbe::new(&conf, journal);
         let mut next = 0;
         let questions = probing.ask(|| {
             next += 1;
@@ -214,7 +224,7 @@ mod tests {
             assert!(probing.handle_run_finished(id, Some(code)));
         }
         assert!(probing.is_complete());
-        let (_, FoundService { tree, claim, stopped_parts, .. }) = probing.take_found().pop()?;
+        let (_, DiscoveredService { tree, claim, stopped_parts, .. }) = probing.take_found().pop()?;
         assert!(stopped_parts.is_empty() || claim == Claim::Full);
         let tree = Service {
             tree: tree.tree.iter().filter(|top| !stopped_parts.contains(&top.name)).cloned().collect(),

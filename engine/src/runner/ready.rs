@@ -6,12 +6,12 @@ use shared::status::Failure;
 use shared::tree::start_order;
 
 use crate::runner::checks::Check;
-use crate::runner::local::Local;
+use crate::runner::local::LocalServiceData;
 use crate::runner::sequence::Sequence;
 
 /// Resources that run here although their service runs on another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Ready {
+pub(crate) struct ReadyResources {
     pub(crate) sequence: Sequence,
     /// When all resources had started.
     pub(crate) since: Option<Time>,
@@ -22,13 +22,13 @@ pub(crate) struct Ready {
     pub(crate) demoted_in: Option<Epoch>,
 }
 
-impl Ready {
+impl ReadyResources {
     pub(crate) fn new(sequence: Sequence) -> Self {
         Self { sequence, since: None, checks: Vec::new(), failure: None, demoted_in: None }
     }
 
     /// Everything has started.
-    pub(crate) fn begin_checks(&mut self, local: &mut Local, now: Time) {
+    pub(crate) fn begin_checks(&mut self, local: &mut LocalServiceData, now: Time) {
         self.checks = start_order(&local.service).into_iter().map(|resource| Check::new(resource, now)).collect();
         self.since = Some(now);
         local.attempts.failure = None;

@@ -9,8 +9,8 @@ use shared::conf::renames::{self, Renames};
 use shared::ids::ServiceName;
 
 use crate::runner::Runner;
-use crate::runner::change::Aim;
-use crate::runner::service::Work;
+use crate::runner::change::ChangePurpose;
+use crate::runner::service::ServiceActivity;
 
 impl Runner {
     /// The instances of the renamed services on this node, for a hello.
@@ -42,8 +42,8 @@ impl Runner {
             }
             let update = |service: &mut Arc<Service>| *service = Arc::new(service.renamed(&all));
             update(&mut entry.local.service);
-            if let Work::Running(running) = &mut entry.work
-                && let Some(Aim::Reload(next)) = running.change.as_mut().map(|change| &mut change.aim)
+            if let ServiceActivity::Running(running) = &mut entry.work
+                && let Some(ChangePurpose::Reload(next)) = running.change.as_mut().map(|change| &mut change.aim)
             {
                 update(next);
             }

@@ -11,7 +11,7 @@ use shared::status::{Failure, ResourceState, ResourceStatus};
 use crate::event::{Action, Operation, Run, RunId};
 use crate::runner::checks::Check;
 use crate::runner::subtree::{non_critical_part, subtree_of, without_children};
-use crate::runner::uses::Uses;
+use crate::runner::uses::ResourceUses;
 
 /// The agents still to run, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -122,7 +122,7 @@ impl Sequence {
 pub(crate) struct Runs {
     services: BTreeMap<RunId, ServiceName>,
     next: u64,
-    pub(crate) uses: Uses,
+    pub(crate) uses: ResourceUses,
 }
 
 impl Runs {

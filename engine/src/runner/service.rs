@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use shared::agents::footprint::Thing;
+use shared::agents::footprint::FootprintItem;
 use shared::agents::mapping;
 use shared::conf::model::{Resource, Service};
 use shared::conf::overlap::{is_only_ready, overlapping};
@@ -12,16 +12,16 @@ use shared::tree::start_order;
 
 use crate::event::{Action, Operation, RunId};
 use crate::message::{PartRemedy, ReportOutcome};
-use crate::runner::assignment::{Ask, Assignment, LocalReport, QuorumHere, StopFor};
+use crate::runner::assignment::{Assignment, AssignmentContext, LocalQuorum, LocalReport, StopPurpose};
 use crate::runner::attempts::Attempts;
-use crate::runner::change::{Aim, Running};
+use crate::runner::change::{ChangePurpose, RunningService};
 use crate::runner::checks::Check;
 use crate::runner::isolation::Parts;
-use crate::runner::local::Local;
-use crate::runner::ready::Ready;
+use crate::runner::local::LocalServiceData;
+use crate::runner::ready::ReadyResources;
 use crate::runner::sequence::{Agents, Sequence};
 use crate::state::leftovers::{Leftover, held};
-use crate::state::record::{Record, StopAttempt};
+use crate::state::record::{ServiceRecord, StopAttempt};
 
 /// Retry interval for a failed stop that blocks this node.
 const STOP_AGAIN_MS: u64 = 10_000;
@@ -32,28 +32,28 @@ const OUTPUT_KEPT_BYTES: usize = 2_000;
 /// A service that runs, or may run, on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LocalService {
-    pub(crate) local: Local,
-    pub(crate) work: Work,
+    pub(crate) local: LocalServiceData,
+    pub(crate) work: ServiceActivity,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Work {
+pub(crate) enum ServiceActivity {
     Starting {
         epoch: Epoch,
         sequence: Sequence,
     },
     Stopping {
-        purpose: StopFor,
+        purpose: StopPurpose,
         sequence: Sequence,
     },
-    Running(Running),
+    Running(RunningService),
     /// Starts the overlapping resources of a service that will move here. After the report, it waits for the state.
     Preparing {
         epoch: Epoch,
         sequence: Sequence,
     },
     /// Always-ready resources are running or starting.
-    Ready(Ready),
+    Ready(ReadyResources),
     /// The service migrates from or to this node. A completed and reported migration waits for the state.
     Moving {
         epoch: Epoch,
@@ -61,7 +61,7 @@ pub(crate) enum Work {
     },
     /// The stop has finished; waits for the state to confirm it.
     Stopped {
-        purpose: StopFor,
+        purpose: StopPurpose,
     },
     /// The start in this epoch failed, or only parts were running: waits for the state to request the stop.
     StartFailed {
@@ -76,7 +76,7 @@ pub(crate) enum Work {
 
 impl LocalService {
     pub(crate) fn new(service: Arc<Service>) -> Self {
-        let local = Local {
+        let local = LocalServiceData {
             service,
             resources: Vec::new(),
             parts: Parts::default(),
@@ -86,21 +86,27 @@ impl LocalService {
             stop_failure: None,
             is_needed: false,
         };
-        Self { local, work: Work::Stopped { purpose: StopFor::Foreign } }
+        Self { local, work: ServiceActivity::Stopped { purpose: StopPurpose::Foreign } }
     }
 
     /// Reconciles the service with its assigned task.
-    pub(crate) fn follow(&mut self, now: Time, ask: Ask<'_>, agents: &mut Agents<'_>, reports: &mut Vec<LocalReport>) {
-        let was_stopping = matches!(self.work, Work::Stopping { .. });
-        self.local.is_untried = ask.record.is_some_and(Record::is_untried);
+    pub(crate) fn follow(
+        &mut self,
+        now: Time,
+        ask: AssignmentContext<'_>,
+        agents: &mut Agents<'_>,
+        reports: &mut Vec<LocalReport>,
+    ) {
+        let was_stopping = matches!(self.work, ServiceActivity::Stopping { .. });
+        self.local.is_untried = ask.record.is_some_and(ServiceRecord::is_untried);
         self.take_assignment(now, ask, agents, reports);
         self.advance(now, ask.quorum, agents, reports);
-        if was_stopping && !matches!(self.work, Work::Stopping { .. }) {
+        if was_stopping && !matches!(self.work, ServiceActivity::Stopping { .. }) {
             // An older stop has finished. The new task can start now, because no other event may follow.
             return self.follow(now, ask, agents, reports);
         }
         // Another part may have failed while the previous one was restarted.
-        while let (Assignment::Run(epoch), Work::Running(running)) = (ask.assignment, &mut self.work)
+        while let (Assignment::Run(epoch), ServiceActivity::Running(running)) = (ask.assignment, &mut self.work)
             && !ask.is_frozen()
             && running.has_queued_change()
         {
@@ -116,10 +122,18 @@ impl LocalService {
     }
 
     /// Starts the required operation if it is not in progress.
-    fn take_assignment(&mut self, now: Time, ask: Ask<'_>, agents: &mut Agents<'_>, reports: &mut Vec<LocalReport>) {
+    fn take_assignment(
+        &mut self,
+        now: Time,
+        ask: AssignmentContext<'_>,
+        agents: &mut Agents<'_>,
+        reports: &mut Vec<LocalReport>,
+    ) {
         let Self { local, work } = self;
         match (ask.assignment, &mut *work) {
-            (Assignment::Wait | Assignment::Leave, Work::StopFailed { again: Some(again), .. }) if *again <= now => {
+            (Assignment::Wait | Assignment::Leave, ServiceActivity::StopFailed { again: Some(again), .. })
+                if *again <= now =>
+            {
                 *again = now.plus_ms(STOP_AGAIN_MS);
             }
             (Assignment::Wait | Assignment::Leave, _) => {}
@@ -128,134 +142,158 @@ impl LocalService {
                 | Assignment::Run(epoch)
                 | Assignment::MigrateTo(epoch)
                 | Assignment::MigrateFrom(epoch),
-                Work::Starting { .. }
-                | Work::Running(_)
-                | Work::Moving { .. }
-                | Work::Preparing { .. }
-                | Work::Ready(_),
-            ) if ask.quorum == QuorumHere::No => self.begin_stop(StopFor::Inquorate(epoch), agents),
+                ServiceActivity::Starting { .. }
+                | ServiceActivity::Running(_)
+                | ServiceActivity::Moving { .. }
+                | ServiceActivity::Preparing { .. }
+                | ServiceActivity::Ready(_),
+            ) if ask.quorum == LocalQuorum::No => self.begin_stop(StopPurpose::Inquorate(epoch), agents),
             (Assignment::Prepare(epoch), _) => self.prepare(now, epoch, ask, agents),
-            (Assignment::Start(epoch), Work::Preparing { .. } | Work::Ready(_)) => {
+            (Assignment::Start(epoch), ServiceActivity::Preparing { .. } | ServiceActivity::Ready(_)) => {
                 self.start_prepared(now, epoch, ask, agents);
             }
             (Assignment::Start(epoch), _) => self.start(now, epoch, ask, agents),
             // The service is marked as started because the completed start was reported.
-            (Assignment::Run(epoch), Work::Starting { sequence, .. } | Work::Moving { sequence, .. }) => {
+            (
+                Assignment::Run(epoch),
+                ServiceActivity::Starting { sequence, .. } | ServiceActivity::Moving { sequence, .. },
+            ) => {
                 let mut running = local.run(now, epoch, std::mem::take(&mut sequence.skipped), agents);
                 running.check_soon(&sequence.started_before, now);
-                *work = Work::Running(running);
+                *work = ServiceActivity::Running(running);
             }
             (Assignment::MigrateTo(epoch) | Assignment::MigrateFrom(epoch), _) => {
                 self.follow_migration(now, epoch, ask, agents, reports);
             }
-            (Assignment::Run(epoch), Work::Preparing { .. } | Work::Ready(_)) => {
-                self.begin_stop(StopFor::Inquorate(epoch), agents)
+            (Assignment::Run(epoch), ServiceActivity::Preparing { .. } | ServiceActivity::Ready(_)) => {
+                self.begin_stop(StopPurpose::Inquorate(epoch), agents)
             }
-            (Assignment::Run(epoch), Work::Running(running)) => running.follow(local, now, epoch, ask, agents, reports),
-            (Assignment::Run(epoch), Work::Stopped { purpose }) if *purpose != StopFor::Inquorate(epoch) => {
+            (Assignment::Run(epoch), ServiceActivity::Running(running)) => {
+                running.follow(local, now, epoch, ask, agents, reports)
+            }
+            (Assignment::Run(epoch), ServiceActivity::Stopped { purpose })
+                if *purpose != StopPurpose::Inquorate(epoch) =>
+            {
                 // Stopped on this node in an earlier epoch: repeat the report.
-                *purpose = StopFor::Inquorate(epoch);
+                *purpose = StopPurpose::Inquorate(epoch);
                 reports.push(local.report(epoch, ReportOutcome::StoppedInquorate));
             }
             // A failed check has no effect while the service is frozen; it is reported when the service is unfrozen.
-            (Assignment::Run(_), Work::StartFailed { .. } | Work::StopFailed { .. }) if ask.is_frozen() => {}
-            (Assignment::Run(epoch), Work::StartFailed { .. }) => {
+            (Assignment::Run(_), ServiceActivity::StartFailed { .. } | ServiceActivity::StopFailed { .. })
+                if ask.is_frozen() => {}
+            (Assignment::Run(epoch), ServiceActivity::StartFailed { .. }) => {
                 // The service is marked as running, but some resources are not running.
-                *work = Work::StopFailed { epoch, again: None };
+                *work = ServiceActivity::StopFailed { epoch, again: None };
                 reports.push(local.report(epoch, ReportOutcome::CheckFailed { failure: local.not_whole(now) }));
             }
-            (Assignment::Run(epoch), Work::StopFailed { epoch: failed, .. }) if *failed != epoch => {
+            (Assignment::Run(epoch), ServiceActivity::StopFailed { epoch: failed, .. }) if *failed != epoch => {
                 // The report in the earlier epoch was too late; the service is still marked as running.
                 *failed = epoch;
                 reports.push(local.report(epoch, ReportOutcome::CheckFailed { failure: local.not_whole(now) }));
             }
             // This failure does not belong to the requested stop, which comes next.
-            (Assignment::Stop(_), Work::Stopping { purpose: StopFor::Again(_), .. }) => {}
-            (Assignment::Stop(epoch), Work::Stopping { purpose, .. }) => *purpose = StopFor::Assignment(epoch),
-            (Assignment::Stop(epoch), Work::Stopped { purpose }) if *purpose == StopFor::Assignment(epoch) => {}
-            (Assignment::Stop(epoch), Work::Stopped { purpose }) => {
-                *purpose = StopFor::Assignment(epoch);
+            (Assignment::Stop(_), ServiceActivity::Stopping { purpose: StopPurpose::Again(_), .. }) => {}
+            (Assignment::Stop(epoch), ServiceActivity::Stopping { purpose, .. }) => {
+                *purpose = StopPurpose::Assignment(epoch)
+            }
+            (Assignment::Stop(epoch), ServiceActivity::Stopped { purpose })
+                if *purpose == StopPurpose::Assignment(epoch) => {}
+            (Assignment::Stop(epoch), ServiceActivity::Stopped { purpose }) => {
+                *purpose = StopPurpose::Assignment(epoch);
                 reports.push(local.report(epoch, ReportOutcome::Stopped));
             }
             // The report is being sent; the resulting task will have another epoch.
-            (Assignment::Stop(epoch), Work::StopFailed { epoch: failed, .. }) if *failed == epoch => {}
-            (Assignment::Stop(epoch), Work::Ready(ready)) if ready.demoted_in == Some(epoch) => {}
+            (Assignment::Stop(epoch), ServiceActivity::StopFailed { epoch: failed, .. }) if *failed == epoch => {}
+            (Assignment::Stop(epoch), ServiceActivity::Ready(ready)) if ready.demoted_in == Some(epoch) => {}
             (Assignment::Stop(epoch), _) => {
-                self.begin_stop(StopFor::Assignment(epoch), agents);
+                self.begin_stop(StopPurpose::Assignment(epoch), agents);
                 self.ask_failed(ask);
                 self.spare_replicas(ask);
                 if ask.record.is_some_and(|record| record.copies.has_prepared()) {
                     self.stop_overlapping_last();
                 }
             }
-            (Assignment::StopAgain(_), Work::Stopping { .. }) => {}
-            (Assignment::StopAgain(_), Work::StopFailed { again: Some(again), .. }) if *again > now => {}
-            (Assignment::StopAgain(epoch), Work::Stopped { purpose }) => {
-                if *purpose != StopFor::Again(epoch) {
-                    *purpose = StopFor::Again(epoch);
+            (Assignment::StopAgain(_), ServiceActivity::Stopping { .. }) => {}
+            (Assignment::StopAgain(_), ServiceActivity::StopFailed { again: Some(again), .. }) if *again > now => {}
+            (Assignment::StopAgain(epoch), ServiceActivity::Stopped { purpose }) => {
+                if *purpose != StopPurpose::Again(epoch) {
+                    *purpose = StopPurpose::Again(epoch);
                     reports.push(local.report(epoch, ReportOutcome::Stopped));
                 }
             }
             (Assignment::StopAgain(epoch), _) => {
-                self.begin_stop(StopFor::Again(epoch), agents);
+                self.begin_stop(StopPurpose::Again(epoch), agents);
                 self.ask_failed(ask);
             }
-            (Assignment::Copy(task), Work::Preparing { .. } | Work::Ready(_) | Work::Stopped { .. }) => {
+            (
+                Assignment::Copy(task),
+                ServiceActivity::Preparing { .. } | ServiceActivity::Ready(_) | ServiceActivity::Stopped { .. },
+            ) => {
                 self.keep_copy(now, task, ask, agents);
             }
-            (Assignment::Foreign | Assignment::Copy(_), Work::Stopping { .. } | Work::Stopped { .. }) => {}
+            (
+                Assignment::Foreign | Assignment::Copy(_),
+                ServiceActivity::Stopping { .. } | ServiceActivity::Stopped { .. },
+            ) => {}
             // An operator disabled the service and was warned that it did not stop. Nothing waits for the stop any
             // more.
-            (Assignment::Foreign | Assignment::Copy(_), Work::StopFailed { again: None, .. }) if ask.is_given_up() => {
-                *work = Work::Stopped { purpose: StopFor::Foreign };
+            (Assignment::Foreign | Assignment::Copy(_), ServiceActivity::StopFailed { again: None, .. })
+                if ask.is_given_up() =>
+            {
+                *work = ServiceActivity::Stopped { purpose: StopPurpose::Foreign };
             }
             // This node gets no services until this one has stopped, so the stop is repeated.
-            (Assignment::Foreign | Assignment::Copy(_), Work::StopFailed { again: Some(again), .. })
+            (Assignment::Foreign | Assignment::Copy(_), ServiceActivity::StopFailed { again: Some(again), .. })
                 if *again > now => {}
-            (Assignment::Foreign | Assignment::Copy(_), _) => self.begin_stop(StopFor::Foreign, agents),
+            (Assignment::Foreign | Assignment::Copy(_), _) => self.begin_stop(StopPurpose::Foreign, agents),
             // Already stopping, or the result is already reported.
-            (Assignment::Run(_), Work::Stopping { .. } | Work::Stopped { .. } | Work::StopFailed { .. }) => {}
+            (
+                Assignment::Run(_),
+                ServiceActivity::Stopping { .. } | ServiceActivity::Stopped { .. } | ServiceActivity::StopFailed { .. },
+            ) => {}
         }
     }
 
     /// Ends the current operation of the tree (checks and starts immediately, changes and migrations after the
     /// current agent) and stops the tree.
-    pub(crate) fn begin_stop(&mut self, purpose: StopFor, agents: &mut Agents<'_>) {
+    pub(crate) fn begin_stop(&mut self, purpose: StopPurpose, agents: &mut Agents<'_>) {
         let mut stop = Sequence::stop(&self.local.service);
         match &mut self.work {
-            Work::Stopping { purpose: known, .. } => {
+            ServiceActivity::Stopping { purpose: known, .. } => {
                 *known = purpose;
                 return;
             }
-            Work::Stopped { .. } => return,
-            Work::Starting { sequence, .. } | Work::Moving { sequence, .. } | Work::Preparing { sequence, .. } => {
+            ServiceActivity::Stopped { .. } => return,
+            ServiceActivity::Starting { sequence, .. }
+            | ServiceActivity::Moving { sequence, .. }
+            | ServiceActivity::Preparing { sequence, .. } => {
                 stop.current = sequence.current.take();
                 // A start may hang until its timeout, and the stop reverts it anyway. A migration is not interrupted.
                 if let Some((id, _)) = stop.current.as_ref().filter(|_| sequence.operation == Operation::Start) {
                     agents.actions.push(Action::AbortRun { id: *id });
                 }
             }
-            Work::Running(running) => {
+            ServiceActivity::Running(running) => {
                 agents.abort_checks(&running.checks);
                 stop.current = running.change.as_mut().and_then(|change| change.sequence_mut().current.take());
             }
-            Work::Ready(ready) => {
+            ServiceActivity::Ready(ready) => {
                 agents.abort_checks(&ready.checks);
                 stop.current = ready.sequence.current.take();
                 if let Some((id, _)) = &stop.current {
                     agents.actions.push(Action::AbortRun { id: *id });
                 }
             }
-            Work::StartFailed { .. } | Work::StopFailed { .. } => {}
+            ServiceActivity::StartFailed { .. } | ServiceActivity::StopFailed { .. } => {}
         }
         stop.cancelled = stop.current.is_some();
-        self.work = Work::Stopping { purpose, sequence: stop };
+        self.work = ServiceActivity::Stopping { purpose, sequence: stop };
     }
 
     /// An operator has disabled the service although it did not stop. If the agent's stop fails although the resource
     /// does not run, the service does not stay on this node forever.
-    fn ask_failed(&mut self, ask: Ask<'_>) {
-        if let Work::Stopping { sequence, .. } = &mut self.work {
+    fn ask_failed(&mut self, ask: AssignmentContext<'_>) {
+        if let ServiceActivity::Stopping { sequence, .. } = &mut self.work {
             sequence.asks_failed =
                 ask.record.is_some_and(|record| record.stop.attempt != StopAttempt::First || record.is_stuck());
         }
@@ -265,13 +303,13 @@ impl LocalService {
     pub(crate) fn advance(
         &mut self,
         now: Time,
-        quorum: QuorumHere,
+        quorum: LocalQuorum,
         agents: &mut Agents<'_>,
         reports: &mut Vec<LocalReport>,
     ) {
         let Self { local, work } = self;
         let (epoch, outcome) = match work {
-            Work::Starting { epoch, sequence } => {
+            ServiceActivity::Starting { epoch, sequence } => {
                 let epoch = *epoch;
                 if !local.step(sequence, Some(epoch), now, quorum, agents, reports) {
                     return;
@@ -286,25 +324,25 @@ impl LocalService {
                     // Parts that failed to start are handled once the service is marked as started.
                     None => (epoch, ReportOutcome::Started),
                     Some(failure) => {
-                        *work = Work::StartFailed { epoch };
+                        *work = ServiceActivity::StartFailed { epoch };
                         (epoch, ReportOutcome::StartFailed { failure })
                     }
                 }
             }
-            Work::Preparing { epoch, sequence } => {
+            ServiceActivity::Preparing { epoch, sequence } => {
                 let (epoch, has_ended) = (*epoch, local.step(sequence, None, now, quorum, agents, reports));
                 let Some(failure) = sequence.failure.take_if(|_| has_ended) else { return };
-                *work = Work::StartFailed { epoch };
+                *work = ServiceActivity::StartFailed { epoch };
                 (epoch, ReportOutcome::StartFailed { failure })
             }
-            Work::Ready(ready) => {
+            ServiceActivity::Ready(ready) => {
                 let has_ended = local.step(&mut ready.sequence, None, now, quorum, agents, reports);
                 if has_ended && !ready.has_failed() {
                     ready.begin_checks(local, now);
                 }
                 return;
             }
-            Work::Stopping { purpose, sequence } => {
+            ServiceActivity::Stopping { purpose, sequence } => {
                 let purpose = *purpose;
                 if let Some(epoch) = purpose.epoch().filter(|_| sequence.has_only_overlapping()) {
                     // The other resources can now start on another node. A repeated stop must not run their agents
@@ -320,33 +358,35 @@ impl LocalService {
                 if sequence.spares_replicas && failure.is_none() {
                     return self.end_demotion(now, purpose, agents, reports);
                 }
-                let repeated = matches!(purpose, StopFor::Foreign | StopFor::Again(_));
+                let repeated = matches!(purpose, StopPurpose::Foreign | StopPurpose::Again(_));
                 *work = match &failure {
-                    None => Work::Stopped { purpose },
-                    Some(_) => Work::StopFailed {
+                    None => ServiceActivity::Stopped { purpose },
+                    Some(_) => ServiceActivity::StopFailed {
                         epoch: purpose.epoch().unwrap_or(Epoch(u64::MAX)),
                         again: repeated.then(|| now.plus_ms(STOP_AGAIN_MS)),
                     },
                 };
                 match (failure, purpose) {
-                    (failure, StopFor::Foreign) => return local.attempts.note_stop(failure),
-                    (Some(_), StopFor::Again(_)) => return,
-                    (Some(failure), StopFor::Assignment(epoch) | StopFor::Inquorate(epoch)) => {
+                    (failure, StopPurpose::Foreign) => return local.attempts.note_stop(failure),
+                    (Some(_), StopPurpose::Again(_)) => return,
+                    (Some(failure), StopPurpose::Assignment(epoch) | StopPurpose::Inquorate(epoch)) => {
                         (epoch, ReportOutcome::StopFailed { failure })
                     }
-                    (None, StopFor::Assignment(epoch) | StopFor::Again(epoch)) => (epoch, ReportOutcome::Stopped),
-                    (None, StopFor::Inquorate(epoch)) => (epoch, ReportOutcome::StoppedInquorate),
+                    (None, StopPurpose::Assignment(epoch) | StopPurpose::Again(epoch)) => {
+                        (epoch, ReportOutcome::Stopped)
+                    }
+                    (None, StopPurpose::Inquorate(epoch)) => (epoch, ReportOutcome::StoppedInquorate),
                 }
             }
-            Work::Running(running) => {
+            ServiceActivity::Running(running) => {
                 let epoch = running.epoch;
                 let Err(failure) = running.advance(local, now, quorum, agents, reports) else { return };
                 agents.abort_checks(&running.checks);
                 // Waits for the state to request the stop.
-                *work = Work::StopFailed { epoch, again: None };
+                *work = ServiceActivity::StopFailed { epoch, again: None };
                 (epoch, ReportOutcome::CheckFailed { failure })
             }
-            Work::Moving { epoch, sequence } => {
+            ServiceActivity::Moving { epoch, sequence } => {
                 let epoch = *epoch;
                 if !local.step(sequence, Some(epoch), now, quorum, agents, reports) {
                     return;
@@ -354,13 +394,15 @@ impl LocalService {
                 match sequence.failure.take() {
                     Some(failure) => (epoch, ReportOutcome::MigrationFailed { failure }),
                     None if sequence.operation == Operation::MigrateTo => {
-                        *work = Work::Stopped { purpose: StopFor::Assignment(epoch) };
+                        *work = ServiceActivity::Stopped { purpose: StopPurpose::Assignment(epoch) };
                         (epoch, ReportOutcome::Migrated)
                     }
                     None => (epoch, ReportOutcome::Started),
                 }
             }
-            Work::Stopped { .. } | Work::StartFailed { .. } | Work::StopFailed { .. } => return,
+            ServiceActivity::Stopped { .. }
+            | ServiceActivity::StartFailed { .. }
+            | ServiceActivity::StopFailed { .. } => return,
         };
         reports.push(local.report(epoch, outcome));
     }
@@ -368,9 +410,9 @@ impl LocalService {
     /// The resource trees that may run: none after a stop, two while one is replaced by the other.
     pub(crate) fn trees(&self) -> Vec<Arc<Service>> {
         let next = match &self.work {
-            Work::Stopped { .. } => return Vec::new(),
-            Work::Running(running) => running.change.as_ref().and_then(|change| match &change.aim {
-                Aim::Reload(next) if *next != self.local.service => Some(Arc::clone(next)),
+            ServiceActivity::Stopped { .. } => return Vec::new(),
+            ServiceActivity::Running(running) => running.change.as_ref().and_then(|change| match &change.aim {
+                ChangePurpose::Reload(next) if *next != self.local.service => Some(Arc::clone(next)),
                 _ => None,
             }),
             _ => None,
@@ -381,7 +423,7 @@ impl LocalService {
     /// Reports resources of earlier configurations that the state still expects on this node, but that have stopped.
     pub(crate) fn report_cleared(&self, leftovers: &[Leftover], reports: &mut Vec<LocalReport>) {
         let trees = self.trees();
-        let has: Vec<Thing> = trees.iter().flat_map(|tree| start_order(tree)).flat_map(held).collect();
+        let has: Vec<FootprintItem> = trees.iter().flat_map(|tree| start_order(tree)).flat_map(held).collect();
         let gone = leftovers.iter().filter(|left| !has.contains(&left.thing));
         let gone: Vec<Leftover> = gone.cloned().collect();
         if !gone.is_empty() {
@@ -392,19 +434,21 @@ impl LocalService {
     /// When the next check or the next attempt to stop the service is due.
     pub(crate) fn next_check(&self) -> Option<Time> {
         match &self.work {
-            Work::Running(Running { checks, .. }) => {
+            ServiceActivity::Running(RunningService { checks, .. }) => {
                 checks.iter().filter_map(Check::next_due).chain(self.local.parts.next_resumption()).min()
             }
-            Work::Ready(Ready { checks, .. }) => checks.iter().filter_map(Check::next_due).min(),
-            Work::Stopped { .. } => self.local.attempts.next,
-            Work::StopFailed { again, .. } => *again,
+            ServiceActivity::Ready(ReadyResources { checks, .. }) => checks.iter().filter_map(Check::next_due).min(),
+            ServiceActivity::Stopped { .. } => self.local.attempts.next,
+            ServiceActivity::StopFailed { again, .. } => *again,
             _ => None,
         }
     }
 
     /// The resource that a run checks.
     pub(crate) fn checked_by(&self, id: RunId) -> Option<&ResourceName> {
-        let (Work::Running(Running { checks, .. }) | Work::Ready(Ready { checks, .. })) = &self.work else {
+        let (ServiceActivity::Running(RunningService { checks, .. })
+        | ServiceActivity::Ready(ReadyResources { checks, .. })) = &self.work
+        else {
             return None;
         };
         checks.iter().find(|check| check.run == Some(id)).map(|check| &check.resource.name)
@@ -476,33 +520,37 @@ impl LocalService {
         }
         let failure = failure(&check.resource, Operation::Monitor);
         match work {
-            Work::Running(running) => running.take_check_failure(local, now, failure, reports),
-            Work::Ready(ready) => ready.failure = Some(failure),
+            ServiceActivity::Running(running) => running.take_check_failure(local, now, failure, reports),
+            ServiceActivity::Ready(ready) => ready.failure = Some(failure),
             _ => {}
         }
     }
 
     /// Starts the service as configured. A service that was reported as stopped or failed in an epoch never starts in
     /// the same epoch: other nodes may already rely on the report.
-    pub(crate) fn start(&mut self, now: Time, epoch: Epoch, ask: Ask<'_>, agents: &mut Agents<'_>) {
+    pub(crate) fn start(&mut self, now: Time, epoch: Epoch, ask: AssignmentContext<'_>, agents: &mut Agents<'_>) {
         let may_start = match &self.work {
-            Work::Stopped { purpose } => purpose.epoch() != Some(epoch),
-            Work::StartFailed { epoch: failed } | Work::StopFailed { epoch: failed, .. } => *failed != epoch,
-            Work::Preparing { .. } | Work::Ready(_) => true,
+            ServiceActivity::Stopped { purpose } => purpose.epoch() != Some(epoch),
+            ServiceActivity::StartFailed { epoch: failed } | ServiceActivity::StopFailed { epoch: failed, .. } => {
+                *failed != epoch
+            }
+            ServiceActivity::Preparing { .. } | ServiceActivity::Ready(_) => true,
             // It failed to stop under an earlier daemon, and was found running.
-            Work::Running(running) => running.checks.is_empty() && running.change.is_none(),
-            Work::Starting { .. } | Work::Stopping { .. } | Work::Moving { .. } => false,
+            ServiceActivity::Running(running) => running.checks.is_empty() && running.change.is_none(),
+            ServiceActivity::Starting { .. } | ServiceActivity::Stopping { .. } | ServiceActivity::Moving { .. } => {
+                false
+            }
         };
-        let configured = ask.service(&self.local.service.name).filter(|_| may_start && ask.quorum == QuorumHere::Yes);
+        let configured = ask.service(&self.local.service.name).filter(|_| may_start && ask.quorum == LocalQuorum::Yes);
         if let Some(service) = configured {
-            self.work = Work::Starting { epoch, sequence: self.start_rest(service, now, agents) };
+            self.work = ServiceActivity::Starting { epoch, sequence: self.start_rest(service, now, agents) };
             self.local.parts = Parts::default();
             self.local.service = Arc::new(service.clone());
         }
     }
 }
 
-impl Work {
+impl ServiceActivity {
     /// Whether the service has started, and no part of it is being changed.
     pub(crate) fn runs_completely(&self) -> bool {
         matches!(self, Self::Running(running) if running.change.is_none())
@@ -511,7 +559,7 @@ impl Work {
     /// The checks of the running resources.
     pub(crate) fn checks_mut(&mut self) -> &mut [Check] {
         match self {
-            Self::Running(Running { checks, .. }) | Self::Ready(Ready { checks, .. }) => checks,
+            Self::Running(RunningService { checks, .. }) | Self::Ready(ReadyResources { checks, .. }) => checks,
             _ => &mut [],
         }
     }
@@ -532,9 +580,11 @@ impl Work {
     pub(crate) fn sequence_mut(&mut self) -> Option<(&mut Sequence, Option<Epoch>)> {
         match self {
             Self::Starting { epoch, sequence } | Self::Moving { epoch, sequence } => Some((sequence, Some(*epoch))),
-            Self::Preparing { sequence, .. } | Self::Ready(Ready { sequence, .. }) => Some((sequence, None)),
+            Self::Preparing { sequence, .. } | Self::Ready(ReadyResources { sequence, .. }) => Some((sequence, None)),
             Self::Stopping { purpose, sequence } => Some((sequence, purpose.epoch())),
-            Self::Running(Running { epoch, change, .. }) => Some((change.as_mut()?.sequence_mut(), Some(*epoch))),
+            Self::Running(RunningService { epoch, change, .. }) => {
+                Some((change.as_mut()?.sequence_mut(), Some(*epoch)))
+            }
             Self::Stopped { .. } | Self::StartFailed { .. } | Self::StopFailed { .. } => None,
         }
     }

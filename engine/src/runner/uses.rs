@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::model::{Conf, Resource, Service};
 use shared::conf::renames::{self, Renames};
 use shared::ids::{ResourceName, ServiceName};
@@ -16,29 +16,29 @@ use crate::state::leftovers::{self, Leftovers};
 
 /// Started resources that use something exclusively, by service and name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Uses {
-    by: BTreeMap<(ServiceName, ResourceName), Use>,
+pub(crate) struct ResourceUses {
+    by: BTreeMap<(ServiceName, ResourceName), ResourceUse>,
     stopping: BTreeMap<RunId, (ServiceName, ResourceName)>,
     /// Resources of earlier configurations that services of the cluster may still have.
     leftovers: Leftovers,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Use {
-    things: Vec<Thing>,
+struct ResourceUse {
+    things: Vec<FootprintItem>,
     /// The check of the resource has failed: a hanging server is stopped even if others use it.
     is_failed: bool,
     /// An agent is stopping the resource.
     is_stopping: bool,
 }
 
-impl Uses {
+impl ResourceUses {
     /// The resource is about to start, or already runs.
     pub(crate) fn take(&mut self, service: &ServiceName, resource: &Resource) {
         let things = things(resource);
         if !things.is_empty() {
             let key = (service.clone(), resource.name.clone());
-            self.by.insert(key, Use { things, is_failed: false, is_stopping: false });
+            self.by.insert(key, ResourceUse { things, is_failed: false, is_stopping: false });
         }
     }
 
@@ -55,12 +55,12 @@ impl Uses {
         let key = (service.clone(), resource.name.clone());
         let known = self.by.remove(&key);
         let things = things(resource);
-        let is_server = things.iter().any(|thing| matches!(thing, Thing::Server { .. }));
+        let is_server = things.iter().any(|thing| matches!(thing, FootprintItem::Server { .. }));
         let must_stop = is_server && known.is_some_and(|known| known.is_failed);
         let user = self.user(service, &things, |other| !other.is_stopping).filter(|_| !must_stop);
         if user.is_none() && !things.is_empty() {
             self.stopping.insert(id, key.clone());
-            self.by.insert(key, Use { things, is_failed: false, is_stopping: true });
+            self.by.insert(key, ResourceUse { things, is_failed: false, is_stopping: true });
         }
         user
     }
@@ -85,7 +85,12 @@ impl Uses {
         }
     }
 
-    fn user(&self, service: &ServiceName, things: &[Thing], counts: impl Fn(&Use) -> bool) -> Option<ServiceName> {
+    fn user(
+        &self,
+        service: &ServiceName,
+        things: &[FootprintItem],
+        counts: impl Fn(&ResourceUse) -> bool,
+    ) -> Option<ServiceName> {
         let mut others = self.by.iter().filter(|((name, _), other)| name != service && counts(other));
         others.find(|(_, other)| !things.is_empty() && other.things == things).map(|((name, _), _)| name.clone())
     }
@@ -128,7 +133,7 @@ mod tests {
     #[test]
     fn shared_resource_is_stopped_by_its_last_user() {
         let [x, y] = &services()[..] else { panic!("two services") };
-        let mut uses = Uses::default();
+        let mut uses = ResourceUses::default();
         uses.take_all(x);
         uses.take_all(y);
         let gfs = &x.tree[0];
@@ -143,7 +148,7 @@ mod tests {
     #[test]
     fn failed_server_is_stopped_even_if_shared() {
         let [x, y] = &services()[..] else { panic!("two services") };
-        let mut uses = Uses::default();
+        let mut uses = ResourceUses::default();
         uses.take_all(x);
         uses.take_all(y);
         uses.fail(&x.name, &x.tree[1].name);

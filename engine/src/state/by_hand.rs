@@ -2,12 +2,12 @@
 
 use shared::ids::{BootId, Time};
 
-use crate::types::MethodTried;
+use crate::types::MethodAttempt;
 
 /// A node that an operator fences from this node.
 #[derive(Debug, Clone)]
-pub(crate) struct ByHand {
+pub(crate) struct ManualFencing {
     pub(crate) boot: Option<BootId>,
     /// The methods that were tried, and the deadline for the report.
-    pub(crate) ended: Option<(Vec<MethodTried>, Time)>,
+    pub(crate) ended: Option<(Vec<MethodAttempt>, Time)>,
 }

@@ -12,8 +12,8 @@ use shared::text::ServiceState;
 use crate::state::copies::{CopyState, is_in_domain};
 use crate::state::dependency;
 use crate::state::placement::Load;
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
 
 /// What a node does with its copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(crate) enum CopyTask {
     Keep,
 }
 
-impl Record {
+impl ServiceRecord {
     /// For `copies="all"`: the service is started, or is about to be. Copies that a new cluster finds keep running.
     pub(crate) fn wants_copies(&self) -> bool {
         let is_new = self.state == ServiceState::Stopped && !self.pause.parked && !self.is_ordered_down();
@@ -32,7 +32,7 @@ impl Record {
     }
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// What the node does with its copy of a service. `None`: no copy may run there.
     pub(crate) fn copy_task(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> Option<CopyTask> {
         let is_everywhere = conf.services_with_copies().contains(name);
@@ -67,7 +67,7 @@ impl Replicated {
 
     /// For `copies="all"`: whether the node should run a copy.
     pub(crate) fn wants_copy(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
-        self.services.get(name).is_some_and(Record::wants_copies)
+        self.services.get(name).is_some_and(ServiceRecord::wants_copies)
             && self.is_copy_node(conf, name, node)
             && !self.lacks_support(conf, name, node)
     }
@@ -133,7 +133,7 @@ impl Replicated {
     fn is_copy_needed(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let mut users = conf.dependents(name).iter().filter_map(|other| conf.service(other));
         users.any(|user| {
-            let is_there = |record: &Record| match record.owner {
+            let is_there = |record: &ServiceRecord| match record.owner {
                 None if user.copies => record.copies.is_active_on(node),
                 _ => {
                     self.services.on(node).contains(&user.name)

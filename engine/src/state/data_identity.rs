@@ -12,10 +12,10 @@ use shared::status::{DatabaseReason, only_copy_refusal};
 
 use crate::database::{Condition, FirstData, RosterVersion, SavedRoster};
 use crate::state::database_view::DatabaseView;
-use crate::state::replicated::{Replicated, node_name};
-use crate::state::replication::Purpose;
+use crate::state::replicated::{ReplicatedState, node_name};
+use crate::state::replication::JobPurpose;
 
-impl Replicated {
+impl ReplicatedState {
     fn databases<'a>(&'a self, conf: &'a Conf) -> impl Iterator<Item = DatabaseView<'a>> {
         conf.services_with_database().iter().filter_map(|name| self.database(conf, name))
     }
@@ -76,7 +76,7 @@ impl DatabaseView<'_> {
         }
         // A new lineage makes all data foreign. Only its first copy is compared with cluster.conf.
         if let Some(roster) = self.replication.in_force().filter(|it| it.term == 0 && self.is_member(it.primary)) {
-            let has_tried = self.replication.report(roster.primary).is_some_and(|it| it.purpose == Purpose::Freeze);
+            let has_tried = self.replication.report(roster.primary).is_some_and(|it| it.purpose == JobPurpose::Freeze);
             return has_tried && self.reports_no_data(roster.primary);
         }
         let mut members = self.state.members.keys().filter(|node| self.involves(**node)).peekable();

@@ -9,7 +9,7 @@ use shared::text::ServiceState;
 use crate::database::{Condition, Position, Repair, Role, Roster};
 use crate::state::database_view::DatabaseView;
 use crate::state::replicated::node_name;
-use crate::state::replication::Purpose;
+use crate::state::replication::JobPurpose;
 use crate::types::AfterStop;
 
 impl DatabaseView<'_> {
@@ -96,7 +96,7 @@ impl DatabaseView<'_> {
             (ServiceState::Starting, _) => self.replication.links().is_none(),
             (ServiceState::Stopping | ServiceState::Recoverable, Some(owner)) => {
                 let leads = self.replication.roster.as_ref().is_some_and(|roster| roster.primary == owner);
-                let has_ended = |purpose| !matches!(purpose, Purpose::Lead(_) | Purpose::Watch);
+                let has_ended = |purpose| !matches!(purpose, JobPurpose::Lead(_) | JobPurpose::Watch);
                 leads && !self.replication.report(owner).is_some_and(|report| has_ended(report.purpose))
             }
             _ => false,
@@ -139,14 +139,14 @@ impl DatabaseView<'_> {
     }
 
     /// What the copy of a member must be. `None`: it stays as it is for now.
-    pub(crate) fn role(&self, node: NodeId) -> Option<(Role, Purpose)> {
+    pub(crate) fn role(&self, node: NodeId) -> Option<(Role, JobPurpose)> {
         let leads = self.replication.vacancy.is_none() && self.record.owner == Some(node);
         let is_leaving = self.state.members.get(&node).is_none_or(|member| member.leaving);
         if self.record.frozen {
             return Some(if is_leaving && !leads {
-                (Role::Stop, Purpose::Stop)
+                (Role::Stop, JobPurpose::Stop)
             } else {
-                (Role::Watch, Purpose::Watch)
+                (Role::Watch, JobPurpose::Watch)
             });
         }
         if leads {
@@ -157,7 +157,7 @@ impl DatabaseView<'_> {
         }
         let roster = self.replication.in_force()?;
         if !self.keeps_running(node, &roster.guarantors) {
-            return Some((Role::Stop, Purpose::Stop));
+            return Some((Role::Stop, JobPurpose::Stop));
         }
         let may_change = !roster.guarantors.contains(&node) && self.record.state == ServiceState::Started;
         let role = match self.replication.erasures.get(&node) {
@@ -173,7 +173,7 @@ impl DatabaseView<'_> {
                 may_restart: self.may_restart(node, roster),
             },
         };
-        Some((role, Purpose::Follow))
+        Some((role, JobPurpose::Follow))
     }
 
     /// Copies that have data are replaced one at a time, so that a fault of the source cannot ruin all of them.
@@ -187,9 +187,9 @@ impl DatabaseView<'_> {
             && self.wanted_standbys(roster).into_iter().any(is_first)
     }
 
-    fn primary_role(&self) -> Option<(Role, Purpose)> {
+    fn primary_role(&self) -> Option<(Role, JobPurpose)> {
         if self.replication.roster.is_none() {
-            return Some((Role::Watch, Purpose::Watch));
+            return Some((Role::Watch, JobPurpose::Watch));
         }
         let roster = self.replication.in_force()?;
         let promotion = self.replication.promotion.filter(|_| self.record.state == ServiceState::Starting);
@@ -199,7 +199,7 @@ impl DatabaseView<'_> {
             acknowledgers: self.names(roster.acknowledgers.iter().copied()).into_iter().collect(),
             waits: roster.is_synchronous && (is_strict || !roster.acknowledgers.is_empty()),
         };
-        Some((role, Purpose::Lead(roster.version)))
+        Some((role, JobPurpose::Lead(roster.version)))
     }
 
     /// A copy that is no longer wanted runs for as long as the others need it.
@@ -208,14 +208,14 @@ impl DatabaseView<'_> {
         self.wants_copy(node) || (needed.contains(&node) && others_stay())
     }
 
-    fn role_in_vacancy(&self, node: NodeId) -> Option<(Role, Purpose)> {
+    fn role_in_vacancy(&self, node: NodeId) -> Option<(Role, JobPurpose)> {
         let replication = self.replication;
         let Some(roster) = replication.newest() else {
-            return Some((Role::Stop, Purpose::Stop)).filter(|_| !self.wants_copy(node));
+            return Some((Role::Stop, JobPurpose::Stop)).filter(|_| !self.wants_copy(node));
         };
         let is_going_down = !replication.has_stepped_down(roster.primary);
         if node == roster.primary && is_going_down {
-            return Some((Role::Demote, Purpose::Demote));
+            return Some((Role::Demote, JobPurpose::Demote));
         }
         // The standbys receive the end of the log first.
         let has_crashed = replication.vacancy.as_ref().is_some_and(|vacancy| vacancy.has_crashed);
@@ -224,15 +224,15 @@ impl DatabaseView<'_> {
             return None;
         }
         if !self.is_wanted() || !self.keeps_running(node, &roster.informants()) {
-            return Some((Role::Stop, Purpose::Stop));
+            return Some((Role::Stop, JobPurpose::Stop));
         }
         // Without a roster, the lineage can still change, and a position would be that of the previous one.
         if roster.term == 0 && (node == roster.primary || replication.roster.is_none()) {
-            return replication.in_force().map(|_| (Role::Create, Purpose::Freeze));
+            return replication.in_force().map(|_| (Role::Create, JobPurpose::Freeze));
         }
         let is_behind = |best: Position| match replication.position(node) {
             Some(own) => own < best,
-            None => replication.report(node).is_some_and(|report| report.purpose == Purpose::CatchUp),
+            None => replication.report(node).is_some_and(|report| report.purpose == JobPurpose::CatchUp),
         };
         let ahead = replication.best().filter(|&(best, position)| {
             let may_follow = !replication.is_doubtful(node) && !replication.is_stray(node);
@@ -241,9 +241,9 @@ impl DatabaseView<'_> {
         Some(match ahead {
             Some((best, _)) => {
                 let source = Some(node_name(self.conf, best));
-                (Role::Standby { source, repair: Repair::Never, may_restart: false }, Purpose::CatchUp)
+                (Role::Standby { source, repair: Repair::Never, may_restart: false }, JobPurpose::CatchUp)
             }
-            None => (frozen(node == roster.primary), Purpose::Freeze),
+            None => (frozen(node == roster.primary), JobPurpose::Freeze),
         })
     }
 

@@ -7,22 +7,22 @@ use shared::ids::{NodeId, NodeName, ServiceName};
 use shared::status::DatabaseReason;
 
 use crate::database::{Condition, Position, Roster, SavedRoster};
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
-use crate::state::replication::{Purpose, Replication};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
+use crate::state::replication::{JobPurpose, Replication};
 
 /// The database of a service, with everything that its queries need.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct DatabaseView<'a> {
-    pub(crate) state: &'a Replicated,
+    pub(crate) state: &'a ReplicatedState,
     pub(crate) conf: &'a Conf,
     pub(crate) service: &'a Service,
     pub(crate) database: &'a Database,
-    pub(crate) record: &'a Record,
+    pub(crate) record: &'a ServiceRecord,
     pub(crate) replication: &'a Replication,
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// `None`: the service has no database.
     pub(crate) fn database<'a>(&'a self, conf: &'a Conf, name: &ServiceName) -> Option<DatabaseView<'a>> {
         let service = conf.services_with_database().get(name).and_then(|name| conf.service(name))?;
@@ -124,8 +124,8 @@ impl DatabaseView<'_> {
     /// A member whose copy has neither reported a position nor turned out to have none.
     pub(crate) fn is_pending(&self, node: NodeId) -> bool {
         let has_answered = self.replication.report(node).is_some_and(|report| match report.purpose {
-            Purpose::Freeze | Purpose::CatchUp => report.observation.condition != Condition::Starting,
-            Purpose::Demote => matches!(report.observation.condition, Condition::Failed(_)),
+            JobPurpose::Freeze | JobPurpose::CatchUp => report.observation.condition != Condition::Starting,
+            JobPurpose::Demote => matches!(report.observation.condition, Condition::Failed(_)),
             _ => false,
         });
         self.is_member(node) && !has_answered

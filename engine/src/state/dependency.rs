@@ -8,27 +8,27 @@ use shared::ids::ServiceName;
 use shared::text::ServiceState;
 
 use crate::state::copies::{CopyState, is_in_domain};
-use crate::state::replicated::Replicated;
+use crate::state::replicated::ReplicatedState;
 
 /// The first service that this one needs and that is not started.
-pub(crate) fn missing(state: &Replicated, conf: &Conf, service: &ServiceName) -> Option<ServiceName> {
+pub(crate) fn missing(state: &ReplicatedState, conf: &Conf, service: &ServiceName) -> Option<ServiceName> {
     conf.service(service)?.depend.iter().find(|needed| !is_started(state, conf, needed)).cloned()
 }
 
 /// The first service whose end stops this one.
-pub(crate) fn lost<'a>(state: &Replicated, conf: &Conf, service: &'a Service) -> Option<&'a ServiceName> {
+pub(crate) fn lost<'a>(state: &ReplicatedState, conf: &Conf, service: &'a Service) -> Option<&'a ServiceName> {
     service.depend.iter().filter(|_| service.depend_hard).find(|needed| is_gone(state, conf, needed))
 }
 
 /// A service with `copies="all"` is started while at least one copy runs.
-pub(crate) fn is_started(state: &Replicated, conf: &Conf, service: &ServiceName) -> bool {
+pub(crate) fn is_started(state: &ReplicatedState, conf: &Conf, service: &ServiceName) -> bool {
     let has_copy = || state.services.get(service).is_some_and(|record| record.copies.runs_anywhere());
     !is_gone(state, conf, service) && (!conf.services_with_copies().contains(service) || has_copy())
 }
 
 /// Whether the service has stopped, or its copies are about to. An unknown copy does not count: its node is lost, or
 /// its daemon has just restarted.
-fn is_gone(state: &Replicated, conf: &Conf, service: &ServiceName) -> bool {
+fn is_gone(state: &ReplicatedState, conf: &Conf, service: &ServiceName) -> bool {
     let supports = |name| {
         let follows = conf.service(name).filter(|it| it.copies && !state.is_frozen(name));
         follows.into_iter().flat_map(|it| it.needs.iter().chain(it.depend.iter().filter(|_| it.depend_hard)))
@@ -36,7 +36,7 @@ fn is_gone(state: &Replicated, conf: &Conf, service: &ServiceName) -> bool {
     reachable(service, supports).into_iter().any(|name| is_down(state, conf, name))
 }
 
-fn is_down(state: &Replicated, conf: &Conf, name: &ServiceName) -> bool {
+fn is_down(state: &ReplicatedState, conf: &Conf, name: &ServiceName) -> bool {
     let Some(record) = state.services.get(name) else { return true };
     let Some(service) = conf.service(name).filter(|service| service.copies) else {
         // A virtual machine runs during its migration.

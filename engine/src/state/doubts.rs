@@ -7,18 +7,18 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{Alarm, AlarmKind, FenceVerdict};
 
-use crate::state::replicated::Replicated;
+use crate::state::replicated::ReplicatedState;
 use crate::types::{Doubt, DoubtCause};
 
 /// Why a fence method is not used.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Distrust {
+pub struct MethodSkipReason {
     pub why: Sentence,
     /// An operator may run it against a member, to prove it.
     pub may_test: bool,
 }
 
-impl Replicated {
+impl ReplicatedState {
     pub(crate) fn doubt(&self, node: NodeId, method: &FenceMethod) -> Option<Doubt> {
         let found = self.doubts.get(&node).and_then(|doubts| doubts.get(&method.target())).cloned();
         found.or_else(|| {

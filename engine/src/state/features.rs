@@ -6,9 +6,9 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::replicated::{ReplicatedState, node_name};
 
-impl Replicated {
+impl ReplicatedState {
     /// Whether every member supports the feature.
     pub fn supports(&self, feature: Feature) -> bool {
         feature.is_in(self.protocol())

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use shared::agents::footprint::{Rival, Thing, things};
-use shared::agents::mapping::{self, Mapped, Runner};
+use shared::agents::footprint::{FootprintItem, ServiceConflict, things};
+use shared::agents::mapping::{self, MappedResource, Runner};
 use shared::conf::model::{Conf, Resource, Service};
 use shared::ids::{ConfVersion, ResourceName, ServiceName};
 use shared::tree::start_order;
@@ -15,13 +15,13 @@ use shared::tree::start_order;
 pub struct Leftover {
     /// The name in the earlier configuration.
     pub resource: ResourceName,
-    pub thing: Thing,
+    pub thing: FootprintItem,
     /// The first configuration without it.
     pub since: ConfVersion,
 }
 
 impl Leftover {
-    fn blocks(&self, needed: &Thing) -> bool {
+    fn blocks(&self, needed: &FootprintItem) -> bool {
         if needed.is_for_one_node() { needed.collides(&self.thing) } else { *needed == self.thing }
     }
 }
@@ -30,10 +30,10 @@ impl Leftover {
 pub(crate) type Leftovers = BTreeMap<ServiceName, Vec<Leftover>>;
 
 /// What only the owner of the resource may have. A script is known by its path, and an unknown agent by its parameters.
-pub(crate) fn held(resource: &Resource) -> Vec<Thing> {
+pub(crate) fn held(resource: &Resource) -> Vec<FootprintItem> {
     let mut things = things(resource);
     if things.is_empty()
-        && let Ok(Mapped { runner, parameters }) = mapping::map(resource)
+        && let Ok(MappedResource { runner, parameters }) = mapping::map(resource)
     {
         let values: String = parameters.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
         let own = match runner {
@@ -42,23 +42,23 @@ pub(crate) fn held(resource: &Resource) -> Vec<Thing> {
             Runner::Ocf { .. } => vec![shared::conf::digest(&values).0],
             Runner::Lsb { .. } | Runner::Systemd { .. } => Vec::new(),
         };
-        things.push(Thing::Server { agent: runner.name(), own, config: String::new() });
+        things.push(FootprintItem::Server { agent: runner.name(), own, config: String::new() });
     }
     let has_one_owner = !resource.isolation.overlaps;
-    things.retain(|thing| thing.is_for_one_node() || (has_one_owner && matches!(thing, Thing::Server { .. })));
+    things.retain(|thing| thing.is_for_one_node() || (has_one_owner && matches!(thing, FootprintItem::Server { .. })));
     things
 }
 
 /// What several services have. Such a server may run on several nodes.
-pub(crate) fn shared_things(conf: &Conf) -> BTreeSet<Thing> {
-    let of_service = |service| start_order(service).into_iter().flat_map(held).collect::<BTreeSet<Thing>>();
+pub(crate) fn shared_things(conf: &Conf) -> BTreeSet<FootprintItem> {
+    let of_service = |service| start_order(service).into_iter().flat_map(held).collect::<BTreeSet<FootprintItem>>();
     let mut seen = BTreeSet::new();
     conf.services.iter().flat_map(of_service).filter(|thing| !seen.insert(thing.clone())).collect()
 }
 
 /// Resources that a service no longer has.
 pub(crate) fn left(before: &Service, now: Option<&Service>, since: ConfVersion) -> Vec<Leftover> {
-    let kept: Vec<Thing> = now.into_iter().flat_map(start_order).flat_map(held).collect();
+    let kept: Vec<FootprintItem> = now.into_iter().flat_map(start_order).flat_map(held).collect();
     let had = start_order(before).into_iter().flat_map(|resource| {
         let gone = held(resource).into_iter().filter(|thing| !kept.contains(thing));
         gone.map(|thing| Leftover { resource: resource.name.clone(), thing, since })
@@ -86,14 +86,14 @@ pub(crate) fn user<'a>(
 pub(crate) fn is_wanted(leftovers: &Leftovers, conf: &Conf, service: &ServiceName) -> bool {
     let Some(left) = leftovers.get(service) else { return false };
     let others = conf.services.iter().filter(|other| other.name != *service);
-    let wanted: Vec<Thing> = others.flat_map(start_order).flat_map(held).collect();
+    let wanted: Vec<FootprintItem> = others.flat_map(start_order).flat_map(held).collect();
     left.iter().any(|left| wanted.iter().any(|thing| left.blocks(thing)))
 }
 
 /// The first service that may still use something that this one needs.
-pub(crate) fn rival(leftovers: &Leftovers, conf: &Conf, service: &ServiceName) -> Option<Rival> {
+pub(crate) fn rival(leftovers: &Leftovers, conf: &Conf, service: &ServiceName) -> Option<ServiceConflict> {
     let service = conf.service(service).filter(|_| !leftovers.is_empty())?;
     let (other, resource) =
         start_order(service).into_iter().find_map(|resource| user(leftovers, &service.name, resource))?;
-    Some(Rival { service: other.clone(), resource: resource.clone(), anywhere: true, is_first: true })
+    Some(ServiceConflict { service: other.clone(), resource: resource.clone(), anywhere: true, is_first: true })
 }

@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use shared::conf::model::FenceMethod;
 use shared::ids::{BootId, ConfVersion, NodeId, Time};
-use shared::status::{FenceAttempt, FenceOutcome, FencedHow};
+use shared::status::{FenceAttempt, FenceConfirmationKind, FenceOutcome};
 
 use crate::state::guests::GuestAnswers;
 
 /// A node that left without a goodbye, or has not joined since the cluster was formed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Lost {
+pub struct LostNode {
     /// `None`: it has not joined since the cluster was formed.
     pub boot: Option<BootId>,
     /// A quorate coordinator, or an operator, has decided to fence it.
@@ -44,15 +44,15 @@ pub struct Lost {
 
 /// How a node was last confirmed to be off.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Fenced {
+pub struct FenceConfirmation {
     pub at: Time,
-    pub how: FencedHow,
+    pub how: FenceConfirmationKind,
     pub boot: Option<BootId>,
     pub witnessed_gone: bool,
     pub witnessed_reboot: Option<bool>,
 }
 
-impl Lost {
+impl LostNode {
     pub(crate) fn new(boot: Option<BootId>, startup: bool, since: Option<Time>, conf_version: ConfVersion) -> Self {
         Self {
             boot,
@@ -73,7 +73,7 @@ impl Lost {
     }
 }
 
-impl Fenced {
+impl FenceConfirmation {
     pub(crate) fn outcome(&self) -> FenceOutcome {
         FenceOutcome {
             at: self.at,
@@ -84,11 +84,11 @@ impl Fenced {
     }
 }
 
-impl Lost {
+impl LostNode {
     /// The success that an agent reported and that is not proven yet.
-    pub(crate) fn claimed(&self) -> Option<FencedHow> {
+    pub(crate) fn claimed(&self) -> Option<FenceConfirmationKind> {
         let last = self.last.as_ref().filter(|_| self.unwitnessed)?;
-        Some(FencedHow::Agent { by: last.by.clone(), method: last.method.clone() })
+        Some(FenceConfirmationKind::Agent { by: last.by.clone(), method: last.method.clone() })
     }
 }
 

@@ -8,14 +8,14 @@ use shared::sentence::Sentence;
 use shared::text::ResultCode;
 
 use crate::state::placement::{Load, eligible_nodes};
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::replicated::{ReplicatedState, node_name};
 
 /// Only a virtual machine without other resources can migrate.
 pub(crate) fn can_migrate(service: &Service) -> bool {
     matches!(&service.tree[..], [only] if only.kind == "vm" && only.children.is_empty())
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// Why a running service cannot migrate to the node now; `None`: it can.
     pub(crate) fn refuse_migration(
         &self,

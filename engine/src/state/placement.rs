@@ -4,27 +4,27 @@ use std::cell::{Cell, OnceCell};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::agents::footprint::Rival;
+use shared::agents::footprint::ServiceConflict;
 use shared::conf::model::{Conf, Service};
 use shared::conf::placement::Dimension;
 use shared::conf::prerequisite;
 use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName};
-use shared::placement::constraints::{self, Position, Standing};
+use shared::placement::constraints::{self, Position, SoftRuleScore};
 use shared::placement::rules::{self, Usage, Veto};
-pub use shared::placement::{Level, Situation, level};
+pub use shared::placement::{RatingContext, RatingLevel, level};
 use shared::placement::{is_allowed, promotion};
 use shared::sentence::Sentence;
 use shared::status::MoreTargets;
 use shared::text::ServiceState;
 
 use crate::state::reachability::Reachability;
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
 
-type Used = BTreeMap<(NodeId, Dimension), u64>;
+type UsedCapacity = BTreeMap<(NodeId, Dimension), u64>;
 
-fn count_demand(used: &mut Used, node: NodeId, service: &Service) {
+fn count_demand(used: &mut UsedCapacity, node: NodeId, service: &Service) {
     for dimension in Dimension::ALL {
         *used.entry((node, dimension)).or_default() += service.rules.demand.of(dimension).unwrap_or_default();
     }
@@ -32,7 +32,7 @@ fn count_demand(used: &mut Used, node: NodeId, service: &Service) {
 
 /// The services on each node, including those that are about to start.
 pub(crate) struct Load<'a> {
-    state: &'a Replicated,
+    state: &'a ReplicatedState,
     conf: &'a Conf,
     /// Members of older releases do not compare the files that services use.
     compares_files: bool,
@@ -41,13 +41,13 @@ pub(crate) struct Load<'a> {
     /// Decided, but not in the state yet.
     added: BTreeMap<NodeId, BTreeSet<ServiceName>>,
     /// The memory and processors that services need on each node. Counted on first use.
-    used: OnceCell<Used>,
+    used: OnceCell<UsedCapacity>,
     asked: Cell<bool>,
     ignores_data: Cell<bool>,
 }
 
 impl<'a> Load<'a> {
-    pub(crate) fn of(state: &'a Replicated, conf: &'a Conf) -> Self {
+    pub(crate) fn of(state: &'a ReplicatedState, conf: &'a Conf) -> Self {
         let compares_files = state.supports(Feature::SharedResources);
         Self {
             state,
@@ -105,12 +105,13 @@ impl<'a> Load<'a> {
 
     /// The nodes that a service occupies in the state.
     fn nodes_of(&self, service: &ServiceName) -> [Option<NodeId>; 3] {
-        let of = |record: &Record| [record.owner, record.migration.arriving, self.state.heading(self.conf, record)];
+        let of =
+            |record: &ServiceRecord| [record.owner, record.migration.arriving, self.state.heading(self.conf, record)];
         self.state.services.get(service).map(of).unwrap_or_default()
     }
 
-    fn count_used(&self) -> Used {
-        let mut used = Used::new();
+    fn count_used(&self) -> UsedCapacity {
+        let mut used = UsedCapacity::new();
         for service in self.conf.sized_services() {
             let nodes = self.nodes_of(&service.name);
             for (at, node) in nodes.iter().enumerate() {
@@ -163,7 +164,7 @@ impl<'a> Load<'a> {
     }
 
     /// A service on the node that uses the same files as this one.
-    pub(crate) fn rival(&self, node: NodeId, service: &'a Service) -> Option<&'a Rival> {
+    pub(crate) fn rival(&self, node: NodeId, service: &'a Service) -> Option<&'a ServiceConflict> {
         self.vetoes(node, service).find_map(|veto| match veto {
             Veto::SameFiles(rival) => Some(rival),
             _ => None,
@@ -259,7 +260,7 @@ impl Usage for Load<'_> {
 }
 
 /// Nodes that can run new services: clean members that are not about to leave and not in standby.
-pub(crate) fn eligible_nodes(state: &Replicated) -> Vec<NodeId> {
+pub(crate) fn eligible_nodes(state: &ReplicatedState) -> Vec<NodeId> {
     state
         .members
         .iter()
@@ -273,7 +274,7 @@ pub(crate) fn eligible_nodes(state: &Replicated) -> Vec<NodeId> {
 /// the vetoes of these nodes. Otherwise empty.
 pub(crate) fn blocking_vetoes<'a>(
     service: &'a Service,
-    record: &Record,
+    record: &ServiceRecord,
     online: &[NodeId],
     load: &Load<'a>,
 ) -> Vec<Veto<'a>> {
@@ -297,8 +298,8 @@ pub(crate) fn unequipped<'a>(
 }
 
 /// The situation of a recorded service.
-pub(crate) fn situation<'a>(record: &Record, online: &'a [NodeId]) -> Situation<'a> {
-    Situation {
+pub(crate) fn situation<'a>(record: &ServiceRecord, online: &'a [NodeId]) -> RatingContext<'a> {
+    RatingContext {
         online,
         owner: record.owner,
         running: matches!(record.state, ServiceState::Started | ServiceState::Starting),
@@ -314,9 +315,9 @@ pub(crate) struct Rank {
     targets: Reverse<Option<u32>>,
     /// It could not run the other services of the `<together>`, too.
     strands: bool,
-    pub(crate) standing: Standing,
+    pub(crate) standing: SoftRuleScore,
     /// The rating by the failover domain (rhel6.md#scores).
-    level: Reverse<Level>,
+    level: Reverse<RatingLevel>,
     /// The always-ready resources run there, and the copies of needed databases are standbys.
     is_ready: Reverse<bool>,
     services: usize,
@@ -365,14 +366,20 @@ impl Rank {
 }
 
 /// The nodes that no rule excludes, best first.
-pub(crate) fn rank(conf: &Conf, service: &Service, record: &Record, online: &[NodeId], load: &Load<'_>) -> Vec<Rank> {
+pub(crate) fn rank(
+    conf: &Conf,
+    service: &Service,
+    record: &ServiceRecord,
+    online: &[NodeId],
+    load: &Load<'_>,
+) -> Vec<Rank> {
     let situation = situation(record, online);
     let keeps_ready = conf.always_ready_services().contains(&service.name);
     let rate = |&node: &NodeId| Rank {
         score: Reverse(promotion::score(service, node, load).unwrap_or_default()),
         targets: Reverse(None),
         strands: false,
-        standing: Standing::default(),
+        standing: SoftRuleScore::default(),
         level: Reverse(level(conf, service, node, situation)),
         is_ready: Reverse((!keeps_ready || record.is_ready_on(node)) && !load.has_needed_primary(service, node)),
         services: load.count_others(node, &service.name),
@@ -409,6 +416,6 @@ pub(crate) fn is_no_worse(
     owner: NodeId,
     eligible_nodes: &[NodeId],
 ) -> bool {
-    let neutral = Situation { online: eligible_nodes, owner: None, running: false };
+    let neutral = RatingContext { online: eligible_nodes, owner: None, running: false };
     level(conf, service, home, neutral) >= level(conf, service, owner, neutral)
 }

@@ -7,18 +7,18 @@ use shared::placement::constraints::Position;
 use shared::status::Command;
 use shared::text::ServiceState;
 
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 use crate::types::AfterStop;
 
-impl Replicated {
+impl ReplicatedState {
     /// Whether the node can run new services: a clean member that is not about to leave and not in standby.
     pub(crate) fn is_eligible(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.takes_services()) && !self.standby.contains(&node)
     }
 
     /// The node to which a service is moving, or on which it restarts.
-    pub(crate) fn heading(&self, conf: &Conf, record: &Record) -> Option<NodeId> {
+    pub(crate) fn heading(&self, conf: &Conf, record: &ServiceRecord) -> Option<NodeId> {
         let (prepared, round) = (record.copies.next.map(|it| it.on), &record.round);
         let to = match (record.state, record.stop.after) {
             (ServiceState::Migrating, _) => return record.migration.arriving,
@@ -75,7 +75,7 @@ impl Replicated {
         service: &'a ServiceName,
         node: NodeId,
     ) -> Option<&'a ServiceName> {
-        let is_elsewhere = |record: &Record| {
+        let is_elsewhere = |record: &ServiceRecord| {
             let arrives = record.state == ServiceState::Migrating && record.migration.arriving == Some(node);
             record.owner.is_some_and(|owner| owner != node) && !arrives
         };

@@ -22,18 +22,18 @@ struct NodeReachability {
     /// As last reported by the node.
     reported: Vec<TargetStatus>,
     /// Oldest first.
-    changes: Vec<Change>,
+    changes: Vec<ReachabilityChange>,
 }
 
 /// The targets that a node has reached since this time.
 #[derive(Debug, Clone)]
-struct Change {
+struct ReachabilityChange {
     from: Time,
     /// See `TargetStatus::worth`.
     reached: BTreeMap<String, u32>,
 }
 
-impl Change {
+impl ReachabilityChange {
     /// Number of these targets that are reached, each counted by its weight; `None` if one is unknown.
     fn count(&self, targets: &[&str]) -> Option<u32> {
         targets.iter().map(|target| self.reached.get(*target).copied()).sum()
@@ -49,7 +49,7 @@ impl Reachability {
         if history.changes.last().is_some_and(|last| last.reached == reached) {
             return;
         }
-        history.changes.push(Change { from: now, reached });
+        history.changes.push(ReachabilityChange { from: now, reached });
         let surplus = history.changes.len().saturating_sub(CHANGES_MAX);
         history.changes.drain(..surplus);
         self.revision += 1;
@@ -87,7 +87,7 @@ impl Reachability {
         let (one, other) = (&self.nodes.get(&one)?.changes, &self.nodes.get(&other)?.changes);
         let mut times: Vec<Time> = one.iter().chain(other).map(|change| change.from).collect();
         times.sort_unstable();
-        let count = |changes: &[Change], at: Time| {
+        let count = |changes: &[ReachabilityChange], at: Time| {
             changes.iter().rev().find(|change| change.from <= at).and_then(|change| change.count(targets))
         };
         let holds = |at: &Time| count(one, *at).zip(count(other, *at)).is_some_and(|(one, other)| compares(one, other));

@@ -16,7 +16,7 @@ use crate::types::{AfterStop, Intent};
 
 /// One service. The groups are flattened, because released members expect one JSON object.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Record {
+pub struct ServiceRecord {
     pub state: ServiceState,
     pub reason: Reason,
     pub epoch: Epoch,
@@ -24,7 +24,7 @@ pub struct Record {
     #[serde(rename = "holder")]
     pub owner: Option<NodeId>,
     pub last_owner: Option<NodeId>,
-    pub order: Option<Order>,
+    pub order: Option<ActiveRequest>,
     pub frozen: bool,
     /// An operator enabled it manually.
     pub enabled_by_hand: bool,
@@ -44,7 +44,7 @@ pub struct Record {
     #[serde(flatten)]
     pub pause: Pause,
     #[serde(flatten)]
-    pub round: Round,
+    pub round: PlacementRound,
     #[serde(flatten)]
     pub restarts: Restarts,
     #[serde(flatten)]
@@ -121,7 +121,7 @@ pub struct Retry {
 
 /// One search for a node, from a failure or a request until the service has started or no node is left.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-pub struct Round {
+pub struct PlacementRound {
     /// The failure of the `recovering` service was found by a check (not by a start).
     pub check_failed: bool,
     /// Nodes on which the service failed to start.
@@ -218,7 +218,7 @@ pub struct TargetMove {
 
 /// The current request of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Order {
+pub struct ActiveRequest {
     pub request: Request,
     /// The member that received the request.
     pub asked_on: NodeId,
@@ -232,14 +232,14 @@ pub struct Order {
     pub failure: Option<Failure>,
 }
 
-impl Order {
+impl ActiveRequest {
     /// Whether the request is a disable or a stop.
     pub fn wants_down(&self) -> bool {
         matches!(self.request.command, Command::Disable { .. } | Command::Stop { .. })
     }
 }
 
-impl Default for Record {
+impl Default for ServiceRecord {
     /// A new service in the configuration: it has not been started.
     fn default() -> Self {
         Self {
@@ -259,7 +259,7 @@ impl Default for Record {
             copies: Copies::default(),
             stop: Stop { after: AfterStop::Stopped, attempt: StopAttempt::First },
             pause: Pause::default(),
-            round: Round::default(),
+            round: PlacementRound::default(),
             restarts: Restarts::default(),
             migration: Migration::default(),
             moves: Moves::default(),
@@ -267,7 +267,7 @@ impl Default for Record {
     }
 }
 
-impl Record {
+impl ServiceRecord {
     /// The node that it came from, to which it returns if its start fails.
     pub(crate) fn returns_to(&self) -> Option<NodeId> {
         self.round.avoid.filter(|node| !self.moves.searched.contains(node))
@@ -311,7 +311,7 @@ impl Record {
 
     /// Whether an operator has stopped or disabled it.
     pub(crate) fn is_ordered_down(&self) -> bool {
-        self.order.as_ref().is_some_and(Order::wants_down)
+        self.order.as_ref().is_some_and(ActiveRequest::wants_down)
     }
 
     /// The intent to save on disk.
@@ -325,7 +325,7 @@ impl Record {
     }
 }
 
-impl Record {
+impl ServiceRecord {
     /// The migration target that an operator requested, until the migration is decided.
     pub(crate) fn asked_to_migrate(&self) -> Option<&NodeName> {
         match self.order.as_ref().filter(|order| !order.begun).map(|order| &order.request.command) {
@@ -336,13 +336,13 @@ impl Record {
 }
 
 /// Restarts in place that have not expired (rhel6.md#recovery).
-pub(crate) fn restarts_used(service: &Service, record: &Record, now: Time) -> u32 {
+pub(crate) fn restarts_used(service: &Service, record: &ServiceRecord, now: Time) -> u32 {
     let counts = |at: &&Time| service.restart_expire_ms == 0 || now.since_ms(**at) < service.restart_expire_ms;
     u32::try_from(record.restarts.times.iter().filter(counts).count()).unwrap_or(u32::MAX)
 }
 
 /// Its recovery policy restarts it in place, but it has reached the limit (rhel6.md#recovery).
-pub(crate) fn has_exceeded(service: &Service, record: &Record, at: Time) -> bool {
+pub(crate) fn has_exceeded(service: &Service, record: &ServiceRecord, at: Time) -> bool {
     service.recovery.restarts_in_place() && !has_restarts_left(service, record, at)
 }
 
@@ -351,7 +351,7 @@ pub(crate) const IMMEDIATE_MS: u64 = 10_000;
 /// Without `max_restarts`, a service is restarted in place after this many immediate failures in a row.
 const IMMEDIATE_MAX: u32 = 3;
 
-pub(crate) fn has_restarts_left(service: &Service, record: &Record, at: Time) -> bool {
+pub(crate) fn has_restarts_left(service: &Service, record: &ServiceRecord, at: Time) -> bool {
     match service.max_restarts {
         0 if service.restarts_forever || service.recovery.ends_disabled() => true,
         0 => record.restarts.immediate <= IMMEDIATE_MAX && !record.keeps_failing(),

@@ -7,9 +7,9 @@ use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use crate::state::replicated::Replicated;
+use crate::state::replicated::ReplicatedState;
 
-impl Replicated {
+impl ReplicatedState {
     /// A name must not pass from one service to another in one version: a report that is on its way could mean either
     /// of them. Returns the reason and what to do.
     pub(crate) fn blocked_rename(&self, next: &Conf, now: &Conf) -> Option<(Sentence, Sentence)> {

@@ -8,11 +8,11 @@ use shared::ids::NodeId;
 use shared::status::Reason;
 use shared::text::ServiceState;
 
-use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 use crate::types::AfterStop;
 
-impl Record {
+impl ServiceRecord {
     /// The copies run unless an operator has disabled or stopped the service. They stop after the primary.
     pub(crate) fn wants_replicas(&self, service: &Service) -> bool {
         let is_asked_up = self.order.as_ref().is_some_and(|order| !order.wants_down());
@@ -39,7 +39,7 @@ impl Record {
     }
 }
 
-impl Replicated {
+impl ReplicatedState {
     pub(crate) fn attribute(&self, conf: &Conf, node: NodeId, name: &str) -> Option<&str> {
         self.attributes.of_node(&conf.node_by_id(node)?.name, name)
     }

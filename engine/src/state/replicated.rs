@@ -17,14 +17,14 @@ use shared::sentence::Sentence;
 use shared::status::{Command, Outcome};
 
 use crate::state::leftovers::Leftovers;
-use crate::state::losses::{Fenced, Lost};
+use crate::state::losses::{FenceConfirmation, LostNode};
 use crate::state::services::Services;
-use crate::state::watchdogs::{Promise, watchdog_method};
+use crate::state::watchdogs::{WatchdogPromise, watchdog_method};
 use crate::types::{Branch, Claim, ConfText, Doubts, Incarnation, Intent, Intents, Proofs};
 
 /// The shared state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Replicated {
+pub struct ReplicatedState {
     pub branch: Branch,
     /// The number of times the cluster was formed; increases with every restart.
     pub history: u64,
@@ -39,7 +39,7 @@ pub struct Replicated {
     pub conf: ConfText,
     pub members: BTreeMap<NodeId, Member>,
     /// Lost nodes: services that they may run do not start before they are fenced or confirmed off.
-    pub lost: BTreeMap<NodeId, Lost>,
+    pub lost: BTreeMap<NodeId, LostNode>,
     pub services: Services,
     pub locked: bool,
     /// Nodes in standby.
@@ -54,13 +54,13 @@ pub struct Replicated {
     pub renamed: Renames,
     /// Counts members that became clean; a service remembers the count at its last placement.
     pub joins: u64,
-    pub last_fenced: BTreeMap<NodeId, Fenced>,
+    pub last_fenced: BTreeMap<NodeId, FenceConfirmation>,
     /// Nodes that an operator is fencing with `fence_node`, and on which member.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub by_hand: BTreeMap<NodeId, NodeId>,
     /// Members and lost nodes that have reported an armed watchdog.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub watchdogs: BTreeMap<NodeId, Promise>,
+    pub watchdogs: BTreeMap<NodeId, WatchdogPromise>,
     #[serde(default)]
     pub proofs: Proofs,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -141,7 +141,7 @@ pub(crate) fn node_name(conf: &Conf, id: NodeId) -> NodeName {
     conf.node_by_id(id).map_or_else(|| NodeName(format!("node ID {id}")), |node| node.name.clone())
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// The lowest protocol of all members. Features that need a higher one are disabled, because that member does not
     /// support them.
     pub(crate) fn protocol(&self) -> u8 {
@@ -170,7 +170,7 @@ impl Replicated {
     }
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// Whether a member is fencing the node for an operator.
     pub(crate) fn is_fenced_by_hand(&self, victim: NodeId) -> bool {
         self.by_hand.get(&victim).is_some_and(|by| self.members.contains_key(by))
@@ -178,7 +178,8 @@ impl Replicated {
 
     /// Whether the node is lost, and nobody has begun to fence it. A node without a fence method stays so.
     pub fn is_spared(&self, node: NodeId) -> bool {
-        let is_untouched = |lost: &Lost| lost.attempt == 0 && lost.last.is_none() && (lost.unfenceable || !lost.victim);
+        let is_untouched =
+            |lost: &LostNode| lost.attempt == 0 && lost.last.is_none() && (lost.unfenceable || !lost.victim);
         self.lost.get(&node).is_some_and(is_untouched) && !self.is_fenced_by_hand(node)
     }
 
@@ -199,7 +200,7 @@ impl Replicated {
     }
 }
 
-impl Replicated {
+impl ReplicatedState {
     /// The administrators' intents, to be saved. Services are saved by instance, because the newest intents and the
     /// newest configuration may come from different nodes.
     pub fn intents(&self, conf: &Conf) -> Intents {
@@ -279,7 +280,8 @@ impl Replicated {
 
     /// Whether the watchdog of a lost node does not count yet, because answers of its hypervisor are missing.
     pub(crate) fn awaits_hypervisor(&self, conf: &Conf, node: NodeId) -> bool {
-        let lacks = |lost: &Lost| self.guest_queriers(conf, node).iter().any(|id| !lost.guest.gone_for.contains(id));
+        let lacks =
+            |lost: &LostNode| self.guest_queriers(conf, node).iter().any(|id| !lost.guest.gone_for.contains(id));
         self.lost.get(&node).is_some_and(lacks)
     }
 

@@ -34,7 +34,7 @@ pub struct Replication {
     /// others never received.
     pub changes: u64,
     /// Set from the end of a primary until the next promotion.
-    pub vacancy: Option<Vacancy>,
+    pub vacancy: Option<PrimaryVacancy>,
     /// The last promotion in this cluster.
     pub promotion: Option<Promotion>,
     pub reports: BTreeMap<NodeId, CopyReport>,
@@ -46,7 +46,7 @@ pub struct Replication {
 
 /// The time between two primaries.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-pub struct Vacancy {
+pub struct PrimaryVacancy {
     /// The primary or its node has failed.
     pub has_crashed: bool,
     /// Where copies stood when they had stopped receiving. That stays true if a copy fails or leaves afterwards.
@@ -74,14 +74,14 @@ pub struct CopyReport {
     pub term: u64,
     /// The configuration whose settings the copy was given; 0 if that is not the active one.
     pub conf_version: ConfVersion,
-    pub purpose: Purpose,
+    pub purpose: JobPurpose,
     pub observation: Observation,
 }
 
 /// Why a copy has its job. This decides what its report proves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Purpose {
+pub enum JobPurpose {
     Watch,
     /// It is the primary under this roster.
     Lead(RosterVersion),
@@ -179,8 +179,10 @@ impl Replication {
         let (roster, report, vacancy) = (self.roster.as_ref()?, self.report(node)?, self.vacancy.as_ref()?);
         match (report.purpose, &report.observation.condition) {
             _ if roster.doubtful.contains(&node) || vacancy.positions.contains_key(&node) => None,
-            (Purpose::Freeze, _) => self.confirmed_at_most(node, roster.is_synchronous),
-            (Purpose::Demote | Purpose::Stop, Condition::Stopped { position }) if node == roster.primary => *position,
+            (JobPurpose::Freeze, _) => self.confirmed_at_most(node, roster.is_synchronous),
+            (JobPurpose::Demote | JobPurpose::Stop, Condition::Stopped { position }) if node == roster.primary => {
+                *position
+            }
             _ => None,
         }
     }
@@ -204,7 +206,7 @@ impl Replication {
     pub(crate) fn is_settled(&self) -> bool {
         let Some(roster) = self.in_force() else { return false };
         self.report(roster.primary).is_some_and(|report| {
-            report.purpose == Purpose::Lead(roster.version)
+            report.purpose == JobPurpose::Lead(roster.version)
                 && matches!(report.observation.condition, Condition::Primary { is_settled: true, .. })
         })
     }
@@ -212,12 +214,12 @@ impl Replication {
     /// Whether a member has reported that its copy acknowledges nothing in this term any more.
     pub(crate) fn has_stepped_down(&self, node: NodeId) -> bool {
         self.report(node).is_some_and(|report| match report.purpose {
-            Purpose::Watch | Purpose::Lead(_) => false,
-            Purpose::Demote | Purpose::Stop => {
+            JobPurpose::Watch | JobPurpose::Lead(_) => false,
+            JobPurpose::Demote | JobPurpose::Stop => {
                 !matches!(report.observation.condition, Condition::Primary { .. } | Condition::Failed(_))
             }
             // A node gives these jobs only to a copy that it has demoted.
-            Purpose::Follow | Purpose::Freeze | Purpose::CatchUp => true,
+            JobPurpose::Follow | JobPurpose::Freeze | JobPurpose::CatchUp => true,
         })
     }
 }

@@ -1,17 +1,17 @@
 //! Services that need the same address, disk or server files (`shared::agents::footprint`). RHEL 6 ignored the second
 //! use of a disk. Here, the service that is second in cluster.conf does not start while the first one may run.
 
-use shared::agents::footprint::Rival;
+use shared::agents::footprint::ServiceConflict;
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, ServiceName};
 use shared::text::ServiceState;
 
 use crate::state::leftovers;
-use crate::state::record::Order;
-use crate::state::replicated::Replicated;
+use crate::state::record::ActiveRequest;
+use crate::state::replicated::ReplicatedState;
 
 /// The service that prevents this one from running on any node.
-pub(crate) fn precedes(state: &Replicated, conf: &Conf, service: &ServiceName) -> Option<Rival> {
+pub(crate) fn precedes(state: &ReplicatedState, conf: &Conf, service: &ServiceName) -> Option<ServiceConflict> {
     let mut rivals = conf.rivals.get(service).into_iter().flatten().filter(|rival| rival.anywhere);
     let known =
         rivals.find(|rival| runs(state, &rival.service) || (rival.is_first && may_start(state, &rival.service)));
@@ -20,11 +20,11 @@ pub(crate) fn precedes(state: &Replicated, conf: &Conf, service: &ServiceName) -
 
 /// The service that is first and runs on another node: both were started by a release that did not compare them.
 pub(crate) fn runs_elsewhere<'c>(
-    state: &Replicated,
+    state: &ReplicatedState,
     conf: &'c Conf,
     service: &ServiceName,
     owner: NodeId,
-) -> Option<&'c Rival> {
+) -> Option<&'c ServiceConflict> {
     let mut rivals = conf.rivals.get(service)?.iter().filter(|rival| rival.anywhere && rival.is_first);
     rivals.find(|rival| {
         let other = state.services.get(&rival.service).filter(|other| other.state == ServiceState::Started);
@@ -33,13 +33,14 @@ pub(crate) fn runs_elsewhere<'c>(
 }
 
 /// It has an owner, or a node has not stopped it yet.
-fn runs(state: &Replicated, service: &ServiceName) -> bool {
+fn runs(state: &ReplicatedState, service: &ServiceName) -> bool {
     state.services.get(service).is_some_and(|record| record.owner.is_some())
         || state.members.values().any(|member| member.claims.contains_key(service))
 }
 
-fn may_start(state: &Replicated, service: &ServiceName) -> bool {
+fn may_start(state: &ReplicatedState, service: &ServiceName) -> bool {
     state.services.get(service).is_some_and(|record| {
-        record.state != ServiceState::Disabled || record.order.as_ref().is_some_and(|order| !Order::wants_down(order))
+        record.state != ServiceState::Disabled
+            || record.order.as_ref().is_some_and(|order| !ActiveRequest::wants_down(order))
     })
 }

@@ -10,32 +10,32 @@ use std::ops::{Deref, DerefMut};
 use serde::{Deserialize, Serialize, Serializer};
 use shared::ids::{NodeId, ServiceName};
 
-use crate::state::record::Record;
+use crate::state::record::ServiceRecord;
 
 /// All services by name.
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(from = "BTreeMap<ServiceName, Record>")]
+#[serde(from = "BTreeMap<ServiceName, ServiceRecord>")]
 pub struct Services {
-    records: BTreeMap<ServiceName, Record>,
-    places: Places,
+    records: BTreeMap<ServiceName, ServiceRecord>,
+    places: ServicesByNode,
     /// Services changed since the last `take_changed`.
     changed: BTreeSet<ServiceName>,
 }
 
 /// The services that a node owns, and those that migrate to it.
-type Places = BTreeMap<NodeId, BTreeSet<ServiceName>>;
+type ServicesByNode = BTreeMap<NodeId, BTreeSet<ServiceName>>;
 
 impl Services {
     /// Mutable access to the record of a service.
-    pub fn get_mut(&mut self, name: &ServiceName) -> Option<Changing<'_>> {
+    pub fn get_mut(&mut self, name: &ServiceName) -> Option<RecordGuard<'_>> {
         let (name, record) = self.records.range_mut::<ServiceName, _>(name..=name).next()?;
         self.changed.insert(name.clone());
         let before = nodes_of(record);
-        Some(Changing { name, record, before, places: &mut self.places })
+        Some(RecordGuard { name, record, before, places: &mut self.places })
     }
 
     /// Adds a service, unless there is one with this name.
-    pub(crate) fn add(&mut self, name: &ServiceName, record: Record) {
+    pub(crate) fn add(&mut self, name: &ServiceName, record: ServiceRecord) {
         if !self.records.contains_key(name) {
             note_places(&mut self.places, name, [None; 2], nodes_of(&record));
             self.records.insert(name.clone(), record);
@@ -51,7 +51,7 @@ impl Services {
     }
 
     /// The names of the matching services, so that the caller can modify each one.
-    pub(crate) fn select(&self, wanted: impl Fn(&ServiceName, &Record) -> bool) -> Vec<ServiceName> {
+    pub(crate) fn select(&self, wanted: impl Fn(&ServiceName, &ServiceRecord) -> bool) -> Vec<ServiceName> {
         self.records.iter().filter(|(name, record)| wanted(name, record)).map(|(name, _)| name.clone()).collect()
     }
 
@@ -72,11 +72,11 @@ impl Services {
     }
 }
 
-fn nodes_of(record: &Record) -> [Option<NodeId>; 2] {
+fn nodes_of(record: &ServiceRecord) -> [Option<NodeId>; 2] {
     [record.owner, record.migration.arriving]
 }
 
-fn note_places(places: &mut Places, name: &ServiceName, before: [Option<NodeId>; 2], now: [Option<NodeId>; 2]) {
+fn note_places(places: &mut ServicesByNode, name: &ServiceName, before: [Option<NodeId>; 2], now: [Option<NodeId>; 2]) {
     if before == now {
         return;
     }
@@ -92,35 +92,35 @@ fn note_places(places: &mut Places, name: &ServiceName, before: [Option<NodeId>;
 
 /// A record that is being changed.
 #[derive(Debug)]
-pub struct Changing<'a> {
+pub struct RecordGuard<'a> {
     name: &'a ServiceName,
-    record: &'a mut Record,
+    record: &'a mut ServiceRecord,
     before: [Option<NodeId>; 2],
-    places: &'a mut Places,
+    places: &'a mut ServicesByNode,
 }
 
-impl Deref for Changing<'_> {
-    type Target = Record;
+impl Deref for RecordGuard<'_> {
+    type Target = ServiceRecord;
 
-    fn deref(&self) -> &Record {
+    fn deref(&self) -> &ServiceRecord {
         self.record
     }
 }
 
-impl DerefMut for Changing<'_> {
-    fn deref_mut(&mut self) -> &mut Record {
+impl DerefMut for RecordGuard<'_> {
+    fn deref_mut(&mut self) -> &mut ServiceRecord {
         self.record
     }
 }
 
-impl Drop for Changing<'_> {
+impl Drop for RecordGuard<'_> {
     fn drop(&mut self) {
         note_places(self.places, self.name, self.before, nodes_of(self.record));
     }
 }
 
 impl Deref for Services {
-    type Target = BTreeMap<ServiceName, Record>;
+    type Target = BTreeMap<ServiceName, ServiceRecord>;
 
     fn deref(&self) -> &Self::Target {
         &self.records
@@ -128,17 +128,17 @@ impl Deref for Services {
 }
 
 impl<'a> IntoIterator for &'a Services {
-    type Item = (&'a ServiceName, &'a Record);
-    type IntoIter = std::collections::btree_map::Iter<'a, ServiceName, Record>;
+    type Item = (&'a ServiceName, &'a ServiceRecord);
+    type IntoIter = std::collections::btree_map::Iter<'a, ServiceName, ServiceRecord>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.records.iter()
     }
 }
 
-impl From<BTreeMap<ServiceName, Record>> for Services {
-    fn from(records: BTreeMap<ServiceName, Record>) -> Self {
-        let mut places = Places::new();
+impl From<BTreeMap<ServiceName, ServiceRecord>> for Services {
+    fn from(records: BTreeMap<ServiceName, ServiceRecord>) -> Self {
+        let mut places = ServicesByNode::new();
         for (name, record) in &records {
             note_places(&mut places, name, [None; 2], nodes_of(record));
         }
@@ -179,7 +179,7 @@ mod tests {
     fn changed_record_is_reindexed_and_reported_once() {
         let web = ServiceName::parse("web");
         let mut services = Services::default();
-        services.add(&web, Record { owner: Some(NodeId(1)), ..Record::default() });
+        services.add(&web, ServiceRecord { owner: Some(NodeId(1)), ..ServiceRecord::default() });
         assert_eq!(on(&services, 1), ["service:web"]);
         services.get_mut(&web).unwrap().migration.arriving = Some(NodeId(2));
         assert_eq!((on(&services, 1), on(&services, 2)), (vec!["service:web"], vec!["service:web"]));

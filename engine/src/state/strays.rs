@@ -4,8 +4,8 @@
 
 use shared::ids::NodeId;
 
-use crate::database::{Condition, Observation, Position, Stray, Timeline};
-use crate::state::replication::{Purpose, Replication};
+use crate::database::{Condition, Observation, Position, StrayCopy, Timeline};
+use crate::state::replication::{JobPurpose, Replication};
 
 impl Replication {
     /// The last timeline that the cluster has created. Until the roster names it, the primary is a guarantor, so no other
@@ -15,17 +15,17 @@ impl Replication {
         roster.timeline.or_else(|| self.frozen_timeline()).or_else(|| self.vacancy.as_ref()?.timeline)
     }
 
-    /// What `Vacancy::timeline` must be.
+    /// What `PrimaryVacancy::timeline` must be.
     pub(crate) fn timeline_to_keep(&self) -> Option<Timeline> {
         let roster = self.roster.as_ref().filter(|roster| roster.timeline.is_none())?;
-        let running = self.report(roster.primary).filter(|it| matches!(it.purpose, Purpose::Lead(_)));
+        let running = self.report(roster.primary).filter(|it| matches!(it.purpose, JobPurpose::Lead(_)));
         let running = running.filter(|it| matches!(it.observation.condition, Condition::Primary { .. }));
         self.own_timeline().or_else(|| running?.observation.timeline)
     }
 
     fn frozen_timeline(&self) -> Option<Timeline> {
         let roster = self.roster.as_ref()?;
-        let report = self.report(roster.primary).filter(|it| it.purpose == Purpose::Freeze && roster.term > 0)?;
+        let report = self.report(roster.primary).filter(|it| it.purpose == JobPurpose::Freeze && roster.term > 0)?;
         let is_whole = matches!(report.observation.condition, Condition::Standby { is_complete: true, .. });
         report.observation.timeline.filter(|_| is_whole)
     }
@@ -41,10 +41,10 @@ impl Replication {
     }
 
     /// The log of a standby that waits for the next promotion, whether or not it is a stray.
-    pub(crate) fn waiting_log(&self, node: NodeId) -> Option<Stray> {
-        let report = self.report(node).filter(|it| matches!(it.purpose, Purpose::Freeze | Purpose::CatchUp))?;
+    pub(crate) fn waiting_log(&self, node: NodeId) -> Option<StrayCopy> {
+        let report = self.report(node).filter(|it| matches!(it.purpose, JobPurpose::Freeze | JobPurpose::CatchUp))?;
         match report.observation.condition {
-            Condition::Standby { position, is_complete } => Some(Stray { position, is_complete }),
+            Condition::Standby { position, is_complete } => Some(StrayCopy { position, is_complete }),
             Condition::Diverged => report.observation.stray,
             _ => None,
         }

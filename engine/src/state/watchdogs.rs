@@ -15,7 +15,7 @@ pub(crate) const RESTART_LEASE_MS: u64 = 30_000;
 
 /// A member's promise to stop feeding its watchdog when its lease ends.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Promise {
+pub struct WatchdogPromise {
     pub device: WatchdogDevice,
     pub lease_ms: u64,
     /// How long the node may count an outdated vote of the quorum device.
@@ -25,7 +25,7 @@ pub struct Promise {
     pub restarting: bool,
 }
 
-impl Promise {
+impl WatchdogPromise {
     /// The lease and the timeout of the device. The node applies a new configuration before the others receive its next
     /// promise, so the longer of the promised and the configured times counts.
     pub(crate) fn longest_times_ms(&self, conf: &Conf, node: NodeId) -> (u64, u64) {

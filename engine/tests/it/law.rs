@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::database::{Condition, Observation, Position, Roster, RosterVersion, Stray, Timeline};
+use engine::database::{Condition, Observation, Position, Roster, RosterVersion, StrayCopy, Timeline};
 use engine::law::{Proposal, check};
 use engine::{
-    AfterStop, Branch, Claim, ConfText, CopyReport, Decide, Decision, Incarnation, Lost, Member, Offer, Order, Purpose,
-    Record, Replicated, Replication, RosterChange, Vacancy, ViewTag,
+    ActiveRequest, AfterStop, Branch, Claim, ConfText, CopyReport, Decision, DecisionMessage, Incarnation, JobPurpose,
+    LostNode, Member, Offer, PrimaryVacancy, ReplicatedState, Replication, RosterChange, ServiceRecord, ViewTag,
 };
 use shared::conf::model::Conf;
 use shared::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, RequestId, ServiceName, Time};
@@ -38,8 +38,8 @@ fn member() -> Member {
     }
 }
 
-fn record(state: ServiceState, owner: Option<NodeId>) -> Record {
-    Record { state, owner, ..Record::default() }
+fn record(state: ServiceState, owner: Option<NodeId>) -> ServiceRecord {
+    ServiceRecord { state, owner, ..ServiceRecord::default() }
 }
 
 fn conf(version: u64, digest: &str) -> ConfText {
@@ -47,8 +47,8 @@ fn conf(version: u64, digest: &str) -> ConfText {
 }
 
 /// Three clean members, and the service in this state.
-fn cluster(state: ServiceState, owner: Option<NodeId>) -> Replicated {
-    Replicated {
+fn cluster(state: ServiceState, owner: Option<NodeId>) -> ReplicatedState {
+    ReplicatedState {
         branch: Branch(7),
         history: 1,
         inherited: (0, 0),
@@ -77,18 +77,18 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> Replicated {
 }
 
 /// The configuration of a state; without services if its text is empty.
-fn view(state: &Replicated) -> Conf {
+fn view(state: &ReplicatedState) -> Conf {
     let text = Some(state.conf.text.as_str()).filter(|text| !text.is_empty());
     shared::conf::load_view(text.unwrap_or("<cluster name='c' config_version='1'/>")).expect("a valid configuration")
 }
 
-fn with_services(mut state: Replicated, services: &str) -> Replicated {
+fn with_services(mut state: ReplicatedState, services: &str) -> ReplicatedState {
     state.conf.text = format!("<cluster name='c' config_version='1'><rm>{services}</rm></cluster>");
     state
 }
 
-fn lost() -> Lost {
-    Lost {
+fn lost() -> LostNode {
+    LostNode {
         boot: None,
         victim: true,
         startup: false,
@@ -107,12 +107,12 @@ fn lost() -> Lost {
 }
 
 /// The rule that a decision of n1 breaks; 0: none.
-fn broken(state: &Replicated, decision: Decision) -> u8 {
+fn broken(state: &ReplicatedState, decision: Decision) -> u8 {
     broken_by(state, N1, state.branch, decision)
 }
 
-fn broken_by(state: &Replicated, from: NodeId, branch: Branch, decision: Decision) -> u8 {
-    let decide = Decide { view: ViewTag(0), branch, at: Time(0), joins: 0, decision, reason: Reason::New };
+fn broken_by(state: &ReplicatedState, from: NodeId, branch: Branch, decision: Decision) -> u8 {
+    let decide = DecisionMessage { view: ViewTag(0), branch, at: Time(0), joins: 0, decision, reason: Reason::New };
     check(state, &view(state), Proposal::Decide(from, &decide)).map_or_else(|unlawful| unlawful.rule, |()| 0)
 }
 
@@ -132,7 +132,7 @@ fn settle() -> Decision {
     Decision::Settle { service: web(), epoch: Epoch(0), state: ServiceState::Stopped }
 }
 
-fn goodbye(state: &Replicated, node: NodeId) -> u8 {
+fn goodbye(state: &ReplicatedState, node: NodeId) -> u8 {
     check(state, &view(state), Proposal::Goodbye(node)).map_or_else(|unlawful| unlawful.rule, |()| 0)
 }
 
@@ -178,7 +178,7 @@ fn only_a_started_service_is_prepared_and_only_on_another_node() {
 
 #[test]
 fn nothing_starts_while_a_lost_node_is_not_accounted_for() {
-    let with_lost = |mut state: Replicated| {
+    let with_lost = |mut state: ReplicatedState| {
         state.lost.insert(NodeId(4), lost());
         state
     };
@@ -212,7 +212,7 @@ fn failed_service_stays_failed_until_disabled() {
     let with = |command: Option<Command>| {
         let mut state = cluster(ServiceState::Failed, Some(N1));
         let request = |command| Request { id: RequestId("r".into()), command, origin: "root".into() };
-        state.services.get_mut(&web()).unwrap().order = command.map(|command| Order {
+        state.services.get_mut(&web()).unwrap().order = command.map(|command| ActiveRequest {
             request: request(command),
             asked_on: N1,
             since: Time(0),
@@ -224,7 +224,7 @@ fn failed_service_stays_failed_until_disabled() {
     };
     let decisions =
         || [start(N2), settle(), stop(AfterStop::Recover), stop(AfterStop::Stopped), stop(AfterStop::Disabled)];
-    let refused = |state: &Replicated| decisions().map(|decision| broken(state, decision));
+    let refused = |state: &ReplicatedState| decisions().map(|decision| broken(state, decision));
     assert_eq!(refused(&with(None)), [4; 5]);
     assert_eq!(refused(&with(Some(Command::Stop { service: web() }))), [4; 5]);
     assert_eq!(refused(&with(Some(Command::Disable { service: web() }))), [4, 4, 4, 4, 0]);
@@ -309,14 +309,20 @@ fn only_a_service_with_copies_is_started_without_an_owner_and_it_gets_none() {
 #[test]
 fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
     let text = include_str!("../../../tests/scenarios/conf/watchdogs.conf");
-    let rule = |state: &Replicated, text: &str, waited_ms| {
+    let rule = |state: &ReplicatedState, text: &str, waited_ms| {
         let decision = Decision::Reset { victim: N3, waited_ms };
-        let decide =
-            Decide { view: ViewTag(0), branch: state.branch, at: Time(0), joins: 0, decision, reason: Reason::New };
+        let decide = DecisionMessage {
+            view: ViewTag(0),
+            branch: state.branch,
+            at: Time(0),
+            joins: 0,
+            decision,
+            reason: Reason::New,
+        };
         let conf = shared::conf::load_view(text).unwrap();
         check(state, &conf, Proposal::Decide(N1, &decide)).map_or_else(|unlawful| unlawful.rule, |()| 0)
     };
-    let promise = |timeout_ms, lease_ms, restarting| engine::Promise {
+    let promise = |timeout_ms, lease_ms, restarting| engine::WatchdogPromise {
         device: engine::WatchdogDevice {
             path: "/dev/watchdog0".into(),
             driver: "test".into(),
@@ -347,14 +353,18 @@ fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
         let (mut state, guest) =
             (state.clone(), engine::GuestAnswers { was_on, gone_for: BTreeSet::from_iter(gone_for) });
         state.members.values_mut().for_each(|member| member.protocol = engine::PROTOCOL);
-        state.lost.insert(N3, Lost { guest, ..lost() });
+        state.lost.insert(N3, LostNode { guest, ..lost() });
         assert_eq!(rule(&state, guests, u64::MAX), broken, "{:?}", state.lost);
     }
     let two_node = text.replace("<fence_daemon/>", "<cman two_node=\"1\" expected_votes=\"1\"/>");
     assert_eq!(rule(&state, &two_node, u64::MAX), 2, "two quorums");
     let offer = Offer { conf: conf(2, "two"), origin: String::new(), stored_by: BTreeSet::new() };
-    assert_eq!(rule(&Replicated { offer: Some(offer), ..state.clone() }, text, u64::MAX), 2, "a new configuration");
-    state.lost.insert(N3, Lost { victim: false, ..lost() });
+    assert_eq!(
+        rule(&ReplicatedState { offer: Some(offer), ..state.clone() }, text, u64::MAX),
+        2,
+        "a new configuration"
+    );
+    state.lost.insert(N3, LostNode { victim: false, ..lost() });
     assert_eq!(rule(&state, text, u64::MAX), 2, "not a victim yet");
 }
 
@@ -374,7 +384,7 @@ fn roster() -> Roster {
     }
 }
 
-fn with_database(state: ServiceState, owner: Option<NodeId>, replication: Replication) -> Replicated {
+fn with_database(state: ServiceState, owner: Option<NodeId>, replication: Replication) -> ReplicatedState {
     let mut cluster = cluster(state, owner);
     let nodes = [1, 2, 3].map(|id| format!("<clusternode name='n{id}' nodeid='{id}'/>")).concat();
     cluster.conf.text = format!(
@@ -386,7 +396,7 @@ fn with_database(state: ServiceState, owner: Option<NodeId>, replication: Replic
     cluster
 }
 
-fn report(purpose: Purpose, condition: Condition) -> CopyReport {
+fn report(purpose: JobPurpose, condition: Condition) -> CopyReport {
     CopyReport { term: 1, conf_version: ConfVersion(1), purpose, observation: condition.into() }
 }
 
@@ -395,18 +405,18 @@ fn copy_is_promoted_only_with_every_acknowledged_commit() {
     let vacant = |old_primary: CopyReport, offsets: &[(NodeId, u64)]| {
         let positions: BTreeMap<NodeId, Position> =
             offsets.iter().map(|&(node, offset)| (node, Position { timeline: 1, offset })).collect();
-        let frozen = |position| report(Purpose::Freeze, Condition::Standby { position, is_complete: true });
+        let frozen = |position| report(JobPurpose::Freeze, Condition::Standby { position, is_complete: true });
         let mut reports = BTreeMap::from([(N1, old_primary)]);
         reports.extend(positions.iter().map(|(&node, &position)| (node, frozen(position))));
-        let vacancy = Some(Vacancy { positions, ..Vacancy::default() });
+        let vacancy = Some(PrimaryVacancy { positions, ..PrimaryVacancy::default() });
         with_database(ServiceState::Recovering, None, Replication { vacancy, reports, ..Replication::default() })
     };
-    let demoted = || report(Purpose::Demote, Condition::Stopped { position: None });
+    let demoted = || report(JobPurpose::Demote, Condition::Stopped { position: None });
     let both = vacant(demoted(), &[(N2, 5), (N3, 7)]);
     assert_eq!([N1, N2, N3].map(|node| broken(&both, start(node))), [9, 9, 0]);
     assert_eq!(broken(&vacant(demoted(), &[(N3, 7)]), start(N3)), 9, "a guarantor has not reported");
     assert_eq!(broken(&vacant(demoted(), &[(N1, 7), (N3, 7)]), start(N3)), 0, "the old primary has reported");
-    let still_runs = report(Purpose::Demote, Condition::Failed("it does not stop".into()));
+    let still_runs = report(JobPurpose::Demote, Condition::Failed("it does not stop".into()));
     assert_eq!(broken(&vacant(still_runs, &[(N2, 5), (N3, 7)]), start(N3)), 9);
 }
 
@@ -416,18 +426,18 @@ fn history_that_the_cluster_did_not_create_is_promoted_only_by_an_operator_and_o
     let standby = |position| Observation::from(Condition::Standby { position, is_complete: true });
     let on =
         |number| Observation { timeline: Some(Timeline { number, fork: None, mark: 0 }), ..standby(at(number, 9)) };
-    let stray = Some(Stray { position: at(1, 9), is_complete: true });
+    let stray = Some(StrayCopy { position: at(1, 9), is_complete: true });
     for (case, stray) in [
         ("a later timeline", on(2)),
         ("the same number from another promotion", on(1)),
         ("reported by its driver", Observation { stray, ..Condition::Diverged.into() }),
     ] {
         let vacant = |second: Observation, counted: &[NodeId], accepts_loss| {
-            let frozen = |observation| CopyReport { observation, ..report(Purpose::Freeze, Condition::Empty) };
+            let frozen = |observation| CopyReport { observation, ..report(JobPurpose::Freeze, Condition::Empty) };
             let reports = [(N1, Condition::Empty.into()), (N2, second), (N3, stray.clone())];
             let reports = reports.into_iter().map(|(node, observation)| (node, frozen(observation))).collect();
             let positions = counted.iter().map(|node| (*node, at(1, 5))).collect();
-            let vacancy = Some(Vacancy { positions, accepts_loss, ..Vacancy::default() });
+            let vacancy = Some(PrimaryVacancy { positions, accepts_loss, ..PrimaryVacancy::default() });
             let replication = Replication { vacancy, reports, ..Replication::default() };
             let state = with_database(ServiceState::Recovering, None, replication);
             [N2, N3].map(|node| broken(&state, start(node)))
@@ -444,7 +454,7 @@ fn history_that_the_cluster_did_not_create_is_promoted_only_by_an_operator_and_o
 fn guarantor_is_dropped_only_when_another_has_everything() {
     let running = |is_settled| {
         let leads =
-            report(Purpose::Lead(roster().version), Condition::Primary { is_settled, standbys: BTreeMap::new() });
+            report(JobPurpose::Lead(roster().version), Condition::Primary { is_settled, standbys: BTreeMap::new() });
         let replication = Replication { reports: BTreeMap::from([(N1, leads)]), ..Replication::default() };
         with_database(ServiceState::Started, Some(N1), replication)
     };

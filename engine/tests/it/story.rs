@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use engine::{
-    Action, Branch, ConfText, Decide, Decision, Engine, Event, GroupMember, Incarnation, LeftReason, Message, OfferId,
-    Operation, PROTOCOL, SILENT_FOUNDER_MS, law,
+    Action, Branch, ConfText, Decision, DecisionMessage, Engine, Event, GroupMember, Incarnation, LeftReason, Message,
+    OfferId, Operation, PROTOCOL, SILENT_FOUNDER_MS, law,
 };
 use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ServiceName, Time};
-use shared::socket::PutConf;
+use shared::socket::PutConfResult;
 use shared::status::{Answer, Command, FactKind, FactSeverity, Placement, Reason, Request, ResourceState};
 use shared::text::ServiceState;
 
@@ -763,7 +763,7 @@ fn the_loss_of_quorum_is_a_warning_and_its_return_is_not() {
 fn refusal(bus: &mut Bus, text: String) -> Option<(String, String)> {
     let actions = bus.ask(1, Event::ConfOffered { offer: OfferId(7), text, origin: "test".into() });
     actions.into_iter().find_map(|action| match action {
-        Action::AnswerConf { result: PutConf::Refused { findings }, .. } => {
+        Action::AnswerConf { result: PutConfResult::Refused { findings }, .. } => {
             findings.into_iter().next().map(|finding| (finding.rule, finding.hint.into()))
         }
         _ => None,
@@ -852,7 +852,7 @@ fn stored_configuration_must_match_the_offer() {
 }
 
 /// What node 1 sends when it decides to stop the service.
-fn decided_stop(bus: &mut Bus) -> Box<Decide> {
+fn decided_stop(bus: &mut Bus) -> Box<DecisionMessage> {
     let service = ServiceName::from("service:web");
     let request = Request { id: RequestId("r".into()), command: Command::Disable { service }, origin: "test".into() };
     let asked = Message::Request { at: bus.now, request };
@@ -864,7 +864,7 @@ fn decided_stop(bus: &mut Bus) -> Box<Decide> {
     decides.expect("it decides the stop")
 }
 
-fn decided(decide: Box<Decide>) -> Event {
+fn decided(decide: Box<DecisionMessage>) -> Event {
     Event::Delivered { from: NodeId(1), message: Box::new(Message::Decide(decide)) }
 }
 

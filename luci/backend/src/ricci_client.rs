@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::{Pool, Timeouts};
-use management::wire::api::Alive;
+use management::wire::api::RicciInfo;
 use shared::ids::NodeName;
 
 pub use calls::RicciError;
@@ -75,7 +75,7 @@ impl RicciClients {
     }
 
     /// Gets the version and fingerprint of an unverified node. Sends no secrets.
-    pub async fn look(&self, name: &NodeName, host: &str, port: u16) -> Result<(Alive, String)> {
+    pub async fn look(&self, name: &NodeName, host: &str, port: u16) -> Result<(RicciInfo, String)> {
         let (config, seen) = tls::looking_config(&self.identity)?;
         let alive =
             Pool::new(config, TIMEOUTS)?.ricci(name.clone(), address(host, port)).call(calls::ALIVE, &()).await?;

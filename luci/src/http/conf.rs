@@ -10,7 +10,7 @@ use backend::repo::versions::StoredConf;
 use management::formats::secret_marks;
 use shared::conf::edit::{AttributeChanges, Attributes};
 use shared::conf::model::Conf;
-use shared::conf::{Document, Loaded};
+use shared::conf::{Document, LoadedConf};
 use shared::sentence;
 use shared::sentence::Text;
 use views::Shell;
@@ -73,7 +73,7 @@ pub(super) async fn known(app: &App, who: &Who, name: &str) -> Result<WorkingCon
             .into(),
         )
     })?;
-    let Loaded { document, conf, findings } = shared::conf::load(&stored.text);
+    let LoadedConf { document, conf, findings } = shared::conf::load(&stored.text);
     let conf = conf.ok_or_else(|| {
         AppError::Conflict(
             "the cluster configuration cannot be parsed; correct it in the text editor under \

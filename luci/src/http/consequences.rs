@@ -8,7 +8,7 @@ use backend::repo::clusters::Cluster;
 use backend::repo::events::Event;
 use management::judgement::health;
 use shared::ids::{NodeId, ServiceName};
-use shared::placement::{Situation, level};
+use shared::placement::{RatingContext, level};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{Command, FactKind, Membership, NodeStatus, ServiceStatus};
@@ -114,8 +114,9 @@ pub(super) async fn of_joining(app: &App, cluster: &Cluster, nodes: &[String]) -
     let online: Vec<NodeId> = status.nodes.iter().filter(is_online).map(|node| node.id).collect();
     let failback = |service: &ServiceStatus| {
         let (own, owner) = (conf.service(&service.name)?, status.node(service.owner.as_ref()?)?.id);
-        let rating =
-            |node: NodeId| level(&conf, own, node, Situation { online: &online, owner: Some(owner), running: true });
+        let rating = |node: NodeId| {
+            level(&conf, own, node, RatingContext { online: &online, owner: Some(owner), running: true })
+        };
         let best = status.nodes.iter().filter(|node| joins(node)).max_by_key(|node| rating(node.id))?;
         let (service, node) = (service.name.bare(), &best.name);
         (rating(best.id) > rating(owner))

@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Redirect};
 use backend::app::{App, Who};
 use backend::repo::clusters::Cluster;
 use backend::repo::drills::{DRILLS_MAX, DrillTarget};
-use management::judgement::health::Kind;
+use management::judgement::health::ProblemKind;
 use serde::Deserialize;
 use shared::ids::ServiceName;
 use shared::sentence::Text;
@@ -51,7 +51,7 @@ async fn list_page(app: &App, who: Who, cluster: &Cluster, refusal: Option<Text>
     let services = owned.map(|one| (one.name.to_string(), one.name.bare().to_owned())).collect();
     let first = app.drill_obstacle(cluster).await?.map(|problem| problem.kind);
     let (is_fencing_untested, is_risk) =
-        (first == Some(Kind::FencingUntested), first.is_some_and(|kind| kind.can_be_accepted()));
+        (first == Some(ProblemKind::FencingUntested), first.is_some_and(|kind| kind.can_be_accepted()));
     Ok(DrillsPage {
         verdict: VerdictPanel::new(&who, &cluster.name, &snapshot),
         shell,

@@ -7,7 +7,7 @@ use backend::app::{App, AppError, Who, detach};
 use backend::repo::clusters::Cluster;
 use procedures::fence_test::Depth;
 use serde::Deserialize;
-use shared::agents::metadata::{AgentClass, Given, in_language};
+use shared::agents::metadata::{AgentClass, ParameterScope, in_language};
 use shared::conf::edit::{AttributeChanges, Attributes, Edit};
 use shared::conf::sealed;
 use shared::sentence;
@@ -123,7 +123,7 @@ pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
         }
         let schema = app.agent_schema(&cluster, AgentClass::Fence, &agent).await?;
         if let Some(schema) = &schema {
-            check_attributes(schema, &attributes, |given| given == Given::Once)?;
+            check_attributes(schema, &attributes, |given| given == ParameterScope::Once)?;
         }
         let nodes = fields.all("fences");
         if tests(&fields) && nodes.is_empty() {
@@ -181,7 +181,7 @@ async fn check_device(app: &App, known: &WorkingConf, name: &str, changes: &Attr
     let Some(schema) = app.agent_schema(&known.cluster, AgentClass::Fence, agent).await? else { return Ok(()) };
     attributes.retain(|name, _| !matches!(changes.get(name), Some(None)));
     attributes.extend(changes.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))));
-    check_attributes(&schema, &attributes, |given| given == Given::Once)
+    check_attributes(&schema, &attributes, |given| given == ParameterScope::Once)
 }
 
 pub(super) async fn edit(

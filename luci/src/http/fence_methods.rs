@@ -5,7 +5,7 @@ use backend::app::agents::check_attributes;
 use backend::app::{App, AppError, Who};
 use backend::repo::clusters::Cluster;
 use serde::Deserialize;
-use shared::agents::metadata::{AgentClass, Given};
+use shared::agents::metadata::{AgentClass, ParameterScope};
 use shared::conf::Document;
 use shared::conf::edit::{AttributeChanges, Attributes, Edit, InstanceSpec, MethodSpec};
 use shared::conf::model::Conf;
@@ -229,7 +229,7 @@ pub(super) async fn edit_fence_instance(
             let shared = known.conf.fence_devices.iter().find(|one| one.name == device);
             let mut whole: Attributes = shared.map(|one| one.attributes.iter().cloned().collect()).unwrap_or_default();
             whole.extend(merged(before, &changes));
-            check_attributes(&schema, &whole, |given| given == Given::PerNode)?;
+            check_attributes(&schema, &whole, |given| given == ParameterScope::PerNode)?;
         }
         let message = sentence!("settings of fence device {device} for {node} changed", device, node);
         app.change_conf(&who, &cluster, fields.base()?, &message, |current| {

@@ -13,7 +13,7 @@ use backend::app::memory::tasks::PairSecret;
 use backend::repo::nodes::NewNode;
 use shared::ids::ConfVersion;
 use shared::sentence;
-use shared::sentence::{Part, Text};
+use shared::sentence::{PlaceholderValue, Text};
 use tokio::time::timeout;
 use views::node_row::NodeRowForm;
 
@@ -70,7 +70,7 @@ impl Fields {
     }
 
     /// A number; `None` if the field is empty.
-    pub fn number<T: std::str::FromStr>(&self, name: &str, what: impl Part) -> Result<Option<T>, AppError> {
+    pub fn number<T: std::str::FromStr>(&self, name: &str, what: impl PlaceholderValue) -> Result<Option<T>, AppError> {
         match self.text(name) {
             "" => Ok(None),
             text => text

@@ -37,14 +37,14 @@ use imports::pacemaker::PacemakerFiles;
 use management::judgement::diagnosis::{Diagnosis, Facts, diagnose};
 use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer, read_table, trial_results};
 use management::setup::storage::{
-    Disk, Inspect, Inspection, Lockspace, MountPoint, NodeStorage, Session, Step, StepRequest, Volume, VolumeGroup,
-    drbd,
+    Disk, Inspection, InspectionRequest, Lockspace, MountPoint, NodeStorage, Session, Step, StepRequest, Volume,
+    VolumeGroup, drbd,
 };
 use management::wire::api::{
-    AgentSaid, AgentSummary, Alive, Certificate, ConfAccepted, ConfDocument, ConfOnDisk, CorosyncCluster, CorosyncKey,
-    DaemonState, FenceKey, FenceTest, FenceTestAction, FenceTested, FileSystem, MakeFenceKey, NodeHealth, NodeLink,
-    NodeReport, PairRequest, Paired, Problem, ProblemCode, PutConf, Secret, StepDone, TestBalancer, ValidateAgent,
-    Validated, path,
+    AgentOutput, AgentSummary, Certificate, ConfAccepted, ConfDocument, ConfOnDisk, CorosyncCluster, CorosyncKey,
+    DaemonState, FenceKey, FenceTest, FenceTestAction, FenceTestResponse, FileSystem, MakeFenceKey, NodeHealth,
+    NodeLink, NodeReport, PairRequest, PairResponse, Problem, ProblemCode, PutConf, RicciInfo, Secret,
+    StorageStepResult, TestBalancer, ValidateAgent, ValidateAgentResponse, path,
 };
 use management::wire::managers::{PairedManager, PairedManagers, Revocation};
 use management::wire::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
@@ -58,19 +58,19 @@ use shared::conf::model::Conf;
 use shared::conf::{digest, load, sealed};
 use shared::ids::{BootId, NodeId, NodeName, ServiceName, Time};
 use shared::pauses::Pauses;
-use shared::placement::{Judgement, Level, Why};
+use shared::placement::{NodeRating, RatingLevel, RatingReason};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{
     ClientCheckState, ClientCheckStatus, ClusterStatus, Command, ConfInForce, Fact, FactKind, FactSeverity,
-    FenceOutcome, FenceProof, FenceVerdict, FencedHow, FencingStatus, Membership, NodeStatus, Outcome, Phase, Quorum,
-    Reason, Refusal, Request as ClusterRequest, ResourceState, ResourceStatus, ServiceStatus, StreamItem,
-    StreamPosition, Subject,
+    FenceConfirmationKind, FenceOutcome, FenceProof, FenceVerdict, FencingStatus, Membership, NodeStatus, Outcome,
+    Phase, Quorum, Reason, Refusal, Request as ClusterRequest, ResourceState, ResourceStatus, ServiceStatus,
+    StreamItem, StreamPosition, Subject,
 };
-use shared::survival::{Fault, Survival, SurvivalQuery, WeakPoint, Weakness};
+use shared::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause};
 use shared::text::{ResultCode, ServiceState};
 use shared::watch::{Source, Watch};
-use shared::why::{Assumption, Explanation, NodeExplanation, PredictedChange, Prediction, Test, Verdict};
+use shared::why::{Assumption, Explanation, NodeEligibility, NodeExplanation, PredictedChange, Prediction, Test};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
@@ -131,7 +131,7 @@ pub struct NodeState {
     /// The version that ricci and rgmanager report, if not the current one.
     pub release: Option<&'static str>,
     /// Lines of the journal besides the events.
-    pub journal: Vec<management::wire::logs::Record>,
+    pub journal: Vec<management::wire::logs::JournalRecord>,
     /// Overrides the default version.
     pub corosync_version: Option<String>,
     pub allows_updates: bool,
@@ -524,14 +524,14 @@ impl World {
         let mut rank = 0;
         let nodes = status.nodes.iter().map(|node| {
             let member = Test::Member { member: node.online, leaving: false, online: node.online, standby: false };
-            let judged = |level, why| Test::Domain { judgement: Judgement { level, why } };
+            let judged = |level, why| Test::Domain { judgement: NodeRating { level, why } };
             let (verdict, domain) = if service.owner.as_ref() == Some(&node.name) {
-                (Verdict::Owner, judged(Level::Best, Why::NoDomain))
+                (NodeEligibility::Owner, judged(RatingLevel::Best, RatingReason::NoDomain))
             } else if node.online {
                 rank += 1;
-                (Verdict::Candidate { rank }, judged(Level::Best, Why::NoDomain))
+                (NodeEligibility::Candidate { rank }, judged(RatingLevel::Best, RatingReason::NoDomain))
             } else {
-                (Verdict::MayNot, judged(Level::Illegal, Why::Offline))
+                (NodeEligibility::MayNot, judged(RatingLevel::Illegal, RatingReason::Offline))
             };
             NodeExplanation { node: node.name.clone(), verdict, tests: vec![member, domain], targets: None }
         });
@@ -678,7 +678,7 @@ impl World {
     /// Power-cycles the node instantly.
     fn fence(&mut self, node: &str) {
         *self.boots.entry(node.to_owned()).or_insert(1) += 1;
-        let how = FencedHow::Agent { by: "node2".into(), method: "power".into() };
+        let how = FenceConfirmationKind::Agent { by: "node2".into(), method: "power".into() };
         let outcome = FenceOutcome { at: now(), how, witnessed_gone: true, witnessed_reboot: Some(true) };
         self.fenced.insert(node.to_owned(), outcome);
     }
@@ -872,8 +872,8 @@ async fn balancer_network(State(server): State<Server>) -> Json<NodeNetwork> {
     })
 }
 
-async fn alive() -> Json<Alive> {
-    Json(Alive { program: "ricci".into(), version: "0.1.0".into() })
+async fn alive() -> Json<RicciInfo> {
+    Json(RicciInfo { program: "ricci".into(), version: "0.1.0".into() })
 }
 
 async fn pair(
@@ -897,7 +897,7 @@ async fn pair(
         node.pinned.insert(peer);
     });
     let cluster = None;
-    Json(Paired { hostname: server.name, boot_id: BootId("boot-1".into()), cluster }).into_response()
+    Json(PairResponse { hostname: server.name, boot_id: BootId("boot-1".into()), cluster }).into_response()
 }
 
 async fn managers(State(server): State<Server>, Extension(peer): Extension<Peer>) -> Json<PairedManagers> {
@@ -1152,7 +1152,7 @@ async fn inspect_server(State(server): State<Server>, Json(asked): Json<InspectS
             config: format!("/etc/{name}/{name}.conf"),
             port,
             addresses: vec![if is_database { [127, 0, 0, 1].into() } else { [0, 0, 0, 0].into() }],
-            data: data.map(|path| servers::Data {
+            data: data.map(|path| servers::DataDirectory {
                 directory: path.into(),
                 mountpoint: path.into(),
                 bytes: 40 << 20,
@@ -1181,20 +1181,20 @@ async fn inspect_server(State(server): State<Server>, Json(asked): Json<InspectS
     Json(facts).into_response()
 }
 
-async fn server_step(State(server): State<Server>, Json(request): Json<ServerStep>) -> Json<StepDone> {
+async fn server_step(State(server): State<Server>, Json(request): Json<ServerStep>) -> Json<StorageStepResult> {
     server.fake.change(|world| world.server_steps.push((server.name.clone(), request)));
-    Json(StepDone { text: sentence!("the data is ready").into() })
+    Json(StorageStepResult { text: sentence!("the data is ready").into() })
 }
 
-async fn inspect_storage(State(server): State<Server>, Json(subjects): Json<Inspect>) -> Json<Inspection> {
+async fn inspect_storage(State(server): State<Server>, Json(subjects): Json<InspectionRequest>) -> Json<Inspection> {
     let has_files = server.name == "node2" && subjects.mountpoint == "/var/www/html";
     let mountpoint = if has_files { MountPoint::HasFiles } else { MountPoint::Empty };
     Json(Inspection { mountpoint, clock_ms: backend::clock::now_ms().unsigned_abs(), ..Inspection::default() })
 }
 
-async fn storage_step(State(server): State<Server>, Json(request): Json<StepRequest>) -> Json<StepDone> {
+async fn storage_step(State(server): State<Server>, Json(request): Json<StepRequest>) -> Json<StorageStepResult> {
     server.fake.change(|world| world.storage_steps.push((server.name.clone(), request.step)));
-    Json(StepDone { text: "done".into() })
+    Json(StorageStepResult { text: "done".into() })
 }
 
 fn secrets_missing(node: &NodeState) -> Vec<String> {
@@ -1262,12 +1262,12 @@ async fn make_fence_key(State(server): State<Server>, Json(make): Json<MakeFence
 }
 
 /// A device with the plugs 1 and 2, both on.
-async fn test_fence(State(server): State<Server>, Json(test): Json<FenceTest>) -> Json<FenceTested> {
+async fn test_fence(State(server): State<Server>, Json(test): Json<FenceTest>) -> Json<FenceTestResponse> {
     let key = if server.fake.world.lock().expect("lock").reads_port { "port" } else { "plug" };
     let plug = test.arguments.iter().find(|(name, _)| name == key).map(|(_, plug)| plug.clone()).unwrap_or_default();
     server.fake.change(|world| world.fence_tests.push((server.name.clone(), test.clone())));
     if let Some(output) = server.fake.world.lock().expect("lock").fence_error.clone() {
-        return Json(FenceTested { succeeded: false, code: Some(1), output, duration_ms: 3 });
+        return Json(FenceTestResponse { succeeded: false, code: Some(1), output, duration_ms: 3 });
     }
     let (code, output) = match test.action {
         FenceTestAction::List => (0, "1,first\n2,second\n"),
@@ -1279,7 +1279,7 @@ async fn test_fence(State(server): State<Server>, Json(test): Json<FenceTest>) -
         _ if ["1", "2"].contains(&plug.as_str()) => (0, "Status: ON"),
         _ => (1, "Failed: no such plug"),
     };
-    Json(FenceTested { succeeded: code == 0, code: Some(code), output: output.into(), duration_ms: 3 })
+    Json(FenceTestResponse { succeeded: code == 0, code: Some(code), output: output.into(), duration_ms: 3 })
 }
 
 async fn fence_agents(State(server): State<Server>) -> Json<Vec<AgentSummary>> {
@@ -1323,12 +1323,15 @@ async fn validate_agent(
     State(server): State<Server>,
     Path(name): Path<String>,
     Json(asked): Json<ValidateAgent>,
-) -> Json<Validated> {
+) -> Json<ValidateAgentResponse> {
     server.fake.change(|world| {
         world.validated.push((server.name.clone(), name.clone(), asked.parameters));
         let here = world.agent_words.get(&format!("{name} on {}", server.name));
         let (code, output) = here.or(world.agent_words.get(&name)).cloned().unwrap_or_default();
-        Json(Validated { complaints: Vec::new(), said: Some(AgentSaid { code: Some(code), output, duration_ms: 4 }) })
+        Json(ValidateAgentResponse {
+            complaints: Vec::new(),
+            said: Some(AgentOutput { code: Some(code), output, duration_ms: 4 }),
+        })
     })
 }
 
@@ -1525,19 +1528,19 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
             (domain.restricted && !domain.nodes.iter().any(|(other, _)| helps(other))).then(|| WeakPoint {
                 failure: failure.clone(),
                 services: vec![service.name.clone()],
-                cause: Weakness::NoOtherNode { domain: Some(domain.name.clone()) },
+                cause: WeakPointCause::NoOtherNode { domain: Some(domain.name.clone()) },
             })
         });
         let points: Vec<WeakPoint> = points.collect();
         found.forecasts.extend(shared::forecast::NodeFailure::ALL.into_iter().filter_map(|failure| {
             let conf = conf.as_ref()?;
             let watchdog_wait_ms = node.watchdog.as_ref().map(|watchdog| watchdog.wait_ms);
-            let given = shared::forecast::Circumstances { remaining: 2, delay_ms: 0, watchdog_wait_ms };
+            let given = shared::forecast::ForecastContext { remaining: 2, delay_ms: 0, watchdog_wait_ms };
             Some(shared::forecast::Forecast {
                 node: node.name.clone(),
                 failure,
                 runs_services: running().any(|service| service.owner.as_ref() == Some(&node.name)),
-                recovery: shared::forecast::FencedAfter::estimate(conf, conf.node(&node.name)?, failure, given),
+                recovery: shared::forecast::FencingTimes::estimate(conf, conf.node(&node.name)?, failure, given),
             })
         }));
         found.survived.extend(points.is_empty().then_some(failure));

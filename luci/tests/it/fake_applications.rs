@@ -7,11 +7,11 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use management::setup::applications::project::Project;
 use management::setup::applications::{
-    ApplicationDone, ApplicationStep, ContainerStatus, Found, HostFacts, ProjectFacts, ProjectQuery,
+    ApplicationStep, ApplicationStepResult, ContainerStatus, HostFacts, InspectedProject, ProjectFacts, ProjectQuery,
 };
-use management::setup::folders::{Backing, Contents, DataState, FolderData, FolderFacts, FolderStep};
+use management::setup::folders::{BackingSpace, Contents, DataState, FolderData, FolderFacts, FolderStep};
 use management::setup::storage::{NodeStorage, drbd};
-use management::wire::api::{StepDone, path};
+use management::wire::api::{StorageStepResult, path};
 use serde_json::json;
 use shared::conf::compose::Application;
 use shared::conf::model::Service;
@@ -70,7 +70,7 @@ pub(super) fn add_storage(world: &World, node: &str, found: &mut NodeStorage) {
 
 async fn inspect_folder(State(server): State<Server>) -> Json<FolderFacts> {
     let backing = server.fake.change(|world| world.applications.folders.get(&server.name).cloned());
-    let backing = backing.map(|(name, size_mb)| Backing {
+    let backing = backing.map(|(name, size_mb)| BackingSpace {
         mountpoint: format!("/srv/{name}"),
         path: format!("/var/lib/cluster-folders/{name}.img"),
         size_bytes: size_mb << 20,
@@ -79,7 +79,7 @@ async fn inspect_folder(State(server): State<Server>) -> Json<FolderFacts> {
     Json(FolderFacts { free_bytes: 90 << 30, file_room_bytes: Some(90 << 30), backing, ..FolderFacts::default() })
 }
 
-async fn folder_step(State(server): State<Server>, Json(step): Json<FolderStep>) -> Json<StepDone> {
+async fn folder_step(State(server): State<Server>, Json(step): Json<FolderStep>) -> Json<StorageStepResult> {
     if matches!(step, FolderStep::Fill { .. }) && server.fake.change(|world| world.applications.holds_copy) {
         std::future::pending::<()>().await;
     }
@@ -92,7 +92,7 @@ async fn folder_step(State(server): State<Server>, Json(step): Json<FolderStep>)
             _ => None,
         }
     });
-    Json(StepDone { text: shared::sentence!("the data is ready").into() })
+    Json(StorageStepResult { text: shared::sentence!("the data is ready").into() })
 }
 
 async fn project(State(server): State<Server>, Json(query): Json<ProjectQuery>) -> Json<ProjectFacts> {
@@ -100,14 +100,18 @@ async fn project(State(server): State<Server>, Json(query): Json<ProjectQuery>) 
     let application = Application::read(|name| given.iter().find(|it| it.0 == name).map(|it| it.1.to_owned()));
     let web = json!({"image": "shop", "ports": [{"published": "8080"}]});
     let project = Project::read(&json!({"name": "shop", "services": {"web": web}}));
-    let found = Found { application: application.expect("valid"), project, ..Found::default() };
+    let found = InspectedProject { application: application.expect("valid"), project, ..InspectedProject::default() };
     let found = Some(found).filter(|_| server.name == "node1");
     Json(ProjectFacts { architecture: Some("x86_64".into()), runs: found.is_some(), found, ..ProjectFacts::default() })
 }
 
-async fn application_step(Json(_): Json<ApplicationStep>) -> Json<ApplicationDone> {
+async fn application_step(Json(_): Json<ApplicationStep>) -> Json<ApplicationStepResult> {
     let images = [("web".to_owned(), "ba9876543210".to_owned())].into();
-    Json(ApplicationDone { text: shared::sentence!("the data is ready").into(), images, ..ApplicationDone::default() })
+    Json(ApplicationStepResult {
+        text: shared::sentence!("the data is ready").into(),
+        images,
+        ..ApplicationStepResult::default()
+    })
 }
 
 async fn containers(Query(query): Query<BTreeMap<String, String>>) -> Json<Vec<ContainerStatus>> {

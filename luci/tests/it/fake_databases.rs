@@ -7,9 +7,9 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
-use management::setup::databases::backups::{Catalog, RepositoryFacts, Work, WorkKind, WorkState};
-use management::setup::databases::{Contents, CopyFacts, Installed};
-use management::wire::api::StepDone;
+use management::setup::databases::backups::{BackupWorkRequest, Catalog, RepositoryFacts, WorkKind, WorkState};
+use management::setup::databases::{Contents, CopyFacts, InstalledServer};
+use management::wire::api::StorageStepResult;
 use management::wire::api::path;
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeName, Time};
@@ -23,7 +23,7 @@ use super::{Server, World, no_path};
 /// How the nodes differ from the default.
 #[derive(Debug, Default)]
 pub struct Databases {
-    pub servers: BTreeMap<String, fn(&mut Installed)>,
+    pub servers: BTreeMap<String, fn(&mut InstalledServer)>,
     pub status: Option<fn(&mut DatabaseStatus)>,
     /// The nodes that have set their data aside.
     pub set_aside: Vec<String>,
@@ -80,7 +80,10 @@ async fn inspect_repository(State(server): State<Server>) -> Json<RepositoryFact
     })
 }
 
-async fn work(State(server): State<Server>, Json(Work { kind, .. }): Json<Work>) -> Json<WorkState> {
+async fn work(
+    State(server): State<Server>,
+    Json(BackupWorkRequest { kind, .. }): Json<BackupWorkRequest>,
+) -> Json<WorkState> {
     let at = now();
     server.fake.change(|world| {
         let backups = &mut world.databases.backups;
@@ -111,7 +114,7 @@ async fn inspect(State(server): State<Server>) -> Response {
     if world.nodes[&server.name].is_old {
         return no_path(path::COPY_INSPECTION);
     }
-    let mut installed = Installed {
+    let mut installed = InstalledServer {
         version: "15".into(),
         directory: "/var/lib/postgresql/15/main".into(),
         contents: Contents::Fresh,
@@ -119,7 +122,7 @@ async fn inspect(State(server): State<Server>) -> Response {
         free_bytes: 90 << 30,
         port: 5432,
         unit: Some("postgresql@15-main.service".into()),
-        ..Installed::default()
+        ..InstalledServer::default()
     };
     if let Some(change) = world.databases.servers.get(&server.name) {
         change(&mut installed);
@@ -128,9 +131,9 @@ async fn inspect(State(server): State<Server>) -> Response {
     Json(facts).into_response()
 }
 
-async fn set_aside(State(server): State<Server>) -> Json<StepDone> {
+async fn set_aside(State(server): State<Server>) -> Json<StorageStepResult> {
     server.fake.change(|world| world.databases.set_aside.push(server.name.clone()));
-    Json(StepDone { text: shared::sentence!("the data is ready").into() })
+    Json(StorageStepResult { text: shared::sentence!("the data is ready").into() })
 }
 
 pub(super) fn status(world: &World, conf: Option<&Conf>, service: &Service) -> Option<Box<DatabaseStatus>> {

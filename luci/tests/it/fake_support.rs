@@ -10,7 +10,7 @@ use management::formats::period::Period;
 use management::setup::guests::{Guest, GuestList, GuestQuery};
 use management::wire::api::{FenceHardware, FileSystem, RunningTimes, path};
 use management::wire::bundle::{BundleFile, BundlePart};
-use management::wire::logs::{LINES_MAX, LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
+use management::wire::logs::{JournalRecord, LINES_MAX, LogEntry, LogLevel, LogQuery, NodeLog, Selection};
 use management::wire::usage::{LinkLatency, Load, NodeUsage};
 use shared::conf::load_view;
 use shared::status::FactSeverity;
@@ -60,9 +60,9 @@ async fn times(State(server): State<Server>) -> Json<RunningTimes> {
 }
 
 /// A line of a unit in the journal.
-pub fn line(at_ms: u64, unit: &str, level: LogLevel, text: &str) -> Record {
+pub fn line(at_ms: u64, unit: &str, level: LogLevel, text: &str) -> JournalRecord {
     let entry = LogEntry { at_us: at_ms * 1000, program: unit.to_owned(), level, text: text.to_owned() };
-    Record { entry, unit: format!("{unit}.service"), cgroup: String::new() }
+    JournalRecord { entry, unit: format!("{unit}.service"), cgroup: String::new() }
 }
 
 /// The figures of a node never change, so that they cause no live updates.
@@ -100,7 +100,7 @@ fn read(world: &World, node: &NodeState, query: &LogQuery) -> NodeLog {
         };
         line(fact.at.0, "rgmanager", level, &fact.text)
     });
-    let mut journal: Vec<Record> = events.chain(node.journal.iter().cloned()).collect();
+    let mut journal: Vec<JournalRecord> = events.chain(node.journal.iter().cloned()).collect();
     journal.sort_by_key(|record| record.entry.at_us);
     let mut selection = Selection::new(query, node.conf.as_deref().and_then(load_view).as_ref(), mask(node));
     let _complete = journal.into_iter().rev().all(|record| selection.take(record));

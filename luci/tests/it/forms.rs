@@ -15,7 +15,7 @@ use crate::stage::stage;
 use axum::http::StatusCode;
 use shared::agents::kinds::Runs;
 use shared::agents::mapping;
-use shared::agents::metadata::{AgentClass, AgentSchema, Given, Parameter, ParameterType, parse};
+use shared::agents::metadata::{AgentClass, AgentSchema, Parameter, ParameterScope, ParameterType, parse};
 use shared::conf::edit::Attributes;
 use views::fence_devices::form;
 use views::fields::{Field, Widget};
@@ -227,17 +227,17 @@ async fn every_packaged_agent_has_a_form() {
         let instance = form::instance(name, Some(&schema), &Attributes::new());
         for parameter in &schema.parameters {
             match parameter.given {
-                Given::Once => {
+                ParameterScope::Once => {
                     check_field(name, &page.body, parameter, &format!("a-{}", parameter.name), &mut counts);
                 }
-                Given::PerNode => {
+                ParameterScope::PerNode => {
                     let fields: Vec<&Field> = instance.all().filter(|field| field.name == parameter.name).collect();
                     assert_eq!(fields.len(), 1, "{name} {} for each node", parameter.name);
                     let secret = fields[0].widget == Widget::Secret;
                     assert_eq!(secret, parameter.secret, "{name} {}", parameter.name);
                     *counts.elsewhere.entry("for each node").or_default() += 1;
                 }
-                Given::PerRun => {
+                ParameterScope::PerRun => {
                     assert_eq!(page.body.matches(&format!(" id=\"a-{}\"", parameter.name)).count(), 0);
                     *counts.elsewhere.entry("by the cluster").or_default() += 1;
                 }

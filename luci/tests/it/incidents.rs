@@ -1,7 +1,7 @@
 //! Incidents are stored when they happen, and the history of earlier releases is converted.
 
 use serde_json::Value;
-use shared::status::{FenceOutcome, FencedHow};
+use shared::status::{FenceConfirmationKind, FenceOutcome};
 
 use crate::fake::{Fake, now};
 use crate::stage::{Stage, stage};
@@ -58,7 +58,7 @@ async fn failure_of_the_only_paired_node_becomes_an_incident_when_it_is_back() {
     stage.fake.change(|world| world.nodes.get_mut("node1").expect("node").running = false);
     stage.browser.wait_for("/api/v1/clusters/alpha", "\"known\":\"not-running\"").await;
     let at = stage.fake.change(|world| {
-        let (at, how) = (now(), FencedHow::Agent { by: "node2".into(), method: "power".into() });
+        let (at, how) = (now(), FenceConfirmationKind::Agent { by: "node2".into(), method: "power".into() });
         let outcome = FenceOutcome { at, how, witnessed_gone: true, witnessed_reboot: Some(true) };
         world.fenced.insert("node1".into(), outcome);
         world.recover("node1", "node2");

@@ -19,10 +19,10 @@ use shared::ids::{ServiceName, Time};
 use shared::sentence::Text;
 use shared::status::{
     ClientCheckState, ClusterStatus, Command, CopyRole, DatabaseReason, FactKind, FactSeverity, Failure, FenceAttempt,
-    FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencedHow, FencingStatus, FencingStep, Protection,
-    Reaction, Reason, RequestStatus, ServiceStatus, Subject, WatchdogStatus,
+    FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencingStatus, FencingStep,
+    Protection, Reaction, Reason, RequestStatus, ServiceStatus, Subject, WatchdogStatus,
 };
-use shared::survival::{Fault, WeakPoint, Weakness};
+use shared::survival::{Fault, WeakPoint, WeakPointCause};
 use shared::text::ServiceState;
 
 use crate::fake::{Fake, StatusEdit, World, now};
@@ -238,7 +238,7 @@ impl Situation {
             FactKind::Fenced,
             &format!("node1 was fenced from node2 with method {method}"),
         );
-        let how = FencedHow::Agent { by: "node2".into(), method: method.into() };
+        let how = FenceConfirmationKind::Agent { by: "node2".into(), method: method.into() };
         let outcome = FenceOutcome { at: self.ago(seconds_ago), how, witnessed_gone: true, witnessed_reboot: None };
         self.fake.change(|world| (world.fencing.clear(), world.fenced.insert("node1".into(), outcome)));
         for name in services {
@@ -249,7 +249,8 @@ impl Situation {
     /// Without this node, the next failure ends the quorum.
     fn lacks(&self, node: &str, next: &str) {
         let services = self.fake.change(|world| world.services.keys().map(|name| ServiceName::parse(name)).collect());
-        let (failure, cause) = (Fault::Node { node: next.into() }, Weakness::NoQuorum { offline: vec![node.into()] });
+        let (failure, cause) =
+            (Fault::Node { node: next.into() }, WeakPointCause::NoQuorum { offline: vec![node.into()] });
         self.fake.change(|world| world.weak_points = vec![WeakPoint { failure, services, cause }]);
     }
 
@@ -410,7 +411,7 @@ async fn new_cluster() {
 async fn fencing_is_untested() {
     let situation = Situation::new(Fencing::Boards, SERVICES).await;
     let (failure, cause) =
-        (Fault::PlugPulled { node: "node1".into() }, Weakness::FencingFails { node: "node1".into() });
+        (Fault::PlugPulled { node: "node1".into() }, WeakPointCause::FencingFails { node: "node1".into() });
     let services = ON_NODE1.map(ServiceName::parse).into();
     situation.fake.change(|world| world.weak_points.push(WeakPoint { failure, services, cause }));
     situation.is("fencing_is_untested").await;
@@ -436,7 +437,7 @@ async fn one_service_is_disabled_and_one_moves() {
 #[tokio::test]
 async fn services_are_locked() {
     let situation = Situation::protected().await;
-    let (failure, cause) = (Fault::Node { node: "node1".into() }, Weakness::Blocked { reason: Reason::Locked });
+    let (failure, cause) = (Fault::Node { node: "node1".into() }, WeakPointCause::Blocked { reason: Reason::Locked });
     let services = ON_NODE1.map(ServiceName::parse).into();
     situation
         .fake
@@ -568,7 +569,7 @@ async fn standbys_cannot_take_over() {
         let evidence = serde_json::json!({ "is_predicted": true, "standbys": [trial("node2"), trial("node3")] });
         web.evidence = serde_json::from_value(evidence).expect("evidence");
     });
-    let (failure, cause) = (Fault::Node { node: "node1".into() }, Weakness::NoOtherNode { domain: None });
+    let (failure, cause) = (Fault::Node { node: "node1".into() }, WeakPointCause::NoOtherNode { domain: None });
     situation
         .fake
         .change(|world| world.weak_points.push(WeakPoint { failure, services: vec!["service:web".into()], cause }));
@@ -587,7 +588,7 @@ async fn standbys_catch_up() {
     });
     let reason =
         Reason::Database { why: DatabaseReason::MissingCopies { nodes: vec!["node1".into()], has_no_data: false } };
-    let (failure, cause) = (Fault::Node { node: "node1".into() }, Weakness::Blocked { reason });
+    let (failure, cause) = (Fault::Node { node: "node1".into() }, WeakPointCause::Blocked { reason });
     situation
         .fake
         .change(|world| world.weak_points.push(WeakPoint { failure, services: vec!["service:db".into()], cause }));

@@ -7,7 +7,7 @@ use backend::repo::access::NewApiToken;
 use backend::repo::tasks::TaskState;
 use backend::repo::users::Role;
 use backend::tokens;
-use management::wire::servers::{Data, Listener, Login, Profile, Program, ServerFacts, Settings, Step};
+use management::wire::servers::{DataDirectory, Listener, Login, Profile, Program, ServerFacts, Settings, Step};
 use serde_json::{Value, json};
 use shared::status::ClientCheckState;
 
@@ -96,7 +96,8 @@ async fn redis_is_corrected_after_the_review_and_ends_with_an_answer() {
 async fn data_of_a_stopped_server_is_not_copied_unasked_while_another_runs() {
     fn with_data(facts: &mut ServerFacts, is_running: bool, bytes: u64) {
         let directory = "/var/lib/ldap".to_owned();
-        let folders = vec![Data { mountpoint: directory.clone(), directory, bytes, ..Data::default() }];
+        let folders =
+            vec![DataDirectory { mountpoint: directory.clone(), directory, bytes, ..DataDirectory::default() }];
         facts.program = Some(Program { name: "slapd.service".into(), is_running, starts_at_boot: false });
         facts.profile = Some(Profile { folders, ..Profile::default() });
     }

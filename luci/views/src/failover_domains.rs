@@ -5,8 +5,8 @@ use backend::language::filters;
 use backend::url::part;
 use shared::conf::model::{Conf, Domain};
 use shared::ids::NodeName;
-use shared::placement::course::Course;
-use shared::placement::losses::{Fate, Loss};
+use shared::placement::course::FailoverOrder;
+use shared::placement::losses::{Loss, LossOutcome};
 use shared::sentence;
 use shared::sentence::Text;
 
@@ -77,7 +77,7 @@ pub struct DomainPreview {
 }
 
 impl DomainPreview {
-    pub fn new(course: &Course) -> Self {
+    pub fn new(course: &FailoverOrder) -> Self {
         let list = |names: &[NodeName]| names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
         let stages = course.stages.iter().map(|stage| PreviewStage {
             lost: list(&stage.lost),
@@ -119,7 +119,7 @@ impl LossLine {
     /// `known`: whether a service uses the domain.
     pub fn new(loss: &Loss, known: bool) -> Self {
         let list = |names: &[NodeName]| names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
-        let mut groups: Vec<(&Fate, Vec<&str>)> = Vec::new();
+        let mut groups: Vec<(&LossOutcome, Vec<&str>)> = Vec::new();
         for (service, fate) in &loss.fates {
             match groups.iter_mut().find(|(other, _)| *other == fate) {
                 Some((_, services)) => services.push(service.bare()),
@@ -129,11 +129,11 @@ impl LossLine {
         let fates = groups.into_iter().map(|(fate, services)| FateLine {
             service: if known { services[..services.len().min(SERVICES_SHOWN)].join(", ") } else { String::new() },
             more: services.len().saturating_sub(SERVICES_SHOWN),
-            stays: matches!(fate, Fate::Stays { .. }),
+            stays: matches!(fate, LossOutcome::Stays { .. }),
             on: match fate {
-                Fate::Stays { on } => on.to_string(),
-                Fate::Goes { to } => list(to),
-                Fate::Nowhere => String::new(),
+                LossOutcome::Stays { on } => on.to_string(),
+                LossOutcome::Goes { to } => list(to),
+                LossOutcome::Nowhere => String::new(),
             },
         });
         Self {

@@ -9,7 +9,7 @@ use backend::repo::events::Event;
 use backend::repo::users::Role;
 use backend::url::part;
 use backend::watcher::{Link, Snapshot};
-use management::judgement::health::{self, Kind as ProblemKind, Severity, Work, WorkKind};
+use management::judgement::health::{self, ProblemKind, Severity, TaskActivity, WorkKind};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::Membership;
@@ -27,7 +27,7 @@ pub struct Health {
 }
 
 /// The work of the headline: no failure that it has not caused is more urgent.
-pub(crate) fn told_work(health: &health::Health) -> Option<&Work> {
+pub(crate) fn told_work(health: &health::Health) -> Option<&TaskActivity> {
     health.work.as_ref().filter(|_| health.leading().is_none_or(|problem| problem.planned))
 }
 
@@ -90,7 +90,7 @@ impl HeadPanel {
     pub fn new(cluster: &str, snapshot: &Snapshot, who: &Who) -> Self {
         let all = snapshot.health();
         let (leading, work) = (all.leading(), told_work(&all));
-        let page = |work: &Work| match work.kind {
+        let page = |work: &TaskActivity| match work.kind {
             // An older ccs sends no copy of its task.
             _ if snapshot.records.work.is_none() => "/tasks".to_owned(),
             WorkKind::Drill => format!("/clusters/{}/drills/{}", part(cluster), work.task),

@@ -3,7 +3,7 @@
 use askama::Template;
 use backend::app::import::{Files, Format, passwords};
 use backend::language::filters;
-use imports::report::{Fate, Outcome, Place, Question};
+use imports::report::{LineOutcome, Outcome, Question, SourceLocation};
 use imports::{Answers, Import, ImportedGroup};
 use shared::ids::NodeName;
 
@@ -106,15 +106,15 @@ impl Read {
         !passwords(&self.import).is_empty()
     }
 
-    fn missing(&self) -> Vec<&Fate> {
+    fn missing(&self) -> Vec<&LineOutcome> {
         self.import.report.lines_with(Outcome::NotTranslated)
     }
 
-    fn changed(&self) -> Vec<&Fate> {
+    fn changed(&self) -> Vec<&LineOutcome> {
         self.import.report.lines_with(Outcome::Changed)
     }
 
-    fn place(place: &Place) -> String {
+    fn place(place: &SourceLocation) -> String {
         place.to_string()
     }
 }

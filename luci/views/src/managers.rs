@@ -3,7 +3,7 @@
 use askama::Template;
 use backend::clock;
 use backend::language::filters;
-use procedures::pairings::{Pairing, Pairings, Revoked};
+use procedures::pairings::{Pairing, Pairings, RevocationResult};
 
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
@@ -17,7 +17,7 @@ pub struct ManagersPage {
     pub action: String,
     pub pairings: Pairings,
     /// By the request that this page answers.
-    pub revoked: Option<Revoked>,
+    pub revoked: Option<RevocationResult>,
     pub errors: FormErrors,
 }
 

@@ -14,7 +14,7 @@ use backend::repo::events::Event;
 use backend::repo::users::Role;
 use backend::url::part;
 use backend::watcher::{Link, Snapshot};
-use management::judgement::health::{Health, Kind as ProblemKind, Problem, Severity, Silence, take_over_fault, why};
+use management::judgement::health::{Health, Problem, ProblemKind, Severity, UnreachableCause, take_over_fault, why};
 use management::setup::databases::words;
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeName, ServiceName};
@@ -346,9 +346,9 @@ fn column(node: &NodeStatus, snapshot: &Snapshot) -> Column {
         _ if node.fencing.is_some() && live.is_some_and(|it| !it.quorum.quorate) => "Not fenced yet".into(),
         _ if node.fencing.is_some() => "May still be running".into(),
         Some(_) if is_member => match snapshot.silence(&node.name) {
-            Silence::Refused => "ricci is not responding".into(),
-            Silence::Unreachable => "No connection from luci".into(),
-            Silence::Unpaired => "Needs pairing".into(),
+            UnreachableCause::Refused => "ricci is not responding".into(),
+            UnreachableCause::Unreachable => "No connection from luci".into(),
+            UnreachableCause::Unpaired => "Needs pairing".into(),
         },
         _ if is_member => fencing_note(node),
         _ => Text::default(),

@@ -14,7 +14,7 @@ use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{FencedHow, FencingStatus, FencingStep, Membership, NodeStatus, fencing_advice};
+use shared::status::{FenceConfirmationKind, FencingStatus, FencingStep, Membership, NodeStatus, fencing_advice};
 use shared::watch::Watch;
 
 use super::badge::{self, Badge, Kind};
@@ -377,10 +377,10 @@ pub fn last_fenced(node: &NodeStatus) -> Option<Text> {
     let outcome = node.last_fenced.as_ref()?;
     let at = time(i64::try_from(outcome.at.0).unwrap_or(0));
     let how = match &outcome.how {
-        FencedHow::Agent { by, method } => sentence!("fenced by {by} with method {method}", by, method),
-        FencedHow::Acknowledged { origin } => sentence!("confirmed off by {origin}", origin),
-        FencedHow::Rebooted => sentence!("the node rebooted on its own"),
-        FencedHow::Assumed => sentence!("assumed to be off (clean_start or skip_undefined)"),
+        FenceConfirmationKind::Agent { by, method } => sentence!("fenced by {by} with method {method}", by, method),
+        FenceConfirmationKind::Acknowledged { origin } => sentence!("confirmed off by {origin}", origin),
+        FenceConfirmationKind::Rebooted => sentence!("the node rebooted on its own"),
+        FenceConfirmationKind::Assumed => sentence!("assumed to be off (clean_start or skip_undefined)"),
     };
     let witness = match (outcome.witnessed_gone, outcome.witnessed_reboot) {
         (_, Some(true)) => "proven: the node rebooted",

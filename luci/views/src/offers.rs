@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::admission::{Admission, Standing};
+use shared::admission::{Admission, AdmissionState};
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, NodeName, ServiceName};
 use shared::placement::constraints::Position;
@@ -167,7 +167,7 @@ impl Offers {
         if !status.quorum.quorate {
             return Self::none("this partition has no quorum");
         }
-        let standing = Standing {
+        let standing = AdmissionState {
             state: service.state,
             is_frozen: service.frozen,
             is_partial: service.partial,

@@ -9,7 +9,7 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
 use shared::text::ServiceState;
-use shared::why::{Explanation, NodeExplanation, Outcome, Prediction, Test, Verdict};
+use shared::why::{Explanation, NodeEligibility, NodeExplanation, Prediction, Test, TestOutcome};
 
 use super::badge::{self, Badge, Kind};
 use super::head::HeadPanel;
@@ -26,10 +26,10 @@ pub struct TestLine {
 impl TestLine {
     fn new(test: &Test) -> Self {
         let badge = match test.outcome() {
-            Outcome::Passes => Badge { kind: Kind::Ok, word: "yes" },
-            Outcome::Blocks => Badge { kind: Kind::Bad, word: "no" },
-            Outcome::Told => Badge { kind: Kind::Off, word: "info" },
-            Outcome::Unknown => badge::UNKNOWN,
+            TestOutcome::Passes => Badge { kind: Kind::Ok, word: "yes" },
+            TestOutcome::Blocks => Badge { kind: Kind::Bad, word: "no" },
+            TestOutcome::Told => Badge { kind: Kind::Off, word: "info" },
+            TestOutcome::Unknown => badge::UNKNOWN,
         };
         Self { badge, name: test.name(), text: test.sentence().into() }
     }
@@ -52,10 +52,10 @@ pub struct NodeVerdict {
 impl NodeVerdict {
     fn new(node: &NodeExplanation) -> Self {
         let (verdict, rank) = match node.verdict {
-            Verdict::Owner => (Badge { kind: Kind::Ok, word: "owner" }, None),
-            Verdict::Candidate { rank: 1 } => (Badge { kind: Kind::Busy, word: "next choice" }, Some(1)),
-            Verdict::Candidate { rank } => (Badge { kind: Kind::Off, word: "candidate" }, Some(rank)),
-            Verdict::MayNot => (Badge { kind: Kind::Warn, word: "cannot run it" }, None),
+            NodeEligibility::Owner => (Badge { kind: Kind::Ok, word: "owner" }, None),
+            NodeEligibility::Candidate { rank: 1 } => (Badge { kind: Kind::Busy, word: "next choice" }, Some(1)),
+            NodeEligibility::Candidate { rank } => (Badge { kind: Kind::Off, word: "candidate" }, Some(rank)),
+            NodeEligibility::MayNot => (Badge { kind: Kind::Warn, word: "cannot run it" }, None),
         };
         Self { node: node.node.to_string(), verdict, rank, tests: lines(&node.checks()) }
     }

@@ -10,7 +10,7 @@ use backend::url::part;
 use backend::watcher::Snapshot;
 use shared::conf::model::Conf;
 use shared::ids::{DomainName, NodeName, ServiceName};
-use shared::placement::{Situation, level};
+use shared::placement::{RatingContext, level};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{Command, NodeStatus, ServiceStatus};
@@ -95,7 +95,7 @@ fn better_node(
     let candidates = Vec::from_iter(status.nodes.iter().filter(can_take_over));
     let online = Vec::from_iter(candidates.iter().map(|node| node.id).chain([owner]));
     // As for a start: without failback, the way back is by hand.
-    let rating = |node| level(conf, own, node, Situation { online: &online, owner: None, running: false });
+    let rating = |node| level(conf, own, node, RatingContext { online: &online, owner: None, running: false });
     let best = candidates.iter().rev().max_by_key(|node| rating(node.id))?;
     (rating(best.id) > rating(owner)).then(|| best.name.clone())
 }

@@ -6,7 +6,7 @@ use backend::clock;
 use backend::language::filters;
 use backend::repo::users::Role;
 use backend::watcher::Snapshot;
-use management::judgement::health::{Answer, LastRun, Readiness, Severity, Verdict};
+use management::judgement::health::{LastRun, Readiness, ReadinessAnswer, ReadinessStatus, Severity};
 use shared::ids::Time;
 use shared::sentence::Text;
 
@@ -27,11 +27,11 @@ pub struct VerdictPanel {
     left_out: usize,
 }
 
-fn badge(verdict: Verdict) -> Badge {
+fn badge(verdict: ReadinessStatus) -> Badge {
     let kind = match verdict {
-        Verdict::Yes => Kind::Ok,
-        Verdict::No => Kind::Warn,
-        Verdict::Unknown => Kind::Unknown,
+        ReadinessStatus::Yes => Kind::Ok,
+        ReadinessStatus::No => Kind::Warn,
+        ReadinessStatus::Unknown => Kind::Unknown,
     };
     Badge { kind, word: verdict.word() }
 }
@@ -42,16 +42,17 @@ impl VerdictPanel {
         let mut rows = snapshot.live().map(|status| health.readiness(status)).unwrap_or_default();
         let overall = snapshot.live().map(|status| health.overall(status, &rows));
         rows.sort_by_key(|row| {
-            [&row.served, &row.survives].into_iter().chain(&row.restorable).all(|it| it.verdict == Verdict::Yes)
+            [&row.served, &row.survives].into_iter().chain(&row.restorable).all(|it| it.verdict == ReadinessStatus::Yes)
         });
         let left_out = rows.len().saturating_sub(ROWS_MAX);
         rows.truncate(ROWS_MAX);
         let badge = match health.severity() {
-            None => badge(overall.as_ref().map_or(Verdict::Unknown, |answer| answer.verdict)),
-            Some(Severity::Warning) => {
-                Badge { kind: Kind::Warn, ..badge(overall.as_ref().map_or(Verdict::No, |answer| answer.verdict)) }
-            }
-            Some(Severity::Error) => Badge { kind: Kind::Bad, ..badge(Verdict::No) },
+            None => badge(overall.as_ref().map_or(ReadinessStatus::Unknown, |answer| answer.verdict)),
+            Some(Severity::Warning) => Badge {
+                kind: Kind::Warn,
+                ..badge(overall.as_ref().map_or(ReadinessStatus::No, |answer| answer.verdict))
+            },
+            Some(Severity::Error) => Badge { kind: Kind::Bad, ..badge(ReadinessStatus::No) },
         };
         let (exception, cluster) = (overall.and_then(|answer| answer.exception()), cluster.to_owned());
         let may_rehearse = who.may(Role::Administrator);
@@ -59,7 +60,7 @@ impl VerdictPanel {
     }
 
     /// The badge of an answer, and the age of its evidence.
-    fn shown(answer: &Answer) -> (Badge, Option<Text>) {
+    fn shown(answer: &ReadinessAnswer) -> (Badge, Option<Text>) {
         let plain = badge(answer.verdict);
         (if answer.accepted { Badge { kind: Kind::Off, ..plain } } else { plain }, answer.at.map(age))
     }

@@ -3,7 +3,7 @@
 use backend::app::memory::survival::Starts;
 use backend::clock;
 use backend::repo::events::Event;
-use management::judgement::health::{Kind as ProblemKind, Problem};
+use management::judgement::health::{Problem, ProblemKind};
 use shared::ids::Time;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};

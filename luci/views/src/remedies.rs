@@ -5,7 +5,7 @@ use backend::remedies::destination;
 use backend::repo::users::Role;
 use backend::url::part;
 use backend::watcher::Snapshot;
-use management::judgement::health::{self, Kind, Problem};
+use management::judgement::health::{self, Problem, ProblemKind};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
@@ -41,14 +41,14 @@ pub(crate) fn can_test_fencing(snapshot: &Snapshot) -> bool {
     let is_complete = |all: &ClusterStatus| all.nodes.iter().all(|node| node.member == Membership::Member);
     let is_reached = !snapshot.nodes.keys().any(|node| snapshot.is_unreachable(node));
     is_reached
-        && snapshot.live().and_then(health::Work::of_marks).is_none()
+        && snapshot.live().and_then(health::TaskActivity::of_marks).is_none()
         && snapshot.records.work.is_none()
         && snapshot.live().is_some_and(is_complete)
 }
 
 /// One form then sets up all nodes.
 pub(crate) fn lacks_all_fencing(problem: &Problem, snapshot: &Snapshot) -> bool {
-    problem.kind == Kind::NoFenceMethod && problem.nodes.len() == snapshot.nodes.len()
+    problem.kind == ProblemKind::NoFenceMethod && problem.nodes.len() == snapshot.nodes.len()
 }
 
 /// Only those that this user may use and that the cluster would accept.
@@ -58,12 +58,12 @@ pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who
         (_, Some(first)) if lacks_all_fencing(problem, snapshot) => {
             *first = Remedy::page(sentence!("Set up fencing"), cluster, "/set-up-fencing");
         }
-        (Kind::FencingUntested, Some(first)) if problem.nodes.len() > 1 => {
+        (ProblemKind::FencingUntested, Some(first)) if problem.nodes.len() > 1 => {
             *first = Remedy::page(sentence!("Test fencing…"), cluster, "/fence-test");
         }
         // Nothing has failed that could be retried.
-        (Kind::NotServed, Some(first)) => first.label = "Start".into(),
-        (Kind::Check, _) if who.may(Role::Operator) => {
+        (ProblemKind::NotServed, Some(first)) => first.label = "Start".into(),
+        (ProblemKind::Check, _) if who.may(Role::Operator) => {
             all.insert(0, Remedy { form: Some(Vec::new()), ..Remedy::page("Check again", cluster, "/checks") });
         }
         (_, None) => all.extend(page_of(cluster, problem, snapshot, who)),
@@ -102,9 +102,9 @@ fn button(cluster: &str, remedy: &health::Remedy, snapshot: &Snapshot, who: &Who
 /// The page on which a problem without a remedy of its own is mended.
 fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> Option<Remedy> {
     Some(match problem.kind {
-        Kind::NoQuorum => Remedy::page(sentence!("Show how to regain quorum"), cluster, "/diagnosis"),
-        Kind::Stopped if who.may(Role::Operator) => Remedy::page(sentence!("Join the nodes"), cluster, "/nodes"),
-        Kind::WeakPoint => {
+        ProblemKind::NoQuorum => Remedy::page(sentence!("Show how to regain quorum"), cluster, "/diagnosis"),
+        ProblemKind::Stopped if who.may(Role::Operator) => Remedy::page(sentence!("Join the nodes"), cluster, "/nodes"),
+        ProblemKind::WeakPoint => {
             let point = snapshot.live()?.service(problem.services.first()?)?.evidence.as_ref()?.weak_point.as_ref()?;
             match WeakPointLine::new(point).button.filter(|_| who.may(Role::Administrator)) {
                 Some((path, label)) => Remedy::page(label, cluster, &path),
@@ -112,10 +112,10 @@ fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> 
             }
         }
         // That page asks the nodes again, and has the command that repairs the fault.
-        Kind::Alarm => Remedy::page("Diagnose", cluster, "/diagnosis"),
-        Kind::Replication if is_alarm(problem, snapshot) => Remedy::page("Diagnose", cluster, "/diagnosis"),
-        Kind::Backup | Kind::Upkeep if let Some(remedy) = of_backups(cluster, problem, who) => remedy,
-        Kind::Backup | Kind::Upkeep | Kind::NoEvidence => {
+        ProblemKind::Alarm => Remedy::page("Diagnose", cluster, "/diagnosis"),
+        ProblemKind::Replication if is_alarm(problem, snapshot) => Remedy::page("Diagnose", cluster, "/diagnosis"),
+        ProblemKind::Backup | ProblemKind::Upkeep if let Some(remedy) = of_backups(cluster, problem, who) => remedy,
+        ProblemKind::Backup | ProblemKind::Upkeep | ProblemKind::NoEvidence => {
             let service = problem.services.first()?;
             Remedy::page(
                 sentence!("Open {name}", name = service.bare()),

@@ -5,7 +5,7 @@
 use backend::app::agents::listed_spelling;
 use backend::language::{Language, spoken};
 use management::formats::secret_marks::is_secret;
-use shared::agents::kinds::Kind;
+use shared::agents::kinds::ResourceKind;
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentSchema, Parameter, ParameterType, in_language};
 use shared::conf::edit::Attributes;
@@ -36,7 +36,7 @@ pub struct Drawing<'a> {
     /// Language of the agent's texts: `en`, `zh_CN` or `zh_TW`.
     pub language: &'a str,
     /// The element type, if some of its attributes have the same names as parameters of the agent.
-    pub kind: Option<&'a Kind>,
+    pub kind: Option<&'a ResourceKind>,
 }
 
 impl Drawing<'_> {

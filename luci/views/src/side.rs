@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use backend::language::filters;
 use backend::watcher::Snapshot;
-use management::judgement::health::{Kind, Problem, Remedy};
+use management::judgement::health::{Problem, ProblemKind, Remedy};
 use shared::sentence::Value;
 
 use super::badge::{self, Badge};
@@ -45,7 +45,7 @@ impl NavCluster {
         let services: BTreeSet<_> = failures.iter().flat_map(|problem| &problem.services).collect();
         let of_nodes = failures.iter().filter(|problem| is_failure_of_nodes(problem));
         let nodes: BTreeSet<_> = of_nodes.flat_map(|problem| &problem.nodes).collect();
-        let checks = risks.iter().filter(|problem| problem.kind == Kind::Check).count();
+        let checks = risks.iter().filter(|problem| problem.kind == ProblemKind::Check).count();
         let devices: BTreeSet<_> = health.problems.iter().flat_map(failing_devices).collect();
         let status = snapshot.status.as_deref();
         let counts = vec![
@@ -60,7 +60,7 @@ impl NavCluster {
 
 /// Whether the nodes of a problem count as failing, in the menu and in their list.
 pub(crate) fn is_failure_of_nodes(problem: &Problem) -> bool {
-    !problem.kind.can_be_accepted() && problem.kind != Kind::ServiceDown
+    !problem.kind.can_be_accepted() && problem.kind != ProblemKind::ServiceDown
 }
 
 /// The fence devices that a problem blames.
@@ -70,7 +70,7 @@ pub(crate) fn failing_devices(problem: &Problem) -> impl Iterator<Item = &str> {
         _ => None,
     });
     // A scheduled check names the device only in its advice.
-    let advice = problem.advice.as_ref().filter(|_| problem.kind == Kind::Check);
+    let advice = problem.advice.as_ref().filter(|_| problem.kind == ProblemKind::Check);
     named.chain(advice.and_then(|advice| match advice.sentence()?.args.get("device")? {
         Value::Text(device) => Some(device.as_str()),
         Value::Sentence(_) => None,

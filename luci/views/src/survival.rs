@@ -6,7 +6,7 @@ use backend::language::filters;
 use backend::url::part;
 use shared::forecast::Forecast;
 use shared::sentence::Text;
-use shared::survival::{Fault, Survival, WeakPoint, Weakness};
+use shared::survival::{Fault, Survival, WeakPoint, WeakPointCause};
 
 use super::Shell;
 use super::badge::{Badge, Kind};
@@ -37,13 +37,15 @@ impl WeakPointLine {
             cause: point.why().into(),
             remedy: point.remedy().into(),
             button: match (&point.cause, &point.failure) {
-                (Weakness::NoQuorum { .. }, Fault::Link { .. }) => Some(("/nodes".into(), "Nodes")),
-                (Weakness::FencingFails { .. }, Fault::PlugPulled { .. }) => Some(("/watchdog".into(), "Add watchdog")),
-                (Weakness::OnlySbdDisk, _) => Some(("/storage".into(), "Storage")),
-                (Weakness::NoFenceMethod { node } | Weakness::FencingFails { node }, _) => {
+                (WeakPointCause::NoQuorum { .. }, Fault::Link { .. }) => Some(("/nodes".into(), "Nodes")),
+                (WeakPointCause::FencingFails { .. }, Fault::PlugPulled { .. }) => {
+                    Some(("/watchdog".into(), "Add watchdog"))
+                }
+                (WeakPointCause::OnlySbdDisk, _) => Some(("/storage".into(), "Storage")),
+                (WeakPointCause::NoFenceMethod { node } | WeakPointCause::FencingFails { node }, _) => {
                     Some((format!("/nodes/{}", part(node.as_str())), "Add fence method"))
                 }
-                (Weakness::NoOtherNode { domain: Some(domain) }, _) => {
+                (WeakPointCause::NoOtherNode { domain: Some(domain) }, _) => {
                     Some((format!("/failover-domains/{}#settings", part(domain.as_str())), "Edit failover domain"))
                 }
                 _ => None,

@@ -7,7 +7,7 @@ use backend::app::Who;
 use backend::language::filters;
 use backend::repo::tasks::{Task, TaskState};
 use backend::watcher::Snapshot;
-use management::judgement::health::{Health, Kind, Problem, Severity};
+use management::judgement::health::{Health, Problem, ProblemKind, Severity};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
@@ -65,15 +65,15 @@ impl TroublePanel {
 
 /// The service, if this is a failed check of one of its nodes. Such problems share a banner.
 fn checked_service(problem: &Problem) -> Option<&ServiceName> {
-    problem.services.first().filter(|_| problem.kind == Kind::Failover)
+    problem.services.first().filter(|_| problem.kind == ProblemKind::Failover)
 }
 
 impl Trouble {
     /// The value of `data-test`.
     pub fn marker(&self) -> &'static str {
         match self.problem.kind {
-            Kind::NoFenceMethod => "unprotected",
-            Kind::FencingUntested => "unproven",
+            ProblemKind::NoFenceMethod => "unprotected",
+            ProblemKind::FencingUntested => "unproven",
             _ => "trouble",
         }
     }
@@ -81,7 +81,7 @@ impl Trouble {
     pub fn new(cluster: &str, problem: Problem, snapshot: &Snapshot, who: &Who) -> Self {
         let (remedies, is_new) = (buttons(cluster, &problem, snapshot, who), lacks_all_fencing(&problem, snapshot));
         let about_fencing =
-            problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == Kind::NodeFailed);
+            problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == ProblemKind::NodeFailed);
         let advice = about_fencing.cloned().map(super::nodes::beside_button).or_else(|| problem.advice.clone());
         let details = [problem.plain_cause(), problem.next.as_ref(), advice.as_ref().filter(|_| !is_new)]
             .into_iter()
@@ -144,5 +144,5 @@ fn followed_by(first: Text, rest: Text) -> Text {
 
 /// How long a problem has lasted. A failed use of a fence method is an event.
 pub(crate) fn age_of(problem: &Problem) -> Option<Age> {
-    problem.since.filter(|_| problem.kind != Kind::FenceMethodFailed).map(Age::since)
+    problem.since.filter(|_| problem.kind != ProblemKind::FenceMethodFailed).map(Age::since)
 }

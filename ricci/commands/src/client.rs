@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
-use shared::socket::{Ask, LINE_MAX_BYTES, Reply, SOCKET_PATH, STORE_LIMIT};
+use shared::socket::{LINE_MAX_BYTES, Reply, SOCKET_PATH, STORE_LIMIT, SocketRequest};
 
 use crate::console::complain;
 
@@ -95,10 +95,14 @@ impl Client {
     }
 
     /// Sends a request and waits up to `limit` for the response.
-    pub fn ask(&mut self, ask: &Ask, limit: Duration) -> Result<Reply, AskError> {
+    pub fn ask(&mut self, ask: &SocketRequest, limit: Duration) -> Result<Reply, AskError> {
         let begun = Instant::now();
         // The callers of these two continue after the limit.
-        let limit = if matches!(ask, Ask::Await { .. } | Ask::PutConf { .. }) { limit } else { query_limit(limit) };
+        let limit = if matches!(ask, SocketRequest::Await { .. } | SocketRequest::PutConf { .. }) {
+            limit
+        } else {
+            query_limit(limit)
+        };
         let mut line = serde_json::to_vec(ask).map_err(|source| AskError::Unreadable { source })?;
         line.push(b'\n');
         let failed = |source: io::Error| match source.kind() {
@@ -111,7 +115,7 @@ impl Client {
     }
 
     /// Sends a new configuration ([`Ask::PutConf`]) and waits until all members have saved it.
-    pub fn put_conf(&mut self, ask: &Ask) -> Result<Reply, AskError> {
+    pub fn put_conf(&mut self, ask: &SocketRequest) -> Result<Reply, AskError> {
         match self.ask(ask, NOTICE_AFTER) {
             Err(AskError::Late { .. }) => {
                 let status = crate::rgmanager_status::ask(NOTICE_QUERY_LIMIT).ok();
@@ -167,7 +171,7 @@ impl Client {
 }
 
 /// Sends one request over a new connection. `limit` includes the time to connect.
-pub fn ask_once(ask: &Ask, limit: Duration) -> Result<Reply, AskError> {
+pub fn ask_once(ask: &SocketRequest, limit: Duration) -> Result<Reply, AskError> {
     let begun = Instant::now();
     let mut client = Client::connect(&socket_path(), limit)?;
     client.ask(ask, limit.saturating_sub(begun.elapsed()))

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use shared::ids::{NodeName, RequestId};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{Answer, ClusterStatus, Command, Request};
 
 use super::VERSION;
@@ -114,7 +114,7 @@ fn acknowledge(options: &Options) -> Result<&'static str, String> {
         command: Command::AcknowledgeFence { node: node.clone() },
         origin: format!("{}@{local}", super::operator()),
     };
-    match client.ask(&Ask::Request { request }, ACCEPT_LIMIT) {
+    match client.ask(&SocketRequest::Request { request }, ACCEPT_LIMIT) {
         Ok(Reply::Answer { answer: Answer::Accepted }) => Ok("Done\n"),
         Ok(Reply::Answer { answer: Answer::Refused(refusal) }) => {
             Err(format!("fence_ack_manual: {}: {}", refusal.code.text(), refusal.text))
@@ -127,7 +127,7 @@ fn acknowledge(options: &Options) -> Result<&'static str, String> {
 }
 
 fn ask_status(client: &mut Client) -> Result<ClusterStatus, String> {
-    match client.ask(&Ask::Status, LIMIT) {
+    match client.ask(&SocketRequest::Status, LIMIT) {
         Ok(Reply::Status { status }) => Ok(*status),
         Ok(Reply::Error { text }) => Err(format!("fence_ack_manual: {text}")),
         Ok(_) => Err("fence_ack_manual: Permission denied; run this command as root".into()),

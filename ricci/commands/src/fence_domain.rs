@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use shared::ids::{NodeId, NodeName};
-use shared::status::{ClusterStatus, FenceOutcome, FencedHow, FencingStep, Membership, NodeStatus, Phase};
+use shared::status::{ClusterStatus, FenceConfirmationKind, FenceOutcome, FencingStep, Membership, NodeStatus, Phase};
 
 use super::clock::Zone;
 
@@ -91,10 +91,10 @@ pub fn render_dump(status: &ClusterStatus, zone: Zone) -> String {
 /// How a node was fenced.
 pub fn how_text(outcome: &FenceOutcome) -> String {
     match &outcome.how {
-        FencedHow::Agent { by, method } => format!("by {by} with method {method}"),
-        FencedHow::Acknowledged { origin } => format!("by override of {origin}"),
-        FencedHow::Rebooted => "by its own reboot".to_owned(),
-        FencedHow::Assumed => "assumed (clean_start or skip_undefined)".to_owned(),
+        FenceConfirmationKind::Agent { by, method } => format!("by {by} with method {method}"),
+        FenceConfirmationKind::Acknowledged { origin } => format!("by override of {origin}"),
+        FenceConfirmationKind::Rebooted => "by its own reboot".to_owned(),
+        FenceConfirmationKind::Assumed => "assumed (clean_start or skip_undefined)".to_owned(),
     }
 }
 
@@ -125,9 +125,9 @@ fn wait_state(status: &ClusterStatus) -> &'static str {
 /// ID of the node that fenced, and the method in the terms of RHEL 6.
 fn last_fence(status: &ClusterStatus, outcome: &FenceOutcome) -> (u32, &'static str) {
     match &outcome.how {
-        FencedHow::Agent { by, .. } => (status.node(by).map_or(0, |node| node.id.0), "agent"),
-        FencedHow::Acknowledged { .. } => (0, "override"),
-        FencedHow::Rebooted => (0, "member"),
-        FencedHow::Assumed => (0, "none"),
+        FenceConfirmationKind::Agent { by, .. } => (status.node(by).map_or(0, |node| node.id.0), "agent"),
+        FenceConfirmationKind::Acknowledged { .. } => (0, "override"),
+        FenceConfirmationKind::Rebooted => (0, "member"),
+        FenceConfirmationKind::Assumed => (0, "none"),
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use shared::ids::NodeId;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 
 use super::client::Client;
 use super::clock;
@@ -40,7 +40,7 @@ fn volume(states: &str, minor: &str) -> anyhow::Result<String> {
 
 /// DRBD identifies a node by its host name, which can be longer or shorter than its name in cluster.conf.
 fn find(socket: &Path, peer: &str) -> anyhow::Result<NodeId> {
-    let Reply::Status { status } = Client::connect(socket, QUICK)?.ask(&Ask::Status, QUICK)? else {
+    let Reply::Status { status } = Client::connect(socket, QUICK)?.ask(&SocketRequest::Status, QUICK)? else {
         bail!("rgmanager does not report its status");
     };
     let short = |name: &str| name.split('.').next().unwrap_or_default().to_ascii_lowercase();

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use shared::ids::{NodeId, NodeName, Time};
-use shared::socket::{Ask, FenceOperation, Reply};
+use shared::socket::{FenceOperation, Reply, SocketRequest};
 use shared::status::{ClusterStatus, FenceOutcome, Membership, Phase, StreamItem};
 
 use super::client::{self, AskError};
@@ -73,7 +73,7 @@ pub(super) fn wait_until_fenced(socket: &Path, victim: Victim, client: &Client<'
 /// Follows the status until there is a verdict.
 fn follow(socket: &Path, victim: Victim, begun: Instant, last_heard: &mut Instant) -> Result<Verdict, AskError> {
     let mut client = client::Client::connect(socket, QUICK)?;
-    let mut reply = client.ask(&Ask::Watch { since: None }, QUICK);
+    let mut reply = client.ask(&SocketRequest::Watch { since: None }, QUICK);
     let mut known: Option<ClusterStatus> = None;
     loop {
         match (reply, &mut known) {
@@ -132,7 +132,7 @@ fn fence(socket: &Path, node: &NodeName, client: &Client<'_>) -> anyhow::Result<
         bail!("{name} reaches {node} again; it is not fenced");
     }
     complain(&format!("{name} on {node} has failed, and rgmanager did not fence the node; fencing it now"));
-    let ask = Ask::FenceNode { node: node.clone(), operation: FenceOperation::Fence };
+    let ask = SocketRequest::FenceNode { node: node.clone(), operation: FenceOperation::Fence };
     match client::Client::connect(socket, QUICK)?.ask(&ask, FENCING_LIMIT)? {
         Reply::Fence { attempts } if attempts.last().is_some_and(|attempt| attempt.succeeded) => Ok(()),
         Reply::Error { text } => bail!("cannot fence {node}: {text}"),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use shared::conf::model::Conf;
 use shared::ids::ServiceName;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::ClusterStatus;
 
 use super::client::ask_once;
@@ -47,7 +47,7 @@ fn victims(status: &ClusterStatus) -> Vec<String> {
 
 /// The active configuration, or the local file.
 fn of_conf(names: impl Fn(&Conf) -> Vec<String>) -> Vec<String> {
-    let text = match ask_once(&Ask::Conf, LIMIT) {
+    let text = match ask_once(&SocketRequest::Conf, LIMIT) {
         Ok(Reply::Conf { text, .. }) => text,
         _ => match read(&default_path()) {
             Ok(text) => text,

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use management::formats::masking::Mask;
-use management::wire::logs::{LogQuery, NodeLog, Record, Selection};
+use management::wire::logs::{JournalRecord, LogQuery, NodeLog, Selection};
 use node::secrets::Secrets;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, Command};
@@ -92,7 +92,7 @@ async fn fill(selection: &mut Selection, journalctl: &mut Child) -> Result<(), L
     };
     let (mut lines, mut line) = (BufReader::new(stdout), Vec::new());
     while (&mut lines).take(ENTRY_MAX_BYTES).read_until(b'\n', &mut line).await? > 0 {
-        if Record::parse(&line).is_some_and(|record| !selection.take(record)) {
+        if JournalRecord::parse(&line).is_some_and(|record| !selection.take(record)) {
             return Ok(());
         }
         line.clear();

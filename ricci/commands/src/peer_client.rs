@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use management::wire::api::{Alive, path};
+use management::wire::api::{RicciInfo, path};
 use node::files::off_loop;
 use node::fingerprint::{Fingerprint, sha256_hex};
 use pinning::Trust;
@@ -39,7 +39,8 @@ impl PeerClient {
     pub async fn connect(address: SocketAddr, topic: &'static str) -> Option<Self> {
         let seen = Arc::default();
         let alive = client(Trust::Any(Arc::clone(&seen)))?.get(format!("https://{address}{}", path::ALIVE));
-        body::<Alive>(alive.timeout(ALIVE_LIMIT).send().await.ok()?.error_for_status().ok()?, ALIVE_MAX_BYTES).await?;
+        body::<RicciInfo>(alive.timeout(ALIVE_LIMIT).send().await.ok()?.error_for_status().ok()?, ALIVE_MAX_BYTES)
+            .await?;
         let certificate = seen.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
         Some(Self { address, topic, http: client(Trust::Pinned(certificate.clone()))?, certificate })
     }

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use shared::ids::{NodeName, RequestId};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{Answer, ClusterStatus, Command, Outcome, Phase, Refusal, Request};
 use shared::text::{ResultCode, ServiceState};
 
@@ -74,7 +74,7 @@ pub(super) fn connect() -> Result<Client, Unreachable> {
 }
 
 pub(super) fn ask_status(client: &mut Client) -> Result<ClusterStatus, Failed> {
-    match client.ask(&Ask::Status, QUICK) {
+    match client.ask(&SocketRequest::Status, QUICK) {
         Ok(Reply::Status { status }) => Ok(*status),
         Ok(other) => Err(unexpected(other)),
         Err(error) => Err(no_reply(&error)),
@@ -95,7 +95,7 @@ pub(super) fn carry_out(program: &str, mut client: Client, request: Request, wai
     let id = request.id.clone();
     let refused =
         |code, explanation| Answered { accepted: false, finished: Some(Finished { code, owner: None, explanation }) };
-    match interruption::explained(MAYBE_ACCEPTED, || client.ask(&Ask::Request { request }, ACCEPT_LIMIT)) {
+    match interruption::explained(MAYBE_ACCEPTED, || client.ask(&SocketRequest::Request { request }, ACCEPT_LIMIT)) {
         Ok(Reply::Answer { answer: Answer::Accepted }) if !wait => {
             return Ok(Answered { accepted: true, finished: None });
         }
@@ -135,7 +135,7 @@ pub(super) fn await_result(client: Client, id: &RequestId) -> Result<Finished, F
 /// Waits for the result, even if rgmanager restarts. The new daemon receives the result from the other members after
 /// some time, so the query is repeated.
 fn await_outcome(mut client: Client, id: &RequestId) -> Result<Reply, AskError> {
-    let ask = Ask::Await { id: id.clone() };
+    let ask = SocketRequest::Await { id: id.clone() };
     let begun = Instant::now();
     match client.ask(&ask, OUTCOME_LIMIT) {
         // The daemon is stopping.

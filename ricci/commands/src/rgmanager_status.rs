@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::ClusterStatus;
 
 use super::client::ask_once;
 
 /// Returns the status or an error message.
 pub(super) fn ask(limit: Duration) -> Result<ClusterStatus, String> {
-    match ask_once(&Ask::Status, limit) {
+    match ask_once(&SocketRequest::Status, limit) {
         Ok(Reply::Status { status }) => Ok(*status),
         Ok(Reply::Error { text }) => Err(text),
         Ok(Reply::PermissionDenied) => Err("Permission denied; run this command as root".into()),

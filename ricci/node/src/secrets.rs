@@ -9,7 +9,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use shared::conf::sealed::{self, Found, is_name, is_value, referred};
+use shared::conf::sealed::{self, SecretLocation, is_name, is_value, referred};
 use shared::conf::{Document, Finding, Severity};
 use shared::sentence;
 
@@ -142,7 +142,7 @@ impl Secrets {
     }
 
     /// The references of a configuration that this node cannot resolve.
-    pub fn missing(&self, document: &Document) -> Vec<Found> {
+    pub fn missing(&self, document: &Document) -> Vec<SecretLocation> {
         let references = sealed::references(document).into_iter();
         references.filter(|found| referred(&found.value).is_some_and(|name| !self.has(name))).collect()
     }
@@ -169,7 +169,7 @@ impl Secrets {
 /// Findings for the references that this node cannot resolve. Fencing and starts that need one fail here and continue
 /// on another node.
 pub fn findings(secrets: &Secrets, document: &Document) -> Vec<Finding> {
-    let finding = |found: Found| {
+    let finding = |found: SecretLocation| {
         let name = referred(&found.value).unwrap_or_default();
         Finding {
             rule: "secret-missing".into(),

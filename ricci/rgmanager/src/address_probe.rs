@@ -10,7 +10,7 @@ use std::time::Duration;
 use engine::Operation;
 use shared::agents::footprint::parse_address;
 use shared::conf::addresses::{AddressUse, address_uses};
-use shared::conf::{Finding, Loaded, load};
+use shared::conf::{Finding, LoadedConf, load};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -123,7 +123,7 @@ pub async fn taken_addresses(ping: &Path, next: &str, present: Option<&str>) -> 
 }
 
 /// The addresses behind the names of the nodes, as far as this node can resolve them.
-async fn node_addresses(conf: &Loaded) -> BTreeMap<IpAddr, String> {
+async fn node_addresses(conf: &LoadedConf) -> BTreeMap<IpAddr, String> {
     let nodes = conf.conf.iter().flat_map(|conf| &conf.nodes);
     let names = nodes.flat_map(|node| [Some(&node.name.0), node.altname.as_ref()].into_iter().flatten().cloned());
     let mut lookups: JoinSet<(String, Vec<IpAddr>)> = JoinSet::new();

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use shared::attributes::{Attributes, Change};
+use shared::attributes::{AttributeChange, Attributes};
 use shared::ids::{ConfDigest, ConfVersion, NodeName, RequestId, ServiceName};
 use shared::sentence::Sentence;
-use shared::socket::{Ask, FenceOperation, LINE_MAX_BYTES, PutConf, Reply};
+use shared::socket::{FenceOperation, LINE_MAX_BYTES, PutConfResult, Reply, SocketRequest};
 use shared::status::{Answer, FenceAttempt, Outcome, Request, StreamPosition};
 use shared::survival::{Survival, SurvivalQuery};
 use shared::why::{Assumption, Explanation, Prediction};
@@ -65,7 +65,7 @@ pub enum Question {
         text: String,
         origin: String,
         despite_agents: bool,
-        reply: oneshot::Sender<PutConf>,
+        reply: oneshot::Sender<PutConfResult>,
     },
     CheckConf {
         text: String,
@@ -114,7 +114,7 @@ pub enum Question {
         reply: oneshot::Sender<Attributes>,
     },
     SetAttribute {
-        change: Change,
+        change: AttributeChange,
         reply: oneshot::Sender<Result<(), Sentence>>,
     },
     /// Answered when nothing runs here any more and the node has left the group.
@@ -263,7 +263,7 @@ impl House {
                 line = client.read_line() => line?,
                 () = self.stop.cancelled() => return Ok(()),
             };
-            let ask = match serde_json::from_slice::<Ask>(&line) {
+            let ask = match serde_json::from_slice::<SocketRequest>(&line) {
                 Ok(ask) => ask,
                 Err(error) => {
                     client.say(&Reply::Error { text: format!("invalid request: {error}") }).await?;
@@ -274,10 +274,10 @@ impl House {
                 client.say(&Reply::PermissionDenied).await?;
                 continue;
             }
-            if let Ask::Watch { since } = &ask {
+            if let SocketRequest::Watch { since } = &ask {
                 return self.stream(client, since.as_ref()).await;
             }
-            if ask == Ask::Status {
+            if ask == SocketRequest::Status {
                 let answer = self.feed.status_answer().map_err(io::Error::from)?;
                 client.write(&answer).await?;
                 continue;
@@ -287,24 +287,24 @@ impl House {
         }
     }
 
-    async fn answer(&self, client: &mut Client, ask: Ask) -> Result<Reply, End> {
+    async fn answer(&self, client: &mut Client, ask: SocketRequest) -> Result<Reply, End> {
         let (soon, late) = (Some(ANSWER_DEADLINE), None);
         match ask {
-            Ask::Status | Ask::Watch { .. } => unreachable!("answered by the feed"),
-            Ask::Request { request } => {
+            SocketRequest::Status | SocketRequest::Watch { .. } => unreachable!("answered by the feed"),
+            SocketRequest::Request { request } => {
                 let answer = self.ask(client, soon, |reply| Question::Request { request, reply }).await?;
                 Ok(or_ended(answer.map(|answer| Reply::Answer { answer })))
             }
-            Ask::Await { id } => {
+            SocketRequest::Await { id } => {
                 let outcome = self.ask(client, late, |reply| Question::Await { id, reply }).await?;
                 Ok(or_ended(outcome.map(|outcome| Reply::Outcome { outcome })))
             }
-            Ask::Conf => Ok(match self.ask(client, soon, |reply| Question::Conf { reply }).await? {
+            SocketRequest::Conf => Ok(match self.ask(client, soon, |reply| Question::Conf { reply }).await? {
                 Some(Some(ConfInForce { version, digest, text })) => Reply::Conf { version, digest, text },
                 Some(None) => Reply::Error { text: "this node has not received the active configuration yet".into() },
                 None => or_ended(None),
             }),
-            Ask::PutConf { text, origin, despite_agents } => {
+            SocketRequest::PutConf { text, origin, despite_agents } => {
                 let question = |reply| Question::PutConf { text, origin, despite_agents, reply };
                 // Agents and the disks of all members have to respond first, which can take any amount of time.
                 let result = tokio::select! {
@@ -313,14 +313,14 @@ impl House {
                 };
                 Ok(or_ended(result.map(|result| Reply::PutConf { result })))
             }
-            Ask::CheckConf { text } => {
+            SocketRequest::CheckConf { text } => {
                 let findings = tokio::select! {
                     findings = self.ask(client, late, |reply| Question::CheckConf { text, reply }) => findings?,
                     () = self.driver_is_stuck() => None,
                 };
                 Ok(or_ended(findings.map(|findings| Reply::Findings { findings })))
             }
-            Ask::Explain { service } => {
+            SocketRequest::Explain { service } => {
                 let asked = service.clone();
                 let explained = self.ask(client, soon, |reply| Question::Explain { service, reply }).await?;
                 Ok(match explained {
@@ -331,24 +331,24 @@ impl House {
                     None => or_ended(None),
                 })
             }
-            Ask::ExplainNode { node } => Ok(match self.explain_node(client, &node).await? {
+            SocketRequest::ExplainNode { node } => Ok(match self.explain_node(client, &node).await? {
                 Some(Some(explanations)) => Reply::Explanations { explanations },
                 Some(None) => Reply::Error { text: "this node is not a member yet".into() },
                 None => or_ended(None),
             }),
-            Ask::Predict { assumption } => {
+            SocketRequest::Predict { assumption } => {
                 let predicted = self.ask(client, soon, |reply| Question::Predict { assumption, reply }).await?;
                 Ok(or_ended(predicted.map(|prediction| Reply::Prediction { prediction: Box::new(prediction) })))
             }
-            Ask::Survival { query } => {
+            SocketRequest::Survival { query } => {
                 let found = self.ask(client, soon, |reply| Question::Survival { query, reply }).await?;
                 Ok(or_ended(found.map(|survival| Reply::Survival { survival: Box::new(survival) })))
             }
-            Ask::FailService { service, origin } => {
+            SocketRequest::FailService { service, origin } => {
                 let answer = self.ask(client, soon, |reply| Question::FailService { service, origin, reply }).await?;
                 Ok(or_ended(answer.map(|answer| Reply::Answer { answer })))
             }
-            Ask::FenceNode { node, operation } => {
+            SocketRequest::FenceNode { node, operation } => {
                 let result = self.ask(client, late, |reply| Question::FenceNode { node, operation, reply }).await?;
                 Ok(match result {
                     Some(Ok(attempts)) => Reply::Fence { attempts },
@@ -356,29 +356,29 @@ impl House {
                     None => or_ended(None),
                 })
             }
-            Ask::VerifyOff { agent, arguments } => {
+            SocketRequest::VerifyOff { agent, arguments } => {
                 let why = self.ask(client, late, |reply| Question::VerifyOff { agent, arguments, reply }).await?;
                 Ok(why.flatten().map_or(Reply::Done, |why| Reply::Disproved { text: why.text() }))
             }
-            Ask::Try => Ok(match self.ask(client, late, |reply| Question::Try { reply }).await? {
+            SocketRequest::Try => Ok(match self.ask(client, late, |reply| Question::Try { reply }).await? {
                 Some(false) => {
                     Reply::Error { text: "some checks have not finished yet; their last results are shown".into() }
                 }
                 ended => or_ended(ended.map(|_| Reply::Done)),
             }),
-            Ask::TestFiles { service } => {
+            SocketRequest::TestFiles { service } => {
                 let failures = self.ask(client, late, |reply| Question::TestFiles { service, reply }).await?;
                 Ok(Reply::Failures { failures: failures.flatten() })
             }
-            Ask::Attributes => {
+            SocketRequest::Attributes => {
                 let all = self.ask(client, soon, |reply| Question::Attributes { reply }).await?;
                 Ok(or_ended(all.map(|all| Reply::Attributes { attributes: Box::new(all) })))
             }
-            Ask::SetAttribute { change } => {
+            SocketRequest::SetAttribute { change } => {
                 let result = self.ask(client, soon, |reply| Question::SetAttribute { change, reply }).await?;
                 Ok(or_ended(result.map(|it| it.map_or_else(|why| Reply::Error { text: why.text() }, |()| Reply::Done))))
             }
-            Ask::Leave => {
+            SocketRequest::Leave => {
                 let left = self.ask(client, late, |reply| Question::Leave { reply }).await?;
                 // The daemon exits after leaving, so a lost reply also means that it has left.
                 Ok(left.map_or(Reply::Done, |()| Reply::Done))
@@ -490,25 +490,28 @@ fn may_change(uid: u32) -> bool {
 }
 
 /// Whether a request changes something or shows secrets (cluster.conf holds fence device passwords).
-fn needs_root(ask: &Ask) -> bool {
+fn needs_root(ask: &SocketRequest) -> bool {
     match ask {
-        Ask::Status | Ask::Watch { .. } | Ask::Await { .. } | Ask::Explain { .. } => false,
+        SocketRequest::Status
+        | SocketRequest::Watch { .. }
+        | SocketRequest::Await { .. }
+        | SocketRequest::Explain { .. } => false,
         // Predictions and explanations for all services change nothing, but they put load on the loop.
-        Ask::Predict { .. }
-        | Ask::Survival { .. }
-        | Ask::FailService { .. }
-        | Ask::ExplainNode { .. }
-        | Ask::Request { .. }
-        | Ask::Conf
-        | Ask::Try
-        | Ask::TestFiles { .. }
-        | Ask::Attributes
-        | Ask::SetAttribute { .. }
-        | Ask::PutConf { .. }
-        | Ask::CheckConf { .. }
-        | Ask::FenceNode { .. }
-        | Ask::VerifyOff { .. }
-        | Ask::Leave => true,
+        SocketRequest::Predict { .. }
+        | SocketRequest::Survival { .. }
+        | SocketRequest::FailService { .. }
+        | SocketRequest::ExplainNode { .. }
+        | SocketRequest::Request { .. }
+        | SocketRequest::Conf
+        | SocketRequest::Try
+        | SocketRequest::TestFiles { .. }
+        | SocketRequest::Attributes
+        | SocketRequest::SetAttribute { .. }
+        | SocketRequest::PutConf { .. }
+        | SocketRequest::CheckConf { .. }
+        | SocketRequest::FenceNode { .. }
+        | SocketRequest::VerifyOff { .. }
+        | SocketRequest::Leave => true,
     }
 }
 

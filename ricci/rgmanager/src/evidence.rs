@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::Outlook;
+use engine::FailoverPrediction;
 use management::judgement::diagnosis::facts::NodeFacts;
 use management::judgement::diagnosis::{hazards, no_heartbeats};
 use serde::{Deserialize, Serialize};
@@ -82,7 +82,7 @@ struct Tracked {
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     pub(crate) members: BTreeMap<NodeName, Member>,
-    pub(crate) outlooks: BTreeMap<ServiceName, Outlook>,
+    pub(crate) outlooks: BTreeMap<ServiceName, FailoverPrediction>,
     /// Of this node.
     pub(crate) failed_runs: FailedRuns,
     services: BTreeMap<ServiceName, Tracked>,
@@ -112,7 +112,7 @@ impl Ledger {
         (PERIOD_PER_SERVICE_MS * self.services.len() as u64).clamp(PERIOD_MIN_MS, PERIOD_MAX_MS)
     }
 
-    fn outlook(&self, service: &ServiceStatus) -> Option<&Outlook> {
+    fn outlook(&self, service: &ServiceStatus) -> Option<&FailoverPrediction> {
         self.outlooks
             .get(&service.name)
             .filter(|it| it.owner == service.owner && service.state == ServiceState::Started)

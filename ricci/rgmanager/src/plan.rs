@@ -4,7 +4,7 @@
 //! `<action>` in cluster.conf, else from the metadata of the agent, else from a table. Runs nothing itself.
 
 use engine::{Operation, Run, RunId};
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::agents::mapping::{self, DEFAULT_TIMES, MappingError};
 use shared::conf::model::Resource;
 
@@ -58,7 +58,7 @@ pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         // A probe checks whether the resource runs here, a stop only whether it is gone.
         link_of: mapping::monitored_link(resource).filter(|_| is_check || run.operation == Operation::Start),
         address_to_probe: things(resource).into_iter().filter(|_| run.is_first).find_map(|thing| match thing {
-            Thing::Address(address) => Some(address),
+            FootprintItem::Address(address) => Some(address),
             _ => None,
         }),
     })

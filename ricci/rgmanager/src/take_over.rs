@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use node::files;
-use shared::attributes::Change;
+use shared::attributes::AttributeChange;
 use shared::conf::model::Conf;
 use shared::ids::Time;
 use shared::sentence::Text;
@@ -42,7 +42,7 @@ impl Mark {
 }
 
 /// Reads and deletes `Mark::Attributes`.
-pub(crate) fn take_attributes(options: &Options) -> Vec<Change> {
+pub(crate) fn take_attributes(options: &Options) -> Vec<AttributeChange> {
     let Ok(Some(bytes)) = files::read(&Mark::Attributes.path(&options.socket)) else { return Vec::new() };
     Mark::Attributes.clear(options);
     serde_json::from_slice(&bytes).unwrap_or_else(|error| {

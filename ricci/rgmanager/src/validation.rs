@@ -13,9 +13,9 @@ use std::time::Duration;
 use management::formats::quotes;
 use shared::agents::metadata::{self, AgentClass, AgentSchema};
 use shared::agents::servers;
-use shared::conf::Loaded;
-use shared::conf::finding::{Finding, Place, Severity};
-use shared::conf::validation::{Question, Word, findings, place_of_rm, questions, scripts, units};
+use shared::conf::LoadedConf;
+use shared::conf::finding::{ConfLocation, Finding, Severity};
+use shared::conf::validation::{Question, ValidationOutcome, findings, place_of_rm, questions, scripts, units};
 use shared::sentence;
 use shared::sentence::Sentence;
 use tokio::sync::{OnceCell, Semaphore, mpsc};
@@ -41,7 +41,7 @@ const PATIENCE: Duration = Duration::from_secs(8);
 const ASKED_AT_ONCE: usize = 4;
 
 /// Agent schemas, read once for the whole validation.
-type Schemas = BTreeMap<String, OnceCell<Result<Arc<AgentSchema>, Word>>>;
+type Schemas = BTreeMap<String, OnceCell<Result<Arc<AgentSchema>, ValidationOutcome>>>;
 
 /// Has the agents below `ocf_root` validate everything in `text` that is new or changed since `present`. Empty if the
 /// text has errors of its own, which take priority. Agents get the secrets that their parameters refer to; if this node
@@ -60,7 +60,7 @@ pub async fn validate(ocf_root: &Path, secrets: &Secrets, text: &str, present: O
 }
 
 /// New units that this node does not have, that systemd also starts at boot, or that leave others running.
-async fn unsuitable_units(next: &Loaded, present: Option<&Loaded>) -> Vec<Finding> {
+async fn unsuitable_units(next: &LoadedConf, present: Option<&LoadedConf>) -> Vec<Finding> {
     let known = present.map(units).unwrap_or_default();
     let mut new = units(next);
     new.retain(|unit, _| !known.contains_key(unit));
@@ -103,7 +103,7 @@ async fn unsuitable_units(next: &Loaded, present: Option<&Loaded>) -> Vec<Findin
 }
 
 /// New init scripts that this node does not have.
-fn missing_scripts(next: &Loaded, present: Option<&Loaded>) -> Vec<Finding> {
+fn missing_scripts(next: &LoadedConf, present: Option<&LoadedConf>) -> Vec<Finding> {
     let known = present.map(scripts).unwrap_or_default();
     let new = scripts(next).into_iter().filter(|(path, _)| !known.contains_key(path) && !Path::new(path).is_file());
     let findings = new.map(|(path, place)| Finding {
@@ -117,8 +117,8 @@ fn missing_scripts(next: &Loaded, present: Option<&Loaded>) -> Vec<Finding> {
 }
 
 /// A newly configured watchdog that this node cannot disarm.
-fn watchdog_without_end(next: &Loaded, present: Option<&Loaded>) -> Option<Finding> {
-    let device = |loaded: &Loaded| loaded.conf.as_ref()?.rm.watchdog.clone();
+fn watchdog_without_end(next: &LoadedConf, present: Option<&LoadedConf>) -> Option<Finding> {
+    let device = |loaded: &LoadedConf| loaded.conf.as_ref()?.rm.watchdog.clone();
     let path = device(next).filter(|path| present.and_then(device).as_ref() != Some(path))?;
     let timeout = watchdog::without_end(Path::new(&path))?;
     Some(Finding {
@@ -138,7 +138,7 @@ fn watchdog_without_end(next: &Loaded, present: Option<&Loaded>) -> Option<Findi
 async fn ask_all(ocf_root: &Path, secrets: &Secrets, questions: Vec<Question>) -> Vec<Finding> {
     let ends = Instant::now() + PATIENCE;
     let count = questions.len();
-    let places: Vec<Place> = questions.iter().map(|question| question.place.clone()).collect();
+    let places: Vec<ConfLocation> = questions.iter().map(|question| question.place.clone()).collect();
     let schemas: Arc<Schemas> = Arc::new(questions.iter().map(|asked| (asked.runner(), OnceCell::new())).collect());
     let few = Arc::new(Semaphore::new(ASKED_AT_ONCE));
     let (give, mut answers) = mpsc::channel(count.max(1));
@@ -176,7 +176,7 @@ async fn ask_all(ocf_root: &Path, secrets: &Secrets, questions: Vec<Question>) -
     found.into_values().flatten().chain(late).collect()
 }
 
-fn unanswered(count: usize, place: Place) -> Finding {
+fn unanswered(count: usize, place: ConfLocation) -> Finding {
     Finding {
         rule: "agent-not-asked".to_owned(),
         severity: Severity::Warning,
@@ -191,37 +191,44 @@ fn unanswered(count: usize, place: Place) -> Finding {
     }
 }
 
-async fn schema(ocf_root: &Path, question: &Question) -> Result<Arc<AgentSchema>, Word> {
+async fn schema(ocf_root: &Path, question: &Question) -> Result<Arc<AgentSchema>, ValidationOutcome> {
     let path = path(ocf_root, question);
     if !path.is_file() {
-        return Err(Word::NotInstalled { command: distribution::here().install_command(&question.runner()) });
+        return Err(ValidationOutcome::NotInstalled {
+            command: distribution::here().install_command(&question.runner()),
+        });
     }
     let (how, output) = run(ocf_root, question, path, "meta-data", BTreeMap::new()).await;
     match how {
         How::Exited(0) => match metadata::parse(AgentClass::Resource, &output) {
             Ok(schema) => Ok(Arc::new(schema)),
-            Err(error) => Err(Word::NoMetadata(error.to_string())),
+            Err(error) => Err(ValidationOutcome::NoMetadata(error.to_string())),
         },
-        how => Err(Word::NoMetadata(why(&how))),
+        how => Err(ValidationOutcome::NoMetadata(why(&how))),
     }
 }
 
-async fn run_validate_all(ocf_root: &Path, secrets: &Secrets, question: &Question, schema: &AgentSchema) -> Word {
+async fn run_validate_all(
+    ocf_root: &Path,
+    secrets: &Secrets,
+    question: &Question,
+    schema: &AgentSchema,
+) -> ValidationOutcome {
     if !schema.has_action("validate-all") {
-        return Word::NotOffered;
+        return ValidationOutcome::NotOffered;
     }
     let Resolved { arguments, secrets } = match secrets.resolve(&question.given()) {
         Ok(resolved) => resolved,
-        Err(error) => return Word::NoAnswer(shared::chain(&error)),
+        Err(error) => return ValidationOutcome::NoAnswer(shared::chain(&error)),
     };
     let path = path(ocf_root, question);
     let mut parameters = arguments.into_iter().collect();
     choose_definition(&question.definitions, &mut parameters).await;
     match run(ocf_root, question, path, "validate-all", parameters).await {
         (How::Exited(code), output) => {
-            Word::Said { code, output: quotes::hide(&mask(&output, std::iter::empty(), &secrets)) }
+            ValidationOutcome::Said { code, output: quotes::hide(&mask(&output, std::iter::empty(), &secrets)) }
         }
-        (how, _) => Word::NoAnswer(why(&how)),
+        (how, _) => ValidationOutcome::NoAnswer(why(&how)),
     }
 }
 

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use engine::OfferId;
-use shared::conf::{Finding, Place, Severity};
+use shared::conf::{ConfLocation, Finding, Severity};
 use shared::ids::{ConfDigest, ConfVersion, RequestId};
-use shared::socket::PutConf;
+use shared::socket::PutConfResult;
 use shared::status::{Answer, Outcome};
 use tokio::sync::oneshot;
 
@@ -24,7 +24,7 @@ pub(super) struct Accepted {
     version: ConfVersion,
     digest: ConfDigest,
     findings: Vec<Finding>,
-    reply: oneshot::Sender<PutConf>,
+    reply: oneshot::Sender<PutConfResult>,
 }
 
 impl Accepted {
@@ -34,14 +34,14 @@ impl Accepted {
             self.findings.push(Finding {
                 rule: "corosync-reload".to_owned(),
                 severity: Severity::Warning,
-                place: Place { line: 1, column: 1, path: "/cluster".to_owned() },
+                place: ConfLocation { line: 1, column: 1, path: "/cluster".to_owned() },
                 text: fault.into(),
                 hint: "version and services are not affected".into(),
             });
         }
         let Self { version, digest, findings, reply } = self;
         // The client may have disconnected. The configuration applies anyway.
-        drop(reply.send(PutConf::Accepted { version, digest, findings }));
+        drop(reply.send(PutConfResult::Accepted { version, digest, findings }));
     }
 }
 
@@ -51,7 +51,7 @@ pub(super) struct Waiting {
     answers: BTreeMap<RequestId, Vec<oneshot::Sender<Answer>>>,
     outcomes: BTreeMap<RequestId, Vec<oneshot::Sender<Outcome>>>,
     /// Includes the agents' findings.
-    offers: BTreeMap<OfferId, (oneshot::Sender<PutConf>, Vec<Finding>)>,
+    offers: BTreeMap<OfferId, (oneshot::Sender<PutConfResult>, Vec<Finding>)>,
     /// Accepted offers, answered once corosync has applied the configuration or failed to.
     accepted: Vec<Accepted>,
     ended: BTreeMap<RequestId, Outcome>,
@@ -100,7 +100,7 @@ impl Waiting {
 
     /// Registers an offered configuration and returns the ID for the engine's response. `findings` are added to that
     /// response.
-    pub(super) fn for_offer(&mut self, reply: oneshot::Sender<PutConf>, findings: Vec<Finding>) -> OfferId {
+    pub(super) fn for_offer(&mut self, reply: oneshot::Sender<PutConfResult>, findings: Vec<Finding>) -> OfferId {
         self.offers.retain(|_, (open, _)| !open.is_closed());
         self.offered += 1;
         let id = OfferId(self.offered);
@@ -111,14 +111,14 @@ impl Waiting {
     }
 
     /// Answers a refused offer; the answer to an accepted one waits for `take_accepted`.
-    pub(super) fn answer_offer(&mut self, id: OfferId, result: PutConf) {
+    pub(super) fn answer_offer(&mut self, id: OfferId, result: PutConfResult) {
         let Some((reply, findings)) = self.offers.remove(&id) else { return };
         match result {
-            PutConf::Accepted { version, digest, .. } => {
+            PutConfResult::Accepted { version, digest, .. } => {
                 self.accepted.push(Accepted { version, digest, findings, reply });
             }
             // The client may have disconnected.
-            refused @ PutConf::Refused { .. } => drop(reply.send(refused)),
+            refused @ PutConfResult::Refused { .. } => drop(reply.send(refused)),
         }
     }
 

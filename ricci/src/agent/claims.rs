@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest, Leases};
 use calls::tasks::{Progress, TaskCopy};
-use shared::attributes::Change;
+use shared::attributes::AttributeChange;
 use shared::ids::Time;
 use shared::task_marks::{RENEW_MS, TaskMark};
 
@@ -46,7 +46,7 @@ impl Claims {
     }
 
     /// The changes of marks that follow from a request that no other lease is ahead of.
-    pub(super) fn marks(&self, LeaseRequest { action, lease }: &LeaseRequest, now: Time) -> Vec<Change> {
+    pub(super) fn marks(&self, LeaseRequest { action, lease }: &LeaseRequest, now: Time) -> Vec<AttributeChange> {
         let mut marked = self.marked.lock().unwrap_or_else(PoisonError::into_inner);
         marked.retain(|_, (_, at)| now.since_ms(*at) < REMEMBERED_MS);
         let mark = TaskMark {
@@ -74,7 +74,7 @@ impl Claims {
     }
 
     /// A task of `ccs` that has failed gets its mark back, because its terminal may be closed.
-    pub(super) fn mark_of_stopped(&self, task: &TaskCopy) -> Option<Change> {
+    pub(super) fn mark_of_stopped(&self, task: &TaskCopy) -> Option<AttributeChange> {
         let marked = self.marked.lock().unwrap_or_else(PoisonError::into_inner);
         match task.progress {
             Progress::Running | Progress::Stopping => None,
@@ -91,7 +91,7 @@ impl Claims {
 }
 
 /// A lease neither needs nor waits for rgmanager, and the other nodes write the same marks.
-pub(super) fn publish(app: &Arc<App>, changes: Vec<Change>) {
+pub(super) fn publish(app: &Arc<App>, changes: Vec<AttributeChange>) {
     let app = Arc::clone(app);
     tokio::spawn(async move {
         let _in_order = app.claims.publishing.lock().await;

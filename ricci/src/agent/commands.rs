@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use shared::conf::database::DatabaseKind;
 use shared::ids::ServiceName;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::CopyRole;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -113,7 +113,7 @@ pub async fn status(options: Options) -> anyhow::Result<()> {
         let boot = if state.enabled_at_boot { ", starts at boot" } else { "" };
         writeln!(out, "{:<13} {running}{boot}", daemon.name())?;
     }
-    let answers = app.rgmanager.ask(&Ask::Status, Duration::from_secs(3)).await;
+    let answers = app.rgmanager.ask(&SocketRequest::Status, Duration::from_secs(3)).await;
     let answers = answers.map_or_else(|error| format!("no: {}", shared::chain(&error)), |_| "yes".to_owned());
     writeln!(out, "Answers       {answers}")?;
     let managers = app.pins.all();
@@ -135,7 +135,7 @@ pub async fn reindex(options: Options, name: &str) -> anyhow::Result<()> {
         .with_context(|| format!("{name} is not a replicated PostgreSQL"))?;
     // A copy that has just started reports its locales within a minute.
     for seconds_left in (0..60).rev() {
-        let Reply::Status { status } = app.rgmanager.ask(&Ask::Status, Duration::from_secs(10)).await? else {
+        let Reply::Status { status } = app.rgmanager.ask(&SocketRequest::Status, Duration::from_secs(10)).await? else {
             anyhow::bail!("rgmanager did not report its status")
         };
         let state = status.service(&service).and_then(|it| it.database.as_deref());

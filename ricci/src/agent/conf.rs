@@ -11,7 +11,7 @@ use shared::conf::encoding::decode;
 use shared::conf::{Document, Finding, Severity, validation};
 use shared::ids::{ConfDigest, ConfVersion};
 use shared::sentence;
-use shared::socket::{Ask, PutConf as PutResult, Reply, STORE_LIMIT};
+use shared::socket::{PutConfResult, Reply, STORE_LIMIT, SocketRequest};
 
 use super::app::App;
 use super::host::{Daemon, Host};
@@ -98,7 +98,7 @@ pub(super) fn preview(present: &ConfDocument, text: &str) -> Result<ConfPreview,
 }
 
 /// Hands a configuration to the running cluster (`Ask::PutConf`).
-pub(super) async fn offer(app: &App, ask: &Ask) -> Result<PutResult, ApiError> {
+pub(super) async fn offer(app: &App, ask: &SocketRequest) -> Result<PutConfResult, ApiError> {
     match app.rgmanager.ask(ask, STORE_LIMIT).await {
         Ok(Reply::PutConf { result }) => Ok(result),
         Ok(other) => Err(unexpected(&other).into()),

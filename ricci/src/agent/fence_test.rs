@@ -12,12 +12,12 @@ use axum::extract::{Extension, State};
 use management::judgement::health::telling_line;
 use management::setup::guests::{Guest, GuestList, GuestQuery};
 use management::setup::platforms;
-use management::wire::api::{FenceHardware, FenceTest, FenceTestAction, FenceTested, ProblemCode, WatchdogTest};
+use management::wire::api::{FenceHardware, FenceTest, FenceTestAction, FenceTestResponse, ProblemCode, WatchdogTest};
 use rgmanager::hypervisor;
 use shared::agents::metadata::AgentClass;
 use shared::conf::model::FenceInstance;
 use shared::sentence;
-use shared::socket::{Ask, FenceOperation, Reply};
+use shared::socket::{FenceOperation, Reply, SocketRequest};
 
 use super::app::App;
 use super::problem::ApiError;
@@ -39,7 +39,7 @@ const VALUE_MAX: usize = 4096;
 const OUTPUT_MAX_CHARS: usize = 16 * 1024;
 
 /// Runs the test.
-pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceTested, ApiError> {
+pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceTestResponse, ApiError> {
     let program = app.catalogue.find(AgentClass::Fence, &test.agent).ok_or_else(|| {
         ApiError::new(ProblemCode::NotFound, format!("the fence agent {:?} is not installed on this node", test.agent))
     })?;
@@ -60,7 +60,7 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     // rgmanager would otherwise report a repaired device until its next query, hours later.
     let may_be_repaired = ended.code == Some(0) && !node::silent_devices::read(&app.options.socket).is_empty();
     if test.action == FenceTestAction::Status && (ended.code == Some(STATUS_OFF) || may_be_repaired) {
-        let ask = Ask::VerifyOff { agent: test.agent.clone(), arguments: test.arguments.clone() };
+        let ask = SocketRequest::VerifyOff { agent: test.agent.clone(), arguments: test.arguments.clone() };
         // Without rgmanager, or with an older one, nothing contradicts the device.
         if let Ok(Reply::Disproved { text }) = app.rgmanager.ask(&ask, WAIT.saturating_sub(ended.duration)).await {
             (ended.code, output) = (Some(1), format!("ERROR: {text}\n{output}"));
@@ -74,7 +74,7 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     }
     let action = word(test.action);
     tracing::info!(who, agent = test.agent, action, code = ?ended.code, "fence device tested");
-    Ok(FenceTested {
+    Ok(FenceTestResponse {
         succeeded: ended.code == Some(0),
         code: ended.code,
         output: output.chars().take(OUTPUT_MAX_CHARS).collect(),
@@ -115,7 +115,7 @@ pub(super) async fn guests(
     let found = match hypervisor::guests(&device(&test.agent, resolved.arguments)).await {
         Some(found) => found,
         None => match run(&app, &manager.to_string(), &test).await? {
-            FenceTested { succeeded: true, output, .. } => {
+            FenceTestResponse { succeeded: true, output, .. } => {
                 // The lines of the agent's log begin with a date and a time.
                 let lines =
                     output.lines().filter_map(|line| line.split_once(',')).filter(|(plug, _)| !plug.contains(':'));
@@ -137,16 +137,16 @@ pub(super) async fn test_watchdog(
     State(app): State<Arc<App>>,
     Extension(manager): Extension<Manager>,
     JsonBody(WatchdogTest { node }): JsonBody<WatchdogTest>,
-) -> Result<Json<FenceTested>, ApiError> {
+) -> Result<Json<FenceTestResponse>, ApiError> {
     tracing::info!(who = %manager, %node, "test of a watchdog requested");
-    let ask = Ask::FenceNode { node: node.clone(), operation: FenceOperation::Watchdog };
+    let ask = SocketRequest::FenceNode { node: node.clone(), operation: FenceOperation::Watchdog };
     let attempts = match app.rgmanager.ask(&ask, Duration::from_secs(calls::TEST_WATCHDOG.spec.limit_s)).await? {
         Reply::Fence { attempts } => attempts,
         other => return Err(unexpected(&other).into()),
     };
     let run = attempts.into_iter().flat_map(|attempt| attempt.devices).next();
     let run = run.ok_or_else(|| ApiError::refused(format!("the watchdog is not a fence method of {node}")))?;
-    Ok(Json(FenceTested {
+    Ok(Json(FenceTestResponse {
         succeeded: run.code == Some(0),
         code: run.code,
         output: run.output,

@@ -12,7 +12,7 @@ use management::setup::folders::{
     self, DataState, FolderData, FolderFacts, FolderQuery, FolderStep, secret_name, words,
 };
 use management::setup::storage::{drbd, size_text};
-use management::wire::api::StepDone;
+use management::wire::api::StorageStepResult;
 use node::files::{self, off_loop};
 use node::{folder_parts, mount_points};
 use shared::conf::compose::store_beside;
@@ -88,7 +88,7 @@ pub(super) async fn step(
     State(app): State<Arc<App>>,
     Extension(manager): Extension<Manager>,
     JsonBody(step): JsonBody<FolderStep>,
-) -> Result<Json<StepDone>, ApiError> {
+) -> Result<Json<StorageStepResult>, ApiError> {
     tracing::info!(who = %manager, ?step, "folder step");
     // A lost connection must not end the step while the folder is mounted.
     let work = tokio::spawn(async move {
@@ -101,7 +101,7 @@ pub(super) async fn step(
         };
         Box::pin(perform(&app, step)).await
     });
-    Ok(Json(StepDone { text: work.await.map_err(|error| ApiError::internal(&error))??.into() }))
+    Ok(Json(StorageStepResult { text: work.await.map_err(|error| ApiError::internal(&error))??.into() }))
 }
 
 /// The step that holds the lock may not have begun its copy yet.

@@ -15,18 +15,18 @@ use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
 use management::formats::openmetrics::CONTENT_TYPE;
 use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer};
-use management::setup::storage::{Inspect, Inspection, NodeStorage, StepRequest};
+use management::setup::storage::{Inspection, InspectionRequest, NodeStorage, StepRequest};
 use management::wire::api::{
-    AgentMetadata, AgentSummary, Alive, CheckConf, Checked, ConfAccepted, ConfDocument, ConfPreview, CorosyncKey,
-    FenceKey, FenceTest, FenceTested, HostOperationKind, LogLine, MakeFenceKey, NodeHealth, NodeReport, PairRequest,
-    Paired, ProblemCode, PutConf, Secret, SecretNames, StartCluster, StepDone, StopCluster, TestBalancer,
-    ValidateAgent, Validated,
+    AgentMetadata, AgentSummary, CheckConf, CheckConfResponse, ConfAccepted, ConfDocument, ConfPreview, CorosyncKey,
+    FenceKey, FenceTest, FenceTestResponse, HostOperationKind, LogLine, MakeFenceKey, NodeHealth, NodeReport,
+    PairRequest, PairResponse, ProblemCode, PutConf, RicciInfo, Secret, SecretNames, StartCluster, StopCluster,
+    StorageStepResult, TestBalancer, ValidateAgent, ValidateAgentResponse,
 };
 use serde::Deserialize;
 use shared::agents::metadata::{AgentClass, AgentSchema};
 use shared::conf::Document;
 use shared::ids::{NodeName, RequestId, ServiceName};
-use shared::socket::{Ask, PutConf as PutResult, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 use shared::status::{Answer, ClusterStatus, Outcome, Request, StreamItem, StreamPosition};
 use shared::why::{Assumption, Explanation, Prediction};
 
@@ -62,8 +62,8 @@ const STREAM_SILENCE: Duration = Duration::from_secs(12);
 type Answered<T> = Result<Json<T>, ApiError>;
 type Shared = State<Arc<App>>;
 
-pub(super) async fn alive() -> Json<Alive> {
-    Json(Alive { program: "ricci".into(), version: release::VERSION.into() })
+pub(super) async fn alive() -> Json<RicciInfo> {
+    Json(RicciInfo { program: "ricci".into(), version: release::VERSION.into() })
 }
 
 pub(super) async fn claim(State(app): Shared, JsonBody(request): JsonBody<LeaseRequest>) -> Answered<Vec<Lease>> {
@@ -78,13 +78,13 @@ pub(super) async fn pair(
     State(app): Shared,
     Extension(caller): Extension<Caller>,
     JsonBody(request): JsonBody<PairRequest>,
-) -> Answered<Paired> {
+) -> Answered<PairResponse> {
     let certificate = caller
         .certificate
         .ok_or_else(|| ApiError::bad_request("pairing requires a client certificate, and this connection has none"))?;
     pairing::pair(&app, caller.address.ip(), certificate, request).await?;
     let cluster = conf::on_disk(&app).await?.map(|conf| conf.cluster);
-    Ok(Json(Paired { hostname: app.hostname.clone(), boot_id: app.boot_id.clone(), cluster }))
+    Ok(Json(PairResponse { hostname: app.hostname.clone(), boot_id: app.boot_id.clone(), cluster }))
 }
 
 pub(super) async fn unpair(State(app): Shared, Extension(manager): Extension<Manager>) -> Result<StatusCode, ApiError> {
@@ -134,8 +134,11 @@ pub(super) async fn node_health(State(app): Shared) -> Json<NodeHealth> {
 }
 
 pub(super) async fn metrics(State(app): Shared) -> Result<Response, ApiError> {
-    let (report, health, status) =
-        tokio::join!(node(State(Arc::clone(&app))), health::read(&app), app.rgmanager.ask(&Ask::Status, ASK_WAIT));
+    let (report, health, status) = tokio::join!(
+        node(State(Arc::clone(&app))),
+        health::read(&app),
+        app.rgmanager.ask(&SocketRequest::Status, ASK_WAIT)
+    );
     let Json(report) = report?;
     let status = match status {
         Ok(Reply::Status { status }) => Some(status),
@@ -148,7 +151,7 @@ pub(super) async fn metrics(State(app): Shared) -> Result<Response, ApiError> {
 
 /// Uses a short timeout, so that a hanging rgmanager does not block the node report.
 async fn watches(app: &App) -> Vec<shared::watch::Watch> {
-    match app.rgmanager.ask(&Ask::Status, WATCHES_WAIT).await {
+    match app.rgmanager.ask(&SocketRequest::Status, WATCHES_WAIT).await {
         Ok(Reply::Status { status }) => status.nodes.into_iter().find(|node| node.local).map(|node| node.watches),
         _ => None,
     }
@@ -156,7 +159,7 @@ async fn watches(app: &App) -> Vec<shared::watch::Watch> {
 }
 
 pub(super) async fn status(State(app): Shared) -> Answered<Box<ClusterStatus>> {
-    match app.rgmanager.ask(&Ask::Status, ASK_WAIT).await? {
+    match app.rgmanager.ask(&SocketRequest::Status, ASK_WAIT).await? {
         Reply::Status { status } => Ok(Json(status)),
         other => Err(unexpected(&other).into()),
     }
@@ -229,7 +232,7 @@ pub(super) async fn request(
 ) -> Result<Response, ApiError> {
     let (id, verb, origin) = (request.id.clone(), request.command.verb(), request.origin.clone());
     let service = request.command.service().map(ToString::to_string).unwrap_or_default();
-    match app.rgmanager.ask(&Ask::Request { request }, REQUEST_WAIT).await? {
+    match app.rgmanager.ask(&SocketRequest::Request { request }, REQUEST_WAIT).await? {
         Reply::Answer { answer: Answer::Accepted } => {
             tracing::info!(who = %manager, origin, verb, service, %id, "request accepted");
             Ok((StatusCode::ACCEPTED, Json(Answer::Accepted)).into_response())
@@ -243,7 +246,7 @@ pub(super) async fn request(
 }
 
 pub(super) async fn outcome(State(app): Shared, Path(id): Path<String>) -> Result<Response, ApiError> {
-    let ask = Ask::Await { id: RequestId(id) };
+    let ask = SocketRequest::Await { id: RequestId(id) };
     match app.rgmanager.ask(&ask, OUTCOME_WAIT).await {
         Ok(Reply::Outcome { outcome }) => Ok(Json::<Outcome>(outcome).into_response()),
         Ok(other) => Err(unexpected(&other).into()),
@@ -254,7 +257,7 @@ pub(super) async fn outcome(State(app): Shared, Path(id): Path<String>) -> Resul
 }
 
 pub(super) async fn conf(State(app): Shared) -> Answered<ConfDocument> {
-    match app.rgmanager.ask(&Ask::Conf, ASK_WAIT).await {
+    match app.rgmanager.ask(&SocketRequest::Conf, ASK_WAIT).await {
         Ok(Reply::Conf { version, digest, text }) => Ok(Json(ConfDocument { version, digest, text })),
         // A node that waits for the others has no active configuration yet.
         Ok(Reply::Error { .. }) | Err(SocketError::NotRunning { .. }) => conf::document(&app).await.map(Json),
@@ -275,20 +278,23 @@ pub(super) async fn put_conf(
     }
     conf::check_length(&put.text)?;
     let PutConf { text, origin, despite_agents, .. } = put;
-    let ask = Ask::PutConf { text, origin: origin.clone(), despite_agents };
+    let ask = SocketRequest::PutConf { text, origin: origin.clone(), despite_agents };
     match conf::offer(&app, &ask).await? {
-        PutResult::Accepted { version, digest, findings } => {
+        PutConfResult::Accepted { version, digest, findings } => {
             tracing::info!(who, origin, %version, %digest, "configuration accepted by the cluster");
             Ok((StatusCode::ACCEPTED, Json(ConfAccepted { version, digest, findings })))
         }
-        PutResult::Refused { findings } => {
+        PutConfResult::Refused { findings } => {
             tracing::info!(who, origin, findings = findings.len(), "configuration refused by the cluster");
             Err(ApiError::findings(findings))
         }
     }
 }
 
-pub(super) async fn check_conf(State(app): Shared, JsonBody(check): JsonBody<CheckConf>) -> Answered<Checked> {
+pub(super) async fn check_conf(
+    State(app): Shared,
+    JsonBody(check): JsonBody<CheckConf>,
+) -> Answered<CheckConfResponse> {
     conf::check_length(&check.text)?;
     let said = if check.agents { conf::ask_agents(&app, &check.text, None).await } else { Vec::new() };
     let secrets = app.secrets.clone();
@@ -299,13 +305,13 @@ pub(super) async fn check_conf(State(app): Shared, JsonBody(check): JsonBody<Che
     })
     .await;
     findings.extend(said);
-    Ok(Json(Checked { findings }))
+    Ok(Json(CheckConfResponse { findings }))
 }
 
-pub(super) async fn try_conf(State(app): Shared, JsonBody(check): JsonBody<CheckConf>) -> Answered<Checked> {
+pub(super) async fn try_conf(State(app): Shared, JsonBody(check): JsonBody<CheckConf>) -> Answered<CheckConfResponse> {
     conf::check_length(&check.text)?;
-    match app.rgmanager.ask(&Ask::CheckConf { text: check.text }, shared::socket::CHECK_LIMIT).await {
-        Ok(Reply::Findings { findings }) => Ok(Json(Checked { findings })),
+    match app.rgmanager.ask(&SocketRequest::CheckConf { text: check.text }, shared::socket::CHECK_LIMIT).await {
+        Ok(Reply::Findings { findings }) => Ok(Json(CheckConfResponse { findings })),
         Ok(other) => Err(unexpected(&other).into()),
         // An earlier rgmanager does not know the request.
         Err(SocketError::Told(text)) => Err(ApiError::new(ProblemCode::NotFound, text)),
@@ -321,7 +327,7 @@ pub(super) async fn preview_conf(State(app): Shared, JsonBody(check): JsonBody<C
 
 pub(super) async fn explain(State(app): Shared, Path(service): Path<String>) -> Answered<Box<Explanation>> {
     let service = ServiceName::parse(&service);
-    match app.rgmanager.ask(&Ask::Explain { service }, ASK_WAIT).await {
+    match app.rgmanager.ask(&SocketRequest::Explain { service }, ASK_WAIT).await {
         Ok(Reply::Explanation { explanation }) => Ok(Json(explanation)),
         Ok(other) => Err(unexpected(&other).into()),
         // The service does not exist, or this node is not a member yet.
@@ -331,7 +337,7 @@ pub(super) async fn explain(State(app): Shared, Path(service): Path<String>) -> 
 }
 
 pub(super) async fn explain_node(State(app): Shared, Path(node): Path<String>) -> Answered<Vec<Explanation>> {
-    match app.rgmanager.ask(&Ask::ExplainNode { node: NodeName(node) }, ASK_WAIT).await {
+    match app.rgmanager.ask(&SocketRequest::ExplainNode { node: NodeName(node) }, ASK_WAIT).await {
         Ok(Reply::Explanations { explanations }) => Ok(Json(explanations)),
         Ok(other) => Err(unexpected(&other).into()),
         // After an upgrade, the old rgmanager may still run and not support this query.
@@ -347,7 +353,7 @@ pub(super) async fn predict(
     if let Assumption::Conf { text } = &assumption {
         conf::check_length(text)?;
     }
-    match app.rgmanager.ask(&Ask::Predict { assumption }, ASK_WAIT).await? {
+    match app.rgmanager.ask(&SocketRequest::Predict { assumption }, ASK_WAIT).await? {
         Reply::Prediction { prediction } => Ok(Json(prediction)),
         other => Err(unexpected(&other).into()),
     }
@@ -462,7 +468,7 @@ pub(super) async fn test_fence(
     State(app): Shared,
     Extension(manager): Extension<Manager>,
     JsonBody(test): JsonBody<FenceTest>,
-) -> Answered<FenceTested> {
+) -> Answered<FenceTestResponse> {
     fence_test::run(&app, &manager.to_string(), &test).await.map(Json)
 }
 
@@ -507,7 +513,10 @@ pub(super) async fn storage_targets(query: Result<Query<PortalQuery>, QueryRejec
     storage::targets(&query.portal).await.map(Json)
 }
 
-pub(super) async fn inspect_storage(State(app): Shared, JsonBody(subjects): JsonBody<Inspect>) -> Answered<Inspection> {
+pub(super) async fn inspect_storage(
+    State(app): Shared,
+    JsonBody(subjects): JsonBody<InspectionRequest>,
+) -> Answered<Inspection> {
     storage::inspect(&app, subjects).await.map(Json)
 }
 
@@ -515,7 +524,7 @@ pub(super) async fn storage_step(
     State(app): Shared,
     Extension(manager): Extension<Manager>,
     JsonBody(request): JsonBody<StepRequest>,
-) -> Answered<StepDone> {
+) -> Answered<StorageStepResult> {
     storage::perform(&app, &manager.to_string(), request).await.map(Json)
 }
 
@@ -547,7 +556,7 @@ pub(super) async fn validate_resource_agent(
     State(app): Shared,
     Path(name): Path<String>,
     JsonBody(asked): JsonBody<ValidateAgent>,
-) -> Answered<Validated> {
+) -> Answered<ValidateAgentResponse> {
     Ok(Json(app.catalogue.validate(&name, &asked.parameters).await?))
 }
 

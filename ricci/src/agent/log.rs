@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use management::formats::masking::Mask;
 use management::wire::api::LogLine;
-use management::wire::logs::{LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
+use management::wire::logs::{JournalRecord, LogEntry, LogLevel, LogQuery, NodeLog, Selection};
 use time::format_description::well_known::Rfc3339;
 use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time};
 use tracing_subscriber::fmt::MakeWriter;
@@ -116,7 +116,7 @@ fn line_of(LogEntry { at_us, program, level, text }: LogEntry) -> LogLine {
     LogLine { at_ms: at_us / 1000, program, text: format!("{}{text}", level.prefix()) }
 }
 
-fn record_of(LogLine { at_ms, program, text }: LogLine) -> Record {
+fn record_of(LogLine { at_ms, program, text }: LogLine) -> JournalRecord {
     let level = match text.split([' ', ':']).next().unwrap_or_default().to_ascii_lowercase().as_str() {
         "error" | "crit" => LogLevel::Error,
         "warning" | "warn" => LogLevel::Warning,
@@ -124,11 +124,15 @@ fn record_of(LogLine { at_ms, program, text }: LogLine) -> Record {
     };
     let text = text.strip_prefix(level.prefix()).unwrap_or(&text).to_owned();
     let unit = format!("{program}.service");
-    Record { entry: LogEntry { at_us: at_ms.saturating_mul(1000), program, level, text }, unit, cgroup: String::new() }
+    JournalRecord {
+        entry: LogEntry { at_us: at_ms.saturating_mul(1000), program, level, text },
+        unit,
+        cgroup: String::new(),
+    }
 }
 
 fn parse_journal(line: &str) -> Option<LogLine> {
-    Record::parse(line.as_bytes()).map(|record| line_of(record.entry))
+    JournalRecord::parse(line.as_bytes()).map(|record| line_of(record.entry))
 }
 
 /// The last `count` lines of a file; none if it cannot be read.

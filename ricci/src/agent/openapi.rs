@@ -3,7 +3,7 @@
 use management::wire::api::schemas::{BodyType, Schemas};
 use management::wire::api::{Problem, path};
 use serde_json::{Map, Value, json};
-use shared::conf::Place;
+use shared::conf::ConfLocation;
 
 use super::routes::{Access, Spec, table};
 
@@ -12,7 +12,7 @@ pub(super) fn document() -> Value {
     let mut paths: Map<String, Value> = Map::new();
     let mut schemas = Schemas::default();
     // `Finding` contains it inline, but its name is published.
-    schemas.response(BodyType::of::<Place>());
+    schemas.response(BodyType::of::<ConfLocation>());
     for spec in table().iter().map(|route| route.spec) {
         let entry = paths.entry(spec.path).or_insert_with(|| json!({}));
         if let Some(methods) = entry.as_object_mut() {

@@ -11,14 +11,14 @@ use axum::extract::{Extension, State};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use management::judgement::diagnosis::facts::KeyFile;
-use management::judgement::diagnosis::repair::{RepairNode, Repaired};
+use management::judgement::diagnosis::repair::{RepairNode, RepairResult};
 use management::wire::api::{HostOperationKind, ProblemCode, PutConf};
 use node::corosync::query;
 use node::files::{self, FileError};
 use shared::conf::corosync::DIGEST_KEY;
 use shared::conf::model::Conf;
 use shared::conf::{digest, load, validation};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::ClusterStatus;
 
 use super::app::App;
@@ -51,12 +51,12 @@ pub(super) async fn repair(
     State(app): State<Arc<App>>,
     Extension(manager): Extension<Manager>,
     JsonBody(request): JsonBody<RepairNode>,
-) -> Result<Json<Repaired>, ApiError> {
+) -> Result<Json<RepairResult>, ApiError> {
     let who = manager.to_string();
     let repair = check(&app, &request).await?;
     let mut findings = conf::ask_agents(&app, &repair.text, repair.present.as_deref()).await;
     validation::overrule(&mut findings);
-    let status = match app.rgmanager.ask(&Ask::Status, ASK_WAIT).await {
+    let status = match app.rgmanager.ask(&SocketRequest::Status, ASK_WAIT).await {
         Ok(Reply::Status { status }) => Some(*status),
         Ok(_) | Err(SocketError::NotRunning { .. }) => None,
         Err(error) => return Err(error.into()),
@@ -79,7 +79,7 @@ pub(super) async fn repair(
     } else if corosync {
         app.host.start(Daemon::Corosync).await.map_err(internal)?;
     }
-    Ok(Json(Repaired { backups, restarting: rgmanager, findings }))
+    Ok(Json(RepairResult { backups, restarting: rgmanager, findings }))
 }
 
 fn internal(error: HostError) -> ApiError {

@@ -12,9 +12,9 @@ use management::wire::managers::{FINGERPRINT_DIGITS, PairedManager, PairedManage
 use node::files::{self, FileIdentity, off_loop};
 use node::fingerprint::Fingerprint;
 use rgmanager::files::{INTENTS, saved_cluster_attributes};
-use shared::attributes::{Change, Scope};
+use shared::attributes::{AttributeChange, Scope};
 use shared::ids::Time;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use tokio::sync::Mutex;
 
 use super::app::App;
@@ -97,7 +97,7 @@ async fn of_cluster(app: &App) -> Option<Revoked> {
     if tokio::fs::try_exists(state_dir.join(INTENTS)).await.is_ok_and(|exists| !exists) {
         return Some(Revoked::new());
     }
-    let values = match app.rgmanager.ask(&Ask::Attributes, ATTRIBUTES_WAIT).await {
+    let values = match app.rgmanager.ask(&SocketRequest::Attributes, ATTRIBUTES_WAIT).await {
         Ok(Reply::Attributes { attributes }) => attributes.kept.cluster,
         // A manager may have been revoked while ricci was stopped.
         _ => off_loop(move || saved_cluster_attributes(&state_dir))
@@ -133,7 +133,7 @@ async fn reconcile(app: &App, shared: &Revoked, new: Option<Fingerprint>) -> Res
         }
     }
     let unshared = all.iter().filter(|(fingerprint, at_ms)| shared.get(fingerprint) != Some(at_ms));
-    let changes = Vec::from_iter(unshared.map(|(it, at_ms)| Change {
+    let changes = Vec::from_iter(unshared.map(|(it, at_ms)| AttributeChange {
         scope: Scope::Cluster,
         name: format!("{PREFIX}{it}"),
         value: Some(at_ms.to_string()),

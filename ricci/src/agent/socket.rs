@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use shared::socket::{Ask, LINE_MAX_BYTES, Reply};
+use shared::socket::{LINE_MAX_BYTES, Reply, SocketRequest};
 use shared::status::{StreamItem, StreamPosition};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::UnixStream;
@@ -48,7 +48,7 @@ impl Rgmanager {
     }
 
     /// Sends one request. `Reply::Error` and `Reply::PermissionDenied` come back as errors.
-    pub(super) async fn ask(&self, ask: &Ask, wait: Duration) -> Result<Reply, SocketError> {
+    pub(super) async fn ask(&self, ask: &SocketRequest, wait: Duration) -> Result<Reply, SocketError> {
         within(wait, async {
             let mut connection = self.connect(ask).await?;
             connection.reply().await
@@ -74,12 +74,12 @@ impl Rgmanager {
 
     /// Opens the stream of changes.
     pub(super) async fn watch(&self, since: Option<StreamPosition>, wait: Duration) -> Result<Watch, SocketError> {
-        let ask = Ask::Watch { since };
+        let ask = SocketRequest::Watch { since };
         let connection = within(wait, self.connect(&ask)).await?;
         Ok(Watch { connection })
     }
 
-    async fn connect(&self, ask: &Ask) -> Result<Connection, SocketError> {
+    async fn connect(&self, ask: &SocketRequest) -> Result<Connection, SocketError> {
         let stream = UnixStream::connect(&self.path).await.map_err(|source| match source.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
                 SocketError::NotRunning { path: self.path.clone(), source }

@@ -7,10 +7,10 @@ use axum::Json;
 use axum::extract::{Extension, State};
 use axum::http::StatusCode;
 use management::wire::api::FailService;
-use shared::attributes::Change;
+use shared::attributes::AttributeChange;
 use shared::ids::Time;
 use shared::risks::AcceptedRisk;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::Answer;
 use shared::survival::{Survival, SurvivalQuery};
 
@@ -35,7 +35,7 @@ pub(super) async fn survival(
     if let Some(text) = &query.conf {
         conf::check_length(text)?;
     }
-    match app.rgmanager.ask(&Ask::Survival { query }, SURVIVAL_WAIT).await.map_err(of_older)? {
+    match app.rgmanager.ask(&SocketRequest::Survival { query }, SURVIVAL_WAIT).await.map_err(of_older)? {
         Reply::Survival { survival } => Ok(Json(survival)),
         other => Err(unexpected(&other).into()),
     }
@@ -46,7 +46,7 @@ pub(super) async fn fail_service(
     Extension(manager): Extension<Manager>,
     JsonBody(FailService { service }): JsonBody<FailService>,
 ) -> Result<Json<Answer>, ApiError> {
-    let ask = Ask::FailService { service, origin: manager.to_string() };
+    let ask = SocketRequest::FailService { service, origin: manager.to_string() };
     match app.rgmanager.ask(&ask, FAIL_WAIT).await.map_err(of_older)? {
         Reply::Answer { answer } => Ok(Json(answer)),
         other => Err(unexpected(&other).into()),
@@ -54,7 +54,7 @@ pub(super) async fn fail_service(
 }
 
 pub(super) async fn repeat_checks(State(app): State<Arc<App>>) -> Result<Json<bool>, ApiError> {
-    let checks = tokio::spawn(async move { app.rgmanager.ask(&Ask::Try, CHECKS_WAIT).await });
+    let checks = tokio::spawn(async move { app.rgmanager.ask(&SocketRequest::Try, CHECKS_WAIT).await });
     let Ok(Ok(reply)) = tokio::time::timeout(ANSWER_WAIT, checks).await else { return Ok(Json(false)) };
     match reply.map_err(of_older)? {
         Reply::Done => Ok(Json(true)),
@@ -69,10 +69,10 @@ pub(super) async fn accept_risk(
     set_attributes(&app, risk.changes(Time(super::clock::now_ms())).into()).await.map(|()| StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn set_attributes(app: &App, changes: Vec<Change>) -> Result<(), ApiError> {
+pub(super) async fn set_attributes(app: &App, changes: Vec<AttributeChange>) -> Result<(), ApiError> {
     for change in changes {
         change.check().map_err(|why| ApiError::refused(why.text()))?;
-        app.rgmanager.ask(&Ask::SetAttribute { change }, FAIL_WAIT).await.map_err(of_older)?;
+        app.rgmanager.ask(&SocketRequest::SetAttribute { change }, FAIL_WAIT).await.map_err(of_older)?;
     }
     Ok(())
 }

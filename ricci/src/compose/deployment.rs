@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use management::setup::applications::project::Project;
-use management::setup::applications::{Found, bound_to_node};
+use management::setup::applications::{InspectedProject, bound_to_node};
 use node::compose::Record;
 use node::mount_points::SHARED_FILE_SYSTEMS;
 use shared::conf::compose::Application;
@@ -20,8 +20,12 @@ use super::{by_hand, images, tool};
 async fn additions(application: &Application, project: &Project) -> BTreeSet<String> {
     let inner = project.paths().into_iter().filter(|it| Path::new(it).starts_with(&application.directory));
     let links = inner.map(|it| (it.clone(), node::files::resolved(Path::new(it)).display().to_string())).collect();
-    let used =
-        bound_to_node(&Found { application: application.clone(), project: project.clone(), links, ..Found::default() });
+    let used = bound_to_node(&InspectedProject {
+        application: application.clone(),
+        project: project.clone(),
+        links,
+        ..InspectedProject::default()
+    });
     let (mut memory, directory) = (Memory::read(application), node::files::resolved(Path::new(&application.directory)));
     let mut added = &used - memory.reviewed.get_or_insert_with(|| used.clone());
     memory.write(application);

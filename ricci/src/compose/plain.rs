@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use management::setup::applications::project::{Kept, Place, Project};
+use management::setup::applications::project::{ManagedVolume, Project, VolumeLocation};
 use management::setup::applications::selection;
 use node::{compose, docker, files};
 use shared::conf::compose::Application;
@@ -25,7 +25,7 @@ const ORIGIN: &str = "origin";
 const STOP_POLL: Duration = Duration::from_millis(200);
 
 /// On Docker's disk, so that a complete copy becomes a volume at once.
-async fn stage(application: &Application, volume: &Kept, pass: Pass) -> Result<PathBuf> {
+async fn stage(application: &Application, volume: &ManagedVolume, pass: Pass) -> Result<PathBuf> {
     let place = Path::new(&docker::root_folder().await?).join("cluster-copies");
     files::create_folder(&place, 0o700)?;
     let (source, staged) = (volumes::folder(application, &volume.name), place.join(&volume.name));
@@ -34,12 +34,12 @@ async fn stage(application: &Application, volume: &Kept, pass: Pass) -> Result<P
 }
 
 /// The volumes whose newest data is in the data folder. Fails if Docker has other data under one of their names.
-async fn stored(application: &Application, project: &Project) -> Result<Vec<Kept>> {
+async fn stored(application: &Application, project: &Project) -> Result<Vec<ManagedVolume>> {
     let (newer, mut all) = (volumes::newer(application)?, project.kept());
     all.retain(|it| {
         Path::new(&volumes::folder(application, &it.name)).exists() && newer.get(&it.name) != Some(&it.name)
     });
-    for Kept { name, .. } in &all {
+    for ManagedVolume { name, .. } in &all {
         let folder = volumes::folder(application, name);
         ensure!(!newer.contains_key(name), "{folder} lacks the newest data; restart the service first");
         let other = docker::volume(name).await?.filter(|it| it.device != folder);
@@ -93,7 +93,9 @@ async fn copy_directory(application: &Application, to: &Application, pass: Pass)
 async fn outside(application: &Application) -> Result<Vec<String>> {
     let Project { parts, volumes, mut files, .. } = tool::resolve(application, &[]).await?.project;
     files.extend(parts.into_iter().flat_map(|it| it.mounts).filter(|it| it.kind == "bind").map(|it| it.source));
-    files.extend(volumes.into_iter().filter_map(|it| if let Place::Bind(path) = it.place { Some(path) } else { None }));
+    files.extend(
+        volumes.into_iter().filter_map(|it| if let VolumeLocation::Bind(path) = it.place { Some(path) } else { None }),
+    );
     files.retain(|it| !Path::new(it).starts_with(&application.directory));
     Ok(files)
 }
@@ -121,7 +123,7 @@ pub(crate) async fn move_out(application: &Application, to: &Application) -> Res
         files::write_atomic(&notes::path(&staged, ORIGIN), directory.as_bytes(), 0o600)?;
         volumes::rename(Path::new(&staged.directory), Path::new(&to.directory))?;
     }
-    for Kept { name, .. } in Prepared::of_files(to).await?.project.kept() {
+    for ManagedVolume { name, .. } in Prepared::of_files(to).await?.project.kept() {
         if docker::volume(&name).await?.is_some_and(|it| it.device == volumes::folder(application, &name)) {
             docker::remove_volume(&name).await?;
         }
@@ -151,7 +153,7 @@ async fn provide(application: &Application) -> Result<Project> {
 }
 
 /// Gives the data to a volume of Docker that no container has used yet.
-async fn fill(application: &Application, volume: &Kept) -> Result<()> {
+async fn fill(application: &Application, volume: &ManagedVolume) -> Result<()> {
     let containers = tool::containers(application).await?;
     if volume.anonymous.is_some() && volumes::in_docker(volume, &containers).await?.is_none() {
         // That of a job, which gets no container.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use management::setup::applications::project::{Part, Restart};
+use management::setup::applications::project::{ComposeService, Restart};
 use node::compose::{Notice, Record, uptime};
 use node::docker;
 use shared::conf::compose::Application;
@@ -79,7 +79,11 @@ pub(super) async fn follow_policy(application: &Application, record: &mut Record
 }
 
 /// Whether to create the removed container of a service that clients do not need.
-pub(super) async fn may_recreate(application: &Application, record: &mut Record, part: &Part) -> Result<bool> {
+pub(super) async fn may_recreate(
+    application: &Application,
+    record: &mut Record,
+    part: &ComposeService,
+) -> Result<bool> {
     let is_wanted = part.restart == Restart::Always && is_due(record, &part.name);
     if is_wanted {
         note(application, record, &part.name, &format!("the container of {} was removed", part.name)).await?;

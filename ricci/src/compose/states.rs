@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use management::formats::masking::Mask;
-use management::setup::applications::project::{Part, Restart};
+use management::setup::applications::project::{ComposeService, Restart};
 use management::setup::applications::selection;
 use node::compose::{self, Expected, Record, SERVICE};
 use node::docker::{self, Container, Details};
@@ -54,19 +54,19 @@ pub(crate) struct Seen {
     pub(crate) details: Details,
     pub(crate) state: State,
     /// `None`: the cluster has not started its service.
-    pub(super) part: Option<Part>,
+    pub(super) part: Option<ComposeService>,
     pub(crate) is_needed: bool,
 }
 
 /// The services that were started, and whether clients need each to keep running.
-pub(super) fn expected(application: &Application, record: &Record) -> Vec<(Part, bool)> {
+pub(super) fn expected(application: &Application, record: &Record) -> Vec<(ComposeService, bool)> {
     let needed = record.project.as_ref().map(|project| selection::needed(project, application));
     let all = record.parts.iter().map(|(name, &Expected { replicas, may_end })| {
         let part = record.project.as_ref().and_then(|it| it.part(name)).cloned().unwrap_or_default();
         let is_job = part.is_awaited || application.jobs.contains(name);
         let is_needed = !is_job && needed.as_ref().is_none_or(|needed| needed.contains(name));
         let may_end = is_job || (may_end && !application.needed.contains(name));
-        (Part { name: name.clone(), replicas, may_end, ..part }, is_needed)
+        (ComposeService { name: name.clone(), replicas, may_end, ..part }, is_needed)
     });
     all.collect()
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use management::setup::applications::project::Kept;
+use management::setup::applications::project::ManagedVolume;
 use node::compose::{self, Notice, PROJECT, SERVICE};
 use node::corosync_conf::hostname;
 use node::docker::{self, Container};
@@ -47,7 +47,7 @@ pub(crate) fn create_parents(application: &Application) -> Result<()> {
 }
 
 /// The name and the folder of the volume in which Docker itself has the data, if it does.
-pub(crate) async fn in_docker(volume: &Kept, containers: &[Container]) -> Result<Option<(String, String)>> {
+pub(crate) async fn in_docker(volume: &ManagedVolume, containers: &[Container]) -> Result<Option<(String, String)>> {
     let name = match &volume.anonymous {
         None => Some(&volume.name),
         Some((part, path)) => {
@@ -84,7 +84,7 @@ pub(super) fn copy_note(application: &Application, name: &str) -> PathBuf {
 }
 
 /// For the adoption: copies the data of a volume into the data folder.
-pub(crate) async fn copy(application: &Application, volume: &Kept, source: &str, pass: Pass) -> Result<()> {
+pub(crate) async fn copy(application: &Application, volume: &ManagedVolume, source: &str, pass: Pass) -> Result<()> {
     create_parents(application)?;
     let (note, target) = (copy_note(application, &volume.name), folder(application, &volume.name));
     if files::read(&note)?.as_deref() != Some(source.as_bytes()) {
@@ -95,13 +95,18 @@ pub(crate) async fn copy(application: &Application, volume: &Kept, source: &str,
 }
 
 /// With a folder, the data is there.
-pub(super) async fn create(application: &Application, volume: &Kept, name: &str, folder: Option<&str>) -> Result<()> {
+pub(super) async fn create(
+    application: &Application,
+    volume: &ManagedVolume,
+    name: &str,
+    folder: Option<&str>,
+) -> Result<()> {
     let labels = [(PROJECT, application.project.as_str()), ("com.docker.compose.volume", &volume.key)];
     Ok(docker::create_volume(name, folder, &labels).await?)
 }
 
 /// Replaces a volume of Docker with its copy. No container may use it.
-pub(crate) async fn replace(application: &Application, volume: &Kept) -> Result<()> {
+pub(crate) async fn replace(application: &Application, volume: &ManagedVolume) -> Result<()> {
     let target = folder(application, &volume.name);
     if Path::new(&target).is_dir() {
         docker::remove_volume(&volume.name).await?;
@@ -134,7 +139,7 @@ pub(crate) fn write_newer(application: &Application, volumes: BTreeMap<String, S
 
 /// Finds the volumes that somebody has created in Docker's own folder, as `down -v` and `up` do. They count only if no
 /// other node has run the application since. `is_owner`: this node runs it now.
-pub(super) async fn note_newer(application: &Application, kept: &[Kept], is_owner: bool) -> Result<()> {
+pub(super) async fn note_newer(application: &Application, kept: &[ManagedVolume], is_owner: bool) -> Result<()> {
     let (before, memory, mut containers) =
         (newer(application)?, Memory::read(application), tool::containers(application).await?);
     containers.retain(|it| it.state != "created" && !compose::is_one_off(it));
@@ -196,9 +201,9 @@ async fn has_had_data(application: &Application, memory: &Memory, name: &str) ->
 }
 
 /// The volumes that have had data, and have none now.
-async fn deleted(application: &Application, kept: &[Kept]) -> Result<Vec<String>> {
+async fn deleted(application: &Application, kept: &[ManagedVolume]) -> Result<Vec<String>> {
     let mut all = Vec::new();
-    for Kept { name, .. } in kept {
+    for ManagedVolume { name, .. } in kept {
         if !Path::new(&folder(application, name)).exists()
             && !newer(application)?.contains_key(name)
             && has_had_data(application, &Memory::read(application), name).await?
@@ -210,7 +215,7 @@ async fn deleted(application: &Application, kept: &[Kept]) -> Result<Vec<String>
 }
 
 /// Clients must not get an empty volume in place of their data, unless somebody has created it.
-pub(super) async fn require_data(application: &Application, kept: &[Kept]) -> Result<()> {
+pub(super) async fn require_data(application: &Application, kept: &[ManagedVolume]) -> Result<()> {
     let paths = Vec::from_iter(deleted(application, kept).await?.iter().map(|name| folder(application, name)));
     ensure!(
         paths.is_empty(),
@@ -221,7 +226,7 @@ pub(super) async fn require_data(application: &Application, kept: &[Kept]) -> Re
 }
 
 /// Makes sure that Docker has a volume with the newest data, and returns its name.
-pub(super) async fn provide(application: &Application, volume: &Kept) -> Result<String> {
+pub(super) async fn provide(application: &Application, volume: &ManagedVolume) -> Result<String> {
     let (target, mut name) = (folder(application, &volume.name), volume.name.clone());
     if let Some(own) = newer(application)?.remove(&name) {
         return Ok(own);
@@ -256,7 +261,7 @@ pub(super) async fn provide(application: &Application, volume: &Kept) -> Result<
 }
 
 /// Where no data or two sets of it exist. Takes the true name of a volume back as soon as it is free.
-pub(super) async fn notices(application: &Application, kept: &[Kept], all: &[Seen]) -> Result<Vec<Notice>> {
+pub(super) async fn notices(application: &Application, kept: &[ManagedVolume], all: &[Seen]) -> Result<Vec<Notice>> {
     let mut notices = Vec::from_iter(newer(application)?.into_keys().map(|volume| Notice::NotStored { volume }));
     for former in
         std::fs::read_dir(notes::path(application, REPLACED)).into_iter().flatten().flatten().map(|it| it.path())

@@ -6,7 +6,7 @@ use crate::support::{FakeRgmanager, Manager, Node, empty_status, problem};
 use management::wire::api::{Problem, ProblemCode};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{Answer, Refusal};
 use shared::text::ResultCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -133,11 +133,11 @@ async fn request_is_forwarded_and_response_is_returned() {
     let node = Node::start();
     let manager = node.paired().await;
     let rgmanager = FakeRgmanager::listen(&node, |ask| match ask {
-        Ask::Status => vec![Reply::Status { status: Box::new(empty_status()) }],
-        Ask::Request { request } if request.command.verb() == "lock" => {
+        SocketRequest::Status => vec![Reply::Status { status: Box::new(empty_status()) }],
+        SocketRequest::Request { request } if request.command.verb() == "lock" => {
             vec![Reply::Answer { answer: Answer::Accepted }]
         }
-        Ask::Request { .. } => {
+        SocketRequest::Request { .. } => {
             let refusal = Refusal { code: ResultCode::NoService, text: "there is no service:web".into() };
             vec![Reply::Answer { answer: Answer::Refused(refusal) }]
         }
@@ -151,5 +151,8 @@ async fn request_is_forwarded_and_response_is_returned() {
     assert_eq!(refused.refusal.unwrap().code, ResultCode::NoService);
     assert!(refused.text.contains("service:web"), "{}", refused.text);
     let asked = rgmanager.asked();
-    assert!(matches!(asked.last(), Some(Ask::Request { request }) if request.id.as_str() == "2"), "{asked:?}");
+    assert!(
+        matches!(asked.last(), Some(SocketRequest::Request { request }) if request.id.as_str() == "2"),
+        "{asked:?}"
+    );
 }

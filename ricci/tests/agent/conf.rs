@@ -7,7 +7,7 @@ use serde_json::json;
 use shared::conf::Severity;
 use shared::conf::delta::ServiceChange;
 use shared::ids::ConfVersion;
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 
 const CONF: &str = include_str!("three_nodes.conf");
 
@@ -62,7 +62,7 @@ async fn a_configuration_with_errors_is_refused_with_findings_and_nothing_is_tou
         let first = refused.findings.first().unwrap_or_else(|| panic!("no finding for {text}"));
         assert!(!first.text.is_empty() && !first.rule.is_empty(), "{first:?}");
         let checked = manager.post(&node, "/v1/conf/check", &json!({ "text": text })).await;
-        let checked: management::wire::api::Checked = checked.json().await.unwrap();
+        let checked: management::wire::api::CheckConfResponse = checked.json().await.unwrap();
         assert!(!checked.findings.is_empty());
     }
     assert_eq!(stored(&node).as_deref(), Some(CONF));
@@ -124,16 +124,16 @@ async fn while_the_cluster_runs_it_gets_the_configuration_and_ricci_writes_nothi
     let manager = node.paired().await;
     problem(put(&manager, &node, CONF, false).await, 503, ProblemCode::ClusterNotRunning).await;
     let _rgmanager = FakeRgmanager::listen(&node, |ask| match ask {
-        Ask::PutConf { text, .. } => {
+        SocketRequest::PutConf { text, .. } => {
             let loaded = shared::conf::load(text);
             let digest = shared::conf::digest(text);
             let result = match loaded.accept() {
-                Ok(conf) => PutConf::Accepted { version: conf.version, digest, findings: Vec::new() },
-                Err(findings) => PutConf::Refused { findings },
+                Ok(conf) => PutConfResult::Accepted { version: conf.version, digest, findings: Vec::new() },
+                Err(findings) => PutConfResult::Refused { findings },
             };
             vec![Reply::PutConf { result }]
         }
-        Ask::Conf => {
+        SocketRequest::Conf => {
             vec![Reply::Conf { version: ConfVersion(3), digest: shared::conf::digest(CONF), text: CONF.to_owned() }]
         }
         _ => Vec::new(),
@@ -181,7 +181,7 @@ async fn agents_validate_on_demand_and_only_warn_for_offline_writes() {
     let text = CONF.replace("</rm>", "<service name=\"s\"><ocf name=\"s\" type=\"Strict\"/></service></rm>");
     let check = async |agents: bool| {
         let response = manager.post(&node, "/v1/conf/check", &json!({ "text": text, "agents": agents })).await;
-        response.json::<management::wire::api::Checked>().await.unwrap().findings
+        response.json::<management::wire::api::CheckConfResponse>().await.unwrap().findings
     };
     assert!(check(false).await.iter().all(|finding| finding.rule != "agent-refuses"));
     let said = check(true).await;

@@ -7,7 +7,7 @@ use crate::support::{FakeRgmanager, Manager, Node, empty_status};
 use rustls::pki_types::ServerName;
 use serde_json::json;
 use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ServiceName};
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 use shared::status::{
     Answer, ClusterStatus, Command, ConfInForce, Membership, NodeStatus, Outcome, Quorum, Reason, ServiceStatus,
 };
@@ -181,12 +181,16 @@ fn status(state: ServiceState) -> ClusterStatus {
 fn rgmanager(node: &Node, state: ServiceState, code: ResultCode) -> FakeRgmanager {
     FakeRgmanager::listen(node, move |ask| {
         vec![match ask {
-            Ask::Status => Reply::Status { status: Box::new(status(state)) },
-            Ask::Conf => Reply::Conf { version: ConfVersion(8), digest: ConfDigest::from("00"), text: CONF.to_owned() },
-            Ask::Request { .. } => Reply::Answer { answer: Answer::Accepted },
-            Ask::Await { .. } => Reply::Outcome { outcome: Outcome { code, owner: None, text: String::new() } },
-            Ask::PutConf { .. } => Reply::PutConf {
-                result: PutConf::Accepted {
+            SocketRequest::Status => Reply::Status { status: Box::new(status(state)) },
+            SocketRequest::Conf => {
+                Reply::Conf { version: ConfVersion(8), digest: ConfDigest::from("00"), text: CONF.to_owned() }
+            }
+            SocketRequest::Request { .. } => Reply::Answer { answer: Answer::Accepted },
+            SocketRequest::Await { .. } => {
+                Reply::Outcome { outcome: Outcome { code, owner: None, text: String::new() } }
+            }
+            SocketRequest::PutConf { .. } => Reply::PutConf {
+                result: PutConfResult::Accepted {
                     version: ConfVersion(8),
                     digest: ConfDigest::from("01"),
                     findings: Vec::new(),
@@ -199,7 +203,9 @@ fn rgmanager(node: &Node, state: ServiceState, code: ResultCode) -> FakeRgmanage
 
 fn commands(rgmanager: &FakeRgmanager) -> Vec<Command> {
     let asked = rgmanager.asked().into_iter();
-    asked.filter_map(|ask| if let Ask::Request { request } = ask { Some(request.command) } else { None }).collect()
+    asked
+        .filter_map(|ask| if let SocketRequest::Request { request } = ask { Some(request.command) } else { None })
+        .collect()
 }
 
 fn value(name: &str, value: &str) -> String {
@@ -416,7 +422,7 @@ async fn configuration_is_transferred_as_nested_xml() {
     let put: Vec<String> = rgmanager
         .asked()
         .into_iter()
-        .filter_map(|ask| if let Ask::PutConf { text, .. } = ask { Some(text) } else { None })
+        .filter_map(|ask| if let SocketRequest::PutConf { text, .. } = ask { Some(text) } else { None })
         .collect();
     assert_eq!(put, [format!("<?xml version=\"1.0\"?>\n{sent}\n")]);
     let told = client.call("cluster", "set_cluster_version", &value("version", "8")).await;
@@ -700,7 +706,7 @@ async fn one_vote_is_enough_for_two_nodes() {
     let two = conf("one", 8, &format!("{ONE_NODE}<clusternode name=\"n2\" nodeid=\"2\"/>"), TWO_NODE);
     let _rgmanager = FakeRgmanager::listen(&node, move |ask| {
         vec![match ask {
-            Ask::Status => Reply::Status { status: Box::new(status(ServiceState::Started)) },
+            SocketRequest::Status => Reply::Status { status: Box::new(status(ServiceState::Started)) },
             _ => Reply::Conf { version: ConfVersion(8), digest: ConfDigest::from("00"), text: two.clone() },
         }]
     });

@@ -8,7 +8,9 @@ use std::os::unix::fs::symlink;
 use std::time::{Duration, Instant};
 
 use crate::support::{Manager, Node};
-use management::wire::api::{AgentSaid, AgentSummary, FenceTest, FenceTestAction, FenceTested, Validated, path};
+use management::wire::api::{
+    AgentOutput, AgentSummary, FenceTest, FenceTestAction, FenceTestResponse, ValidateAgentResponse, path,
+};
 use shared::agents::metadata::AgentClass;
 use shared::agents::metadata::{AgentSchema, ParameterType, check, parse};
 
@@ -29,11 +31,11 @@ struct Counts {
 }
 
 impl Counts {
-    fn note_validation(&mut self, name: &str, validated: Validated) {
+    fn note_validation(&mut self, name: &str, validated: ValidateAgentResponse) {
         let word = match &validated.said {
             None => "offers none".to_owned(),
-            Some(AgentSaid { code: None, .. }) => "no answer".to_owned(),
-            Some(AgentSaid { code: Some(code), .. }) => format!("{code} ({})", shared::text::ocf_meaning(*code)),
+            Some(AgentOutput { code: None, .. }) => "no answer".to_owned(),
+            Some(AgentOutput { code: Some(code), .. }) => format!("{code} ({})", shared::text::ocf_meaning(*code)),
         };
         if validated.said.as_ref().is_none_or(|said| said.code.is_none()) {
             self.unvalidated.push(format!("{name}: validate-all {word}"));
@@ -41,11 +43,11 @@ impl Counts {
         *self.validated.entry(word).or_default() += 1;
     }
 
-    fn note_test(&mut self, name: &str, tested: Option<FenceTested>) {
+    fn note_test(&mut self, name: &str, tested: Option<FenceTestResponse>) {
         let word = match &tested {
             None => "offers none".to_owned(),
-            Some(FenceTested { code: None, .. }) => "no answer".to_owned(),
-            Some(FenceTested { code: Some(code), .. }) => format!("exit {code}"),
+            Some(FenceTestResponse { code: None, .. }) => "no answer".to_owned(),
+            Some(FenceTestResponse { code: Some(code), .. }) => format!("exit {code}"),
         };
         if tested.as_ref().is_none_or(|tested| !tested.succeeded) {
             let said = tested.map(|tested| tested.output).unwrap_or_default();
@@ -58,7 +60,7 @@ impl Counts {
 
 /// Has a fence agent validate arguments for a device on this machine, without accessing it. `None`: its metadata offers
 /// no such action.
-async fn try_fence(node: &Node, manager: &Manager, name: &str, schema: &AgentSchema) -> Option<FenceTested> {
+async fn try_fence(node: &Node, manager: &Manager, name: &str, schema: &AgentSchema) -> Option<FenceTestResponse> {
     schema.actions.iter().find(|action| action.name == "validate-all")?;
     let usual = ["ip", "username", "password", "plug"];
     let wanted = schema.parameters.iter().filter(|known| known.required || usual.contains(&known.name.as_str()));
@@ -75,7 +77,7 @@ async fn try_fence(node: &Node, manager: &Manager, name: &str, schema: &AgentSch
 }
 
 /// Has an agent validate its own defaults, with a placeholder for each required parameter that has none.
-async fn validate(node: &Node, manager: &Manager, name: &str, schema: &AgentSchema) -> Validated {
+async fn validate(node: &Node, manager: &Manager, name: &str, schema: &AgentSchema) -> ValidateAgentResponse {
     let required = schema.parameters.iter().filter(|known| known.required);
     let given: Vec<(&str, &str)> = required.map(|known| (known.name.as_str(), "1")).collect();
     let body = serde_json::json!({ "parameters": given });

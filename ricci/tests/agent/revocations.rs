@@ -6,7 +6,7 @@ use management::wire::api::path;
 use node::fingerprint::Fingerprint;
 use serde_json::json;
 use shared::attributes::Attributes;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 
 use crate::support::{FakeRgmanager, Manager, Node};
 
@@ -40,7 +40,7 @@ async fn revocation_arrives_whatever_the_format_of_the_saved_state() {
     let rgmanager = FakeRgmanager::listen(&node, move |_| vec![Reply::Attributes { attributes: attributes.clone() }]);
     save_intents(&node, "the format of a later release");
     wait_until_revoked(&node, &manager).await;
-    assert!(rgmanager.asked().iter().all(|ask| *ask == Ask::Attributes));
+    assert!(rgmanager.asked().iter().all(|ask| *ask == SocketRequest::Attributes));
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use axum::body::Bytes;
 use futures_util::StreamExt as _;
 use management::wire::api::ProblemCode;
 use reqwest::Response;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{StreamItem, StreamPosition};
 
 fn position(sequence: u64) -> StreamPosition {
@@ -51,8 +51,8 @@ async fn changes_come_through_line_by_line_and_resume_after_a_position() {
     let node = Node::start();
     let manager = node.paired().await;
     let rgmanager = FakeRgmanager::listen(&node, |ask| match ask {
-        Ask::Watch { since: None } => vec![whole(7), change(8), change(9)],
-        Ask::Watch { since: Some(since) } => vec![change(since.sequence + 1), change(since.sequence + 2)],
+        SocketRequest::Watch { since: None } => vec![whole(7), change(8), change(9)],
+        SocketRequest::Watch { since: Some(since) } => vec![change(since.sequence + 1), change(since.sequence + 2)],
         _ => Vec::new(),
     });
     let response = manager.get(&node, "/v1/status/stream").await;
@@ -61,7 +61,9 @@ async fn changes_come_through_line_by_line_and_resume_after_a_position() {
 
     let response = manager.get(&node, "/v1/status/stream?stream=s1&sequence=9").await;
     assert_eq!(sequences(response, 2).await, [10, 11]);
-    assert!(matches!(rgmanager.asked().last(), Some(Ask::Watch { since: Some(since) }) if *since == position(9)));
+    assert!(
+        matches!(rgmanager.asked().last(), Some(SocketRequest::Watch { since: Some(since) }) if *since == position(9))
+    );
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
@@ -335,12 +335,12 @@ fn pairs(certificate: &CertificateDer<'_>) -> String {
 
 /// A fake rgmanager that sends the replies supplied by the test. With an empty list, it does not respond.
 pub struct FakeRgmanager {
-    asked: Arc<Mutex<Vec<Ask>>>,
+    asked: Arc<Mutex<Vec<SocketRequest>>>,
     task: tokio::task::JoinHandle<()>,
 }
 
 impl FakeRgmanager {
-    pub fn listen(node: &Node, answer: impl Fn(&Ask) -> Vec<Reply> + Send + Sync + 'static) -> Self {
+    pub fn listen(node: &Node, answer: impl Fn(&SocketRequest) -> Vec<Reply> + Send + Sync + 'static) -> Self {
         let listener = UnixListener::bind(node.path("rgmanager.sk")).unwrap();
         let asked = Arc::new(Mutex::new(Vec::new()));
         let (seen, answer) = (Arc::clone(&asked), Arc::new(answer));
@@ -354,7 +354,7 @@ impl FakeRgmanager {
         Self { asked, task }
     }
 
-    pub fn asked(&self) -> Vec<Ask> {
+    pub fn asked(&self) -> Vec<SocketRequest> {
         self.asked.lock().unwrap().clone()
     }
 }
@@ -365,11 +365,15 @@ impl Drop for FakeRgmanager {
     }
 }
 
-async fn converse(stream: UnixStream, seen: &Mutex<Vec<Ask>>, answer: &(dyn Fn(&Ask) -> Vec<Reply> + Send + Sync)) {
+async fn converse(
+    stream: UnixStream,
+    seen: &Mutex<Vec<SocketRequest>>,
+    answer: &(dyn Fn(&SocketRequest) -> Vec<Reply> + Send + Sync),
+) {
     let (read, mut write) = stream.into_split();
     let mut lines = tokio::io::BufReader::new(read).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        let ask: Ask = serde_json::from_str(&line).unwrap();
+        let ask: SocketRequest = serde_json::from_str(&line).unwrap();
         let replies = answer(&ask);
         seen.lock().unwrap().push(ask);
         for reply in replies {

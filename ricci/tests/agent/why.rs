@@ -5,10 +5,10 @@ use management::wire::api::ProblemCode;
 use reqwest::StatusCode;
 use serde_json::json;
 use shared::ids::{NodeName, ServiceName};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::Reason;
 use shared::text::ServiceState;
-use shared::why::{Assumption, Explanation, Outcome, PredictedChange, Prediction, Test};
+use shared::why::{Assumption, Explanation, PredictedChange, Prediction, Test, TestOutcome};
 
 fn explanation() -> Explanation {
     Explanation {
@@ -40,10 +40,10 @@ async fn service_explanation_comes_from_the_engine() {
     let manager = node.paired().await;
     problem(manager.get(&node, "/v1/services/service:web/why").await, 503, ProblemCode::ClusterNotRunning).await;
     let rgmanager = FakeRgmanager::listen(&node, |ask| match ask {
-        Ask::Explain { service } if service.as_str() == "service:web" => {
+        SocketRequest::Explain { service } if service.as_str() == "service:web" => {
             vec![Reply::Explanation { explanation: Box::new(explanation()) }]
         }
-        Ask::Explain { service } => vec![Reply::Error { text: format!("there is no {service} here") }],
+        SocketRequest::Explain { service } => vec![Reply::Error { text: format!("there is no {service} here") }],
         _ => Vec::new(),
     });
     // A bare name means a service, as on the command line.
@@ -52,7 +52,7 @@ async fn service_explanation_comes_from_the_engine() {
         assert_eq!(answer.status(), StatusCode::OK, "{name}");
         let told: Explanation = answer.json().await.unwrap();
         assert_eq!(told, explanation());
-        assert_eq!(told.tests[0].outcome(), Outcome::Blocks);
+        assert_eq!(told.tests[0].outcome(), TestOutcome::Blocks);
     }
     let none = problem(manager.get(&node, "/v1/services/mail/why").await, 404, ProblemCode::NotFound).await;
     assert!(none.text.contains("there is no service:mail"), "{}", none.text);
@@ -64,7 +64,7 @@ async fn all_services_are_explained_for_one_node() {
     let node = Node::start();
     let manager = node.paired().await;
     let rgmanager = FakeRgmanager::listen(&node, |ask| match ask {
-        Ask::ExplainNode { node } if node.as_str() == "n1" => {
+        SocketRequest::ExplainNode { node } if node.as_str() == "n1" => {
             vec![Reply::Explanations { explanations: vec![explanation()] }]
         }
         _ => vec![Reply::Error { text: "the question cannot be read".into() }],
@@ -81,14 +81,14 @@ async fn what_if_is_predicted_and_rgmanager_timeout_is_reported() {
     let node = Node::start();
     let manager = node.paired().await;
     let rgmanager = FakeRgmanager::listen(&node, |ask| match ask {
-        Ask::Predict { assumption: Assumption::NodeLost { .. } } => {
+        SocketRequest::Predict { assumption: Assumption::NodeLost { .. } } => {
             vec![Reply::Prediction { prediction: Box::new(prediction()) }]
         }
         _ => Vec::new(),
     });
     let answer = manager.post(&node, "/v1/predict", &json!({ "if": "node-lost", "node": "n1" })).await;
     assert_eq!(answer.json::<Prediction>().await.unwrap(), prediction());
-    let asked = Ask::Predict { assumption: Assumption::NodeLost { node: NodeName("n1".into()) } };
+    let asked = SocketRequest::Predict { assumption: Assumption::NodeLost { node: NodeName("n1".into()) } };
     assert_eq!(rgmanager.asked(), [asked]);
     let silent = manager.post(&node, "/v1/predict", &json!({ "if": "conf", "text": "<cluster/>" })).await;
     problem(silent, 504, ProblemCode::Timeout).await;
@@ -107,6 +107,6 @@ async fn repeated_checks_are_answered_also_if_they_take_long() {
         let rgmanager = FakeRgmanager::listen(&node, move |_| Vec::from_iter(is_finished.then_some(Reply::Done)));
         let answer = manager.post(&node, "/v1/trials", &json!(null)).await;
         assert_eq!(answer.text().await.unwrap(), is_finished.to_string());
-        assert!(rgmanager.asked().iter().any(|ask| matches!(ask, Ask::Try)));
+        assert!(rgmanager.asked().iter().any(|ask| matches!(ask, SocketRequest::Try)));
     }
 }

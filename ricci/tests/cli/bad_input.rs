@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use crate::fake::{FakeRgmanager, Ran, Say, run, run_impatiently, three_nodes};
 use commands::ALL;
-use shared::socket::Ask;
+use shared::socket::SocketRequest;
 
 fn nowhere(program: &str, arguments: &[&str]) -> Ran {
     let folder = tempfile::tempdir().unwrap();
@@ -105,7 +105,7 @@ fn socket_permission_error_is_reported_and_no_request_is_sent() {
 
 #[test]
 fn every_command_reports_an_unresponsive_daemon() {
-    let fake = FakeRgmanager::start(|_: &Ask| Say::Nothing);
+    let fake = FakeRgmanager::start(|_: &SocketRequest| Say::Nothing);
     for (program, arguments) in [
         ("clusvcadm", &["-e", "web"][..]),
         ("clusvcadm", &["-S"]),

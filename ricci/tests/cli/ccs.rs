@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use crate::fake::{FakeRgmanager, Ran, Say, run};
 use shared::conf::{digest, load};
 use shared::ids::ConfVersion;
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 
 /// A folder with a file, and no daemon.
 struct Desk {
@@ -438,10 +438,13 @@ fn running(in_force: &Arc<Mutex<String>>) -> FakeRgmanager {
         let mut text = in_force.lock().unwrap();
         let version = |text: &str| load(text).conf.map_or(ConfVersion(0), |conf| conf.version);
         match ask {
-            Ask::Conf => Say::Reply(Reply::Conf { version: version(&text), digest: digest(&text), text: text.clone() }),
-            Ask::PutConf { text: new, .. } => {
+            SocketRequest::Conf => {
+                Say::Reply(Reply::Conf { version: version(&text), digest: digest(&text), text: text.clone() })
+            }
+            SocketRequest::PutConf { text: new, .. } => {
                 new.clone_into(&mut text);
-                let result = PutConf::Accepted { version: version(&text), digest: digest(&text), findings: Vec::new() };
+                let result =
+                    PutConfResult::Accepted { version: version(&text), digest: digest(&text), findings: Vec::new() };
                 Say::Reply(Reply::PutConf { result })
             }
             _ => Say::HangUp,
@@ -459,7 +462,7 @@ fn without_f_and_h_the_cluster_of_this_node_is_changed_as_a_whole() {
         .replace("</fencedevices>\n", "</fencedevices>\n  <rm>\n    <service name=\"web\"/>\n  </rm>\n");
     assert_eq!(*in_force.lock().unwrap(), expected);
     let origin = fake.asked().into_iter().find_map(|ask| match ask {
-        Ask::PutConf { origin, .. } => Some(origin),
+        SocketRequest::PutConf { origin, .. } => Some(origin),
         _ => None,
     });
     assert!(origin.unwrap().starts_with("alice with ccs on "));
@@ -485,7 +488,7 @@ fn checkconf_of_this_node_names_the_member_that_has_another_version() {
         (behind, 1, "", "ccs: Node: node2 does not match\n"),
     ] {
         let fake = FakeRgmanager::start(move |ask| match ask {
-            Ask::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
+            SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
             _ => Say::Reply(Reply::Conf { version: ConfVersion(7), digest: digest(IN_FORCE), text: IN_FORCE.into() }),
         });
         let ran = fake.run("ccs", &["--checkconf"]);

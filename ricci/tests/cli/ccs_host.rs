@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use crate::agent_support::{FakeRgmanager, Node};
 use shared::conf::{digest, load};
 use shared::ids::ConfVersion;
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 
 /// A user with a home directory.
 struct User {
@@ -241,11 +241,15 @@ async fn running_cluster_activates_a_change_immediately() {
         let mut text = held.lock().unwrap();
         let version = |text: &str| load(text).conf.map_or(ConfVersion(0), |conf| conf.version);
         vec![match ask {
-            Ask::Conf => Reply::Conf { version: version(&text), digest: digest(&text), text: text.clone() },
-            Ask::PutConf { text: new, .. } => {
+            SocketRequest::Conf => Reply::Conf { version: version(&text), digest: digest(&text), text: text.clone() },
+            SocketRequest::PutConf { text: new, .. } => {
                 new.clone_into(&mut text);
                 Reply::PutConf {
-                    result: PutConf::Accepted { version: version(&text), digest: digest(&text), findings: Vec::new() },
+                    result: PutConfResult::Accepted {
+                        version: version(&text),
+                        digest: digest(&text),
+                        findings: Vec::new(),
+                    },
                 }
             }
             _ => Reply::Error { text: "not asked for in this test".into() },

@@ -9,11 +9,12 @@ use std::time::{Duration, Instant};
 
 use crate::fake::{FakeRgmanager, Ran, Say, run, run_impatiently, three_nodes};
 use shared::ids::{NodeId, NodeName, RequestId, ResourceName, Time};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{
-    ApplicationFault, ApplicationStatus, ClusterStatus, Command, CopyStatus, DatabaseStatus, Failure, FenceOutcome,
-    FenceProof, FenceVerdict, FencedHow, FencingStatus, FencingStep, FolderCopy, FolderReport, FolderStatus, NodeFault,
-    NodeReadiness, Phase, ReadyState, RequestStatus, ResourceState, ResourceStatus, TargetStatus,
+    ApplicationFault, ApplicationStatus, ClusterStatus, Command, CopyStatus, DatabaseStatus, Failure,
+    FenceConfirmationKind, FenceOutcome, FenceProof, FenceVerdict, FencingStatus, FencingStep, FolderCopy,
+    FolderReport, FolderStatus, NodeFault, NodeReadiness, Phase, ReadyState, RequestStatus, ResourceState,
+    ResourceStatus, TargetStatus,
 };
 use shared::watch::{Source, Watch};
 
@@ -62,7 +63,7 @@ fn problems_name_commands_and_the_task_that_causes_them() {
 fn unfinished_trials_never_give_no_problems() {
     let unfinished = |status: ClusterStatus| {
         FakeRgmanager::start(move |ask| match ask {
-            Ask::Try => Say::Reply(Reply::Error { text: "some checks have not finished yet".into() }),
+            SocketRequest::Try => Say::Reply(Reply::Error { text: "some checks have not finished yet".into() }),
             _ => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
         })
     };
@@ -238,7 +239,7 @@ fn full_status() -> ClusterStatus {
         last: None,
         advice: "Wait.".into(),
     });
-    let how = FencedHow::Agent { by: name("node1"), method: "power".into() };
+    let how = FenceConfirmationKind::Agent { by: name("node1"), method: "power".into() };
     node.last_fenced = Some(FenceOutcome { at, how, witnessed_gone: true, witnessed_reboot: Some(true) });
     let proof = FenceProof { method: "power".into(), verdict: FenceVerdict::Proven, at: Some(at), by: None };
     node.fence_proofs = vec![proof];
@@ -464,7 +465,7 @@ fn interval_mode_refreshes_and_exits_cleanly_on_interrupt() {
         rustix::process::kill_process(pid, signal).unwrap();
         assert_eq!(child.wait().unwrap().code(), Some(0));
     }
-    assert!(rgmanager.asked().iter().all(|ask| *ask == Ask::Status));
+    assert!(rgmanager.asked().iter().all(|ask| *ask == SocketRequest::Status));
 }
 
 #[test]

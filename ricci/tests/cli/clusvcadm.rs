@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::fake::{FakeRgmanager, Ran, Say, run, three_nodes, with_victim};
 use shared::ids::{NodeName, ResourceName, ServiceName, Time};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{Answer, ClusterStatus, Command, Outcome, Refusal, Request, StreamItem, StreamPosition};
 use shared::text::{ResultCode, ServiceState};
 
@@ -30,17 +30,17 @@ fn status_reply(status: &ClusterStatus) -> Say {
 /// Accepts every request and completes it with this result.
 fn accepting(code: ResultCode, owner: Option<&'static str>) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => status_reply(&three_nodes()),
-        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
-        Ask::Await { .. } => outcome(code, owner, ""),
+        SocketRequest::Status => status_reply(&three_nodes()),
+        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Await { .. } => outcome(code, owner, ""),
         other => panic!("{other:?}"),
     })
 }
 
 fn refusing(code: ResultCode, text: &'static str) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => status_reply(&three_nodes()),
-        Ask::Request { .. } => {
+        SocketRequest::Status => status_reply(&three_nodes()),
+        SocketRequest::Request { .. } => {
             Say::Reply(Reply::Answer { answer: Answer::Refused(Refusal { code, text: text.into() }) })
         }
         other => panic!("{other:?}"),
@@ -49,7 +49,10 @@ fn refusing(code: ResultCode, text: &'static str) -> FakeRgmanager {
 
 fn requests(rgmanager: &FakeRgmanager) -> Vec<Request> {
     let asked = rgmanager.asked();
-    asked.into_iter().filter_map(|ask| if let Ask::Request { request } = ask { Some(request) } else { None }).collect()
+    asked
+        .into_iter()
+        .filter_map(|ask| if let SocketRequest::Request { request } = ask { Some(request) } else { None })
+        .collect()
 }
 
 #[test]
@@ -96,8 +99,10 @@ fn each_option_sends_its_request_and_prints_its_message() {
     }
     let made = requests(&rgmanager);
     assert_eq!(made.iter().map(|request| &request.id).collect::<std::collections::BTreeSet<_>>().len(), cases.len());
-    let awaited =
-        rgmanager.asked().into_iter().filter_map(|ask| if let Ask::Await { id } = ask { Some(id) } else { None });
+    let awaited = rgmanager
+        .asked()
+        .into_iter()
+        .filter_map(|ask| if let SocketRequest::Await { id } = ask { Some(id) } else { None });
     assert!(awaited.eq(made.into_iter().map(|request| request.id)), "each waits for its own request");
 }
 
@@ -146,9 +151,9 @@ fn failed_start_is_explained_with_the_last_failure_of_the_service() {
         output: "checking\n/etc/init.d/app is not installed on this node\n".into(),
     });
     let rgmanager = FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => status_reply(&status),
-        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
-        Ask::Await { .. } => outcome(ResultCode::Failure, None, ""),
+        SocketRequest::Status => status_reply(&status),
+        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Await { .. } => outcome(ResultCode::Failure, None, ""),
         other => panic!("{other:?}"),
     });
     let ran = rgmanager.run("clusvcadm", &["-e", "web"]);
@@ -162,9 +167,9 @@ fn failed_start_is_explained_with_the_last_failure_of_the_service() {
 fn failure_on_the_requested_node_is_explained_although_the_service_runs_elsewhere() {
     const WHY: &str = "start on systemd \"nginx\" returned 1 (generic error) on node2: port 80 is in use by apache2";
     let rgmanager = FakeRgmanager::start(|ask| match ask {
-        Ask::Status => status_reply(&three_nodes()),
-        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
-        Ask::Await { .. } => outcome(ResultCode::Success, Some("node1"), WHY),
+        SocketRequest::Status => status_reply(&three_nodes()),
+        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Await { .. } => outcome(ResultCode::Success, Some("node1"), WHY),
         other => panic!("{other:?}"),
     });
     let ran = rgmanager.run("clusvcadm", &["-r", "web", "-m", "node2"]);
@@ -257,8 +262,8 @@ fn a_node_is_put_in_standby_and_taken_out_of_it() {
 #[test]
 fn standby_warns_that_locked_services_stay_down() {
     let rgmanager = FakeRgmanager::start(|ask| match ask {
-        Ask::Status => status_reply(&ClusterStatus { locked: true, ..three_nodes() }),
-        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Status => status_reply(&ClusterStatus { locked: true, ..three_nodes() }),
+        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
         _ => outcome(ResultCode::Success, None, ""),
     });
     let ran = rgmanager.run("clusvcadm", &["--standby", "node2"]);
@@ -271,7 +276,7 @@ fn no_wait_reports_accepted_without_querying_the_outcome() {
     let rgmanager = accepting(ResultCode::Failure, None);
     let ran = rgmanager.run("clusvcadm", &["-r", "web", "node2", "--no-wait"]);
     ran.expect(0, "Trying to relocate service:web to node2...Accepted\n");
-    assert!(!rgmanager.asked().iter().any(|ask| matches!(ask, Ask::Await { .. })));
+    assert!(!rgmanager.asked().iter().any(|ask| matches!(ask, SocketRequest::Await { .. })));
     let ran = refusing(ResultCode::Frozen, "it is frozen").run("clusvcadm", &["--no-wait", "-d", "web"]);
     assert_eq!(
         (ran.code, ran.out.as_str()),
@@ -311,9 +316,9 @@ fn a_terminal_sees_the_step_while_it_waits_and_only_the_result_afterwards() {
     let mut stopping = three_nodes();
     stopping.services[1].state = ServiceState::Stopping;
     let rgmanager = FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => status_reply(&three_nodes()),
-        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
-        Ask::Watch { .. } => {
+        SocketRequest::Status => status_reply(&three_nodes()),
+        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Watch { .. } => {
             let position = StreamPosition { stream: "s".into(), sequence: 1 };
             let (status, facts) = (Box::new(stopping.clone()), Vec::new());
             Say::Reply(Reply::Stream { stream: StreamItem::Whole { position, status, facts } })
@@ -394,7 +399,7 @@ fn missing_cluster_is_reported() {
 #[test]
 fn non_root_user_is_denied() {
     let rgmanager = FakeRgmanager::start(|ask| match ask {
-        Ask::Status => status_reply(&three_nodes()),
+        SocketRequest::Status => status_reply(&three_nodes()),
         _ => Say::Reply(Reply::PermissionDenied),
     });
     let ran = rgmanager.run("clusvcadm", &["-d", "web"]);
@@ -407,7 +412,7 @@ fn invalid_reply_is_reported_as_a_receive_error() {
     for say in [Say::HangUp, Say::Raw("{}"), Say::Reply(Reply::Done)] {
         let say = Mutex::new(Some(say));
         let rgmanager = FakeRgmanager::start(move |ask| match ask {
-            Ask::Status => status_reply(&three_nodes()),
+            SocketRequest::Status => status_reply(&three_nodes()),
             _ => say.lock().unwrap().take().unwrap(),
         });
         let ran = rgmanager.run("clusvcadm", &["-d", "web"]);
@@ -423,8 +428,8 @@ fn a_daemon_restarted_meanwhile_is_asked_again_for_the_same_request() {
         // The daemon exits, restarts without the outcome, and returns it on the next query.
         let awaited = AtomicUsize::new(0);
         let rgmanager = FakeRgmanager::start(move |ask| match ask {
-            Ask::Status => status_reply(&three_nodes()),
-            Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+            SocketRequest::Status => status_reply(&three_nodes()),
+            SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
             _ => match awaited.fetch_add(1, Ordering::SeqCst) {
                 0 => end(),
                 1 => Say::Nothing,
@@ -442,8 +447,8 @@ fn a_daemon_restarted_meanwhile_is_asked_again_for_the_same_request() {
 fn request_that_is_lost_with_all_daemons_ends_the_wait() {
     let awaited = AtomicUsize::new(0);
     let rgmanager = FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => status_reply(&three_nodes()),
-        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Status => status_reply(&three_nodes()),
+        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
         _ if awaited.fetch_add(1, Ordering::SeqCst) == 0 => Say::HangUp,
         _ => Say::Nothing,
     });
@@ -459,8 +464,8 @@ fn interruption_says_that_the_request_continues_and_ends_by_the_signal() {
 
     let (waits, is_waiting) = std::sync::mpsc::channel();
     let rgmanager = FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => status_reply(&three_nodes()),
-        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Status => status_reply(&three_nodes()),
+        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
         _ => waits.send(()).map_or(Say::HangUp, |()| Say::Nothing),
     });
     // The tests may run as a background job, which ignores the signal.
@@ -481,8 +486,8 @@ fn interruption_says_that_the_request_continues_and_ends_by_the_signal() {
 fn acknowledging() -> FakeRgmanager {
     let status = with_victim("", "Make sure that node3 is off, then: fence_ack_manual node3");
     FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => status_reply(&status),
-        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Status => status_reply(&status),
+        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
         other => panic!("{other:?}"),
     })
 }

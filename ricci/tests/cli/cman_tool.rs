@@ -6,9 +6,9 @@ use crate::fake::{FakeRgmanager, Say, run, three_nodes};
 use commands::cman_tool::layout::{
     Column, Facts, NodeFacts, NodesView, cluster_id_of, render_nodes, render_status, render_version,
 };
-use shared::conf::finding::{Finding, Place, Severity};
+use shared::conf::finding::{ConfLocation, Finding, Severity};
 use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName};
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 
 fn node(id: u32, name: &str, is_member: bool) -> NodeFacts {
     NodeFacts {
@@ -168,16 +168,19 @@ const NEXT: &str = r#"<cluster name="prod" config_version="43">
 fn taking() -> FakeRgmanager {
     let in_force = AtomicU64::new(42);
     FakeRgmanager::start(move |ask| match ask {
-        Ask::Conf => Say::Reply(Reply::Conf {
+        SocketRequest::Conf => Say::Reply(Reply::Conf {
             version: ConfVersion(in_force.load(Ordering::SeqCst)),
             digest: ConfDigest::from("00"),
             // Differs only in version and trailing newline, so the next version has no new findings.
             text: NEXT.replace("43", "42") + "\n",
         }),
-        Ask::PutConf { .. } => {
+        SocketRequest::PutConf { .. } => {
             in_force.store(43, Ordering::SeqCst);
-            let result =
-                PutConf::Accepted { version: ConfVersion(43), digest: ConfDigest::from("01"), findings: Vec::new() };
+            let result = PutConfResult::Accepted {
+                version: ConfVersion(43),
+                digest: ConfDigest::from("01"),
+                findings: Vec::new(),
+            };
             Say::Reply(Reply::PutConf { result })
         }
         _ => Say::HangUp,
@@ -195,7 +198,7 @@ fn version_r_gives_the_file_to_the_cluster_and_prints_nothing() {
         write_conf(&fake, NEXT);
         fake.run("cman_tool", arguments).expect(0, "");
         let given = fake.asked().into_iter().find_map(|ask| match ask {
-            Ask::PutConf { text, origin, .. } => Some((text, origin)),
+            SocketRequest::PutConf { text, origin, .. } => Some((text, origin)),
             _ => None,
         });
         assert_eq!(given, Some((NEXT.to_owned(), "alice with cman_tool".to_owned())));
@@ -215,14 +218,14 @@ fn version_r_rejects_older_or_invalid_files() {
         let ran = fake.run("cman_tool", &["version", "-r"]);
         assert_eq!((ran.code, ran.out.as_str()), (1, ""));
         assert!(ran.err.contains(what) && ran.err.contains(place), "{}", ran.err);
-        assert!(!fake.asked().iter().any(|ask| matches!(ask, Ask::PutConf { .. })));
+        assert!(!fake.asked().iter().any(|ask| matches!(ask, SocketRequest::PutConf { .. })));
     }
 }
 
 #[test]
 fn version_r_succeeds_if_the_file_is_already_active() {
     let fake = FakeRgmanager::start(|ask| match ask {
-        Ask::Conf => Say::Reply(Reply::Conf {
+        SocketRequest::Conf => Say::Reply(Reply::Conf {
             version: ConfVersion(43),
             digest: shared::conf::digest(NEXT),
             text: NEXT.to_owned(),
@@ -240,15 +243,15 @@ fn version_r_succeeds_if_the_file_is_already_active() {
 #[test]
 fn version_r_reports_rejection_by_the_cluster() {
     let fake = FakeRgmanager::start(|ask| match ask {
-        Ask::Conf => {
+        SocketRequest::Conf => {
             Say::Reply(Reply::Conf { version: ConfVersion(42), digest: ConfDigest::from("00"), text: String::new() })
         }
         _ => Say::Reply(Reply::PutConf {
-            result: PutConf::Refused {
+            result: PutConfResult::Refused {
                 findings: vec![Finding {
                     rule: "x".into(),
                     severity: Severity::Error,
-                    place: Place { line: 3, column: 5, path: "/cluster".into() },
+                    place: ConfLocation { line: 3, column: 5, path: "/cluster".into() },
                     text: "another version is under way".into(),
                     hint: "try again".into(),
                 }],

@@ -13,7 +13,7 @@ use commands::definition::{Completes, Definition, OptionDefinition};
 use expect_test::expect_file;
 use ricci::agent::arguments::Arguments;
 use shared::ids::{ConfDigest, ConfVersion, NodeName};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::ClusterStatus;
 use shared::text::ServiceState;
 
@@ -220,8 +220,8 @@ fn status() -> ClusterStatus {
 fn with_conf() -> FakeRgmanager {
     let text = std::fs::read_to_string(root().join("tests/fixtures/conf/three-node-nested.conf")).unwrap();
     FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => Say::Reply(Reply::Status { status: Box::new(status()) }),
-        Ask::Conf => {
+        SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(status()) }),
+        SocketRequest::Conf => {
             Say::Reply(Reply::Conf { version: ConfVersion(1), digest: ConfDigest::from("00"), text: text.clone() })
         }
         _ => Say::HangUp,

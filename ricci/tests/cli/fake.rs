@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
 use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{
     ClusterStatus, ConfInForce, FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep, Membership, NodeStatus,
     Phase, Quorum, Reason, ServiceStatus,
@@ -31,13 +31,13 @@ pub(crate) enum Say {
 
 pub(crate) struct FakeRgmanager {
     directory: tempfile::TempDir,
-    asked: Arc<Mutex<Vec<Ask>>>,
+    asked: Arc<Mutex<Vec<SocketRequest>>>,
     ended: Arc<AtomicBool>,
     listening: Option<JoinHandle<()>>,
 }
 
 impl FakeRgmanager {
-    pub(crate) fn start(answer: impl Fn(&Ask) -> Say + Send + Sync + 'static) -> Self {
+    pub(crate) fn start(answer: impl Fn(&SocketRequest) -> Say + Send + Sync + 'static) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let listener = UnixListener::bind(directory.path().join("rgmanager.sk")).unwrap();
         let (asked, ended) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicBool::new(false)));
@@ -58,7 +58,7 @@ impl FakeRgmanager {
     /// Answers every status request with this status.
     pub(crate) fn with_status(status: ClusterStatus) -> Self {
         Self::start(move |ask| match ask {
-            Ask::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
+            SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
             _ => Say::Reply(Reply::Error { text: "not asked for in this test".into() }),
         })
     }
@@ -68,7 +68,7 @@ impl FakeRgmanager {
     }
 
     /// All requests so far.
-    pub(crate) fn asked(&self) -> Vec<Ask> {
+    pub(crate) fn asked(&self) -> Vec<SocketRequest> {
         self.asked.lock().unwrap().clone()
     }
 
@@ -91,10 +91,10 @@ impl Drop for FakeRgmanager {
     }
 }
 
-fn serve(stream: &UnixStream, answer: &(impl Fn(&Ask) -> Say + ?Sized), asked: &Mutex<Vec<Ask>>) {
+fn serve(stream: &UnixStream, answer: &(impl Fn(&SocketRequest) -> Say + ?Sized), asked: &Mutex<Vec<SocketRequest>>) {
     for line in BufReader::new(stream).lines() {
         let Ok(line) = line else { return };
-        let ask: Ask = serde_json::from_str(&line).unwrap();
+        let ask: SocketRequest = serde_json::from_str(&line).unwrap();
         asked.lock().unwrap().push(ask.clone());
         let mut out = stream;
         let text = match answer(&ask) {

@@ -1,8 +1,10 @@
 //! The fence handler for dlm: it succeeds once rgmanager has fenced the node, and does not fence it again.
 
 use shared::ids::{NodeName, Time};
-use shared::socket::{Ask, FenceOperation, Reply};
-use shared::status::{ClusterStatus, FenceAttempt, FenceOutcome, FencedHow, Membership, StreamItem, StreamPosition};
+use shared::socket::{FenceOperation, Reply, SocketRequest};
+use shared::status::{
+    ClusterStatus, FenceAttempt, FenceConfirmationKind, FenceOutcome, Membership, StreamItem, StreamPosition,
+};
 
 use crate::fake::{FakeRgmanager, Ran, Say, three_nodes, with_victim};
 
@@ -13,7 +15,7 @@ pub(crate) fn fenced_at(seconds: u64, rebooted: Option<bool>) -> ClusterStatus {
     let mut status = three_nodes();
     status.nodes[2].last_fenced = Some(FenceOutcome {
         at: Time(seconds * 1000),
-        how: FencedHow::Agent { by: NodeName::from("node1"), method: "power".into() },
+        how: FenceConfirmationKind::Agent { by: NodeName::from("node1"), method: "power".into() },
         witnessed_gone: true,
         witnessed_reboot: rebooted,
     });
@@ -38,8 +40,8 @@ pub(crate) fn cluster(story: Vec<ClusterStatus>) -> FakeRgmanager {
     let text: &'static str = Box::leak(story.iter().map(whole).collect::<Vec<_>>().join("\n").into_boxed_str());
     let first = story[0].clone();
     FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => Say::Reply(Reply::Status { status: Box::new(first.clone()) }),
-        Ask::Watch { .. } => Say::Raw(text),
+        SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(first.clone()) }),
+        SocketRequest::Watch { .. } => Say::Raw(text),
         _ => Say::Reply(Reply::Fence {
             attempts: vec![FenceAttempt {
                 at: Time(0),
@@ -60,7 +62,7 @@ fn ask(cluster: &FakeRgmanager) -> Ran {
 }
 
 pub(crate) fn fencings(cluster: &FakeRgmanager) -> usize {
-    cluster.asked().iter().filter(|ask| matches!(ask, Ask::FenceNode { .. })).count()
+    cluster.asked().iter().filter(|ask| matches!(ask, SocketRequest::FenceNode { .. })).count()
 }
 
 #[test]
@@ -80,6 +82,6 @@ fn a_node_that_was_fenced_just_before_its_loss_was_noticed_is_not_fenced_again()
 fn a_node_that_only_lost_its_lock_manager_is_fenced_for_dlm() {
     let cluster = cluster(vec![healthy()]);
     assert_eq!(ask(&cluster).code, 0);
-    let wanted = Ask::FenceNode { node: NodeName::from("node3"), operation: FenceOperation::Fence };
+    let wanted = SocketRequest::FenceNode { node: NodeName::from("node3"), operation: FenceOperation::Fence };
     assert!(cluster.asked().contains(&wanted), "{:?}", cluster.asked());
 }

@@ -9,7 +9,7 @@ use commands::fence_node::{Job, Report, run_agents};
 use rgmanager::fence::FenceAgents;
 use shared::conf::model::Conf;
 use shared::ids::{ConfDigest, ConfVersion, NodeName, Time};
-use shared::socket::{Ask, FenceOperation, Reply};
+use shared::socket::{FenceOperation, Reply, SocketRequest};
 use shared::status::{FenceAttempt, FenceDeviceRun};
 
 const CONF: &str = r#"<cluster name="prod" config_version="42">
@@ -59,11 +59,11 @@ fn attempt(method: &str, devices: &[(&str, Option<i32>, &str)]) -> FenceAttempt 
 /// Serves the configuration and answers every fence request with these attempts.
 fn fencing(attempts: Vec<FenceAttempt>) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
-        Ask::Conf => {
+        SocketRequest::Conf => {
             let (version, digest) = (ConfVersion(42), ConfDigest::from("00"));
             Say::Reply(Reply::Conf { version, digest, text: CONF.into() })
         }
-        Ask::FenceNode { .. } => Say::Reply(Reply::Fence { attempts: attempts.clone() }),
+        SocketRequest::FenceNode { .. } => Say::Reply(Reply::Fence { attempts: attempts.clone() }),
         other => panic!("{other:?}"),
     })
 }
@@ -75,8 +75,9 @@ fn fencing_goes_through_rgmanager_and_says_one_line() {
     assert_eq!((ran.code, ran.out.as_str(), ran.err.as_str()), (0, "", "fence node1 success\n"));
     let ran = rgmanager.run("fence_node", &["-U", "node1"]);
     assert_eq!((ran.code, ran.err.as_str()), (0, "unfence node1 success\n"));
-    let orders: Vec<Ask> = rgmanager.asked().into_iter().filter(|ask| matches!(ask, Ask::FenceNode { .. })).collect();
-    let order = |operation| Ask::FenceNode { node: NodeName::from("node1"), operation };
+    let orders: Vec<SocketRequest> =
+        rgmanager.asked().into_iter().filter(|ask| matches!(ask, SocketRequest::FenceNode { .. })).collect();
+    let order = |operation| SocketRequest::FenceNode { node: NodeName::from("node1"), operation };
     assert_eq!(orders, [order(FenceOperation::Fence), order(FenceOperation::Unfence)]);
 }
 
@@ -169,7 +170,7 @@ fn non_root_user_is_denied_and_errors_are_forwarded() {
     let ran = denied.run("fence_node", &["node1"]);
     assert_eq!((ran.code, ran.err.as_str()), (1, "fence_node: Permission denied; run this command as root\n"));
     let refusing = FakeRgmanager::start(|ask| match ask {
-        Ask::Conf => {
+        SocketRequest::Conf => {
             let (version, digest) = (ConfVersion(42), ConfDigest::from("00"));
             Say::Reply(Reply::Conf { version, digest, text: CONF.into() })
         }

@@ -2,8 +2,8 @@
 
 use crate::fake::{FakeRgmanager, Say, run, three_nodes, with_victim};
 use shared::ids::{ConfDigest, ConfVersion, NodeName, Time};
-use shared::socket::{Ask, Reply};
-use shared::status::{ClusterStatus, FenceOutcome, FencedHow, Phase};
+use shared::socket::{Reply, SocketRequest};
+use shared::status::{ClusterStatus, FenceConfirmationKind, FenceOutcome, Phase};
 
 const HEALTHY: &str = "\
 fence domain
@@ -20,7 +20,7 @@ fn fencing() -> ClusterStatus {
     let mut status = with_victim("wrong \u{1b}[31mpassword\n", "correct the password of bmc3");
     status.nodes[1].last_fenced = Some(FenceOutcome {
         at: Time(1_793_872_700_000),
-        how: FencedHow::Agent { by: NodeName::from("node1"), method: "power".into() },
+        how: FenceConfirmationKind::Agent { by: NodeName::from("node1"), method: "power".into() },
         witnessed_gone: true,
         witnessed_reboot: Some(true),
     });
@@ -112,7 +112,7 @@ const UNREACHABLE: &str = r#"<cluster name="prod" config_version="7">
 
 fn fake_with_conf(status: ClusterStatus) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
-        Ask::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
+        SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
         _ => Say::Reply(Reply::Conf {
             version: ConfVersion(7),
             digest: ConfDigest::from("00"),

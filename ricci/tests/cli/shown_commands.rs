@@ -8,7 +8,7 @@ use management::formats::commands::{of_change, of_request};
 use shared::conf::model::Conf;
 use shared::conf::{Document, digest, load, load_view};
 use shared::ids::{ConfVersion, NodeName, ServiceName};
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 use shared::status::{Answer, Command, Outcome};
 use shared::text::ResultCode;
 
@@ -121,15 +121,15 @@ fn cluster(text: &str) -> (FakeRgmanager, Arc<Mutex<Vec<String>>>) {
     let known = Arc::clone(&versions);
     let rgmanager = FakeRgmanager::start(move |ask| {
         let mut versions = known.lock().unwrap();
-        if let Ask::PutConf { text, .. } = ask {
+        if let SocketRequest::PutConf { text, .. } = ask {
             versions.push(text.clone());
         }
         let text = versions.last().unwrap().clone();
         let (version, digest) = (load_view(&text).unwrap().version, digest(&text));
         Say::Reply(match ask {
-            Ask::Conf => Reply::Conf { version, digest, text },
-            Ask::PutConf { .. } => {
-                Reply::PutConf { result: PutConf::Accepted { version, digest, findings: Vec::new() } }
+            SocketRequest::Conf => Reply::Conf { version, digest, text },
+            SocketRequest::PutConf { .. } => {
+                Reply::PutConf { result: PutConfResult::Accepted { version, digest, findings: Vec::new() } }
             }
             _ => Reply::Status { status: Box::new(three_nodes()) },
         })
@@ -203,15 +203,15 @@ fn clusvcadm_commands_send_the_same_requests() {
     for command in commands {
         let rgmanager = FakeRgmanager::start(|ask| {
             Say::Reply(match ask {
-                Ask::Request { .. } => Reply::Answer { answer: Answer::Accepted },
-                Ask::Await { .. } => {
+                SocketRequest::Request { .. } => Reply::Answer { answer: Answer::Accepted },
+                SocketRequest::Await { .. } => {
                     Reply::Outcome { outcome: Outcome { code: ResultCode::Success, owner: None, text: "".into() } }
                 }
                 _ => Reply::Status { status: Box::new(three_nodes()) },
             })
         });
         run(&rgmanager, &format!("{} --no-wait", of_request(&command)));
-        let sent = |ask| if let Ask::Request { request } = ask { Some(request.command) } else { None };
+        let sent = |ask| if let SocketRequest::Request { request } = ask { Some(request.command) } else { None };
         assert_eq!(rgmanager.asked().into_iter().filter_map(sent).collect::<Vec<_>>(), [command]);
     }
 }

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use crate::fake::{FakeRgmanager, Say, cluster, node, path_of, run, service};
 use commands::cman_tool::layout::{Facts, NodeFacts, NodesView, render_nodes};
 use shared::ids::{NodeId, NodeName, ServiceName};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{
     Answer, ClusterStatus, Command as Request, FenceAttempt, FenceDeviceRun, Membership, NodeStatus, Outcome,
 };
@@ -57,18 +57,18 @@ fn rgmanager() -> FakeRgmanager {
     let status = status();
     FakeRgmanager::start(move |ask| {
         Say::Reply(match ask {
-            Ask::Status => Reply::Status { status: Box::new(status.clone()) },
-            Ask::Request { .. } => Reply::Answer { answer: Answer::Accepted },
-            Ask::Await { .. } => {
+            SocketRequest::Status => Reply::Status { status: Box::new(status.clone()) },
+            SocketRequest::Request { .. } => Reply::Answer { answer: Answer::Accepted },
+            SocketRequest::Await { .. } => {
                 let owner = Some(NodeName(name(3)));
                 Reply::Outcome { outcome: Outcome { code: ResultCode::Success, owner, text: String::new() } }
             }
-            Ask::Conf => Reply::Conf {
+            SocketRequest::Conf => Reply::Conf {
                 version: shared::ids::ConfVersion(1),
                 digest: shared::conf::digest(&conf()),
                 text: conf(),
             },
-            Ask::FenceNode { node, .. } => Reply::Fence { attempts: vec![fenced(node)] },
+            SocketRequest::FenceNode { node, .. } => Reply::Fence { attempts: vec![fenced(node)] },
             other => panic!("{other:?}"),
         })
     })
@@ -348,7 +348,7 @@ fn long_names_reach_rgmanager_as_they_were_typed() {
     let (service, node) = (name(3), name(2));
     rgmanager.run("clusvcadm", &["-r", &service, &node]);
     let asked = rgmanager.asked().into_iter().find_map(|ask| match ask {
-        Ask::Request { request } => Some(request.command),
+        SocketRequest::Request { request } => Some(request.command),
         _ => None,
     });
     let expected = Request::Relocate { service: ServiceName::parse(&service), to: Some(NodeName(node)) };

@@ -6,13 +6,13 @@ use std::time::Duration;
 use rgmanager::control::{self, ConfInForce, Question};
 use rgmanager::publish::Feed;
 use shared::ids::{ConfDigest, ConfVersion, NodeId, RequestId, ServiceName, Time};
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 use shared::status::{
     Answer, ClusterStatus, Command, Fact, FactKind, FactSeverity, Phase, Quorum, Reason, Request, StreamItem,
     StreamPosition, Subject,
 };
 use shared::text::ServiceState;
-use shared::why::{Explanation, NodeExplanation, Verdict};
+use shared::why::{Explanation, NodeEligibility, NodeExplanation};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
@@ -56,7 +56,7 @@ struct Client {
 }
 
 impl Client {
-    async fn send(&mut self, ask: &Ask) {
+    async fn send(&mut self, ask: &SocketRequest) {
         self.send_line(&serde_json::to_string(ask).unwrap()).await;
     }
 
@@ -108,9 +108,9 @@ fn texts(item: &StreamItem) -> (u64, Vec<String>) {
 async fn status_is_served_while_the_driver_hangs() {
     let stage = Stage::new();
     let mut busy = stage.client().await;
-    busy.send(&Ask::Await { id: RequestId::from("1") }).await;
+    busy.send(&SocketRequest::Await { id: RequestId::from("1") }).await;
     let mut client = stage.client().await;
-    client.send(&Ask::Status).await;
+    client.send(&SocketRequest::Status).await;
     assert!(matches!(client.reply().await, Reply::Status { status } if status.cluster == "c"));
 }
 
@@ -119,20 +119,20 @@ async fn a_request_reaches_the_driver_and_its_answer_the_client() {
     let mut stage = Stage::new();
     let mut client = stage.client().await;
     let request = Request { id: RequestId::from("1"), command: Command::Lock, origin: "root@n1".into() };
-    client.send(&Ask::Request { request: request.clone() }).await;
+    client.send(&SocketRequest::Request { request: request.clone() }).await;
     let Some(Question::Request { request: asked, reply }) = stage.questions.recv().await else { panic!() };
     assert_eq!(asked, request);
     reply.send(Answer::Accepted).unwrap();
     assert_eq!(client.reply().await, Reply::Answer { answer: Answer::Accepted });
-    client.send(&Ask::Conf).await;
+    client.send(&SocketRequest::Conf).await;
     let Some(Question::Conf { reply }) = stage.questions.recv().await else { panic!() };
     let (version, digest) = (ConfVersion(3), ConfDigest::from("d"));
     reply.send(Some(ConfInForce { version, digest: digest.clone(), text: "<x/>".into() })).unwrap();
     assert_eq!(client.reply().await, Reply::Conf { version, digest, text: "<x/>".into() });
 }
 
-fn new_conf() -> Ask {
-    Ask::PutConf { text: "<cluster/>".into(), origin: "root@n1".into(), despite_agents: false }
+fn new_conf() -> SocketRequest {
+    SocketRequest::PutConf { text: "<cluster/>".into(), origin: "root@n1".into(), despite_agents: false }
 }
 
 #[tokio::test]
@@ -146,7 +146,7 @@ async fn configuration_change_may_take_long_while_the_driver_responds() {
         let Some(Question::Services { reply }) = stage.questions.recv().await else { panic!() };
         reply.send(None).unwrap();
     }
-    let result = PutConf::Refused { findings: Vec::new() };
+    let result = PutConfResult::Refused { findings: Vec::new() };
     changed.send(result.clone()).unwrap();
     assert_eq!(client.reply().await, Reply::PutConf { result });
 }
@@ -167,13 +167,17 @@ async fn configuration_change_fails_when_the_driver_no_longer_responds() {
 async fn a_node_is_explained_service_by_service_and_no_other_node_with_it() {
     let mut stage = Stage::new();
     let mut client = stage.client().await;
-    client.send(&Ask::ExplainNode { node: "n2".into() }).await;
+    client.send(&SocketRequest::ExplainNode { node: "n2".into() }).await;
     let Some(Question::Services { reply }) = stage.questions.recv().await else { panic!() };
     reply.send(Some(vec![ServiceName::parse("web"), ServiceName::parse("gone")])).unwrap();
     let Some(Question::Explain { service, reply }) = stage.questions.recv().await else { panic!() };
     assert_eq!(service.as_str(), "service:web");
-    let on =
-        |node: &str| NodeExplanation { node: node.into(), verdict: Verdict::MayNot, tests: Vec::new(), targets: None };
+    let on = |node: &str| NodeExplanation {
+        node: node.into(),
+        verdict: NodeEligibility::MayNot,
+        tests: Vec::new(),
+        targets: None,
+    };
     let explanation = Explanation {
         target_moves: None,
         next_attempt_s: None,
@@ -196,7 +200,7 @@ async fn a_node_is_explained_service_by_service_and_no_other_node_with_it() {
 async fn node_that_has_not_joined_reports_it_instead_of_an_empty_service_list() {
     let mut stage = Stage::new();
     let mut client = stage.client().await;
-    client.send(&Ask::ExplainNode { node: "n2".into() }).await;
+    client.send(&SocketRequest::ExplainNode { node: "n2".into() }).await;
     let Some(Question::Services { reply }) = stage.questions.recv().await else { panic!() };
     reply.send(None).unwrap();
     let said = client.reply().await;
@@ -211,7 +215,7 @@ async fn invalid_request_gets_an_error_and_the_next_is_served() {
         client.send_line(garbage).await;
         assert!(matches!(client.reply().await, Reply::Error { .. }), "{garbage}");
     }
-    client.send(&Ask::Status).await;
+    client.send(&SocketRequest::Status).await;
     assert!(matches!(client.reply().await, Reply::Status { .. }));
 }
 
@@ -227,7 +231,7 @@ async fn unterminated_line_is_cut_off_at_the_limit() {
         assert!(sent <= 64 << 20, "the server reads for ever");
     }
     let mut other = stage.client().await;
-    other.send(&Ask::Status).await;
+    other.send(&SocketRequest::Status).await;
     assert!(matches!(other.reply().await, Reply::Status { .. }));
 }
 
@@ -236,7 +240,7 @@ async fn stream_sends_full_state_and_then_changes() {
     let stage = Stage::new();
     stage.happen("before");
     let mut client = stage.client().await;
-    client.send(&Ask::Watch { since: None }).await;
+    client.send(&SocketRequest::Watch { since: None }).await;
     let first = client.item().await;
     assert!(matches!(first, StreamItem::Whole { .. }));
     assert_eq!(texts(&first), (1, vec!["before".into()]));
@@ -248,7 +252,7 @@ async fn stream_sends_full_state_and_then_changes() {
 async fn resumed_stream_has_no_gaps_or_duplicates() {
     let stage = Stage::new();
     let mut client = stage.client().await;
-    client.send(&Ask::Watch { since: None }).await;
+    client.send(&SocketRequest::Watch { since: None }).await;
     client.item().await;
     stage.happen("one");
     let (sequence, _) = texts(&client.item().await);
@@ -256,11 +260,13 @@ async fn resumed_stream_has_no_gaps_or_duplicates() {
     stage.happen("two");
     stage.happen("three");
     let mut again = stage.client().await;
-    again.send(&Ask::Watch { since: Some(StreamPosition { stream: "life".into(), sequence }) }).await;
+    again.send(&SocketRequest::Watch { since: Some(StreamPosition { stream: "life".into(), sequence }) }).await;
     assert_eq!(texts(&again.item().await).1, ["two"]);
     assert_eq!(texts(&again.item().await).1, ["three"]);
     let mut stranger = stage.client().await;
-    stranger.send(&Ask::Watch { since: Some(StreamPosition { stream: "another life".into(), sequence }) }).await;
+    stranger
+        .send(&SocketRequest::Watch { since: Some(StreamPosition { stream: "another life".into(), sequence }) })
+        .await;
     assert!(matches!(stranger.item().await, StreamItem::Whole { .. }));
 }
 
@@ -268,7 +274,7 @@ async fn resumed_stream_has_no_gaps_or_duplicates() {
 async fn idle_stream_sends_keep_alives() {
     let stage = Stage::new();
     let mut client = stage.client().await;
-    client.send(&Ask::Watch { since: None }).await;
+    client.send(&SocketRequest::Watch { since: None }).await;
     client.item().await;
     assert!(matches!(client.item().await, StreamItem::Alive { position } if position.sequence == 0));
 }
@@ -277,9 +283,9 @@ async fn idle_stream_sends_keep_alives() {
 async fn stalled_reader_does_not_block_other_clients() {
     let stage = Stage::new();
     let mut slow = stage.client().await;
-    slow.send(&Ask::Watch { since: None }).await;
+    slow.send(&SocketRequest::Watch { since: None }).await;
     let mut quick = stage.client().await;
-    quick.send(&Ask::Watch { since: None }).await;
+    quick.send(&SocketRequest::Watch { since: None }).await;
     quick.item().await;
     let long = "x".repeat(10_000);
     for number in 0..3_000 {
@@ -301,7 +307,7 @@ async fn stalled_reader_does_not_block_other_clients() {
 async fn client_that_disconnects_while_awaiting_an_outcome_is_dropped() {
     let mut stage = Stage::new();
     let mut client = stage.client().await;
-    client.send(&Ask::Await { id: RequestId::from("1") }).await;
+    client.send(&SocketRequest::Await { id: RequestId::from("1") }).await;
     let Some(Question::Await { mut reply, .. }) = stage.questions.recv().await else { panic!() };
     drop(client);
     tokio::time::timeout(Duration::from_secs(120), reply.closed()).await.expect("the server still waits");
@@ -311,7 +317,7 @@ async fn client_that_disconnects_while_awaiting_an_outcome_is_dropped() {
 async fn pending_request_is_answered_at_shutdown() {
     let mut stage = Stage::new();
     let mut client = stage.client().await;
-    client.send(&Ask::Leave).await;
+    client.send(&SocketRequest::Leave).await;
     let Some(Question::Leave { reply }) = stage.questions.recv().await else { panic!() };
     reply.send(()).unwrap();
     stage.stop.cancel();
@@ -338,7 +344,7 @@ async fn connection_over_the_limit_is_refused_with_a_message() {
     let mut clients = Vec::new();
     for _ in 0..256 {
         let mut client = stage.client().await;
-        client.send(&Ask::Status).await;
+        client.send(&SocketRequest::Status).await;
         client.reply().await;
         clients.push(client);
     }
@@ -348,7 +354,7 @@ async fn connection_over_the_limit_is_refused_with_a_message() {
     // A slot is free as soon as the server detects the disconnect.
     loop {
         let mut client = stage.client().await;
-        client.send(&Ask::Status).await;
+        client.send(&SocketRequest::Status).await;
         if matches!(client.reply().await, Reply::Status { .. }) {
             break;
         }

@@ -21,7 +21,7 @@ use node::corosync::{Corosync, Event};
 use rgmanager::cgroup::Cgroups;
 use shared::conf::corosync::{RenderOptions, render_corosync_conf};
 use shared::ids::{NodeName, RequestId, ServiceName};
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 use shared::status::{Answer, ClusterStatus, Command as Verb, Outcome, Phase, Request, ServiceStatus};
 use shared::text::{ResultCode, ServiceState};
 use shared::watch::Source;
@@ -110,7 +110,7 @@ fn self_fence_inside() {
     let _busy = std::fs::File::open("/mnt/data/busy").unwrap();
     let id = RequestId::from("stop");
     let command = Verb::Stop { service: ServiceName::parse("web") };
-    ask(&Ask::Request { request: Request { id, command, origin: "test".into() } });
+    ask(&SocketRequest::Request { request: Request { id, command, origin: "test".into() } });
     // The reboot kills the namespace and this process; otherwise the test fails.
     settled("the node reboots", |_| false);
     let _ = corosync.wait();
@@ -499,7 +499,7 @@ fn operators_are_obeyed() {
     assert!(has_address() && !script_log()[starts..].contains(&"stop".to_owned()));
     let nobody = Verb::Disable { service: ServiceName::parse("nobody") };
     let request = Request { id: RequestId::from("3"), command: nobody, origin: "test".into() };
-    let reply = ask(&Ask::Request { request });
+    let reply = ask(&SocketRequest::Request { request });
     assert!(
         matches!(&reply, Reply::Answer { answer: Answer::Refused(why) } if why.code == ResultCode::NoService),
         "{reply:?}"
@@ -507,13 +507,13 @@ fn operators_are_obeyed() {
 }
 
 fn a_new_configuration_comes_into_force() {
-    let put = |text: String| ask(&Ask::PutConf { text, origin: "test".into(), despite_agents: false });
+    let put = |text: String| ask(&SocketRequest::PutConf { text, origin: "test".into(), despite_agents: false });
     assert!(
-        matches!(put("<cluster".into()), Reply::PutConf { result: PutConf::Refused { findings } } if !findings.is_empty())
+        matches!(put("<cluster".into()), Reply::PutConf { result: PutConfResult::Refused { findings } } if !findings.is_empty())
     );
     // The agent rejects the resource and gives a reason.
     let wrong = "\n    <service name=\"wrong\"><ocf name=\"a\" type=\"IPaddr2\" ip=\"10.99.0.7\" cidr_netmask=\"x\"/></service>";
-    let Reply::PutConf { result: PutConf::Refused { findings } } = put(cluster_conf(2, wrong)) else {
+    let Reply::PutConf { result: PutConfResult::Refused { findings } } = put(cluster_conf(2, wrong)) else {
         panic!("an address that its agent refuses was accepted");
     };
     assert_eq!((findings.len(), findings[0].rule.as_str()), (1, "agent-refuses"), "{findings:?}");
@@ -523,7 +523,7 @@ fn a_new_configuration_comes_into_force() {
     let text = cluster_conf(2, second);
     let reply = put(text.clone());
     assert!(
-        matches!(&reply, Reply::PutConf { result: PutConf::Accepted { version, .. } } if version.0 == 2),
+        matches!(&reply, Reply::PutConf { result: PutConfResult::Accepted { version, .. } } if version.0 == 2),
         "{reply:?}"
     );
     settled("the new service runs", |status| {
@@ -540,7 +540,7 @@ fn a_new_configuration_comes_into_force() {
     let mut kept: Vec<String> = kept.map(|entry| entry.file_name().to_string_lossy()[..2].to_owned()).collect();
     kept.sort();
     assert_eq!(kept, ["1-", "2-"]);
-    let Reply::Conf { version, text: told, .. } = ask(&Ask::Conf) else { panic!() };
+    let Reply::Conf { version, text: told, .. } = ask(&SocketRequest::Conf) else { panic!() };
     assert_eq!((version.0, told), (2, text));
 }
 
@@ -698,7 +698,7 @@ fn log_text() -> String {
     std::fs::read_to_string("/run/story/log").unwrap_or_default()
 }
 
-fn ask(question: &Ask) -> Reply {
+fn ask(question: &SocketRequest) -> Reply {
     let mut stream = UnixStream::connect(SOCKET).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.write_all(format!("{}\n", serde_json::to_string(question).unwrap()).as_bytes()).unwrap();
@@ -708,7 +708,7 @@ fn ask(question: &Ask) -> Reply {
 }
 
 fn status() -> ClusterStatus {
-    match ask(&Ask::Status) {
+    match ask(&SocketRequest::Status) {
         Reply::Status { status } => *status,
         other => panic!("{other:?}"),
     }
@@ -737,9 +737,9 @@ fn settled(what: &str, wanted: impl Fn(&ClusterStatus) -> bool) -> ClusterStatus
 
 fn request(id: &str, command: Verb) -> Outcome {
     let id = RequestId::from(id);
-    let reply = ask(&Ask::Request { request: Request { id: id.clone(), command, origin: "test".into() } });
+    let reply = ask(&SocketRequest::Request { request: Request { id: id.clone(), command, origin: "test".into() } });
     assert_eq!(reply, Reply::Answer { answer: Answer::Accepted });
-    match ask(&Ask::Await { id }) {
+    match ask(&SocketRequest::Await { id }) {
         Reply::Outcome { outcome } => outcome,
         other => panic!("{other:?}"),
     }

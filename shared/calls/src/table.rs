@@ -6,18 +6,19 @@ use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverRecord, TakeO
 use management::formats::period::Period;
 use management::judgement::diagnosis::Diagnosis;
 use management::judgement::diagnosis::facts::{PeerAnswer, PeerQuestion};
-use management::judgement::diagnosis::repair::{RepairNode, Repaired};
+use management::judgement::diagnosis::repair::{RepairNode, RepairResult};
 use management::setup::applications::{
-    ApplicationDone, ApplicationStep, ContainerStatus, HostFacts, HostNeeds, ImagesQuestion, ProjectFacts, ProjectQuery,
+    ApplicationStep, ApplicationStepResult, ContainerStatus, HostFacts, HostNeeds, ImagesQuestion, ProjectFacts,
+    ProjectQuery,
 };
 use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer};
-use management::setup::databases::backups::{RepositoryFacts, RepositoryQuery, Work, WorkState};
+use management::setup::databases::backups::{BackupWorkRequest, RepositoryFacts, RepositoryQuery, WorkState};
 use management::setup::databases::{CopyFacts, CopyQuery};
 use management::setup::folders::{FolderData, FolderFacts, FolderQuery, FolderStep};
 use management::setup::guests::{GuestList, GuestQuery};
-use management::setup::storage::{Inspect, Inspection, NodeStorage, StepRequest};
+use management::setup::storage::{Inspection, InspectionRequest, NodeStorage, StepRequest};
 use management::setup::witness::{ProbeWitness, WitnessCertificate, WitnessProbe, WitnessVote};
-use management::wire::api::{self, StepDone, path};
+use management::wire::api::{self, StorageStepResult, path};
 use management::wire::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, PeerBundleQuestion};
 use management::wire::logs::{LogQuery, NodeLog};
 use management::wire::managers::{KeyProof, PairedManagers, Revocation, RootLogin, RootQuestion};
@@ -44,8 +45,8 @@ const WITH_SYSTEMD_S: u64 = 55;
 /// For steps that copy the files or the images of a user.
 pub const COPY_S: u64 = 12 * 3600;
 
-pub const ALIVE: Call<(), api::Alive> = Call::new(Get, path::ALIVE);
-pub const PAIR: Call<api::PairRequest, api::Paired> =
+pub const ALIVE: Call<(), api::RicciInfo> = Call::new(Get, path::ALIVE);
+pub const PAIR: Call<api::PairRequest, api::PairResponse> =
     Call::new(Post, path::PAIR).server_timeout_s(20).tolerate_stalls();
 pub const UNPAIR: Call<(), ()> = Call::new(Delete, path::PAIR);
 pub const MANAGERS: Call<(), PairedManagers> = Call::new(Get, path::MANAGERS).ability("list or revoke managers");
@@ -59,25 +60,25 @@ pub const HEALTH: Call<(), api::NodeHealth> =
     Call::new(Get, path::HEALTH).ability("report its disk space, clock and links");
 pub const DIAGNOSIS: Call<(), Diagnosis> = Call::new(Get, path::DIAGNOSIS).server_timeout_s(30);
 pub const PEER_FACTS: Call<PeerQuestion, PeerAnswer> = Call::new(Post, path::PEER_FACTS);
-pub const REPAIR_NODE: Call<RepairNode, Repaired> =
+pub const REPAIR_NODE: Call<RepairNode, RepairResult> =
     Call::new(Post, path::CLUSTER_REPAIR).server_timeout_s(310).tolerate_stalls();
 pub const STORAGE: Call<(), NodeStorage> =
     Call::new(Get, path::STORAGE).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls().ability("manage storage");
 pub const STORAGE_TARGETS: Call<(), Vec<String>> =
     Call::new(Get, path::STORAGE_TARGETS).server_timeout_s(40).ability("manage storage");
-pub const INSPECT_STORAGE: Call<Inspect, Inspection> =
+pub const INSPECT_STORAGE: Call<InspectionRequest, Inspection> =
     Call::new(Post, path::STORAGE_INSPECTION).server_timeout_s(120).tolerate_stalls().ability("manage storage");
-pub const STORAGE_STEP: Call<StepRequest, StepDone> =
+pub const STORAGE_STEP: Call<StepRequest, StorageStepResult> =
     Call::new(Post, path::STORAGE_STEP).server_timeout_s(120).tolerate_stalls().ability("manage storage");
 pub const INSPECT_SERVER: Call<InspectServer, ServerFacts> =
     Call::new(Post, path::SERVER_INSPECTION).server_timeout_s(40).ability("check or prepare servers");
-pub const SERVER_STEP: Call<ServerStep, StepDone> =
+pub const SERVER_STEP: Call<ServerStep, StorageStepResult> =
     Call::new(Post, path::SERVER_STEP).server_timeout_s(3600).tolerate_stalls().ability("check or prepare servers");
 pub const PROPOSE_FILES: Call<Programs, FileSet> =
     Call::new(Post, "/v1/files/proposal").server_timeout_s(40).ability("copy the files of services");
 pub const COMPARE_FILES: Call<CompareFiles, FileDifferences> =
     Call::new(Post, "/v1/files/comparison").server_timeout_s(120).ability("copy the files of services");
-pub const FILES_STEP: Call<FilesStep, StepDone> =
+pub const FILES_STEP: Call<FilesStep, StorageStepResult> =
     Call::new(Post, "/v1/files/step").server_timeout_s(600).tolerate_stalls().ability("copy the files of services");
 pub const FILE_HISTORY: Call<(), FileHistory> =
     Call::new(Get, "/v1/services/{service}/files").ability("copy the files of services");
@@ -87,13 +88,13 @@ pub const INSPECT_FOLDER: Call<FolderQuery, FolderFacts> =
     Call::new(Post, path::FOLDER_INSPECTION).server_timeout_s(280).tolerate_stalls().ability("replicate folders");
 pub const FOLDER_DATA: Call<FolderQuery, FolderData> =
     Call::new(Post, path::FOLDER_DATA).server_timeout_s(120).tolerate_stalls().ability("replicate folders");
-pub const FOLDER_STEP: Call<FolderStep, StepDone> =
+pub const FOLDER_STEP: Call<FolderStep, StorageStepResult> =
     Call::new(Post, path::FOLDER_STEP).server_timeout_s(COPY_S).tolerate_stalls().ability("replicate folders");
 pub const READ_PROJECT: Call<ProjectQuery, ProjectFacts> =
     Call::new(Post, path::PROJECT).server_timeout_s(280).tolerate_stalls().ability("run Compose applications");
 pub const INSPECT_APPLICATION: Call<HostNeeds, HostFacts> =
     Call::new(Post, path::APPLICATION_INSPECTION).server_timeout_s(120).ability("run Compose applications");
-pub const APPLICATION_STEP: Call<ApplicationStep, ApplicationDone> = Call::new(Post, path::APPLICATION_STEP)
+pub const APPLICATION_STEP: Call<ApplicationStep, ApplicationStepResult> = Call::new(Post, path::APPLICATION_STEP)
     .server_timeout_s(COPY_S)
     .tolerate_stalls()
     .ability("run Compose applications");
@@ -102,11 +103,11 @@ pub const CONTAINERS: Call<(), Vec<ContainerStatus>> =
     Call::new(Get, path::CONTAINERS).ability("run Compose applications");
 pub const INSPECT_COPY: Call<CopyQuery, CopyFacts> =
     Call::new(Post, path::COPY_INSPECTION).server_timeout_s(40).ability("replicate databases");
-pub const SET_COPY_ASIDE: Call<CopyQuery, StepDone> =
+pub const SET_COPY_ASIDE: Call<CopyQuery, StorageStepResult> =
     Call::new(Post, path::COPY_SET_ASIDE).server_timeout_s(600).tolerate_stalls().ability("replicate databases");
 pub const INSPECT_REPOSITORY: Call<RepositoryQuery, RepositoryFacts> =
     Call::new(Post, path::BACKUP_INSPECTION).server_timeout_s(120).ability("back up databases");
-pub const BACKUP_WORK: Call<Work, WorkState> =
+pub const BACKUP_WORK: Call<BackupWorkRequest, WorkState> =
     Call::new(Post, path::BACKUP_WORK).server_timeout_s(120).tolerate_stalls().ability("back up databases");
 pub const BALANCER: Call<(), KernelTable> = Call::new(Get, path::BALANCER).ability("report or test load balancers");
 pub const TEST_BALANCER: Call<api::TestBalancer, Vec<TestedServer>> =
@@ -124,7 +125,7 @@ pub const INSPECT_TAKE_OVER: Call<api::CheckConf, TakeOverFacts> =
     Call::new(Post, path::TAKE_OVER_INSPECTION).server_timeout_s(280).tolerate_stalls();
 pub const ADOPTION_FORECAST: Call<Adoption, AdoptionForecast> =
     Call::new(Post, path::TAKE_OVER_FORECAST).server_timeout_s(280).tolerate_stalls();
-pub const TAKE_OVER_STEP: Call<TakeOverStep, StepDone> =
+pub const TAKE_OVER_STEP: Call<TakeOverStep, StorageStepResult> =
     Call::new(Post, path::TAKE_OVER_STEP).server_timeout_s(280).tolerate_stalls();
 pub const STATUS: Call<(), ClusterStatus> = Call::new(Get, path::STATUS);
 pub const STATUS_STREAM: Call<(), StreamItem> = Call::new(Get, path::STATUS_STREAM).server_timeout_s(15);
@@ -134,8 +135,9 @@ pub const OUTCOME: Call<(), Outcome> = Call::new(Get, path::REQUEST).server_time
 pub const CONF: Call<(), api::ConfDocument> = Call::new(Get, path::CONF);
 pub const PUT_CONF: Call<api::PutConf, api::ConfAccepted> =
     Call::new(Put, path::CONF).server_timeout_s(310).tolerate_stalls();
-pub const CHECK_CONF: Call<api::CheckConf, api::Checked> = Call::new(Post, path::CONF_CHECK).server_timeout_s(20);
-pub const TRY_CONF: Call<api::CheckConf, api::Checked> = Call::new(Post, path::CONF_TRY).server_timeout_s(70);
+pub const CHECK_CONF: Call<api::CheckConf, api::CheckConfResponse> =
+    Call::new(Post, path::CONF_CHECK).server_timeout_s(20);
+pub const TRY_CONF: Call<api::CheckConf, api::CheckConfResponse> = Call::new(Post, path::CONF_TRY).server_timeout_s(70);
 pub const PREVIEW_CONF: Call<api::CheckConf, api::ConfPreview> =
     Call::new(Post, path::CONF_PREVIEW).server_timeout_s(20);
 pub const WHY: Call<(), Explanation> = Call::new(Get, path::WHY);
@@ -180,12 +182,13 @@ pub const REBOOT: Call<(), ()> = Call::new(Post, path::REBOOT).tolerate_stalls()
 pub const PACKAGES: Call<(), NodePackages> = Call::new(Get, path::PACKAGE_UPDATE).ability("update packages");
 pub const UPDATE_PACKAGES: Call<UpdatePackages, ()> =
     Call::new(Post, path::PACKAGE_UPDATE).tolerate_stalls().ability("update packages");
-pub const TEST_FENCE: Call<api::FenceTest, api::FenceTested> = Call::new(Post, path::FENCE_TEST).server_timeout_s(70);
+pub const TEST_FENCE: Call<api::FenceTest, api::FenceTestResponse> =
+    Call::new(Post, path::FENCE_TEST).server_timeout_s(70);
 pub const FENCE_HARDWARE: Call<(), api::FenceHardware> =
     Call::new(Get, path::FENCE_HARDWARE).server_timeout_s(30).ability("report its management board");
 pub const FENCE_GUESTS: Call<GuestQuery, GuestList> =
     Call::new(Post, path::FENCE_GUESTS).server_timeout_s(70).ability("list guests");
-pub const TEST_WATCHDOG: Call<api::WatchdogTest, api::FenceTested> =
+pub const TEST_WATCHDOG: Call<api::WatchdogTest, api::FenceTestResponse> =
     Call::new(Post, path::WATCHDOG_TEST).server_timeout_s(1800).tolerate_stalls().ability("test a watchdog");
 pub const RESOURCE_AGENTS: Call<(), Vec<api::AgentSummary>> =
     Call::new(Get, path::RESOURCE_AGENTS).server_timeout_s(25);
@@ -197,7 +200,7 @@ pub const FENCE_AGENT_METADATA: Call<(), api::AgentMetadata> =
 pub const RESOURCE_AGENT_SCHEMA: Call<(), AgentSchema> =
     Call::new(Get, path::RESOURCE_AGENT_SCHEMA).server_timeout_s(25);
 pub const FENCE_AGENT_SCHEMA: Call<(), AgentSchema> = Call::new(Get, path::FENCE_AGENT_SCHEMA).server_timeout_s(25);
-pub const VALIDATE_AGENT: Call<api::ValidateAgent, api::Validated> =
+pub const VALIDATE_AGENT: Call<api::ValidateAgent, api::ValidateAgentResponse> =
     Call::new(Post, path::RESOURCE_AGENT_VALIDATE).server_timeout_s(40);
 pub const LOG: Call<(), Vec<api::LogLine>> = Call::new(Get, path::LOG);
 pub const LOGS: Call<LogQuery, NodeLog> =

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use shared::sentence;
 
 use crate::Report;
-use crate::report::{Place, short};
+use crate::report::{SourceLocation, short};
 
 /// The key of the answer that fences nodes by their watchdogs.
 pub(crate) const WATCHDOG: &str = "watchdog";
@@ -47,7 +47,7 @@ impl Answers {
     }
 
     /// Warns about the answers that fit no control of the report's questions.
-    pub(crate) fn report_unused(&self, place: Place, report: &mut Report) {
+    pub(crate) fn report_unused(&self, place: SourceLocation, report: &mut Report) {
         for key in self.0.keys().filter(|key| self.text(key).is_some()) {
             let mut controls = report.questions.iter().flat_map(|question| &question.controls);
             let text = match controls.find(|control| control.key == *key).map(|control| control.is_switch) {

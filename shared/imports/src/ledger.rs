@@ -4,7 +4,7 @@
 use shared::sentence::Text;
 
 use crate::Report;
-use crate::report::{Outcome, Place};
+use crate::report::{Outcome, SourceLocation};
 
 /// A resource set can give one constraint hundreds of reasons.
 const REASONS_MAX: usize = 12;
@@ -15,7 +15,7 @@ pub(crate) struct Item(usize);
 
 #[derive(Debug)]
 struct Entry {
-    place: Place,
+    place: SourceLocation,
     text: String,
     reasons: Vec<(Outcome, Text)>,
 }
@@ -28,12 +28,12 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    pub(crate) fn add(&mut self, place: Place, text: impl Into<String>) -> Item {
+    pub(crate) fn add(&mut self, place: SourceLocation, text: impl Into<String>) -> Item {
         self.entries.push(Entry { place, text: text.into(), reasons: Vec::new() });
         Item(self.entries.len() - 1)
     }
 
-    pub(crate) fn place(&self, item: Item) -> Place {
+    pub(crate) fn place(&self, item: Item) -> SourceLocation {
         self.entries[item.0].place
     }
 

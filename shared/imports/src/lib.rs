@@ -20,8 +20,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 pub use answers::Answers;
-use report::Place;
 pub use report::Report;
+use report::SourceLocation;
 pub use result::{Import, ImportedGroup};
 pub use source::{BYTES_MAX, decode};
 
@@ -55,12 +55,12 @@ impl File {
         }
     }
 
-    pub(crate) fn line(self, line: u32) -> Place {
-        Place { file: self, line }
+    pub(crate) fn line(self, line: u32) -> SourceLocation {
+        SourceLocation { file: self, line }
     }
 
     /// The file as a whole.
-    pub(crate) fn whole(self) -> Place {
+    pub(crate) fn whole(self) -> SourceLocation {
         self.line(0)
     }
 }

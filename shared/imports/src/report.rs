@@ -15,12 +15,12 @@ use crate::File;
 /// A line of a file; 0 stands for the whole file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[schemars(rename = "ImportPlace")]
-pub struct Place {
+pub struct SourceLocation {
     pub file: File,
     pub line: u32,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for SourceLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
             0 => f.write_str(self.file.name()),
@@ -61,8 +61,8 @@ impl Outcome {
 /// A line with its outcome. Comments and empty lines have none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "ImportFate")]
-pub struct Fate {
-    pub place: Place,
+pub struct LineOutcome {
+    pub place: SourceLocation,
     /// Without comments and without secrets.
     pub text: String,
     pub outcome: Outcome,
@@ -78,7 +78,7 @@ pub struct Mistake {
     /// Stable code, for example `node-unknown`.
     pub rule: &'static str,
     pub severity: Severity,
-    pub place: Place,
+    pub place: SourceLocation,
     #[serde(serialize_with = "english")]
     #[schemars(with = "String")]
     pub text: Text,
@@ -94,7 +94,7 @@ pub struct Mistake {
 pub struct Question {
     /// Stable code, for example `fencing`.
     pub rule: &'static str,
-    pub place: Place,
+    pub place: SourceLocation,
     #[serde(serialize_with = "english")]
     #[schemars(with = "String")]
     pub text: Text,
@@ -123,7 +123,7 @@ pub struct Control {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "ImportReport")]
 pub struct Report {
-    pub lines: Vec<Fate>,
+    pub lines: Vec<LineOutcome>,
     pub mistakes: Vec<Mistake>,
     pub questions: Vec<Question>,
 }
@@ -151,28 +151,52 @@ impl Report {
     }
 
     /// The lines with this outcome.
-    pub fn lines_with(&self, outcome: Outcome) -> Vec<&Fate> {
+    pub fn lines_with(&self, outcome: Outcome) -> Vec<&LineOutcome> {
         self.lines.iter().filter(|line| line.outcome == outcome).collect()
     }
 
-    pub(crate) fn fate(&mut self, place: Place, text: &str, outcome: Outcome, reason: impl Into<Text>) {
+    pub(crate) fn fate(&mut self, place: SourceLocation, text: &str, outcome: Outcome, reason: impl Into<Text>) {
         let text = text.trim().chars().take(SHOWN_MAX).collect();
-        self.lines.push(Fate { place, text, outcome, reason: reason.into() });
+        self.lines.push(LineOutcome { place, text, outcome, reason: reason.into() });
     }
 
-    pub(crate) fn error(&mut self, place: Place, rule: &'static str, text: impl Into<Text>, hint: impl Into<Text>) {
+    pub(crate) fn error(
+        &mut self,
+        place: SourceLocation,
+        rule: &'static str,
+        text: impl Into<Text>,
+        hint: impl Into<Text>,
+    ) {
         self.mistakes.push(Mistake { rule, severity: Severity::Error, place, text: text.into(), hint: hint.into() });
     }
 
-    pub(crate) fn warning(&mut self, place: Place, rule: &'static str, text: impl Into<Text>, hint: impl Into<Text>) {
+    pub(crate) fn warning(
+        &mut self,
+        place: SourceLocation,
+        rule: &'static str,
+        text: impl Into<Text>,
+        hint: impl Into<Text>,
+    ) {
         self.mistakes.push(Mistake { rule, severity: Severity::Warning, place, text: text.into(), hint: hint.into() });
     }
 
-    pub(crate) fn note(&mut self, place: Place, rule: &'static str, text: impl Into<Text>, hint: impl Into<Text>) {
+    pub(crate) fn note(
+        &mut self,
+        place: SourceLocation,
+        rule: &'static str,
+        text: impl Into<Text>,
+        hint: impl Into<Text>,
+    ) {
         self.mistakes.push(Mistake { rule, severity: Severity::Info, place, text: text.into(), hint: hint.into() });
     }
 
-    pub(crate) fn ask(&mut self, place: Place, rule: &'static str, text: impl Into<Text>, default: impl Into<Text>) {
+    pub(crate) fn ask(
+        &mut self,
+        place: SourceLocation,
+        rule: &'static str,
+        text: impl Into<Text>,
+        default: impl Into<Text>,
+    ) {
         self.questions.push(Question { rule, place, text: text.into(), default: default.into(), controls: Vec::new() });
     }
 

@@ -6,7 +6,7 @@ use shared::ids::NodeName;
 use shared::sentence;
 
 use crate::answers::{QUORUM_DEVICE, WATCHDOG};
-use crate::report::{Control, Place, Question, short};
+use crate::report::{Control, Question, SourceLocation, short};
 use crate::specs::changes;
 use crate::{Answers, Report};
 
@@ -22,7 +22,7 @@ pub(crate) struct Fencing {
 
 impl Fencing {
     /// Sets the methods of all nodes. Asks how to fence the nodes that have none.
-    pub(crate) fn edits(mut self, answers: &Answers, place: Place, report: &mut Report) -> Vec<Edit> {
+    pub(crate) fn edits(mut self, answers: &Answers, place: SourceLocation, report: &mut Report) -> Vec<Edit> {
         let mut edits = Vec::new();
         let is_pair = self.methods.len() == 2 && !self.has_quorum_device;
         let witness = answers.text(QUORUM_DEVICE).filter(|_| is_pair);
@@ -60,7 +60,7 @@ impl Fencing {
     }
 }
 
-fn question(unfenced: &[&str], is_pair: bool, place: Place) -> Question {
+fn question(unfenced: &[&str], is_pair: bool, place: SourceLocation) -> Question {
     let mut controls = vec![Control { key: WATCHDOG.to_owned(), label: "By its watchdog".into(), is_switch: true }];
     if is_pair {
         let label = "Host that runs corosync-qnetd".into();

@@ -7,7 +7,8 @@ use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::judgement::health::titles;
 use management::setup::databases::backups::{
-    self, BackupEntries, RepositoryQuery, RepositoryReport, Setup, Work, WorkKind, WorkState, Writer, words,
+    self, BackupEntries, BackupWorkRequest, RepositoryQuery, RepositoryReport, Setup, WorkKind, WorkState, Writer,
+    words,
 };
 use management::setup::databases::words::bytes_text;
 use management::setup::review::Review;
@@ -23,7 +24,7 @@ use crate::context::{Context, LOOK_EVERY, saved};
 use crate::database::require_in_service;
 use crate::failure::{Failure, Result};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::store_secrets;
 
 /// For a failover, and for the restarts that turn the archive on.
@@ -70,7 +71,7 @@ pub async fn inspect(cluster: &dyn Cluster, nodes: &[NodeName], query: &Reposito
 }
 
 /// Shows the progress of work on a node until it is done. Returns its result, and the time of the node.
-pub(crate) async fn carry_out(ctx: &Context<'_>, node: &NodeName, work: &Work) -> Result<(Text, Time)> {
+pub(crate) async fn carry_out(ctx: &Context<'_>, node: &NodeName, work: &BackupWorkRequest) -> Result<(Text, Time)> {
     let (cluster, mut shown) = (ctx.cluster, Text::default());
     let (deadline, mut patience) = (cluster.deadline(WORK_WAIT), None);
     while !deadline.has_passed(cluster) {
@@ -200,7 +201,7 @@ impl BackUp {
         let (cluster, mut shown) = (ctx.cluster, Text::default());
         // The primary begins the first backup by itself.
         let number = if self.setup.is_some() && !ctx.step.has_begun { ctx.task.started().0 } else { u64::MAX };
-        let work = Work {
+        let work = BackupWorkRequest {
             repository: configured(cluster, &self.service).await?.query(None),
             number,
             kind: WorkKind::BackUp,
@@ -271,8 +272,8 @@ impl Procedure for BackUp {
     }
 
     /// A backup can take hours, and must not keep a restore waiting.
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(if step == Step::BackUp { Claim::Nothing } else { Claim::Configuration })
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(if step == Step::BackUp { Claim::Nothing } else { Claim::Configuration })
     }
 
     async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
@@ -289,7 +290,7 @@ impl Procedure for BackUp {
             (Step::BackUp, _) | (_, None) => self.back_up(ctx).await,
             (Step::Passwords, Some(setup)) => store_key(ctx, setup, &self.nodes).await,
             (Step::Prepare, Some(setup)) => {
-                let work = Work {
+                let work = BackupWorkRequest {
                     repository: setup.query(None),
                     number: 0,
                     kind: WorkKind::Prepare,

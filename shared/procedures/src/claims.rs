@@ -12,10 +12,10 @@ use shared::sentence::Text;
 use shared::status::{Command, FactKind, FolderProtection};
 use shared::why::Assumption;
 
-use crate::cluster::{Boxed, Cluster, View, awaits_client_check, is_changing, is_moving};
+use crate::cluster::{BoxFuture, Cluster, View, awaits_client_check, is_changing, is_moving};
 use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
-use crate::procedure::{Risk, Terms};
+use crate::procedure::{Preconditions, Risk};
 
 /// A sixth of the life of a lease.
 const RENEW_EVERY: Duration = Duration::from_secs(5);
@@ -28,17 +28,17 @@ const REST_WAIT: Duration = Duration::from_secs(60);
 pub(crate) const STEADY: Duration = Duration::from_secs(2);
 
 /// What the nodes say about a lease.
-pub(crate) struct Answers {
+pub(crate) struct LeaseResponses {
     /// What its holder must wait for.
     pub(crate) ahead: Vec<Lease>,
     /// The nodes that responded, also with an older ricci.
     pub(crate) responding: usize,
 }
 
-pub(crate) async fn ask(cluster: &dyn Cluster, action: LeaseAction, lease: &Lease) -> Result<Answers> {
+pub(crate) async fn ask(cluster: &dyn Cluster, action: LeaseAction, lease: &Lease) -> Result<LeaseResponses> {
     let request = LeaseRequest { action, lease: lease.clone() };
     let nodes = cluster.nodes().await?;
-    let mut answers = Answers { ahead: cluster.own_leases(&request), responding: 0 };
+    let mut answers = LeaseResponses { ahead: cluster.own_leases(&request), responding: 0 };
     for result in join_all(nodes.iter().map(|node| cluster.call(node, calls::CLAIM, &request))).await {
         match result {
             Ok(ahead) => answers.ahead.extend(ahead),
@@ -103,8 +103,8 @@ async fn predict(cluster: &dyn Cluster, view: &View, node: &NodeName, risk: Risk
     }))
 }
 
-/// Fails unless the cluster can do without what the step takes away. `responding`: see `Answers`.
-pub(crate) async fn check_risk(cluster: &dyn Cluster, terms: &Terms, responding: usize) -> Result<()> {
+/// Fails unless the cluster can do without what the step takes away. `responding`: see `LeaseResponses`.
+pub(crate) async fn check_risk(cluster: &dyn Cluster, terms: &Preconditions, responding: usize) -> Result<()> {
     let (Claim::Node(node), Risk::Planned | Risk::Outage) = (&terms.claim, terms.risk) else { return Ok(()) };
     let view = cluster.view().await;
     if view.is_stopped {
@@ -155,7 +155,7 @@ impl<'a> Holder<'a> {
     pub(crate) async fn grant(
         &mut self,
         ctx: &Context<'_>,
-        terms: &Terms,
+        terms: &Preconditions,
         lease: Lease,
         limit: Duration,
     ) -> Result<()> {
@@ -168,7 +168,7 @@ impl<'a> Holder<'a> {
         let mut patience = self.cluster.deadline(OBSTACLE_WAIT);
         let (mut shown, mut was_in_line) = (Text::default(), false);
         loop {
-            let Answers { ahead, responding } = self.take(&lease, was_in_line).await?;
+            let LeaseResponses { ahead, responding } = self.take(&lease, was_in_line).await?;
             let reason = if let Some(Lease { title, origin, .. }) = ahead.first() {
                 let other = Text::from(sentence!("{title}, started by {origin}", title, origin));
                 if deadline.has_passed(self.cluster) {
@@ -197,7 +197,7 @@ impl<'a> Holder<'a> {
     }
 
     /// Gets the lease on all nodes that respond, or else stands in line on all of them.
-    async fn take(&mut self, lease: &Lease, is_in_line: bool) -> Result<Answers> {
+    async fn take(&mut self, lease: &Lease, is_in_line: bool) -> Result<LeaseResponses> {
         // A node that has restarted knows no lease, so a task in line first asks whether any node has an objection.
         if is_in_line {
             let answers = ask(self.cluster, LeaseAction::Wait, lease).await?;
@@ -215,9 +215,9 @@ impl<'a> Holder<'a> {
     }
 
     /// Renews the lease while `work` runs. If the lease is lost meanwhile, the next step notices.
-    pub(crate) async fn during<T>(&self, work: Boxed<'_, T>) -> T {
+    pub(crate) async fn during<T>(&self, work: BoxFuture<'_, T>) -> T {
         let Some(lease) = &self.lease else { return work.await };
-        let renew: Boxed<'_, std::convert::Infallible> = Box::pin(async {
+        let renew: BoxFuture<'_, std::convert::Infallible> = Box::pin(async {
             loop {
                 self.cluster.wait(RENEW_EVERY, None).await;
                 let _ = ask(self.cluster, LeaseAction::Renew, lease).await;

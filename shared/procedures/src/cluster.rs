@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use calls::claims::{Lease, LeaseRequest};
 use calls::{Call, Exchange};
-use management::judgement::health::{Kind, Problem, Severity};
+use management::judgement::health::{Problem, ProblemKind, Severity};
 use management::wire::api::ProblemCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -23,32 +23,32 @@ use shared::why::{Assumption, Prediction};
 use crate::failure::{Failure, Result};
 
 /// The traits return boxed futures, so that every procedure is compiled once, in this crate.
-pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The way to the nodes of one cluster, with a clock.
 pub trait Cluster: Sync {
     /// All nodes, also those that do not respond.
-    fn nodes(&self) -> Boxed<'_, Result<Vec<NodeName>>>;
+    fn nodes(&self) -> BoxFuture<'_, Result<Vec<NodeName>>>;
 
     /// Makes one call of ricci, and returns the body of its response.
-    fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> Boxed<'a, Result<Vec<u8>>>;
+    fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> BoxFuture<'a, Result<Vec<u8>>>;
 
-    fn view(&self) -> Boxed<'_, View>;
+    fn view(&self) -> BoxFuture<'_, View>;
 
     /// Returns after `limit`, or earlier if the view may differ from the revision `seen`.
-    fn wait(&self, limit: Duration, seen: Option<u64>) -> Boxed<'_, ()>;
+    fn wait(&self, limit: Duration, seen: Option<u64>) -> BoxFuture<'_, ()>;
 
     /// A node has started or stopped: a cached view should be renewed.
     fn refresh(&self) {}
 
     /// The text of the latest cluster.conf.
-    fn conf(&self) -> Boxed<'_, Result<String>>;
+    fn conf(&self) -> BoxFuture<'_, Result<String>>;
 
     /// A mark for `events`.
-    fn last_event(&self) -> Boxed<'_, Result<i64>>;
+    fn last_event(&self) -> BoxFuture<'_, Result<i64>>;
 
     /// The events after a mark, oldest first.
-    fn events(&self, after: i64) -> Boxed<'_, Result<Vec<Event>>>;
+    fn events(&self, after: i64) -> BoxFuture<'_, Result<Vec<Event>>>;
 
     /// The leases of this program alone, like `calls::CLAIM`. They keep its tasks apart on nodes with an older ricci.
     fn own_leases(&self, _request: &LeaseRequest) -> Vec<Lease> {
@@ -108,19 +108,19 @@ impl View {
     pub fn failure(&self) -> Option<&Problem> {
         self.problems.iter().find(|problem| {
             // The task itself must be able to continue.
-            (problem.severity == Severity::Error && problem.kind != Kind::Task)
+            (problem.severity == Severity::Error && problem.kind != ProblemKind::Task)
                 || matches!(
                     problem.kind,
-                    Kind::Stopped
-                        | Kind::NodeFailed
-                        | Kind::ClientCheck
-                        | Kind::ServiceDegraded
-                        | Kind::NodeAbsent
-                        | Kind::Connectivity
-                        | Kind::QuorumDevice
-                        | Kind::Locked
-                        | Kind::Alarm
-                        | Kind::Ricci
+                    ProblemKind::Stopped
+                        | ProblemKind::NodeFailed
+                        | ProblemKind::ClientCheck
+                        | ProblemKind::ServiceDegraded
+                        | ProblemKind::NodeAbsent
+                        | ProblemKind::Connectivity
+                        | ProblemKind::QuorumDevice
+                        | ProblemKind::Locked
+                        | ProblemKind::Alarm
+                        | ProblemKind::Ricci
                 )
         })
     }

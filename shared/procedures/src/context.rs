@@ -15,7 +15,7 @@ use shared::status::Command;
 use crate::cluster::{Cluster, View, edited};
 use crate::failure::{Failure, Result};
 use crate::preview::next_version;
-use crate::task::{Note, RequestState, StepRecord, Task, Wish};
+use crate::task::{NoteKey, RequestState, StepRecord, Task, TaskControl};
 
 /// Time limits and cancellation are tested at this interval while nothing changes.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -54,7 +54,7 @@ impl Context<'_> {
     /// Like `Cluster::wait`; fails if the task is canceled.
     pub(crate) async fn wait(&self, limit: Duration, seen: Option<u64>) -> Result<()> {
         self.cluster.wait(limit, seen).await;
-        if self.task.wish().await? == Wish::Cancel { Err(Failure::Canceled) } else { Ok(()) }
+        if self.task.wish().await? == TaskControl::Cancel { Err(Failure::Canceled) } else { Ok(()) }
     }
 
     /// The first view that passes the test; `None` after the limit.
@@ -72,12 +72,12 @@ impl Context<'_> {
         }
     }
 
-    pub(crate) async fn recall<T: DeserializeOwned>(&self, note: Note<'_>) -> Result<Option<T>> {
+    pub(crate) async fn recall<T: DeserializeOwned>(&self, note: NoteKey<'_>) -> Result<Option<T>> {
         let value = self.task.note(note).await?;
         value.map(serde_json::from_value).transpose().map_err(|error| Failure::Store(error.to_string()))
     }
 
-    pub(crate) async fn keep(&self, note: Note<'_>, value: &(impl Serialize + Sync)) -> Result<()> {
+    pub(crate) async fn keep(&self, note: NoteKey<'_>, value: &(impl Serialize + Sync)) -> Result<()> {
         let value = serde_json::to_value(value).map_err(|error| Failure::Store(error.to_string()))?;
         self.task.set_note(note, value).await
     }

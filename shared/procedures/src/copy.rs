@@ -15,7 +15,7 @@ use crate::context::{Context, saved};
 use crate::database::{digest, follow, report, require_in_service, require_same};
 use crate::failure::{Failure, Result};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::copy_secrets;
 
 steps! {
@@ -99,8 +99,8 @@ impl Procedure for AddCopy {
         stages
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::judgement::health::titles;
-use management::setup::databases::progress::{Follower, Progress};
+use management::setup::databases::progress::{CopyWait, Progress};
 use management::setup::databases::{self, CopyQuery, Creation, NewDatabase, Report, words};
 use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, LOOK_EVERY, saved};
 use crate::failure::{Failure, Result, outdated};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::{Start, generate_secrets, is_saved};
 use crate::storage::refuse_errors;
 
@@ -74,9 +74,9 @@ pub(crate) async fn require_in_service(cluster: &dyn Cluster, nodes: &[NodeName]
     }
 }
 
-/// Shows the progress of the copy on the step's node until it is ready. `Follower` has the time limits.
+/// Shows the progress of the copy on the step's node until it is ready. `CopyWait` has the time limits.
 pub(crate) async fn follow(ctx: &Context<'_>, service: &ServiceName) -> Result<Text> {
-    let mut follower = Follower::new(ctx.node()?.clone(), ctx.cluster.now());
+    let mut follower = CopyWait::new(ctx.node()?.clone(), ctx.cluster.now());
     loop {
         let view = ctx.cluster.view().await;
         let database = view.live().and_then(|status| status.service(service)?.database.as_deref());
@@ -142,8 +142,8 @@ impl Procedure for AddDatabase {
         ]
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

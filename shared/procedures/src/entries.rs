@@ -1,7 +1,7 @@
 //! What an administrator has entered for a resource, and the errors that can be found in it without a node.
 
-use shared::agents::kinds::Kind;
-use shared::agents::mapping::{self, Mapped, MappingError};
+use shared::agents::kinds::ResourceKind;
+use shared::agents::mapping::{self, MappedResource, MappingError};
 use shared::agents::metadata::{AgentSchema, check};
 use shared::conf::duration::is_duration;
 use shared::conf::edit::Attributes;
@@ -32,7 +32,7 @@ impl FieldError {
 
 /// A resource from a form or from the API.
 #[derive(Debug, Clone, Copy)]
-pub struct Sketch<'a> {
+pub struct ResourceInput<'a> {
     pub kind: &'a str,
     pub attributes: &'a Attributes,
     /// Attributes of its `<action>` elements.
@@ -48,14 +48,14 @@ pub fn nodes_of(conf: &Conf, services: &[ServiceName]) -> Vec<NodeName> {
     conf.nodes.iter().filter(can_run).map(|node| node.name.clone()).collect()
 }
 
-impl Sketch<'_> {
+impl ResourceInput<'_> {
     fn missing(&self, name: &str) -> bool {
         self.attributes.get(name).is_none_or(String::is_empty)
     }
 
     /// Converts attributes to agent parameters; `Ok(None)` if they cannot be checked: references, and values inherited
     /// from a parent.
-    pub fn mapped(&self) -> Result<Option<Mapped>, MappingError> {
+    pub fn mapped(&self) -> Result<Option<MappedResource>, MappingError> {
         let inherits = |row: &shared::agents::kinds::Attribute| row.inherits.is_some() && self.missing(row.name);
         let inherited = mapping::kind(self.kind)
             .is_some_and(|kind| kind.attributes.iter().any(|row| row.required && inherits(row)));
@@ -151,7 +151,7 @@ fn at(attribute: &str) -> String {
 }
 
 /// Errors of the agent's metadata check, assigned to the attributes that set the parameters.
-fn held_against(kind: &Kind, schema: &AgentSchema, mapped: &Mapped) -> Vec<FieldError> {
+fn held_against(kind: &ResourceKind, schema: &AgentSchema, mapped: &MappedResource) -> Vec<FieldError> {
     let given: Vec<(String, String)> = mapped.parameters.iter().map(own).collect();
     let faults = check(schema, &given).into_iter().filter(|complaint| complaint.is_fault);
     faults

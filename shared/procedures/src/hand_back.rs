@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::failure::{Result, refuse};
 use crate::managers::{Nodes, accept, not_taken_over};
 use crate::preview::Preview;
-use crate::procedure::{Pause, Procedure, Stage, Terms, called};
+use crate::procedure::{Pause, Preconditions, Procedure, Stage, called};
 
 steps! {
     /// Pacemaker must know everything that runs. Changes nothing.
@@ -85,11 +85,11 @@ impl Procedure for HandBack {
         vec![Stage::once(Step::Check), Stage::once(Step::Release), start, Stage::once(Step::End)]
     }
 
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
         match step {
-            Step::Check => Terms::of(Claim::Nothing),
-            Step::Release => Terms::of(Claim::Cluster).pausing(Pause::Confirm),
-            Step::StartPacemaker | Step::End => Terms::of(Claim::Cluster),
+            Step::Check => Preconditions::of(Claim::Nothing),
+            Step::Release => Preconditions::of(Claim::Cluster).pausing(Pause::Confirm),
+            Step::StartPacemaker | Step::End => Preconditions::of(Claim::Cluster),
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::agents::mapping::{Runner, map};
 use shared::conf::model::{Resource, Service};
 use shared::ids::{NodeName, ServiceName, Time};
@@ -22,7 +22,7 @@ use crate::claims::STEADY;
 use crate::cluster::{View, is_changing, is_moving, model};
 use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
-use crate::task::Note;
+use crate::task::NoteKey;
 
 /// Timeout for moving services; a database can be slow to stop.
 pub(crate) const MOVE_WAIT: Duration = Duration::from_secs(600);
@@ -36,16 +36,16 @@ const KEEP_FORMAT: &str = "apache apache2 apache-htcacheclean compose exportfs h
 
 /// The services that were served before a move. It is saved with the task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Served(BTreeMap<ServiceName, Before>);
+pub(crate) struct ServedServices(BTreeMap<ServiceName, ServiceBaseline>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Before {
+struct ServiceBaseline {
     owner: NodeName,
     /// The names of the client checks that passed.
     checks: BTreeSet<String>,
 }
 
-impl Before {
+impl ServiceBaseline {
     fn unpassed<'a>(&self, service: &'a ServiceStatus) -> impl Iterator<Item = &'a ClientCheckStatus> {
         let unpassed = service.checks.iter().filter(|check| check.state != ClientCheckState::Passed);
         unpassed.filter(|check| self.checks.contains(&check.name))
@@ -70,7 +70,7 @@ impl Before {
     }
 }
 
-impl Served {
+impl ServedServices {
     /// Adds the services of the node, and all others with a client check: they may need one that moves. A check stays
     /// required when the step is repeated.
     pub(crate) fn add(&mut self, status: &ClusterStatus, node: &NodeName) {
@@ -88,12 +88,15 @@ impl Served {
     }
 
     /// Without the services that an administrator has since deleted, disabled or frozen.
-    fn services_in<'a>(&'a self, status: &'a ClusterStatus) -> impl Iterator<Item = (&'a ServiceStatus, &'a Before)> {
+    fn services_in<'a>(
+        &'a self,
+        status: &'a ClusterStatus,
+    ) -> impl Iterator<Item = (&'a ServiceStatus, &'a ServiceBaseline)> {
         let watched = status.services.iter().filter(|service| service.is_enabled() && !service.frozen);
         watched.filter_map(|service| Some((service, self.0.get(&service.name)?)))
     }
 
-    fn services<'a>(&'a self, view: &'a View) -> impl Iterator<Item = (&'a ServiceStatus, &'a Before)> {
+    fn services<'a>(&'a self, view: &'a View) -> impl Iterator<Item = (&'a ServiceStatus, &'a ServiceBaseline)> {
         view.live().into_iter().flat_map(|status| self.services_in(status))
     }
 
@@ -105,7 +108,7 @@ impl Served {
         self.lack_in(view.live()?)
     }
 
-    fn moved<'a>(&'a self, view: &'a View) -> impl Iterator<Item = (&'a ServiceStatus, &'a Before)> {
+    fn moved<'a>(&'a self, view: &'a View) -> impl Iterator<Item = (&'a ServiceStatus, &'a ServiceBaseline)> {
         self.services(view).filter(|(service, before)| service.owner.as_ref() != Some(&before.owner))
     }
 }
@@ -137,17 +140,18 @@ fn may_convert_data(service: &Service) -> bool {
             Ok(Runner::Systemd { unit: name } | Runner::Lsb { script: name } | Runner::Ocf { agent: name, .. }) => name,
             Ok(Runner::Builtin) | Err(_) => return false,
         };
-        things(resource).iter().all(|thing| matches!(thing, Thing::Server { .. })) && !keeps_format(&program)
+        things(resource).iter().all(|thing| matches!(thing, FootprintItem::Server { .. })) && !keeps_format(&program)
     };
     let resources = start_order(service);
     let mut used = resources.iter().copied().flat_map(things);
-    used.any(|thing| matches!(thing, Thing::MountPoint { .. } | Thing::Disk(_) | Thing::Volume { .. }))
-        && resources.iter().any(converts)
+    used.any(|thing| {
+        matches!(thing, FootprintItem::MountPoint { .. } | FootprintItem::Disk(_) | FootprintItem::Volume { .. })
+    }) && resources.iter().any(converts)
 }
 
 /// Decides when a wait for services has become an outage.
 #[derive(Default)]
-pub(crate) struct Patience {
+pub(crate) struct OutageTimer {
     /// For each service that has started on another node, or does not pass a check. A restart does not extend it.
     ends: BTreeMap<ServiceName, Time>,
     /// The status loses a failure with the next start.
@@ -156,9 +160,14 @@ pub(crate) struct Patience {
     calm_since: Option<Time>,
 }
 
-impl Patience {
+impl OutageTimer {
     /// Why a service will not be served as before.
-    pub(crate) async fn outage(&mut self, ctx: &Context<'_>, served: &Served, view: &View) -> Result<Option<Text>> {
+    pub(crate) async fn outage(
+        &mut self,
+        ctx: &Context<'_>,
+        served: &ServedServices,
+        view: &View,
+    ) -> Result<Option<Text>> {
         let now = ctx.cluster.now();
         self.calm_since = self.calm_since.or(Some(now)).filter(|_| served.lack(view).is_none());
         if self.calm_since.is_some_and(|since| now.since_ms(since) >= CALM_MS) {
@@ -194,7 +203,7 @@ impl Patience {
 /// The move of services from or to the node of a step.
 pub(crate) struct Handover<'a> {
     pub(crate) ctx: &'a Context<'a>,
-    pub(crate) served: &'a Served,
+    pub(crate) served: &'a ServedServices,
     /// The nodes whose packages the task has updated.
     pub(crate) updated: &'a [NodeName],
 }
@@ -202,8 +211,8 @@ pub(crate) struct Handover<'a> {
 /// `Handover::drain` for a step that has no other note.
 pub(crate) async fn drain(ctx: &Context<'_>, step: &'static str) -> Result<()> {
     let (node, view) = (ctx.node()?, ctx.cluster.view().await);
-    let note = Note::OfStep(step, Some(node));
-    let mut served: Served = ctx.recall(note).await?.unwrap_or_default();
+    let note = NoteKey::OfStep(step, Some(node));
+    let mut served: ServedServices = ctx.recall(note).await?.unwrap_or_default();
     if view.node(node).is_none_or(|own| !own.standby) {
         served.add(view.require_live()?, node);
         ctx.keep(note, &served).await?;
@@ -216,7 +225,7 @@ impl Handover<'_> {
     /// After the request for standby: returns when the node owns no service, and clients are served as before.
     pub(crate) async fn drain(&self) -> Result<()> {
         let (ctx, node) = (self.ctx, self.ctx.node()?);
-        let (deadline, mut patience, mut shown) = (ctx.cluster.deadline(MOVE_WAIT), Patience::default(), None);
+        let (deadline, mut patience, mut shown) = (ctx.cluster.deadline(MOVE_WAIT), OutageTimer::default(), None);
         loop {
             let view = ctx.cluster.view().await;
             let outage = patience.outage(ctx, self.served, &view).await?;
@@ -281,7 +290,7 @@ impl Handover<'_> {
     /// request, as soon as the engine would accept it.
     async fn await_return(&self) -> Result<Option<Text>> {
         let (ctx, deadline) = (self.ctx, self.ctx.cluster.deadline(MOVE_WAIT));
-        let (mut requested, mut patience) = (BTreeSet::new(), Patience::default());
+        let (mut requested, mut patience) = (BTreeSet::new(), OutageTimer::default());
         loop {
             ctx.wait(STEADY, None).await?;
             let view = ctx.cluster.view().await;

@@ -17,7 +17,7 @@ use crate::context::{Context, LOOK_EVERY, saved};
 use crate::failure::{Failure, Result};
 use crate::managers::Nodes;
 use crate::preview::Preview;
-use crate::procedure::{Pause, Procedure, Stage, Terms, called};
+use crate::procedure::{Pause, Preconditions, Procedure, Stage, called};
 use crate::service::copy_secrets;
 use crate::task::Registration;
 
@@ -63,8 +63,8 @@ pub struct PairNode {
 }
 
 /// A user must confirm the fingerprints before a node gets credentials.
-fn unclaimed(step: Step) -> Terms {
-    Terms::of(Claim::Nothing).pausing(if step == Step::Pair { Pause::Confirm } else { Pause::Nothing })
+fn unclaimed(step: Step) -> Preconditions {
+    Preconditions::of(Claim::Nothing).pausing(if step == Step::Pair { Pause::Confirm } else { Pause::Nothing })
 }
 
 impl CreateCluster {
@@ -91,7 +91,7 @@ impl Procedure for CreateCluster {
         stages
     }
 
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
         unclaimed(step)
     }
 
@@ -124,7 +124,7 @@ impl Procedure for ImportCluster {
         [Step::Contact, Step::Pair, Step::Adopt].map(|step| Stage::at(step, &self.node)).into()
     }
 
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
         unclaimed(step)
     }
 
@@ -154,7 +154,7 @@ impl Procedure for PairNode {
         [Step::Contact, Step::Pair].map(|step| Stage::on(step, &nodes)).into()
     }
 
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
         unclaimed(step)
     }
 
@@ -195,8 +195,8 @@ impl Procedure for AddNode {
     }
 
     /// Until the new node is a member, the cluster expects a vote that it does not have.
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
-        if step < Step::ClusterConf { unclaimed(step) } else { Terms::of(Claim::Cluster) }
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
+        if step < Step::ClusterConf { unclaimed(step) } else { Preconditions::of(Claim::Cluster) }
     }
 
     async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {

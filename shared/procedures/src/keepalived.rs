@@ -7,7 +7,7 @@ use std::time::Duration;
 use calls::claims::Claim;
 use imports::take_over::TakeOverStep;
 use serde::{Deserialize, Serialize};
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::model::Service;
 use shared::conf::{Document, Edit, apply, declared};
 use shared::ids::{NodeName, ResourceName, ServiceName};
@@ -21,8 +21,8 @@ use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, refuse};
 use crate::managers::{Nodes, accept, not_formed, not_taken_over};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
-use crate::task::Note;
+use crate::procedure::{Preconditions, Procedure, Stage, called};
+use crate::task::NoteKey;
 
 /// The rest of the pause is for ending keepalived.
 const INSPECTION_LIMIT: Duration = Duration::from_secs(calls::KEEPALIVED_PAUSE_S * 2 / 3);
@@ -46,11 +46,11 @@ pub struct TakeOverKeepalived {
 /// The node that has the addresses of each service.
 pub type Holders = BTreeMap<ServiceName, NodeName>;
 
-const HOLDERS: Note<'static> = Note::OfStep(Step::EndKeepalived.name(), None);
+const HOLDERS: NoteKey<'static> = NoteKey::OfStep(Step::EndKeepalived.name(), None);
 
 fn addresses(service: &Service) -> Vec<&ResourceName> {
     let resources = shared::tree::start_order(service).into_iter();
-    let addresses = resources.filter(|it| things(it).iter().any(|thing| matches!(thing, Thing::Address(_))));
+    let addresses = resources.filter(|it| things(it).iter().any(|thing| matches!(thing, FootprintItem::Address(_))));
     addresses.map(|resource| &resource.name).collect()
 }
 
@@ -176,8 +176,8 @@ impl Procedure for TakeOverKeepalived {
         [Step::Check, Step::Save, Step::EndKeepalived, Step::Start, Step::Autostart].map(Stage::once).into()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Cluster)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Cluster)
     }
 
     async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {

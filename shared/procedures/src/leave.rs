@@ -16,10 +16,10 @@ use shared::status::{Command, only_copy_refusal};
 use crate::cluster::{Cluster, View, model};
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, outdated};
-use crate::handover::{self, Served};
+use crate::handover::{self, ServedServices};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Risk, Stage, Terms, called};
-use crate::task::{Note, Registration};
+use crate::procedure::{Preconditions, Procedure, Risk, Stage, called};
+use crate::task::{NoteKey, Registration};
 
 /// Timeout for a node to move its services away and stop.
 const LEAVE_WAIT: Duration = Duration::from_secs(600);
@@ -72,7 +72,7 @@ pub fn lost_copies(conf: &Conf, node: &NodeName) -> Vec<Text> {
 
 impl DeleteNode {
     async fn has_begun_standby(&self, ctx: &Context<'_>) -> Result<bool> {
-        Ok(ctx.recall::<Served>(Note::OfStep(Step::Leave.name(), Some(&self.node))).await?.is_some())
+        Ok(ctx.recall::<ServedServices>(NoteKey::OfStep(Step::Leave.name(), Some(&self.node))).await?.is_some())
     }
 
     fn edits(&self, text: &str) -> Result<Vec<Edit>> {
@@ -117,11 +117,11 @@ impl Procedure for DeleteNode {
         vec![Stage::at(Step::Leave, &self.node), conf, Stage::at(Step::Forget, &self.node)]
     }
 
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
         match step {
-            Step::Leave => Terms::node(&self.node, Risk::Planned),
-            Step::ClusterConf => Terms::node(&self.node, Risk::None),
-            Step::Forget => Terms::of(Claim::Nothing),
+            Step::Leave => Preconditions::node(&self.node, Risk::Planned),
+            Step::ClusterConf => Preconditions::node(&self.node, Risk::None),
+            Step::Forget => Preconditions::of(Claim::Nothing),
         }
     }
 
@@ -198,8 +198,8 @@ impl Procedure for DestroyCluster {
     }
 
     /// A node that is no longer paired could not end the lease.
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(if step == Step::Leave { Claim::Cluster } else { Claim::Nothing })
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(if step == Step::Leave { Claim::Cluster } else { Claim::Nothing })
     }
 
     /// A node that keeps the configuration and the key would start the services again.

@@ -46,13 +46,13 @@ pub mod take_over;
 pub mod template;
 pub mod witness;
 
-pub use cluster::{Boxed, Cluster, Event, View, check_edits};
+pub use cluster::{BoxFuture, Cluster, Event, View, check_edits};
 pub use failure::{Failure, Result, UnknownName};
 pub use preview::preview;
 pub use procedure::{AnyProcedure, Pause, Stage};
-pub use runner::{End, admit, cancel, run};
+pub use runner::{RunOutcome, admit, cancel, run};
 pub use saved::{SavedTask, StepResult};
-pub use task::{EditConf, Note, Registration, RequestState, StepRecord, StepState, Task, Wish};
+pub use task::{EditConf, NoteKey, Registration, RequestState, StepRecord, StepState, Task, TaskControl};
 
 plans! {
     CreateCluster(join::CreateCluster) is CreateCluster,
@@ -89,8 +89,7 @@ plans! {
 
 named! {
     /// The type of a task.
-    #[schemars(rename = "TaskKind")]
-    pub enum Kind {
+    pub enum TaskKind {
         CreateCluster = "create-cluster",
         ImportCluster = "import-cluster",
         AddNode = "add-node",

@@ -70,9 +70,9 @@ macro_rules! plans {
                 }
             }
 
-            pub fn kind(&self) -> Kind {
+            pub fn kind(&self) -> TaskKind {
                 match self {
-                    $(Self::$variant(_) => Kind::$kind,)+
+                    $(Self::$variant(_) => TaskKind::$kind,)+
                 }
             }
 

@@ -19,10 +19,10 @@ use crate::claims::{STEADY, obstacle};
 use crate::cluster::{Cluster, View, awaits_client_check, is_moving, unsolved};
 use crate::context::Context;
 use crate::failure::{Failure, Result, refuse};
-use crate::handover::{Handover, MOVE_WAIT, Patience, Served, has_given_up};
+use crate::handover::{Handover, MOVE_WAIT, OutageTimer, ServedServices, has_given_up};
 use crate::preview::Preview;
-use crate::procedure::{Pause, Procedure, Risk, Stage, Terms, called};
-use crate::task::{Note, StepState};
+use crate::procedure::{Pause, Preconditions, Procedure, Risk, Stage, called};
+use crate::task::{NoteKey, StepState};
 
 /// How long a step waits for a healthy cluster before it begins. luci may have just started.
 const READY_WAIT: Duration = Duration::from_secs(30);
@@ -52,7 +52,7 @@ pub struct Maintenance {
 
 /// The state of a node before its maintenance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct NodeBefore {
+struct NodeBaseline {
     /// The node was in standby already, and stays so.
     standby: bool,
     /// The node's latest fencing.
@@ -60,7 +60,7 @@ struct NodeBefore {
     /// Saved just before the reboot.
     boot_id: Option<BootId>,
     #[serde(default)]
-    served: Served,
+    served: ServedServices,
 }
 
 /// Why the node cannot update its packages.
@@ -114,12 +114,12 @@ impl Procedure for Maintenance {
         self.nodes.iter().flat_map(|node| turn.iter().map(move |step| Stage::at(*step, node))).collect()
     }
 
-    fn terms(&self, step: Step, node: Option<&NodeName>) -> Terms {
-        let Some(node) = node else { return Terms::of(Claim::Cluster) };
+    fn terms(&self, step: Step, node: Option<&NodeName>) -> Preconditions {
+        let Some(node) = node else { return Preconditions::of(Claim::Cluster) };
         match step {
-            Step::Standby => Terms::node(node, Risk::Planned).pausing(Pause::Stop),
-            Step::Update | Step::Reboot => Terms::node(node, Risk::Planned),
-            Step::Healthy | Step::EndStandby => Terms::node(node, Risk::None),
+            Step::Standby => Preconditions::node(node, Risk::Planned).pausing(Pause::Stop),
+            Step::Update | Step::Reboot => Preconditions::node(node, Risk::Planned),
+            Step::Healthy | Step::EndStandby => Preconditions::node(node, Risk::None),
         }
     }
 
@@ -147,7 +147,7 @@ impl Procedure for Maintenance {
         let earlier = self.nodes.iter().take_while(|other| *other != node).count();
         let updated = if self.update { earlier + usize::from(step > Step::Update) } else { 0 };
         let updated = self.nodes.get(..updated).unwrap_or(&self.nodes);
-        let turn = Turn { ctx, node, updated, served: &Served::default() };
+        let turn = NodeStep { ctx, node, updated, served: &ServedServices::default() };
         match step {
             Step::Standby => turn.standby().await,
             Step::Update => turn.update().await,
@@ -159,28 +159,29 @@ impl Procedure for Maintenance {
 }
 
 /// One step on one node.
-struct Turn<'a> {
+struct NodeStep<'a> {
     ctx: &'a Context<'a>,
     node: &'a NodeName,
     /// The nodes whose packages are updated by now.
     updated: &'a [NodeName],
     /// A wait ends early if one of these services stays unserved.
-    served: &'a Served,
+    served: &'a ServedServices,
 }
 
 /// Returns what the state of the cluster lacks; `None` if a wait is over.
-type Wish<'a> = &'a (dyn Fn(&ClusterStatus, &NodeStatus) -> Option<Text> + Sync);
+type WaitCondition<'a> = &'a (dyn Fn(&ClusterStatus, &NodeStatus) -> Option<Text> + Sync);
 
-impl Turn<'_> {
+impl NodeStep<'_> {
     async fn standby(&self) -> Result<Text> {
         let (ctx, node) = (self.ctx, self.node);
-        let before = match ctx.recall::<NodeBefore>(self.note()).await? {
+        let before = match ctx.recall::<NodeBaseline>(self.note()).await? {
             // An earlier attempt has moved the services, and they may have to return.
             Some(before) if self.is_in_standby().await? => before,
             earlier => {
                 let own = self.wait(READY_WAIT, &|_, _| None).await?;
                 let fenced_at = own.last_fenced.as_ref().map(|fenced| fenced.at);
-                let first = NodeBefore { standby: own.standby, fenced_at, boot_id: None, served: Served::default() };
+                let first =
+                    NodeBaseline { standby: own.standby, fenced_at, boot_id: None, served: ServedServices::default() };
                 let mut before = earlier.unwrap_or(first);
                 if !own.standby {
                     before.served.add(ctx.cluster.view().await.require_live()?, node);
@@ -280,7 +281,7 @@ impl Turn<'_> {
         let fenced_at = own.last_fenced.as_ref().map(|fenced| fenced.at);
         if fenced_at.is_some() && fenced_at != before.fenced_at {
             // Reported once: a retry continues.
-            self.ctx.keep(self.note(), &NodeBefore { fenced_at, ..before }).await?;
+            self.ctx.keep(self.note(), &NodeBaseline { fenced_at, ..before }).await?;
             let text =
                 sentence!("{name} was fenced during its maintenance; find the cause under Events, then retry", name);
             return Err(Failure::refused(text));
@@ -293,15 +294,15 @@ impl Turn<'_> {
         if self.before().await?.standby {
             return Ok("the node was in standby before and stays in standby".into());
         }
-        let note = Note::OfStep(Step::EndStandby.name(), Some(name));
-        let mut served: Served = ctx.recall(note).await?.unwrap_or_default();
+        let note = NoteKey::OfStep(Step::EndStandby.name(), Some(name));
+        let mut served: ServedServices = ctx.recall(note).await?.unwrap_or_default();
         if self.is_in_standby().await? {
             self.wait(READY_WAIT, &|_, _| None).await?;
             served.add(ctx.cluster.view().await.require_live()?, name);
             ctx.keep(note, &served).await?;
             ctx.request(Command::Unstandby { node: name.clone() }).await?;
         }
-        let result = Turn { served: &served, ..*self }.await_rest().await;
+        let result = NodeStep { served: &served, ..*self }.await_rest().await;
         if matches!(result, Err(Failure::Refused(_)))
             && let Some(cause) = served.lack(&ctx.cluster.view().await)
         {
@@ -337,9 +338,9 @@ impl Turn<'_> {
     }
 
     /// Waits until the cluster is healthy, no service moves and `wish` lacks nothing. The step shows what it waits for.
-    async fn wait(&self, limit: Duration, wish: Wish<'_>) -> Result<NodeStatus> {
+    async fn wait(&self, limit: Duration, wish: WaitCondition<'_>) -> Result<NodeStatus> {
         let (ctx, name) = (self.ctx, self.node);
-        let (deadline, mut patience, mut shown) = (ctx.cluster.deadline(limit), Patience::default(), None);
+        let (deadline, mut patience, mut shown) = (ctx.cluster.deadline(limit), OutageTimer::default(), None);
         loop {
             let view = ctx.cluster.view().await;
             let lack = match examine(&view, name, wish) {
@@ -367,11 +368,11 @@ impl Turn<'_> {
         Failure::refused(sentence!("the maintenance of {node} cannot continue: {problem}", node = self.node, problem))
     }
 
-    fn note(&self) -> Note<'_> {
-        Note::OfStep(Step::Standby.name(), Some(self.node))
+    fn note(&self) -> NoteKey<'_> {
+        NoteKey::OfStep(Step::Standby.name(), Some(self.node))
     }
 
-    async fn before(&self) -> Result<NodeBefore> {
+    async fn before(&self) -> Result<NodeBaseline> {
         self.ctx
             .recall(self.note())
             .await?
@@ -380,7 +381,7 @@ impl Turn<'_> {
 }
 
 /// The status of the node if the cluster is healthy and at rest, otherwise what it lacks.
-fn examine(view: &View, name: &NodeName, wish: Wish<'_>) -> std::result::Result<NodeStatus, Text> {
+fn examine(view: &View, name: &NodeName, wish: WaitCondition<'_>) -> std::result::Result<NodeStatus, Text> {
     if let Some(problem) = view.failure() {
         return Err(problem.summary.clone());
     }

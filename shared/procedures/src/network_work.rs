@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use shared::conf::Edit;
 use shared::conf::duration::{is_duration, parse_duration_s};
 use shared::conf::model::Conf;
-use shared::conf::network_work::{INTERRUPTION, INTERRUPTION_S_MAX, UNTIL, Work, slowest_failover_ms};
+use shared::conf::network_work::{ActiveNetworkWork, INTERRUPTION, INTERRUPTION_S_MAX, UNTIL, slowest_failover_ms};
 use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -18,7 +18,7 @@ use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, refuse};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 
 steps! {
     Conf = "network-work-conf": "Write the configuration",
@@ -35,7 +35,7 @@ const NEEDING_NETWORK: [&str; 5] = ["fs", "lvm", "netfs", "clusterfs", "replicat
 pub struct NetworkWork {
     pub nodes: Vec<NodeName>,
     /// `None` ends the work.
-    pub work: Option<Work>,
+    pub work: Option<ActiveNetworkWork>,
 }
 
 /// What a configuration rides out, and what that costs.
@@ -68,15 +68,18 @@ impl NetworkWork {
         } else {
             seconds("duration", duration, (interruption_s, DURATION_S_MAX))?
         };
-        Self::plan(cluster, Some(Work { interruption_s, until: Time((cluster.now().0 / 1000 + duration_s) * 1000) }))
-            .await
+        Self::plan(
+            cluster,
+            Some(ActiveNetworkWork { interruption_s, until: Time((cluster.now().0 / 1000 + duration_s) * 1000) }),
+        )
+        .await
     }
 
     pub async fn end(cluster: &dyn Cluster) -> Result<(Self, Sentence)> {
         Self::plan(cluster, None).await
     }
 
-    async fn plan(cluster: &dyn Cluster, work: Option<Work>) -> Result<(Self, Sentence)> {
+    async fn plan(cluster: &dyn Cluster, work: Option<ActiveNetworkWork>) -> Result<(Self, Sentence)> {
         let (conf, view) = (check_edits(&cluster.conf().await?, &[edit(work)])?, cluster.view().await);
         let nodes = Vec::from_iter(conf.nodes.iter().map(|node| node.name.clone()));
         let absent = nodes.iter().filter(|node| !view.is_member(node));
@@ -108,7 +111,7 @@ impl NetworkWork {
     }
 }
 
-fn edit(work: Option<Work>) -> Edit {
+fn edit(work: Option<ActiveNetworkWork>) -> Edit {
     let values = [(INTERRUPTION, work.map(|it| it.interruption_s)), (UNTIL, work.map(|it| it.until.0 / 1000))];
     Edit::SetTotem {
         attributes: values.into_iter().map(|(name, value)| (name.to_owned(), value.map(|it| it.to_string()))).collect(),
@@ -142,8 +145,8 @@ impl Procedure for NetworkWork {
         vec![Stage::once(Step::Conf), Stage::on(Step::Times, &self.nodes)]
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Cluster)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Cluster)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

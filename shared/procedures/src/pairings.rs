@@ -34,7 +34,8 @@ pub struct Pairing {
 
 /// The result of a revocation.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct Revoked {
+#[schemars(rename = "Revoked")]
+pub struct RevocationResult {
     pub summary: Text,
     /// Nodes on which the manager may still be paired.
     pub gaps: Vec<Text>,
@@ -115,7 +116,7 @@ fn readable_secrets(text: &str) -> Vec<Sentence> {
 }
 
 /// Fails unless at least one node has saved the revocation.
-pub async fn revoke(cluster: &dyn Cluster, typed: &str) -> Result<Revoked> {
+pub async fn revoke(cluster: &dyn Cluster, typed: &str) -> Result<RevocationResult> {
     let ((fingerprint, name), nodes) = (Pairings::read(cluster).await?.find(typed)?, cluster.nodes().await?);
     let (revocation, text) = (Revocation { fingerprint }, cluster.conf().await?);
     let answers = join_all(nodes.iter().map(|node| cluster.call(node, calls::REVOKE, &revocation))).await;
@@ -133,7 +134,7 @@ pub async fn revoke(cluster: &dyn Cluster, typed: &str) -> Result<Revoked> {
             why = error.text()
         )
     });
-    Ok(Revoked {
+    Ok(RevocationResult {
         summary: sentence!("{name} is revoked on {nodes}.", name, nodes = listed(done.iter().map(|it| it.0))).into(),
         gaps: gaps.map(Text::from).collect(),
         to_replace: readable_secrets(&text).into_iter().map(Text::from).collect(),

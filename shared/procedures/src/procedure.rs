@@ -9,7 +9,7 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::Command;
 
-use crate::cluster::{Boxed, Cluster};
+use crate::cluster::{BoxFuture, Cluster};
 use crate::context::Context;
 use crate::failure::{Failure, Result, UnknownName};
 use crate::preview::Preview;
@@ -37,7 +37,7 @@ pub(crate) trait Procedure: Sync {
     fn stages(&self) -> Vec<Stage<Self::Step>>;
 
     /// `node`: the first node of the stage.
-    fn terms(&self, step: Self::Step, node: Option<&NodeName>) -> Terms;
+    fn terms(&self, step: Self::Step, node: Option<&NodeName>) -> Preconditions;
 
     /// Fails if it must not begin now. Changes nothing. It runs again when the turn of the task has come.
     fn review(&self, _cluster: &dyn Cluster) -> impl Future<Output = Result<()>> + Send {
@@ -91,7 +91,7 @@ impl<S> Stage<S> {
 
 /// What must hold before a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Terms {
+pub struct Preconditions {
     pub claim: Claim,
     pub risk: Risk,
     pub pause: Pause,
@@ -118,7 +118,7 @@ pub enum Pause {
     Stop,
 }
 
-impl Terms {
+impl Preconditions {
     pub(crate) fn of(claim: Claim) -> Self {
         Self { claim, risk: Risk::None, pause: Pause::Nothing }
     }
@@ -150,15 +150,15 @@ pub trait AnyProcedure: Sync {
 
     fn line_limit(&self) -> Duration;
 
-    fn terms(&self, step: &StepRecord) -> Result<Terms>;
+    fn terms(&self, step: &StepRecord) -> Result<Preconditions>;
 
-    fn review<'a>(&'a self, cluster: &'a dyn Cluster) -> Boxed<'a, Result<()>>;
+    fn review<'a>(&'a self, cluster: &'a dyn Cluster) -> BoxFuture<'a, Result<()>>;
 
-    fn preview<'a>(&'a self, preview: &'a mut Preview<'_>) -> Boxed<'a, Result<()>>;
+    fn preview<'a>(&'a self, preview: &'a mut Preview<'_>) -> BoxFuture<'a, Result<()>>;
 
-    fn perform<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<Text>>;
+    fn perform<'a>(&'a self, ctx: &'a Context<'a>) -> BoxFuture<'a, Result<Text>>;
 
-    fn undo<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<()>>;
+    fn undo<'a>(&'a self, ctx: &'a Context<'a>) -> BoxFuture<'a, Result<()>>;
 }
 
 fn parse<S: Steps>(step: &StepRecord) -> Result<S> {
@@ -202,19 +202,19 @@ impl<P: Procedure> AnyProcedure for P {
         P::LINE_LIMIT
     }
 
-    fn terms(&self, step: &StepRecord) -> Result<Terms> {
+    fn terms(&self, step: &StepRecord) -> Result<Preconditions> {
         Ok(Procedure::terms(self, parse(step)?, step.node.as_ref()))
     }
 
-    fn review<'a>(&'a self, cluster: &'a dyn Cluster) -> Boxed<'a, Result<()>> {
+    fn review<'a>(&'a self, cluster: &'a dyn Cluster) -> BoxFuture<'a, Result<()>> {
         Box::pin(Procedure::review(self, cluster))
     }
 
-    fn preview<'a>(&'a self, preview: &'a mut Preview<'_>) -> Boxed<'a, Result<()>> {
+    fn preview<'a>(&'a self, preview: &'a mut Preview<'_>) -> BoxFuture<'a, Result<()>> {
         Box::pin(Procedure::preview(self, preview))
     }
 
-    fn perform<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<Text>> {
+    fn perform<'a>(&'a self, ctx: &'a Context<'a>) -> BoxFuture<'a, Result<Text>> {
         Box::pin(async move {
             let step = parse(ctx.step)?;
             Box::pin(self.guard(step, ctx)).await?;
@@ -222,7 +222,7 @@ impl<P: Procedure> AnyProcedure for P {
         })
     }
 
-    fn undo<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<()>> {
+    fn undo<'a>(&'a self, ctx: &'a Context<'a>) -> BoxFuture<'a, Result<()>> {
         Box::pin(Procedure::undo(self, ctx))
     }
 }

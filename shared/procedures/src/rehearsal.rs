@@ -16,7 +16,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result, outdated};
 use crate::handover::CALM_MS;
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::Start;
 use crate::task::StepRecord;
 
@@ -93,8 +93,8 @@ impl Procedure for Rehearsal {
         self.nodes.iter().map(|node| Stage::at(Step::Start, node)).collect()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Cluster)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Cluster)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use calls::claims::Claim;
 use management::formats::period::Clock;
 use management::setup::databases::backups::{
-    self, Configuration, RepositoryFacts, RepositoryQuery, RepositoryReport, RestoreEntries, RestoreOptions,
-    RestoreReview, Restoring, Setup, Work, WorkKind, Writer,
+    self, BackupWorkRequest, Configuration, RepositoryFacts, RepositoryQuery, RepositoryReport, RestoreContext,
+    RestoreEntries, RestoreOptions, RestoreReview, Setup, WorkKind, Writer,
 };
 use management::setup::databases::words;
 use serde::{Deserialize, Serialize};
@@ -28,9 +28,9 @@ use crate::context::{Context, LOOK_EVERY, saved};
 use crate::database::{answer, follow, require_in_service};
 use crate::failure::{Failure, Result};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::Start;
-use crate::task::{Note, Wish};
+use crate::task::{NoteKey, TaskControl};
 
 /// A stop writes all changed pages, and a start syncs all files.
 const SERVER_WAIT: Duration = Duration::from_secs(1800);
@@ -39,9 +39,9 @@ const REQUEST_EVERY: Duration = Duration::from_secs(10);
 /// The node repeats a failed start by itself.
 const FAILURE_WAIT: Duration = Duration::from_secs(60);
 /// Whether this task has stopped the service.
-const HAS_STOPPED: Note<'static> = Note::OfStep("restore-replace", None);
+const HAS_STOPPED: NoteKey<'static> = NoteKey::OfStep("restore-replace", None);
 /// The term of the database and the time, when its data was replaced.
-const REPLACED: Note<'static> = Note::OfStep("restore-promote", None);
+const REPLACED: NoteKey<'static> = NoteKey::OfStep("restore-promote", None);
 
 steps! {
     Passwords = "service-passwords": "Store the passwords",
@@ -140,7 +140,7 @@ impl Restore {
             !setup.is_repository_of(configured) && last_writer.is_none_or(|it| Some(it) == other_writer.as_ref());
         let is_fresh =
             has_other || is_of_others || status.is_some_and(|it| it.term == 0 && configured.backup().is_none());
-        let restoring = Restoring {
+        let restoring = RestoreContext {
             database: configured,
             setup: &setup,
             target_us,
@@ -186,8 +186,8 @@ impl Restore {
         Ok(backups::restore_edit(&Document::parse(text).0, &self.service, setup, &added, &more))
     }
 
-    fn work(&self, kind: WorkKind) -> Work {
-        Work { repository: self.setup.query(None), number: self.number, kind, options: self.options }
+    fn work(&self, kind: WorkKind) -> BackupWorkRequest {
+        BackupWorkRequest { repository: self.setup.query(None), number: self.number, kind, options: self.options }
     }
 
     async fn on_node(&self, ctx: &Context<'_>, kind: WorkKind) -> Result<Text> {
@@ -270,7 +270,7 @@ impl Restore {
         }
         self.stop(ctx).await?;
         let released = self.on_node(ctx, WorkKind::Release { target_us: self.target_us }).await?;
-        if ctx.task.wish().await? == Wish::Cancel {
+        if ctx.task.wish().await? == TaskControl::Cancel {
             return Err(Failure::Canceled);
         }
         let term = database(&ctx.cluster.view().await, &self.service).map(|database| database.term);
@@ -370,8 +370,8 @@ impl Procedure for Restore {
         stages
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(if self.is_test { Claim::Nothing } else { Claim::Cluster })
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(if self.is_test { Claim::Nothing } else { Claim::Cluster })
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use calls::claims::Claim;
 use management::judgement::health::titles;
-use management::setup::databases::progress::{Follower, Progress};
+use management::setup::databases::progress::{CopyWait, Progress};
 use management::setup::databases::{edits, words};
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, Edit};
@@ -19,7 +19,7 @@ use crate::cluster::{Cluster, model};
 use crate::context::{Context, LOOK_EVERY, saved};
 use crate::failure::{Failure, Result};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::Start;
 
 /// How long a running copy may wait for its turn. The previous one must catch up first.
@@ -67,14 +67,14 @@ impl RollingRestart {
         if edits::find(&conf, &self.service)?.1.restart() >= self.number {
             return Ok(Vec::new());
         }
-        let change = edits::Change { restart: Some(self.number), ..edits::Change::default() };
+        let change = edits::SettingsChange { restart: Some(self.number), ..edits::SettingsChange::default() };
         Ok(vec![edits::change(&Document::parse(text).0, &conf, &self.service, &change)?])
     }
 
     /// Returns when the server on the step's node has restarted and is in service again.
     async fn follow(&self, ctx: &Context<'_>) -> Result<Text> {
         let (node, turn) = (ctx.node()?, ctx.cluster.deadline(TURN_WAIT));
-        let mut follower = Follower::new(node.clone(), ctx.cluster.now());
+        let mut follower = CopyWait::new(node.clone(), ctx.cluster.now());
         loop {
             let view = ctx.cluster.view().await;
             let database = view.live().and_then(|status| status.service(&self.service)?.database.as_deref());
@@ -110,8 +110,8 @@ impl Procedure for RollingRestart {
         [Stage::once(Step::Request)].into_iter().chain(restarts).chain([Stage::once(Step::Start)]).collect()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Cluster)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Cluster)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

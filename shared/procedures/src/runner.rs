@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::preview::preview;
 use crate::procedure::{AnyProcedure, Pause};
-use crate::task::{StepRecord, StepState, Task, Wish};
+use crate::task::{StepRecord, StepState, Task, TaskControl};
 
 /// A run that begins later than this after its task was started counts as resumed.
 const AT_ONCE_MS: u64 = 30_000;
@@ -22,7 +22,7 @@ const STATUS_WAIT: Duration = Duration::from_secs(30);
 
 /// Why a run has ended.
 #[derive(Debug)]
-pub enum End {
+pub enum RunOutcome {
     Done,
     /// The steps of one stage that failed. Another run repeats them.
     Failed(Vec<(StepRecord, Failure)>),
@@ -75,7 +75,7 @@ pub async fn admit(procedure: &dyn AnyProcedure, steps: &[StepRecord], cluster: 
 }
 
 /// Runs the open steps of a task. The only error is `Failure::Store`: the caller runs the task again later.
-pub async fn run(procedure: &dyn AnyProcedure, cluster: &dyn Cluster, task: &dyn Task) -> Result<End> {
+pub async fn run(procedure: &dyn AnyProcedure, cluster: &dyn Cluster, task: &dyn Task) -> Result<RunOutcome> {
     let was_interrupted = task.steps().await?.iter().any(|step| step.state == StepState::Running);
     let is_resumed = cluster.now().since_ms(task.started()) > AT_ONCE_MS;
     let mut run =
@@ -124,9 +124,9 @@ impl<'a> Run<'a> {
     }
 
     /// Returns `None` if there is more to do.
-    async fn next_stage(&mut self) -> Result<Option<End>> {
+    async fn next_stage(&mut self) -> Result<Option<RunOutcome>> {
         let steps = self.task.steps().await?;
-        let Some(first) = open_steps(&steps).next() else { return Ok(Some(End::Done)) };
+        let Some(first) = open_steps(&steps).next() else { return Ok(Some(RunOutcome::Done)) };
         let stage: Vec<&StepRecord> = open_steps(&steps).filter(|step| step.stage == first.stage).collect();
         let results = match self.prepare(&steps, first).await {
             Ok(Some(end)) => return Ok(Some(end)),
@@ -140,20 +140,20 @@ impl<'a> Run<'a> {
         for (step, result) in stage.into_iter().zip(results) {
             match result {
                 Ok(()) => {}
-                Err(Failure::Canceled) => return Ok(Some(End::Canceled)),
+                Err(Failure::Canceled) => return Ok(Some(RunOutcome::Canceled)),
                 Err(error @ Failure::Store(_)) => return Err(error),
                 Err(error) => failed.push((step.clone(), error)),
             }
         }
-        Ok((!failed.is_empty()).then_some(End::Failed(failed)))
+        Ok((!failed.is_empty()).then_some(RunOutcome::Failed(failed)))
     }
 
     /// Returns `None` when the stage may run.
-    async fn prepare(&mut self, steps: &[StepRecord], first: &StepRecord) -> Result<Option<End>> {
+    async fn prepare(&mut self, steps: &[StepRecord], first: &StepRecord) -> Result<Option<RunOutcome>> {
         let (procedure, cluster, task) = (self.procedure, self.cluster, self.task);
         let (ctx, terms) = (self.context(first), procedure.terms(first)?);
         if terms.pause == Pause::Confirm && !task.is_confirmed(first).await? {
-            return Ok(Some(End::Unconfirmed));
+            return Ok(Some(RunOutcome::Unconfirmed));
         }
         let may_stop = terms.pause == Pause::Stop && !first.has_begun;
         if let Some(end) = wished_end(task, may_stop).await? {
@@ -193,10 +193,10 @@ impl<'a> Run<'a> {
     }
 }
 
-async fn wished_end(task: &dyn Task, may_stop: bool) -> Result<Option<End>> {
+async fn wished_end(task: &dyn Task, may_stop: bool) -> Result<Option<RunOutcome>> {
     Ok(match task.wish().await? {
-        Wish::Cancel => Some(End::Canceled),
-        Wish::Stop if may_stop => Some(End::Stopped),
-        Wish::Stop | Wish::Continue => None,
+        TaskControl::Cancel => Some(RunOutcome::Canceled),
+        TaskControl::Stop if may_stop => Some(RunOutcome::Stopped),
+        TaskControl::Stop | TaskControl::Continue => None,
     })
 }

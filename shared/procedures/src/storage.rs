@@ -5,7 +5,7 @@ use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::judgement::checks::Severity;
 use management::setup::review::Finding;
-use management::setup::storage::{self, Inspect, Inspected, NodeFacts, Plan, StepRequest};
+use management::setup::storage::{self, InspectionRequest, NodeFacts, Plan, ReceivedInspection, StepRequest};
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, Edit, load};
 use shared::ids::NodeName;
@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, outdated};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 
 steps! {
     Prepare = "storage": "Prepare the storage",
@@ -58,9 +58,9 @@ pub async fn facts(cluster: &dyn Cluster) -> Result<Vec<NodeFacts>> {
     Ok(nodes.into_iter().zip(found).map(facts).collect())
 }
 
-async fn inspect(cluster: &dyn Cluster, node: NodeName, subjects: Inspect) -> Inspected {
+async fn inspect(cluster: &dyn Cluster, node: NodeName, subjects: InspectionRequest) -> ReceivedInspection {
     let result = cluster.call(&node, calls::INSPECT_STORAGE, &subjects).await.map_err(|error| error.to_string());
-    Inspected { node, subjects, result, received_ms: cluster.now().0 }
+    ReceivedInspection { node, subjects, result, received_ms: cluster.now().0 }
 }
 
 impl Storage {
@@ -74,7 +74,8 @@ impl Storage {
             findings.extend(storage::check_edits(plan, &current, &facts));
         }
         if !has_errors(&findings) {
-            let asked = |it: &NodeFacts| Some(inspect(cluster, it.name.clone(), Inspect::of(plan, &it.name, conf)?));
+            let asked =
+                |it: &NodeFacts| Some(inspect(cluster, it.name.clone(), InspectionRequest::of(plan, &it.name, conf)?));
             let asked: Vec<_> = facts.iter().filter_map(asked).collect();
             findings.extend(storage::check_inspections(plan, &join_all(asked).await));
         }
@@ -134,8 +135,8 @@ impl Procedure for Storage {
         stages.chain([Stage::once(Step::Compare)]).collect()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

@@ -21,7 +21,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result, refuse};
 use crate::managers::{Nodes, accept, not_formed, not_taken_over};
 use crate::preview::Preview;
-use crate::procedure::{Pause, Procedure, Stage, Terms, called};
+use crate::procedure::{Pause, Preconditions, Procedure, Stage, called};
 use crate::task::Registration;
 
 steps! {
@@ -42,13 +42,13 @@ steps! {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TakeOver {
     pub nodes: Vec<NodeName>,
-    pub source: Source,
+    pub source: ConfSource,
 }
 
 /// Where cluster.conf comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Source {
+pub enum ConfSource {
     /// The CIB as it is now, which is not stored because it contains passwords. While Pacemaker runs, the record of an
     /// earlier take-over is never used: the CIB may have changed since.
     Cib {
@@ -102,9 +102,9 @@ impl TakeOver {
     async fn conf_text(&self, cluster: &dyn Cluster) -> Result<String> {
         let nodes = self.nodes(cluster);
         match &self.source {
-            Source::File(text) => Ok(text.clone()),
-            Source::Record => nodes.record(nodes.first()?).await?.ok_or_else(not_taken_over),
-            Source::Cib { answers, previewed } => {
+            ConfSource::File(text) => Ok(text.clone()),
+            ConfSource::Record => nodes.record(nodes.first()?).await?.ok_or_else(not_taken_over),
+            ConfSource::Cib { answers, previewed } => {
                 let files = cluster.call(nodes.first()?, calls::PACEMAKER_FILES, &()).await?;
                 let import = translate(files, Answers(answers.clone()));
                 let document =
@@ -133,7 +133,7 @@ impl TakeOver {
         let (cluster, nodes) = (ctx.cluster, self.nodes(ctx.cluster));
         let mut text = self.conf_text(cluster).await?;
         // A password that is moved later restarts its resource.
-        if matches!(self.source, Source::Cib { .. }) {
+        if matches!(self.source, ConfSource::Cib { .. }) {
             let mut document = Document::parse(&text).0;
             for (name, value) in sealed::extract(&mut document, || cluster.unique()) {
                 let secret = Secret { value };
@@ -185,15 +185,15 @@ impl Procedure for TakeOver {
     fn stages(&self) -> Vec<Stage<Step>> {
         let all = |step| Stage::on(step, &self.nodes);
         let mut stages = vec![all(Step::Contact), all(Step::Pair)];
-        if self.source != Source::Record {
+        if self.source != ConfSource::Record {
             stages.extend([Step::Check, Step::Recheck, Step::Hold].map(Stage::once));
         }
         stages.extend([all(Step::StopPacemaker), all(Step::StartRgmanager), Stage::once(Step::End)]);
         stages
     }
 
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
-        let terms = Terms::of(if step < Step::Recheck { Claim::Nothing } else { Claim::Cluster });
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
+        let terms = Preconditions::of(if step < Step::Recheck { Claim::Nothing } else { Claim::Cluster });
         if matches!(step, Step::Pair | Step::Recheck) { terms.pausing(Pause::Confirm) } else { terms }
     }
 

@@ -9,7 +9,7 @@ use shared::ids::{ConfVersion, NodeName, Time};
 use shared::sentence::Text;
 use shared::status::Command;
 
-use crate::cluster::Boxed;
+use crate::cluster::BoxFuture;
 use crate::failure::Result;
 
 /// Turns the text of the latest cluster.conf into that of the next version.
@@ -25,35 +25,35 @@ pub trait Task: Sync {
     fn started(&self) -> Time;
 
     /// In the order of their stages.
-    fn steps(&self) -> Boxed<'_, Result<Vec<StepRecord>>>;
+    fn steps(&self) -> BoxFuture<'_, Result<Vec<StepRecord>>>;
 
-    fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, text: &'a Text) -> Boxed<'a, Result<()>>;
+    fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, text: &'a Text) -> BoxFuture<'a, Result<()>>;
 
     /// Shows what a step waits for.
-    fn say<'a>(&'a self, step: &'a StepRecord, text: &'a Text) -> Boxed<'a, Result<()>>;
+    fn say<'a>(&'a self, step: &'a StepRecord, text: &'a Text) -> BoxFuture<'a, Result<()>>;
 
-    fn wish(&self) -> Boxed<'_, Result<Wish>>;
+    fn wish(&self) -> BoxFuture<'_, Result<TaskControl>>;
 
     /// Whether the user has confirmed the results of the steps before this one.
-    fn is_confirmed<'a>(&'a self, step: &'a StepRecord) -> Boxed<'a, Result<bool>>;
+    fn is_confirmed<'a>(&'a self, step: &'a StepRecord) -> BoxFuture<'a, Result<bool>>;
 
-    fn note<'a>(&'a self, note: Note<'a>) -> Boxed<'a, Result<Option<Value>>>;
+    fn note<'a>(&'a self, note: NoteKey<'a>) -> BoxFuture<'a, Result<Option<Value>>>;
 
-    fn set_note<'a>(&'a self, note: Note<'a>, value: Value) -> Boxed<'a, Result<()>>;
+    fn set_note<'a>(&'a self, note: NoteKey<'a>, value: Value) -> BoxFuture<'a, Result<()>>;
 
     /// The password or key that the user has supplied for this step. It is not saved.
     fn secret(&self, step: &StepRecord) -> Option<String>;
 
     /// Saves a new version of cluster.conf on all members.
-    fn save<'a>(&'a self, message: Text, edit: EditConf<'a>) -> Boxed<'a, Result<ConfVersion>>;
+    fn save<'a>(&'a self, message: Text, edit: EditConf<'a>) -> BoxFuture<'a, Result<ConfVersion>>;
 
     /// Sends a request to the cluster, unless the task has sent one with this word.
-    fn send<'a>(&'a self, word: &'a str, command: Command) -> Boxed<'a, Result<()>>;
+    fn send<'a>(&'a self, word: &'a str, command: Command) -> BoxFuture<'a, Result<()>>;
 
-    fn request<'a>(&'a self, word: &'a str) -> Boxed<'a, Result<RequestState>>;
+    fn request<'a>(&'a self, word: &'a str) -> BoxFuture<'a, Result<RequestState>>;
 
     /// Changes what the program itself knows about a node or the cluster.
-    fn register<'a>(&'a self, step: &'a StepRecord, what: Registration) -> Boxed<'a, Result<Text>>;
+    fn register<'a>(&'a self, step: &'a StepRecord, what: Registration) -> BoxFuture<'a, Result<Text>>;
 }
 
 named! {
@@ -82,7 +82,7 @@ pub struct StepRecord {
 
 /// What the user wants of a running task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wish {
+pub enum TaskControl {
     Continue,
     /// End before the next step that allows it.
     Stop,
@@ -91,19 +91,19 @@ pub enum Wish {
 
 /// What a procedure saves beside its steps.
 #[derive(Debug, Clone, Copy)]
-pub enum Note<'a> {
+pub enum NoteKey<'a> {
     /// Of the step with this name on this node.
     OfStep(&'static str, Option<&'a NodeName>),
     /// A `fence_test::Check`. luci keeps all of them for its pages; no procedure reads one.
     FenceCheck,
     /// The `fence_test::PowerCycle` of a node.
     PowerCycle(&'a NodeName),
-    /// A `drill::Record`.
+    /// A `DrillRecord`.
     Drill,
 }
 
 /// A key that is unique within the task.
-impl fmt::Display for Note<'_> {
+impl fmt::Display for NoteKey<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OfStep(step, node) => write!(f, "{step}/{}", node.map_or("", NodeName::as_str)),

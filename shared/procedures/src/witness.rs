@@ -16,7 +16,7 @@ use crate::cluster::{Cluster, model};
 use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, refuse};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 
 steps! {
     Certificate = "witness-certificate": "Update the certificate",
@@ -101,8 +101,8 @@ impl Procedure for Witness {
     }
 
     /// The votes change.
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Cluster)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Cluster)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

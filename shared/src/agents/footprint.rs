@@ -9,14 +9,14 @@ use std::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::mapping::{self, Mapped, Runner};
+use super::mapping::{self, MappedResource, Runner};
 use crate::conf::model::{Resource, Service};
 use crate::ids::{ResourceName, ServiceName};
 
 /// Something that a resource occupies.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Thing {
+pub enum FootprintItem {
     Address(IpAddr),
     /// A block device with a file system that only one node may mount, or a DRBD resource.
     Disk(String),
@@ -93,27 +93,29 @@ const SERVERS: &[(&str, &[&str], &str)] = &[
 ];
 
 /// The footprint of a resource; empty for types without a known footprint.
-pub fn things(resource: &Resource) -> Vec<Thing> {
+pub fn things(resource: &Resource) -> Vec<FootprintItem> {
     // Its copies run on every node, and the copy and its promotion would collide.
     if resource.kind == crate::conf::replicated::ELEMENT {
         return Vec::new();
     }
-    let Ok(Mapped { runner, parameters }) = mapping::map(resource) else { return Vec::new() };
+    let Ok(MappedResource { runner, parameters }) = mapping::map(resource) else { return Vec::new() };
     let value = |name: &str| parameters.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
     match runner {
         Runner::Systemd { unit } => {
-            vec![Thing::Server { agent: "systemd".to_owned(), own: vec![unit], config: String::new() }]
+            vec![FootprintItem::Server { agent: "systemd".to_owned(), own: vec![unit], config: String::new() }]
         }
         Runner::Ocf { agent, .. } => match agent.as_str() {
-            "IPaddr2" | "IPaddr" => value("ip").and_then(parse_address).map(Thing::Address).into_iter().collect(),
+            "IPaddr2" | "IPaddr" => {
+                value("ip").and_then(parse_address).map(FootprintItem::Address).into_iter().collect()
+            }
             "Filesystem" => {
                 let (Some(device), Some(path)) = (value("device"), value("directory")) else { return Vec::new() };
                 let device = disk_name(device);
                 let is_cluster_file_system =
                     resource.kind == "clusterfs" && !value("fstype").is_some_and(is_local_file_system);
                 let is_shared = is_cluster_file_system || !is_disk(&device, value("fstype"), value("options"));
-                let disk = (!is_shared).then(|| Thing::Disk(device.clone()));
-                disk.into_iter().chain([Thing::MountPoint { path: folder_name(path), device }]).collect()
+                let disk = (!is_shared).then(|| FootprintItem::Disk(device.clone()));
+                disk.into_iter().chain([FootprintItem::MountPoint { path: folder_name(path), device }]).collect()
             }
             "LVM-activate" | "LVM" => {
                 let group = value("vgname").or(value("volgrpname"));
@@ -121,24 +123,24 @@ pub fn things(resource: &Resource) -> Vec<Thing> {
                 let volume = value("lvname").map(str::to_owned);
                 group
                     .filter(|_| !is_shared)
-                    .map(|group| Thing::Volume { group: group.to_owned(), volume })
+                    .map(|group| FootprintItem::Volume { group: group.to_owned(), volume })
                     .into_iter()
                     .collect()
             }
-            "drbd" => value("resource").map(|name| Thing::Disk(format!("drbd:{name}"))).into_iter().collect(),
+            "drbd" => value("resource").map(|name| FootprintItem::Disk(format!("drbd:{name}"))).into_iter().collect(),
             "compose" => {
                 let own = crate::conf::compose::Application::of(resource).map(|it| vec![it.project]);
-                own.map(|own| Thing::Server { agent: "compose".to_owned(), own, config: String::new() })
+                own.map(|own| FootprintItem::Server { agent: "compose".to_owned(), own, config: String::new() })
                     .into_iter()
                     .collect()
             }
             "exportfs" => {
                 let (Some(path), Some(client)) = (value("directory"), value("clientspec")) else { return Vec::new() };
-                vec![Thing::Export { path: folder_name(path), client: client.to_owned() }]
+                vec![FootprintItem::Export { path: folder_name(path), client: client.to_owned() }]
             }
             agent => {
                 let server = SERVERS.iter().find(|(name, _, _)| *name == agent);
-                let server = server.map(|(_, own, config)| Thing::Server {
+                let server = server.map(|(_, own, config)| FootprintItem::Server {
                     agent: agent.to_owned(),
                     own: own.iter().map(|name| format!("{name}={}", value(name).unwrap_or_default())).collect(),
                     config: value(config).unwrap_or_default().to_owned(),
@@ -163,8 +165,8 @@ const CLOUD_ADDRESSES: [(&str, &str); 9] = [
     ("openstack-floating-ip", "ip_id"),
 ];
 
-/// The agent and the address, or the port of a load balancer's health probe. It is no `Thing`, because the same service
-/// usually has an `<ip>` with this address, and released members do not know it.
+/// The agent and the address, or the port of a load balancer's health probe. It is no `FootprintItem`, because the
+/// same service usually has an `<ip>` with this address, and released members do not know it.
 pub fn cloud_address(resource: &Resource) -> Option<(&'static str, String)> {
     let agent = resource.attributes.get("type").filter(|_| resource.kind == "ocf")?;
     let (agent, parameter) = CLOUD_ADDRESSES.iter().find(|(name, _)| name == agent)?;
@@ -233,7 +235,7 @@ fn folder_name(path: &str) -> String {
     format!("/{}", parts.join("/"))
 }
 
-impl Thing {
+impl FootprintItem {
     /// Whether only one node may use it at a time.
     pub fn is_for_one_node(&self) -> bool {
         matches!(self, Self::Address(_) | Self::Disk(_) | Self::Volume { .. })
@@ -272,7 +274,8 @@ impl Thing {
 
 /// A service that conflicts with a given service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-pub struct Rival {
+#[schemars(rename = "Rival")]
+pub struct ServiceConflict {
     pub service: ServiceName,
     /// The rival's resource that collides.
     pub resource: ResourceName,
@@ -283,15 +286,15 @@ pub struct Rival {
 }
 
 /// Services that collide with others, by name.
-pub type Rivals = BTreeMap<ServiceName, Vec<Rival>>;
+pub type ServiceConflicts = BTreeMap<ServiceName, Vec<ServiceConflict>>;
 
 /// A resource is compared with at most this many others that occupy the same thing. A valid configuration has at most
 /// two; the limit keeps a malicious one from taking minutes to load.
 const COMPARED_MAX: usize = 64;
 
 /// Pairs of resources that cannot both run: both list indexes, and the thing that the second occupies.
-pub fn collisions<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Vec<(usize, usize, Thing)> {
-    let mut users: BTreeMap<String, Vec<(usize, Thing)>> = BTreeMap::new();
+pub fn collisions<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Vec<(usize, usize, FootprintItem)> {
+    let mut users: BTreeMap<String, Vec<(usize, FootprintItem)>> = BTreeMap::new();
     let mut found = Vec::new();
     for (second, resource) in resources.into_iter().enumerate() {
         for thing in things(resource) {
@@ -309,19 +312,19 @@ pub fn collisions<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Vec<
 }
 
 /// Which services collide with which.
-pub fn rivals(services: &[Service]) -> Rivals {
+pub fn rivals(services: &[Service]) -> ServiceConflicts {
     let resources: Vec<(&ServiceName, &Resource)> = services
         .iter()
         .flat_map(|service| crate::tree::start_order(service).into_iter().map(|resource| (&service.name, resource)))
         .collect();
-    let mut rivals = Rivals::new();
+    let mut rivals = ServiceConflicts::new();
     for (first, second, thing) in collisions(resources.iter().map(|(_, resource)| *resource)) {
         let (first, second) = (resources[first], resources[second]);
         if first.0 == second.0 {
             continue;
         }
         for ((service, _), (other, resource), is_first) in [(second, first, true), (first, second, false)] {
-            let rival = Rival {
+            let rival = ServiceConflict {
                 service: other.clone(),
                 resource: resource.name.clone(),
                 anywhere: thing.is_for_one_node(),

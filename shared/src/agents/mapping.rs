@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::kinds::{Becomes, Compose, KINDS, Kind, Runs};
+use super::kinds::{AttributeMapping, Compose, KINDS, ResourceKind, Runs};
 use crate::conf::compose::Application;
 use crate::conf::model::{Conf, Resource};
 use crate::conf::replicated;
@@ -45,7 +45,7 @@ impl Runner {
 
 /// A resource, ready for its runner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mapped {
+pub struct MappedResource {
     pub runner: Runner,
     /// Names and values as the agent expects them, without `OCF_RESKEY_`.
     pub parameters: BTreeMap<String, String>,
@@ -122,26 +122,31 @@ pub fn instance(resource: &Resource) -> Option<&str> {
 }
 
 /// Looks up a resource type; `None` if it is unknown.
-pub fn kind(name: &str) -> Option<&'static Kind> {
+pub fn kind(name: &str) -> Option<&'static ResourceKind> {
     KINDS.iter().find(|kind| kind.name == name)
 }
 
 /// All types, in the order in which a form offers them.
-pub fn kinds() -> &'static [Kind] {
+pub fn kinds() -> &'static [ResourceKind] {
     KINDS
 }
 
 /// The agent parameter that an attribute maps to; `None` if it maps to several or none.
-pub fn parameter_of<'n>(kind: &Kind, attribute: &'n str) -> Option<&'n str> {
+pub fn parameter_of<'n>(kind: &ResourceKind, attribute: &'n str) -> Option<&'n str> {
     match kind.attribute(attribute).map(|row| row.becomes) {
-        Some(Becomes::Parameter(parameter) | Becomes::Truth(parameter)) => Some(parameter),
-        Some(Becomes::OptionOf { .. } | Becomes::Composed | Becomes::Known | Becomes::Ignored(_)) => None,
+        Some(AttributeMapping::Parameter(parameter) | AttributeMapping::Truth(parameter)) => Some(parameter),
+        Some(
+            AttributeMapping::OptionOf { .. }
+            | AttributeMapping::Composed
+            | AttributeMapping::Known
+            | AttributeMapping::Ignored(_),
+        ) => None,
         None => kind.free_attributes.then(|| attribute.strip_prefix(RESKEY).unwrap_or(attribute)),
     }
 }
 
 /// The attribute that sets an agent parameter; `None` if the type has no such attribute.
-pub fn attribute_for(kind: &Kind, parameter: &str) -> Option<String> {
+pub fn attribute_for(kind: &ResourceKind, parameter: &str) -> Option<String> {
     if kind.free_attributes {
         let taken = kind.attribute(parameter).is_some() || parameter == "ref" || parameter.starts_with("__");
         return Some(if taken { format!("{RESKEY}{parameter}") } else { parameter.to_owned() });
@@ -245,7 +250,7 @@ pub fn definition_files(resource: &Resource) -> Vec<String> {
 }
 
 /// Converts a resource to runner input.
-pub fn map(resource: &Resource) -> Result<Mapped, MappingError> {
+pub fn map(resource: &Resource) -> Result<MappedResource, MappingError> {
     let kind = kind(&resource.kind).ok_or_else(|| MappingError::UnknownKind { kind: resource.kind.clone() })?;
     for attribute in kind.attributes.iter().filter(|attribute| attribute.required) {
         if value(resource, attribute.name).is_none() {
@@ -260,18 +265,18 @@ pub fn map(resource: &Resource) -> Result<Mapped, MappingError> {
             continue;
         }
         match kind.attribute(name).map(|attribute| attribute.becomes) {
-            Some(Becomes::Parameter(parameter)) => {
+            Some(AttributeMapping::Parameter(parameter)) => {
                 parameters.insert(parameter.to_owned(), text.clone());
             }
-            Some(Becomes::Truth(parameter)) => {
+            Some(AttributeMapping::Truth(parameter)) => {
                 parameters.insert(parameter.to_owned(), is_true(text).to_string());
             }
-            Some(Becomes::OptionOf { parameter, prefix }) => {
+            Some(AttributeMapping::OptionOf { parameter, prefix }) => {
                 let options = parameters.entry(parameter.to_owned()).or_default();
                 let space = if options.is_empty() { "" } else { " " };
                 *options = format!("{options}{space}{prefix}{text}");
             }
-            Some(Becomes::Composed | Becomes::Known | Becomes::Ignored(_)) => {}
+            Some(AttributeMapping::Composed | AttributeMapping::Known | AttributeMapping::Ignored(_)) => {}
             None if kind.free_attributes => {
                 parameters.insert(name.strip_prefix(RESKEY).unwrap_or(name).to_owned(), text.clone());
             }
@@ -281,7 +286,7 @@ pub fn map(resource: &Resource) -> Result<Mapped, MappingError> {
     for compose in kind.compose {
         compose_parameter(*compose, resource, &mut parameters)?;
     }
-    Ok(Mapped { runner, parameters })
+    Ok(MappedResource { runner, parameters })
 }
 
 fn value<'a>(resource: &'a Resource, attribute: &str) -> Option<&'a str> {
@@ -297,7 +302,7 @@ fn invalid(resource: &Resource, attribute: &'static str, reason: &'static str) -
     MappingError::AttributeInvalid { resource: resource.name.0.clone(), attribute, value, reason }
 }
 
-fn runner(kind: &Kind, resource: &Resource) -> Result<Runner, MappingError> {
+fn runner(kind: &ResourceKind, resource: &Resource) -> Result<Runner, MappingError> {
     match kind.runs {
         Runs::Ocf { provider, agent } => Ok(Runner::Ocf { provider: provider.to_owned(), agent: agent.to_owned() }),
         Runs::OcfByAttributes => {

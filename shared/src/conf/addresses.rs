@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::Loaded;
-use super::finding::{Finding, Place, Severity};
+use super::LoadedConf;
+use super::finding::{ConfLocation, Finding, Severity};
 use super::view;
-use crate::agents::footprint::{Thing, things};
+use crate::agents::footprint::{FootprintItem, things};
 use crate::ids::ServiceName;
 use crate::sentence;
 
@@ -30,18 +30,18 @@ pub fn is_in_subnet(address: IpAddr, own: IpAddr, prefix: u8) -> bool {
 pub struct AddressUse {
     pub service: ServiceName,
     pub starts_by_itself: bool,
-    pub place: Place,
+    pub place: ConfLocation,
 }
 
 /// The addresses that services use.
-pub fn address_uses(loaded: &Loaded) -> BTreeMap<IpAddr, AddressUse> {
+pub fn address_uses(loaded: &LoadedConf) -> BTreeMap<IpAddr, AddressUse> {
     let Some(conf) = &loaded.conf else { return BTreeMap::new() };
     let waiting = conf.services.iter().filter(|service| !service.autostart).map(|service| &service.name);
     let waiting: BTreeSet<&ServiceName> = waiting.collect();
     let mut uses = BTreeMap::new();
     for located in view::read_located(&loaded.document).resources {
         for thing in things(&located.resource) {
-            let Thing::Address(address) = thing else { continue };
+            let FootprintItem::Address(address) = thing else { continue };
             uses.entry(address).or_insert_with(|| AddressUse {
                 starts_by_itself: !waiting.contains(&located.service),
                 service: located.service.clone(),

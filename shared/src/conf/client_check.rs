@@ -14,7 +14,7 @@ use super::document::ElementId;
 use super::duration::parse_duration_ms;
 use super::model::Resource;
 use super::view::{Names, Reader, unique_name};
-use crate::agents::footprint::{Thing, parse_address, things};
+use crate::agents::footprint::{FootprintItem, parse_address, things};
 use crate::ids::ResourceName;
 
 /// The name of the element, and the `kind` of a check in `edit::ResourceSpec`.
@@ -209,7 +209,7 @@ pub fn defaults(kind: CheckKind, tree: &[Resource]) -> (Option<IpAddr>, Option<u
     let mut resources = Vec::new();
     flatten(tree, &mut resources);
     let address = resources.iter().copied().flat_map(things).find_map(|thing| match thing {
-        Thing::Address(address) => Some(address),
+        FootprintItem::Address(address) => Some(address),
         _ => None,
     });
     let is_asked = |served: CheckKind| served == kind || kind.port().is_none();

@@ -19,7 +19,7 @@ use super::sealed::referred;
 use super::secret;
 use crate::ids::ServiceName;
 use crate::sentence;
-use crate::sentence::{Part, Sentence, Value};
+use crate::sentence::{PlaceholderValue, Sentence, Value};
 
 /// One difference, e.g. subject `service web`, detail `failover domain east → west`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -90,7 +90,7 @@ fn diff_size(changes: &mut Changes, subject: &Value, old: Size, new: Size) {
 pub(super) struct Changes(Vec<Change>);
 
 impl Changes {
-    pub(super) fn push(&mut self, kind: ChangeKind, subject: impl Part, detail: impl Part) {
+    pub(super) fn push(&mut self, kind: ChangeKind, subject: impl PlaceholderValue, detail: impl PlaceholderValue) {
         let (subject, detail) = (subject.part(), detail.part());
         let sentence = match kind {
             ChangeKind::Added => sentence!("{subject} added", subject),
@@ -102,8 +102,8 @@ impl Changes {
 
     pub(super) fn compare<T: PartialEq + fmt::Display>(
         &mut self,
-        subject: impl Part,
-        what: impl Part,
+        subject: impl PlaceholderValue,
+        what: impl PlaceholderValue,
         old: &T,
         new: &T,
     ) {
@@ -118,8 +118,8 @@ impl Changes {
 
     fn compare_option<T: PartialEq + fmt::Display>(
         &mut self,
-        subject: impl Part,
-        what: impl Part,
+        subject: impl PlaceholderValue,
+        what: impl PlaceholderValue,
         old: &Option<T>,
         new: &Option<T>,
     ) {
@@ -127,7 +127,7 @@ impl Changes {
         self.compare(subject, what, &text(old), &text(new));
     }
 
-    fn compare_switch(&mut self, subject: impl Part, what: impl Part, old: bool, new: bool) {
+    fn compare_switch(&mut self, subject: impl PlaceholderValue, what: impl PlaceholderValue, old: bool, new: bool) {
         let text = |on: bool| if on { "on" } else { "off" };
         self.compare(subject, what, &text(old), &text(new));
     }

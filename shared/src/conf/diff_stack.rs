@@ -8,7 +8,7 @@ use super::logging::{LogSettings, PRIORITIES};
 use super::model::{Conf, LinkSettings};
 use super::qdevice;
 use crate::sentence;
-use crate::sentence::Part;
+use crate::sentence::PlaceholderValue;
 
 pub(super) fn diff_stack(changes: &mut Changes, old: &Conf, new: &Conf) {
     changes.compare("totem", "link mode", &old.totem.link_mode.name(), &new.totem.link_mode.name());
@@ -41,7 +41,7 @@ pub(super) fn diff_stack(changes: &mut Changes, old: &Conf, new: &Conf) {
 
 pub(super) fn compare<T: Display>(
     changes: &mut Changes,
-    subject: impl Part,
+    subject: impl PlaceholderValue,
     what: &str,
     old: Option<T>,
     new: Option<T>,
@@ -87,7 +87,7 @@ fn diff_connectivity(changes: &mut Changes, old: &Connectivity, new: &Connectivi
     });
 }
 
-fn diff_log(changes: &mut Changes, subject: impl Part + Copy, old: &LogSettings, new: &LogSettings) {
+fn diff_log(changes: &mut Changes, subject: impl PlaceholderValue + Copy, old: &LogSettings, new: &LogSettings) {
     let flag = |on: Option<bool>| on.map(|on| if on { "on" } else { "off" });
     compare(changes, subject, "to_syslog", flag(old.to_syslog), flag(new.to_syslog));
     compare(changes, subject, "to_logfile", flag(old.to_logfile), flag(new.to_logfile));

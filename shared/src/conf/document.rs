@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::finding::{Finding, Place};
+use super::finding::{ConfLocation, Finding};
 use super::parse;
 use super::xml::{self, AttributeSpan};
 
@@ -179,7 +179,7 @@ impl Document {
     }
 
     /// The elements at a path such as `/cluster/rm/service[@name='web']` or `/cluster/clusternodes/clusternode`, in
-    /// document order. The path in a `Place` selects its element.
+    /// document order. The path in a `ConfLocation` selects its element.
     pub fn select(&self, path: &str) -> Vec<ElementId> {
         let steps = split_path(path);
         let Some((first, rest)) = steps.split_first() else { return Vec::new() };
@@ -204,14 +204,14 @@ impl Document {
     }
 
     /// The element's start position and path.
-    pub fn place(&self, id: ElementId) -> Place {
+    pub fn place(&self, id: ElementId) -> ConfLocation {
         let element = self.element(id);
-        Place { line: element.line, column: element.column, path: self.path(id) }
+        ConfLocation { line: element.line, column: element.column, path: self.path(id) }
     }
 
     /// The location of an attribute: the line and column of its element's start tag, with `/@name` appended to the
     /// path.
-    pub fn attribute_place(&self, id: ElementId, name: &str) -> Place {
+    pub fn attribute_place(&self, id: ElementId, name: &str) -> ConfLocation {
         let mut place = self.place(id);
         let element = self.element(id);
         if let Some((_, span)) = self.span(id, name) {

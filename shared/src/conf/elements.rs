@@ -15,16 +15,16 @@ pub struct Element {
     pub path: &'static str,
     pub effect: &'static str,
     pub attributes: &'static [Attribute],
-    pub others: Others,
+    pub others: OtherAttributes,
     /// Whether the element can occur more than once in its parent.
     pub repeats: bool,
     /// Set for a RHEL 6 element that is now ignored.
-    pub unused: Option<Unused>,
+    pub unused: Option<NoEffectReason>,
 }
 
 /// Attributes that are not in the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Others {
+pub enum OtherAttributes {
     None,
     /// Arguments of a fence agent.
     Arguments,
@@ -34,7 +34,7 @@ pub enum Others {
 
 /// Why an element has no effect, and whether the cluster behaves differently without it.
 #[derive(Debug, Clone, Copy)]
-pub struct Unused {
+pub struct NoEffectReason {
     pub reason: &'static str,
     pub matters: bool,
 }
@@ -147,11 +147,11 @@ impl Attribute {
 }
 
 const fn element(path: &'static str, effect: &'static str, attributes: &'static [Attribute]) -> Element {
-    Element { path, effect, attributes, others: Others::None, repeats: false, unused: None }
+    Element { path, effect, attributes, others: OtherAttributes::None, repeats: false, unused: None }
 }
 
 const fn without_effect(path: &'static str, matters: bool, reason: &'static str) -> Element {
-    Element { unused: Some(Unused { reason, matters }), ..element(path, "", &[]) }
+    Element { unused: Some(NoEffectReason { reason, matters }), ..element(path, "", &[]) }
 }
 
 impl Element {
@@ -159,7 +159,7 @@ impl Element {
         Self { repeats: true, ..self }
     }
 
-    const fn others(self, others: Others) -> Self {
+    const fn others(self, others: OtherAttributes) -> Self {
         Self { others, ..self }
     }
 
@@ -574,7 +574,7 @@ pub const ELEMENTS: &[Element] = &[
         &[text("name", "The name of a <fencedevice>.").required()],
     )
     .repeats()
-    .others(Others::Arguments),
+    .others(OtherAttributes::Arguments),
     element("/cluster/clusternodes/clusternode/unfence", "What turns on the node's access to storage.", &[]),
     element(
         "/cluster/clusternodes/clusternode/unfence/device",
@@ -582,7 +582,7 @@ pub const ELEMENTS: &[Element] = &[
         &[text("name", "The name of a <fencedevice>.").required()],
     )
     .repeats()
-    .others(Others::Arguments),
+    .others(OtherAttributes::Arguments),
     element("/cluster/fencedevices", "The fence devices.", &[]),
     element(
         "/cluster/fencedevices/fencedevice",
@@ -593,7 +593,7 @@ pub const ELEMENTS: &[Element] = &[
         ],
     )
     .repeats()
-    .others(Others::Arguments),
+    .others(OtherAttributes::Arguments),
     element(
         "/cluster/fence_daemon",
         "When nodes are fenced.",
@@ -811,7 +811,7 @@ pub const ELEMENTS: &[Element] = &[
     element("/cluster/rm/service", "A service. It contains resources.", SERVICE).repeats(),
     element("/cluster/rm/vm", "A virtual machine. It is a service without other resources.", MACHINE)
         .repeats()
-        .others(Others::OfMachine),
+        .others(OtherAttributes::OfMachine),
     element("/cluster/rm/service/require", REQUIRE, CONDITION).repeats(),
     element("/cluster/rm/service/prefer", PREFER, CONDITION).repeats(),
     element("/cluster/rm/vm/require", REQUIRE, CONDITION).repeats(),

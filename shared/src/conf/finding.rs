@@ -7,13 +7,13 @@ use crate::sentence::{Sentence, Text};
 
 /// One result of checking.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(from = "Wire", into = "Wire")]
-#[schemars(with = "Wire")]
+#[serde(from = "SerializedFinding", into = "SerializedFinding")]
+#[schemars(with = "SerializedFinding")]
 pub struct Finding {
     /// Stable code of the rule, e.g. `unknown-reference`.
     pub rule: String,
     pub severity: Severity,
-    pub place: Place,
+    pub place: ConfLocation,
     /// What is wrong.
     pub text: Text,
     /// What to do about it.
@@ -22,7 +22,13 @@ pub struct Finding {
 
 impl Finding {
     /// `text` and `hint` are a `sentence!`, or a literal if they have no values.
-    pub fn new(rule: &str, severity: Severity, place: Place, text: impl Into<Text>, hint: impl Into<Text>) -> Self {
+    pub fn new(
+        rule: &str,
+        severity: Severity,
+        place: ConfLocation,
+        text: impl Into<Text>,
+        hint: impl Into<Text>,
+    ) -> Self {
         Self { rule: rule.to_owned(), severity, place, text: text.into(), hint: hint.into() }
     }
 }
@@ -30,11 +36,11 @@ impl Finding {
 /// One result of checking.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Finding")]
-struct Wire {
+struct SerializedFinding {
     /// Stable code of the rule, e.g. `unknown-reference`.
     rule: String,
     severity: Severity,
-    place: Place,
+    place: ConfLocation,
     /// What is wrong.
     text: String,
     /// What to do about it.
@@ -47,13 +53,15 @@ struct Wire {
     hint_sentence: Option<Sentence>,
 }
 
-impl From<Wire> for Finding {
-    fn from(Wire { rule, severity, place, text, hint, sentence, hint_sentence }: Wire) -> Self {
+impl From<SerializedFinding> for Finding {
+    fn from(
+        SerializedFinding { rule, severity, place, text, hint, sentence, hint_sentence }: SerializedFinding,
+    ) -> Self {
         Self { rule, severity, place, text: Text::new(text, sentence), hint: Text::new(hint, hint_sentence) }
     }
 }
 
-impl From<Finding> for Wire {
+impl From<Finding> for SerializedFinding {
     fn from(Finding { rule, severity, place, text, hint }: Finding) -> Self {
         let (sentence, hint_sentence) = (text.sentence().cloned(), hint.sentence().cloned());
         Self { rule, severity, place, text: text.into(), hint: hint.into(), sentence, hint_sentence }
@@ -72,7 +80,8 @@ pub enum Severity {
 /// Where in the file; line and column count from 1.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
-pub struct Place {
+#[schemars(rename = "Place")]
+pub struct ConfLocation {
     pub line: u32,
     pub column: u32,
     /// e.g. `/cluster/rm/service[@name='web']`.
@@ -96,7 +105,7 @@ mod tests {
 
     #[test]
     fn json_keeps_the_english_strings_beside_the_sentences() {
-        let (place, name) = (Place { line: 1, column: 2, path: "/".into() }, "apc");
+        let (place, name) = (ConfLocation { line: 1, column: 2, path: "/".into() }, "apc");
         let (text, hint) = (sentence!("{name} is unused", name), sentence!("remove {name}", name));
         let finding = Finding::new("unused", Severity::Info, place, text, hint);
         let mut json = serde_json::to_value(&finding).unwrap();

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 
 use super::model::Conf;
 use super::overlap::is_always_ready;
-use super::ties::Ties;
+use super::ties::RuleIndex;
 use crate::ids::{DomainName, NodeId, NodeName, ServiceName};
 
 /// The index of one configuration.
@@ -29,7 +29,7 @@ pub(super) struct Positions {
     pub(super) always_ready: BTreeSet<ServiceName>,
     pub(super) with_copies: BTreeSet<ServiceName>,
     pub(super) with_database: BTreeSet<ServiceName>,
-    pub(super) ties: Ties,
+    pub(super) ties: RuleIndex,
 }
 
 impl Index {
@@ -89,7 +89,7 @@ impl Positions {
                 positions.always_ready.insert(service.name.clone());
             }
         }
-        positions.ties = Ties::new(conf, &positions.services);
+        positions.ties = RuleIndex::new(conf, &positions.services);
         positions
     }
 

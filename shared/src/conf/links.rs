@@ -1,7 +1,7 @@
 //! Link changes that corosync cannot apply while running. It rejects a reload with a new link address, and keeps the
 //! old port until restarted, after which the node cannot rejoin. Checked before a running cluster accepts a version.
 
-use super::finding::{Finding, Place, Severity};
+use super::finding::{ConfLocation, Finding, Severity};
 use super::load;
 use super::model::{Conf, Node};
 use crate::sentence;
@@ -18,7 +18,8 @@ pub fn changes_refused(present: &str, next: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut refuse = |path: &str, text: Sentence, hint: &str| {
         let element = next.document.select(path).first().copied().or_else(|| next.document.root());
-        let place = element.map_or(Place { line: 1, column: 1, path: path.to_owned() }, |id| next.document.place(id));
+        let place =
+            element.map_or(ConfLocation { line: 1, column: 1, path: path.to_owned() }, |id| next.document.place(id));
         findings.push(Finding::new("link-changed", Severity::Error, place, text, hint));
     };
     let kept = |node: &Node| old.nodes.iter().find(|before| before.id == node.id).cloned();

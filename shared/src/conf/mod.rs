@@ -1,7 +1,7 @@
 //! cluster.conf: the lossless document, typed views of it, edits, readable diffs, findings, and the generated
 //! corosync.conf.
 //!
-//! `load` is the entry point: it turns text into a document, a view and all findings. Call `Loaded::accept` before
+//! `load` is the entry point: it turns text into a document, a view and all findings. Call `LoadedConf::accept` before
 //! writing or using a configuration; it fails if there is an error. `load_view` skips the checks.
 
 pub mod access;
@@ -58,7 +58,7 @@ use sha2::{Digest as _, Sha256};
 pub use check::{check_successor, drop_known_errors};
 pub use document::{Document, ElementId};
 pub use edit::{Edit, EditError, apply, new_document};
-pub use finding::{Finding, Place, Severity};
+pub use finding::{ConfLocation, Finding, Severity};
 pub use parse::{BYTES_MAX, DEPTH_MAX, ELEMENTS_MAX};
 pub use xml::is_name as is_xml_name;
 
@@ -71,7 +71,7 @@ const FINDINGS_MAX: usize = 500;
 
 /// A parsed and validated cluster.conf.
 #[derive(Debug, Clone)]
-pub struct Loaded {
+pub struct LoadedConf {
     pub document: Document,
     /// `None`: the text is not a cluster.conf at all. If there are errors, the view is incomplete and for display only.
     pub conf: Option<Conf>,
@@ -79,7 +79,7 @@ pub struct Loaded {
     pub findings: Vec<Finding>,
 }
 
-impl Loaded {
+impl LoadedConf {
     /// Whether any finding is an error, in which case the configuration must not be written.
     pub fn has_errors(&self) -> bool {
         self.findings.iter().any(|finding| finding.severity == Severity::Error)
@@ -110,7 +110,7 @@ impl Loaded {
 }
 
 /// Reads and checks a cluster.conf. Never fails; all problems are returned as findings.
-pub fn load(text: &str) -> Loaded {
+pub fn load(text: &str) -> LoadedConf {
     let (document, mut findings) = Document::parse(text);
     let reading = view::read_located(&document);
     findings.extend(reading.findings.iter().cloned());
@@ -119,7 +119,7 @@ pub fn load(text: &str) -> Loaded {
     }
     findings.sort_by_key(|finding| (finding.place.line, finding.place.column));
     let findings = limit_findings(findings);
-    Loaded { document, conf: reading.conf, findings }
+    LoadedConf { document, conf: reading.conf, findings }
 }
 
 /// The same view as `load(text).conf`, without the checks, which take most of the time.
@@ -140,7 +140,7 @@ fn limit_findings(findings: Vec<Finding>) -> Vec<Finding> {
     kept.push(Finding {
         rule: "too-many-findings".to_owned(),
         severity: Severity::Info,
-        place: Place { line: 1, column: 1, path: "/cluster".to_owned() },
+        place: ConfLocation { line: 1, column: 1, path: "/cluster".to_owned() },
         text: sentence!("{left_out} more problems not shown", left_out).into(),
         hint: "correct these first".into(),
     });

@@ -12,9 +12,9 @@ use super::connectivity::Connectivity;
 use super::database::Database;
 use super::index::Index;
 use super::logging::Logging;
-use super::placement::{Apart, ServiceRules, Size};
+use super::placement::{ApartRule, ServiceRules, Size};
 use super::qdevice::Qdevice;
-use crate::agents::footprint::Rivals;
+use crate::agents::footprint::ServiceConflicts;
 use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ResourceName, ServiceName};
 
 /// A whole cluster.conf, references resolved, defaults filled in.
@@ -44,13 +44,13 @@ pub struct Conf {
     pub connectivity: Connectivity,
     /// `<apart>`, in document order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub apart: Vec<Apart>,
+    pub apart: Vec<ApartRule>,
     /// The services of each `<together>`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub together: Vec<Vec<ServiceName>>,
     /// Services that need the same address, disk or server files. Computed from `services`.
-    #[serde(default, skip_serializing_if = "Rivals::is_empty")]
-    pub rivals: Rivals,
+    #[serde(default, skip_serializing_if = "ServiceConflicts::is_empty")]
+    pub rivals: ServiceConflicts,
     #[serde(skip)]
     pub index: Index,
 }
@@ -76,7 +76,7 @@ pub struct Totem {
     /// Default 10000 as in RHEL 6 (rhel6.md#configuration-defaults). Includes the time for `work`.
     pub token_ms: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub work: Option<super::network_work::Work>,
+    pub work: Option<super::network_work::ActiveNetworkWork>,
     /// As written; `corosync::consensus_ms` returns the value that applies.
     pub consensus_ms: Option<u64>,
     pub join_ms: Option<u64>,
@@ -361,7 +361,7 @@ mod one_or_several {
 
     #[derive(Deserialize)]
     #[serde(untagged)]
-    enum Saved {
+    enum OneOrMoreServices {
         One(Option<ServiceName>),
         Several(Vec<ServiceName>),
     }
@@ -371,9 +371,9 @@ mod one_or_several {
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<ServiceName>, D::Error> {
-        Ok(match Saved::deserialize(deserializer)? {
-            Saved::One(name) => name.into_iter().collect(),
-            Saved::Several(names) => names,
+        Ok(match OneOrMoreServices::deserialize(deserializer)? {
+            OneOrMoreServices::One(name) => name.into_iter().collect(),
+            OneOrMoreServices::Several(names) => names,
         })
     }
 }

@@ -19,13 +19,13 @@ const MARGIN_MS: u64 = 10_000;
 
 /// Work that has begun and not ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Work {
+pub struct ActiveNetworkWork {
     pub interruption_s: u64,
     pub until: Time,
 }
 
 impl Totem {
-    pub(super) fn with_work(mut self, work: Option<Work>) -> Self {
+    pub(super) fn with_work(mut self, work: Option<ActiveNetworkWork>) -> Self {
         self.work = work;
         self.token_ms = self.token_ms.saturating_add(self.work_ms());
         self

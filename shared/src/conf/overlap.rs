@@ -5,7 +5,7 @@
 //! or a virtual machine never overlaps, even if it is marked.
 
 use super::model::{Conf, Resource, Service};
-use crate::agents::footprint::{Thing, cloud_address, things};
+use crate::agents::footprint::{FootprintItem, cloud_address, things};
 
 /// The service with only the resources that can run on two nodes. Children of other resources are omitted too.
 pub fn overlapping(service: &Service) -> Service {
@@ -65,8 +65,8 @@ pub fn can_overlap(resource: &Resource) -> bool {
         let options = resource.attributes.get("options").map(String::as_str).unwrap_or_default();
         options.split(',').any(|option| option.trim() == "ro")
     };
-    let is_harmless = |thing: &Thing| match thing {
-        Thing::Disk(_) => is_read_only(),
+    let is_harmless = |thing: &FootprintItem| match thing {
+        FootprintItem::Disk(_) => is_read_only(),
         thing => !thing.is_for_one_node(),
     };
     can_kind_overlap(&resource.kind) && cloud_address(resource).is_none() && things(resource).iter().all(is_harmless)

@@ -9,7 +9,7 @@ use quick_xml::errors::{Error, IllFormedError};
 use quick_xml::events::Event;
 
 use super::document::{Child, Document, Element, ElementId, advance};
-use super::finding::{Finding, Place, Severity};
+use super::finding::{ConfLocation, Finding, Severity};
 use super::xml;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
@@ -83,7 +83,7 @@ struct Parser<'t> {
 }
 
 /// Parsing cannot continue; the reason is among the findings.
-struct Stopped;
+struct ParseAbort;
 
 impl<'t> Parser<'t> {
     fn run(&mut self) {
@@ -101,7 +101,7 @@ impl<'t> Parser<'t> {
                 Err(error) => {
                     let offset = usize::try_from(reader.error_position()).unwrap_or(self.at);
                     self.report_error(&error, offset);
-                    Err(Stopped)
+                    Err(ParseAbort)
                 }
             };
             if outcome.is_err() {
@@ -112,7 +112,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Adds the next token, which ends before byte `end`, to the tree.
-    fn take(&mut self, event: &Event<'_>, end: usize) -> Result<(), Stopped> {
+    fn take(&mut self, event: &Event<'_>, end: usize) -> Result<(), ParseAbort> {
         let raw = &self.body[self.at..end];
         match event {
             Event::Start(_) => self.take_element(raw, false)?,
@@ -146,25 +146,25 @@ impl<'t> Parser<'t> {
         }
         (self.line, self.column) = advance((self.line, self.column), raw);
         self.at = end;
-        if self.findings.len() >= FINDINGS_MAX { Err(Stopped) } else { Ok(()) }
+        if self.findings.len() >= FINDINGS_MAX { Err(ParseAbort) } else { Ok(()) }
     }
 
-    fn take_element(&mut self, raw: &str, empty: bool) -> Result<(), Stopped> {
+    fn take_element(&mut self, raw: &str, empty: bool) -> Result<(), ParseAbort> {
         if raw.starts_with("<<<<<<<") {
             let hint = "keep one of the two versions, and remove the lines with <<<<<<<, ======= and >>>>>>>";
             self.malformed("unresolved merge conflict", hint);
-            return Err(Stopped);
+            return Err(ParseAbort);
         }
         if self.open.is_empty() && self.document.root().is_some() {
             self.malformed("more than one top-level element", "enclose everything in one <cluster> element");
         }
         if self.open.len() >= DEPTH_MAX {
             self.limit(sentence!("elements are nested more than {max} levels deep", max = DEPTH_MAX));
-            return Err(Stopped);
+            return Err(ParseAbort);
         }
         if self.document.elements.len() >= ELEMENTS_MAX {
             self.limit(sentence!("the file has more than {max} elements", max = ELEMENTS_MAX));
-            return Err(Stopped);
+            return Err(ParseAbort);
         }
         let (name, attributes) = self.read_tag(raw);
         let id = ElementId(self.document.elements.len());
@@ -234,7 +234,7 @@ impl<'t> Parser<'t> {
         self.push(Child::Verbatim(raw.to_owned()));
     }
 
-    fn take_document_type(&mut self, raw: &str) -> Result<(), Stopped> {
+    fn take_document_type(&mut self, raw: &str) -> Result<(), ParseAbort> {
         if raw.contains('[') {
             self.report(
                 "entities-refused",
@@ -242,7 +242,7 @@ impl<'t> Parser<'t> {
                 sentence!("entity and element definitions in the document type are not supported"),
                 "remove the part in square brackets after <!DOCTYPE … and enter the values directly",
             );
-            return Err(Stopped);
+            return Err(ParseAbort);
         }
         if self.document.root().is_some() || self.doctype_seen {
             self.malformed("the document type is in the wrong place", "move it before <cluster> or remove it");
@@ -331,7 +331,7 @@ impl<'t> Parser<'t> {
             Some(id) => self.document.place(*id).path,
             None => "/".to_owned(),
         };
-        let place = Place { line, column, path };
+        let place = ConfLocation { line, column, path };
         self.findings.push(Finding::new(rule, Severity::Error, place, text, hint));
     }
 }

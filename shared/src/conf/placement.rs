@@ -33,7 +33,7 @@ pub fn is_condition(element: &str) -> bool {
 
 /// `<apart>`. A later service gives way to an earlier one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Apart {
+pub struct ApartRule {
     pub services: Vec<ServiceName>,
     pub always: bool,
 }
@@ -262,11 +262,11 @@ pub(super) fn service_elements(document: &Document) -> Vec<(ElementId, ServiceNa
 }
 
 /// The `<apart>` or `<together>` elements, with their services.
-pub(super) fn lists(document: &Document, kind: &str, known: &BTreeSet<ServiceName>) -> Vec<(ElementId, Apart)> {
+pub(super) fn lists(document: &Document, kind: &str, known: &BTreeSet<ServiceName>) -> Vec<(ElementId, ApartRule)> {
     let read = |element: ElementId| {
         let text = |name| document.attribute(element, name).unwrap_or_default().trim();
         let services = read_names(text("services"), |name| known.contains(name));
-        (element, Apart { services, always: is_true(text("always")) })
+        (element, ApartRule { services, always: is_true(text("always")) })
     };
     document.select(&format!("/cluster/rm/{kind}")).into_iter().map(read).collect()
 }
@@ -295,7 +295,7 @@ impl Service {
 impl Conf {
     /// The `<apart>` and `<together>` rules.
     pub fn list_rules(&self) -> impl Iterator<Item = PlacementRule> {
-        let apart = |it: &Apart| PlacementRule::Apart { services: it.services.clone(), always: it.always };
+        let apart = |it: &ApartRule| PlacementRule::Apart { services: it.services.clone(), always: it.always };
         let together = self.together.iter().map(|services| PlacementRule::Together { services: services.clone() });
         self.apart.iter().map(apart).chain(together)
     }

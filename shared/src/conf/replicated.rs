@@ -20,14 +20,15 @@ const COPY: &str = "copy";
 
 /// The two resources of one element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub enum ReplicatedPart {
     Copy,
     Promotion,
 }
 
 /// `None` for other types.
-pub fn part(resource: &Resource) -> Option<Part> {
-    let part = || if resource.attributes.contains_key(COPY_MARK) { Part::Copy } else { Part::Promotion };
+pub fn part(resource: &Resource) -> Option<ReplicatedPart> {
+    let part =
+        || if resource.attributes.contains_key(COPY_MARK) { ReplicatedPart::Copy } else { ReplicatedPart::Promotion };
     (resource.kind == ELEMENT).then(part)
 }
 
@@ -83,7 +84,10 @@ fn copy_of(element: &Resource) -> Resource {
 /// The promotions in a tree, in document order.
 pub fn elements(resources: &[Resource]) -> Vec<&Resource> {
     let with_children = resources.iter().flat_map(|resource| {
-        (part(resource) == Some(Part::Promotion)).then_some(resource).into_iter().chain(elements(&resource.children))
+        (part(resource) == Some(ReplicatedPart::Promotion))
+            .then_some(resource)
+            .into_iter()
+            .chain(elements(&resource.children))
     });
     with_children.collect()
 }
@@ -112,7 +116,7 @@ impl Conf {
     /// The copies of all `<replicated>`, with their services.
     pub fn replicas(&self) -> impl Iterator<Item = (&Service, &Resource)> {
         let resources = self.services.iter().flat_map(|it| start_order(it).into_iter().map(move |one| (it, one)));
-        resources.filter(|(_, resource)| part(resource) == Some(Part::Copy))
+        resources.filter(|(_, resource)| part(resource) == Some(ReplicatedPart::Copy))
     }
 }
 

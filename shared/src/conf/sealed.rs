@@ -6,7 +6,7 @@
 //! changes, so older versions of the configuration stay usable.
 
 use super::document::{Document, ElementId};
-use super::finding::Place;
+use super::finding::ConfLocation;
 use super::secret::is_secret;
 
 /// Prefix of a reference to a secret.
@@ -41,11 +41,11 @@ pub fn is_value(value: &str) -> bool {
 
 /// The location of a secret or a reference in a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Found {
+pub struct SecretLocation {
     pub element: ElementId,
     pub attribute: String,
     pub value: String,
-    pub place: Place,
+    pub place: ConfLocation,
 }
 
 /// Elements whose attributes are passed to agents; references are resolved only there.
@@ -64,13 +64,13 @@ fn elements(document: &Document) -> Vec<ElementId> {
     found
 }
 
-fn attributes(document: &Document, wanted: impl Fn(ElementId, &str, &str) -> bool) -> Vec<Found> {
+fn attributes(document: &Document, wanted: impl Fn(ElementId, &str, &str) -> bool) -> Vec<SecretLocation> {
     let mut found = Vec::new();
     for element in elements(document) {
         for (attribute, value) in document.attributes(element) {
             if wanted(element, attribute, value) {
                 let place = document.attribute_place(element, attribute);
-                found.push(Found { element, attribute: attribute.clone(), value: value.clone(), place });
+                found.push(SecretLocation { element, attribute: attribute.clone(), value: value.clone(), place });
             }
         }
     }
@@ -78,12 +78,12 @@ fn attributes(document: &Document, wanted: impl Fn(ElementId, &str, &str) -> boo
 }
 
 /// Every reference, in the order of the document.
-pub fn references(document: &Document) -> Vec<Found> {
+pub fn references(document: &Document) -> Vec<SecretLocation> {
     attributes(document, |_, _, value| referred(value).is_some())
 }
 
 /// All plain-text secrets in the document. `also` identifies secrets that cannot be recognised by name.
-pub fn plain(document: &Document, also: impl Fn(&Document, ElementId, &str) -> bool) -> Vec<Found> {
+pub fn plain(document: &Document, also: impl Fn(&Document, ElementId, &str) -> bool) -> Vec<SecretLocation> {
     attributes(document, |element, attribute, value| {
         let is_token = attribute == super::secret::TOKEN && matches!(document.name(element), "fencedevice" | "device");
         !value.is_empty()
@@ -93,12 +93,12 @@ pub fn plain(document: &Document, also: impl Fn(&Document, ElementId, &str) -> b
 }
 
 /// Replaces a plain-text secret with a reference.
-pub fn replace(document: &mut Document, found: &Found, name: &str) {
+pub fn replace(document: &mut Document, found: &SecretLocation, name: &str) {
     document.set_attribute(found.element, &found.attribute, &reference(name));
 }
 
 /// Replaces a plain-text secret with the mask.
-pub fn mask(document: &mut Document, found: &Found) {
+pub fn mask(document: &mut Document, found: &SecretLocation) {
     document.set_attribute(found.element, &found.attribute, super::secret::MASK);
 }
 
@@ -111,10 +111,10 @@ pub fn extract(document: &mut Document, random: impl FnMut() -> u32) -> Vec<(Str
 /// Like `extract`, for a result of `plain`.
 pub fn extract_these(
     document: &mut Document,
-    all: Vec<Found>,
+    all: Vec<SecretLocation>,
     mut random: impl FnMut() -> u32,
 ) -> Vec<(String, String)> {
-    let one = |found: Found| {
+    let one = |found: SecretLocation| {
         let name = format!("{}.{:08x}", stem(document, &found), random());
         replace(document, &found, &name);
         (name, found.value)
@@ -123,7 +123,7 @@ pub fn extract_these(
 }
 
 /// The prefix of a new secret's name, which identifies its owner in a file listing: `bmc1.passwd`.
-pub fn stem(document: &Document, found: &Found) -> String {
+pub fn stem(document: &Document, found: &SecretLocation) -> String {
     let own = ["name", "ref", "address", "mountpoint"];
     let name = own.iter().find_map(|attribute| document.attribute(found.element, attribute));
     let owner = name.unwrap_or_else(|| document.name(found.element));
@@ -146,7 +146,7 @@ mod tests {
         Document::parse(CONF).0
     }
 
-    fn told(found: &[Found]) -> Vec<(&str, &str)> {
+    fn told(found: &[SecretLocation]) -> Vec<(&str, &str)> {
         found.iter().map(|found| (found.attribute.as_str(), found.value.as_str())).collect()
     }
 

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::model::Conf;
-use crate::agents::footprint::{Thing, things};
+use crate::agents::footprint::{FootprintItem, things};
 use crate::ids::ServiceName;
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -87,7 +87,8 @@ pub fn objection(conf: &Conf, service: &ServiceName, path: &str) -> Option<Sente
     }
     conf.services.iter().find_map(|other| {
         let name = other.name.bare();
-        let is_storage = |thing: Thing| matches!(thing, Thing::MountPoint { path: own, .. } if overlap(path, &own));
+        let is_storage =
+            |thing: FootprintItem| matches!(thing, FootprintItem::MountPoint { path: own, .. } if overlap(path, &own));
         if start_order(other).into_iter().flat_map(things).any(is_storage) {
             return Some(sentence!("{path} overlaps with the storage of {name}", path, name));
         }

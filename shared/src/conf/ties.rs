@@ -12,14 +12,14 @@ pub(super) type Edge = (usize, usize);
 
 /// Empty if the configuration has no placement rules.
 #[derive(Default)]
-pub(super) struct Ties {
-    services: BTreeMap<ServiceName, Tie>,
+pub(super) struct RuleIndex {
+    services: BTreeMap<ServiceName, RuleIndexEntry>,
     /// The positions of the services with `memory` or `cpus`.
     sized: Vec<usize>,
 }
 
 #[derive(Default)]
-struct Tie {
+struct RuleIndexEntry {
     precedence: usize,
     /// Positions in `Conf::apart`.
     apart: Vec<usize>,
@@ -28,7 +28,7 @@ struct Tie {
     has_own_rules: bool,
 }
 
-impl Ties {
+impl RuleIndex {
     pub(super) fn new(conf: &Conf, positions: &BTreeMap<ServiceName, usize>) -> Self {
         if conf.apart.is_empty() && conf.together.is_empty() && conf.services.iter().all(|it| it.rules.is_empty()) {
             return Self::default();
@@ -46,7 +46,8 @@ impl Ties {
         // Services in a loop, which is an error, come last.
         for (precedence, at) in sorted.into_iter().chain(0..conf.services.len()).enumerate() {
             let service = &conf.services[at];
-            let tie = Tie { precedence, has_own_rules: !service.rules.is_empty(), ..Tie::default() };
+            let tie =
+                RuleIndexEntry { precedence, has_own_rules: !service.rules.is_empty(), ..RuleIndexEntry::default() };
             ties.services.entry(service.name.clone()).or_insert(tie);
         }
         for (at, rule) in conf.apart.iter().enumerate() {
@@ -91,7 +92,7 @@ pub(super) fn sort(count: usize, hard: &[Edge], soft: &[Edge]) -> Vec<usize> {
 }
 
 impl Conf {
-    fn tie(&self, service: &ServiceName) -> Option<&Tie> {
+    fn tie(&self, service: &ServiceName) -> Option<&RuleIndexEntry> {
         self.index.of(self).ties.services.get(service)
     }
 

@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Loaded;
-use super::finding::{Finding, Place, Severity};
+use super::LoadedConf;
+use super::finding::{ConfLocation, Finding, Severity};
 use super::model::{Resource, Service};
 use super::replicated;
 use super::secret::{MASK, is_secret};
 use super::view;
-use crate::agents::mapping::{self, Mapped, Runner};
+use crate::agents::mapping::{self, MappedResource, Runner};
 use crate::agents::metadata::{AgentSchema, check};
 use crate::ids::{ResourceName, ServiceName};
 use crate::sentence;
@@ -33,7 +33,7 @@ const REFUSALS: [i32; 2] = [2, 6];
 pub struct Question {
     pub service: ServiceName,
     pub resource: ResourceName,
-    pub place: Place,
+    pub place: ConfLocation,
     pub provider: String,
     pub agent: String,
     /// Keyed by the agent's parameter names; values may contain secrets.
@@ -48,7 +48,7 @@ pub struct Question {
 
 /// The result of running the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Word {
+pub enum ValidationOutcome {
     /// The agent exited. `output` can still contain secrets.
     Said { code: i32, output: String },
     /// The agent's metadata does not list `validate-all`.
@@ -74,7 +74,7 @@ impl Question {
 }
 
 /// The agent-run resources of `next` that are new or differ from `present`, in file order.
-pub fn questions(next: &Loaded, present: Option<&Loaded>) -> Vec<Question> {
+pub fn questions(next: &LoadedConf, present: Option<&LoadedConf>) -> Vec<Question> {
     let known = present.map(runs).unwrap_or_default();
     let changed = runs(next).into_iter().filter(|(key, question)| {
         known.get(key).is_none_or(|old| old.parameters != question.parameters || old.runner() != question.runner())
@@ -85,14 +85,16 @@ pub fn questions(next: &Loaded, present: Option<&Loaded>) -> Vec<Question> {
 }
 
 /// Keyed by service and resource; a resource that occurs several times in a tree is validated once.
-fn runs(loaded: &Loaded) -> BTreeMap<(ServiceName, ResourceName), Question> {
+fn runs(loaded: &LoadedConf) -> BTreeMap<(ServiceName, ResourceName), Question> {
     let Some(conf) = &loaded.conf else { return BTreeMap::new() };
     let reading = view::read_located(&loaded.document);
     let behind: BTreeMap<&ServiceName, BTreeSet<&ResourceName>> =
         conf.services.iter().map(|service| (&service.name, behind_storage(service))).collect();
     let mut found = BTreeMap::new();
     for located in reading.resources {
-        let Ok(Mapped { runner: Runner::Ocf { provider, agent }, parameters }) = mapping::map(&located.resource) else {
+        let Ok(MappedResource { runner: Runner::Ocf { provider, agent }, parameters }) =
+            mapping::map(&located.resource)
+        else {
             continue;
         };
         let behind_storage =
@@ -111,7 +113,7 @@ fn runs(loaded: &Loaded) -> BTreeMap<(ServiceName, ResourceName), Question> {
 }
 
 /// The systemd unit resources in a configuration, with their locations.
-pub fn units(loaded: &Loaded) -> BTreeMap<String, Place> {
+pub fn units(loaded: &LoadedConf) -> BTreeMap<String, ConfLocation> {
     let located = view::read_located(&loaded.document).resources.into_iter();
     let units = located.filter_map(|located| match mapping::map(&located.resource).ok()?.runner {
         Runner::Systemd { unit } => Some((unit, loaded.document.place(located.element))),
@@ -122,7 +124,7 @@ pub fn units(loaded: &Loaded) -> BTreeMap<String, Place> {
 
 /// The init script resources of a configuration and their locations, except those that may be on their service's
 /// storage.
-pub fn scripts(loaded: &Loaded) -> BTreeMap<String, Place> {
+pub fn scripts(loaded: &LoadedConf) -> BTreeMap<String, ConfLocation> {
     let Some(conf) = &loaded.conf else { return BTreeMap::new() };
     let behind: BTreeSet<(&ServiceName, &ResourceName)> = conf
         .services
@@ -140,7 +142,7 @@ pub fn scripts(loaded: &Loaded) -> BTreeMap<String, Place> {
 }
 
 /// The location of `<rm>`.
-pub fn place_of_rm(loaded: &Loaded) -> Option<Place> {
+pub fn place_of_rm(loaded: &LoadedConf) -> Option<ConfLocation> {
     let document = &loaded.document;
     Some(document.place(document.child(document.root()?, "rm")?))
 }
@@ -154,14 +156,14 @@ fn behind_storage(service: &Service) -> BTreeSet<&ResourceName> {
 fn is_storage(resource: &Resource) -> bool {
     matches!(
         mapping::map(resource),
-        Ok(Mapped { runner: Runner::Ocf { agent, .. }, .. })
+        Ok(MappedResource { runner: Runner::Ocf { agent, .. }, .. })
             if ["Filesystem", "LVM", "LVM-activate", "ZFS", "zfs", "drbd", "Raid1", "mdraid", "iscsi", "AoEtarget"]
                 .contains(&agent.as_str())
     )
 }
 
 /// The findings for one resource. `schema`: its agent's metadata, if available.
-pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Word) -> Vec<Finding> {
+pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &ValidationOutcome) -> Vec<Finding> {
     let mut found = Vec::new();
     let (resource, service, agent) = (&question.resource, &question.service, question.runner());
     let mut tell = |rule: &str, severity, text: Sentence, hint: Sentence| {
@@ -201,8 +203,8 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Word) 
         }
     }
     match word {
-        Word::Said { code: 0, .. } => {}
-        Word::Said { code, output } => {
+        ValidationOutcome::Said { code: 0, .. } => {}
+        ValidationOutcome::Said { code, output } => {
             let refused = REFUSALS.contains(code);
             let severity = if refused && !question.behind_storage { Severity::Error } else { Severity::Warning };
             let words = quoted(question, schema, output);
@@ -231,7 +233,7 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Word) 
             };
             tell("agent-refuses", severity, text, hint);
         }
-        Word::NotOffered => tell(
+        ValidationOutcome::NotOffered => tell(
             "agent-not-asked",
             Severity::Warning,
             sentence!(
@@ -242,7 +244,7 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Word) 
             ),
             sentence!("check the first start of the service"),
         ),
-        Word::NotInstalled { command } => {
+        ValidationOutcome::NotInstalled { command } => {
             let text = match command {
                 Some(command) => {
                     sentence!(
@@ -263,7 +265,7 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Word) 
             let hint = sentence!("install it on every node that can run {service}", service);
             tell("agent-not-installed", Severity::Warning, text, hint);
         }
-        Word::NoMetadata(why) => tell(
+        ValidationOutcome::NoMetadata(why) => tell(
             "agent-not-asked",
             Severity::Warning,
             sentence!(
@@ -275,7 +277,7 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Word) 
             ),
             sentence!("check the agent on this node; you can still apply the configuration"),
         ),
-        Word::NoAnswer(why) => tell(
+        ValidationOutcome::NoAnswer(why) => tell(
             "agent-not-asked",
             Severity::Warning,
             sentence!("{agent} could not validate {resource} of {service}: {why}", agent, resource, service, why),
@@ -421,7 +423,7 @@ mod tests {
     fn rejection_has_resource_parameter_and_agent_output_without_secrets() {
         let question = Question { behind_storage: false, ..thing() };
         let said = |code, output: &str| {
-            let word = Word::Said { code, output: output.to_owned() };
+            let word = ValidationOutcome::Said { code, output: output.to_owned() };
             findings(&question, None, &word).pop().map(|finding| (finding.severity, String::from(finding.text)))
         };
         assert_eq!(said(0, ""), None);
@@ -440,13 +442,13 @@ mod tests {
             assert_eq!(said(code, "no such program").unwrap().0, Severity::Warning, "{code}");
         }
         // The missing file may be on a file system that is mounted on another node.
-        let word = Word::Said { code: 2, output: "no such file".into() };
+        let word = ValidationOutcome::Said { code: 2, output: "no such file".into() };
         assert_eq!(findings(&thing(), None, &word)[0].severity, Severity::Warning);
         for word in [
-            Word::NotOffered,
-            Word::NotInstalled { command: None },
-            Word::NoMetadata("x".into()),
-            Word::NoAnswer("x".into()),
+            ValidationOutcome::NotOffered,
+            ValidationOutcome::NotInstalled { command: None },
+            ValidationOutcome::NoMetadata("x".into()),
+            ValidationOutcome::NoAnswer("x".into()),
         ] {
             assert_eq!(findings(&question, None, &word)[0].severity, Severity::Warning, "{word:?}");
         }
@@ -457,7 +459,8 @@ mod tests {
         let mut question = thing();
         question.parameters.insert("port".into(), "x".into());
         question.parameters.insert("colour".into(), "red".into());
-        let mut found = findings(&question, Some(&schema()), &Word::Said { code: 0, output: String::new() });
+        let mut found =
+            findings(&question, Some(&schema()), &ValidationOutcome::Said { code: 0, output: String::new() });
         let lines: Vec<String> =
             found.iter().map(|finding| format!("{:?} {}", finding.severity, finding.text)).collect();
         assert_eq!(

@@ -11,20 +11,20 @@ use super::connectivity::{NO_TARGETS, words};
 use super::database;
 use super::document::{Document, ElementId};
 use super::duration::{atoi, parse_duration_ms};
-use super::finding::{Finding, Place, Severity};
+use super::finding::{ConfLocation, Finding, Severity};
 use super::index::Index;
 use super::logging::PRIORITIES;
 use super::model::{
     ActionOverride, Cman, Conf, Domain, FenceDaemon, FenceDevice, FenceInstance, FenceMethod, GlobalResource,
     Isolation, LinkMode, LinkSettings, Node, Recovery, Resource, Rm, Service, Totem,
 };
-use super::network_work::{self, Work};
+use super::network_work::{self, ActiveNetworkWork};
 use super::placement::{self, APART, PREFER, REQUIRE, ServiceRules, Size, TOGETHER};
 use super::replicated;
 use super::service_files::{EXCEPT, FILES, FileSet};
 use crate::agents::fence_names::{is_same_argument, translated};
 use crate::agents::footprint;
-use crate::agents::kinds::Becomes;
+use crate::agents::kinds::AttributeMapping;
 use crate::agents::mapping::{self, is_true};
 use crate::agents::servers::{ALLOW_LEFTOVERS, GUARD_STARTS};
 use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ResourceName, ServiceName};
@@ -33,7 +33,7 @@ use crate::sentence::Text;
 
 /// The typed view, with the locations that the checks need.
 #[derive(Debug, Clone)]
-pub struct Reading {
+pub struct LocatedConf {
     /// `None`: there is no `<cluster>`. If there are errors, the invalid parts are omitted.
     pub conf: Option<Conf>,
     pub findings: Vec<Finding>,
@@ -56,7 +56,7 @@ pub fn read(document: &Document) -> (Option<Conf>, Vec<Finding>) {
 }
 
 /// The typed view with the element of each resource.
-pub fn read_located(document: &Document) -> Reading {
+pub fn read_located(document: &Document) -> LocatedConf {
     let mut reader = Reader {
         document,
         findings: Vec::new(),
@@ -66,7 +66,7 @@ pub fn read_located(document: &Document) -> Reading {
         service_names: BTreeSet::new(),
     };
     let conf = if document.is_well_formed() { reader.read() } else { None };
-    Reading { conf, findings: reader.findings, resources: reader.resources }
+    LocatedConf { conf, findings: reader.findings, resources: reader.resources }
 }
 
 /// The definitions in `<rm><resources>` by type and primary value; if names are duplicated, the first wins.
@@ -188,7 +188,9 @@ impl Reader<'_> {
             };
         };
         let until = crate::ids::Time(self.number(totem, network_work::UNTIL).unwrap_or(0_u64).saturating_mul(1000));
-        let work = self.number(totem, network_work::INTERRUPTION).map(|interruption_s| Work { interruption_s, until });
+        let work = self
+            .number(totem, network_work::INTERRUPTION)
+            .map(|interruption_s| ActiveNetworkWork { interruption_s, until });
         Totem {
             work: None,
             token_ms: self.number(totem, "token").unwrap_or(10_000),
@@ -631,7 +633,7 @@ impl Reader<'_> {
         self.number(element, name)
     }
 
-    fn report(&mut self, rule: &str, severity: Severity, place: Place, text: impl Into<Text>, hint: &str) {
+    fn report(&mut self, rule: &str, severity: Severity, place: ConfLocation, text: impl Into<Text>, hint: &str) {
         self.findings.push(Finding::new(rule, severity, place, text, hint));
     }
 }
@@ -671,7 +673,9 @@ fn effective(
 ) -> BTreeMap<String, String> {
     let unused = |name: &str| {
         let attribute = mapping::kind(kind).and_then(|kind| kind.attribute(name));
-        attribute.is_some_and(|attribute| matches!(attribute.becomes, Becomes::Known | Becomes::Ignored(_)))
+        attribute.is_some_and(|attribute| {
+            matches!(attribute.becomes, AttributeMapping::Known | AttributeMapping::Ignored(_))
+        })
     };
     // An agent with another instance cannot find what it started, so that change needs a restart.
     let is_mark = |name: &str| name.starts_with("__") && name != mapping::INSTANCE;

@@ -7,7 +7,7 @@ use crate::conf::placement::{CONDITIONS_MAX, Condition, Dimension};
 use crate::ids::{NodeId, NodeName, ServiceName};
 use crate::sentence;
 use crate::sentence::Sentence;
-use crate::why::{Outcome, RuleKind, Test};
+use crate::why::{RuleKind, Test, TestOutcome};
 
 /// Where a service is, for the other services of its `<together>`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub enum Breach<'a> {
 
 /// How the rules that exclude nothing rate a node. The smallest is the best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Standing {
+pub struct SoftRuleScore {
     /// A bit for each `<prefer>` that the node does not meet; the first one has the highest.
     pub unmet: u32,
     /// The number of services on the node that should run apart from this one.
@@ -141,9 +141,9 @@ pub fn misfit<'a>(
 }
 
 /// Rates a node by `<prefer>` and by `<apart>` without `always`.
-pub fn standing(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) -> Standing {
+pub fn standing(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) -> SoftRuleScore {
     let preferred = service.rules.prefer.iter().take(CONDITIONS_MAX);
-    Standing {
+    SoftRuleScore {
         unmet: preferred.fold(0, |bits, condition| (bits << 1) | u32::from(!is_met(conf, condition, node, usage))),
         neighbours: conf.apart_from(&service.name, false).filter(|other| usage.occupies(node, other)).count(),
     }
@@ -195,33 +195,33 @@ pub fn tests(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) ->
     tests.extend(super::prerequisites::tests(service, (node, name), usage));
     let mut push = |rule, outcome, why| tests.push(Test::Rule { rule, outcome, why });
     for breach in breaches(conf, service, node, usage) {
-        push(breach.rule(), Outcome::Blocks, breach.sentence(name));
+        push(breach.rule(), TestOutcome::Blocks, breach.sentence(name));
     }
     let has = |it: &Condition| sentence!("{name} has {condition}", name, condition = it.text());
     for condition in service.rules.require.iter().filter(|condition| is_met(conf, condition, node, usage)) {
-        push(RuleKind::Require, Outcome::Passes, has(condition));
+        push(RuleKind::Require, TestOutcome::Passes, has(condition));
     }
     for dimension in Dimension::ALL {
         let room = balance(conf, &[service], (node, dimension), usage).filter(|(needed, free)| needed <= free);
         if let Some((needed, free)) = room {
-            push(RuleKind::Capacity, Outcome::Passes, free_amount(name, dimension, needed, free));
+            push(RuleKind::Capacity, TestOutcome::Passes, free_amount(name, dimension, needed, free));
         }
     }
     for other in conf.partners(&service.name).map(|it| &it.name).filter(|other| usage.runs(node, other)) {
-        push(RuleKind::Together, Outcome::Passes, sentence!("{name} runs {other}", name, other));
+        push(RuleKind::Together, TestOutcome::Passes, sentence!("{name} runs {other}", name, other));
     }
     for condition in &service.rules.prefer {
         let lacks = || sentence!("{name} does not have {condition}", name, condition = condition.text());
         push(
             RuleKind::Prefer,
-            Outcome::Told,
+            TestOutcome::Told,
             if is_met(conf, condition, node, usage) { has(condition) } else { lacks() },
         );
     }
     for other in conf.apart_from(&service.name, false).filter(|other| usage.occupies(node, other)) {
         push(
             RuleKind::Apart,
-            Outcome::Told,
+            TestOutcome::Told,
             sentence!("{name} runs {other}, which should run on another node", name, other),
         );
     }

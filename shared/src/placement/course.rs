@@ -1,7 +1,7 @@
 //! Preview of a failover domain: where a service runs as nodes fail one after another. Ignores load, exclusive
 //! services and quorum.
 
-use super::{Judgement, Level, Situation, evaluate};
+use super::{NodeRating, RatingContext, RatingLevel, evaluate};
 use crate::conf::model::{Conf, Domain, Recovery, Service};
 use crate::ids::{NodeId, NodeName, ServiceName};
 
@@ -11,7 +11,7 @@ pub struct Stage {
     /// Nodes that have failed so far, in the order in which they failed.
     pub lost: Vec<NodeName>,
     /// The remaining nodes, by ID.
-    pub nodes: Vec<(NodeName, Judgement)>,
+    pub nodes: Vec<(NodeName, NodeRating)>,
     /// The most preferred nodes. The one with the fewest services wins, then the lowest node ID. Empty if no node can
     /// run the service.
     pub chosen: Vec<NodeName>,
@@ -19,7 +19,7 @@ pub struct Stage {
 
 /// Effect of a failover domain on its services.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Course {
+pub struct FailoverOrder {
     /// The first stage has all nodes. Each further stage removes the selected node, until no node can run the
     /// service.
     pub stages: Vec<Stage>,
@@ -29,7 +29,7 @@ pub struct Course {
 }
 
 /// Creates the preview. `domain` does not need to be in the configuration.
-pub fn course(conf: &Conf, domain: &Domain) -> Course {
+pub fn course(conf: &Conf, domain: &Domain) -> FailoverOrder {
     let conf = with_domain(conf, domain);
     let service = service_in(domain);
     let mut online: Vec<NodeId> = conf.nodes.iter().map(|node| node.id).collect();
@@ -39,12 +39,15 @@ pub fn course(conf: &Conf, domain: &Domain) -> Course {
     let mut stages = Vec::new();
     let mut owners = Vec::new();
     while !online.is_empty() {
-        let situation = Situation { online: &online, owner: None, running: false };
-        let evaluated: Vec<(NodeId, Judgement)> =
+        let situation = RatingContext { online: &online, owner: None, running: false };
+        let evaluated: Vec<(NodeId, NodeRating)> =
             online.iter().map(|&id| (id, evaluate(&conf, &service, id, situation))).collect();
-        let best = evaluated.iter().map(|(_, judgement)| judgement.level).max().unwrap_or(Level::Illegal);
-        let chosen: Vec<NodeId> =
-            evaluated.iter().filter(|(_, j)| j.level == best && best > Level::Illegal).map(|(id, _)| *id).collect();
+        let best = evaluated.iter().map(|(_, judgement)| judgement.level).max().unwrap_or(RatingLevel::Illegal);
+        let chosen: Vec<NodeId> = evaluated
+            .iter()
+            .filter(|(_, j)| j.level == best && best > RatingLevel::Illegal)
+            .map(|(id, _)| *id)
+            .collect();
         stages.push(Stage {
             lost: lost.clone(),
             nodes: evaluated.iter().map(|(id, judgement)| (name(&conf, *id), *judgement)).collect(),
@@ -56,12 +59,12 @@ pub fn course(conf: &Conf, domain: &Domain) -> Course {
         online.retain(|&id| id != owner);
     }
     let comes_back_to = owners.get(1).and_then(|&second| {
-        let situation = Situation { online: &everyone, owner: Some(second), running: true };
+        let situation = RatingContext { online: &everyone, owner: Some(second), running: true };
         let level = |id: NodeId| evaluate(&conf, &service, id, situation).level;
         let better = everyone.iter().copied().filter(|&id| level(id) > level(second));
         better.max_by_key(|&id| (level(id), std::cmp::Reverse(id))).map(|id| name(&conf, id))
     });
-    Course { stages, comes_back_to }
+    FailoverOrder { stages, comes_back_to }
 }
 
 fn name(conf: &Conf, id: NodeId) -> NodeName {
@@ -96,7 +99,7 @@ mod tests {
     }
 
     fn told(domain: &Domain) -> (Vec<String>, Option<String>) {
-        let Course { stages, comes_back_to } = course(&conf(), domain);
+        let FailoverOrder { stages, comes_back_to } = course(&conf(), domain);
         let list = |names: &[NodeName]| names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(" ");
         let stages = stages.iter().map(|stage| format!("without [{}]: [{}]", list(&stage.lost), list(&stage.chosen)));
         (stages.collect(), comes_back_to.map(|node| node.0))

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::course::{service_in, with_domain};
-use super::{Level, Situation, level};
+use super::{RatingContext, RatingLevel, level};
 use crate::conf::model::{Conf, Domain, Service};
 use crate::ids::{NodeId, NodeName, ServiceName};
 
@@ -13,7 +13,7 @@ pub const PAIRS_UP_TO: usize = 5;
 
 /// Result for one service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fate {
+pub enum LossOutcome {
     /// The owner is still online.
     Stays { on: NodeName },
     /// The service moves to one of these equally preferred nodes: the one with the fewest services, then the lowest
@@ -33,7 +33,7 @@ pub struct Loss {
     /// Whether the remaining nodes have quorum. Without quorum, no service runs.
     pub quorate: bool,
     /// All services of the domain, in the order of the configuration. If there are none, a hypothetical service.
-    pub fates: Vec<(ServiceName, Fate)>,
+    pub fates: Vec<(ServiceName, LossOutcome)>,
 }
 
 /// Creates the preview. `domain` does not need to be in the configuration. `owners` are the current owners.
@@ -73,7 +73,7 @@ fn loss(
     let fates = services.iter().map(|service| {
         let owner = owners.get(&service.name).filter(|owner| left.iter().any(|&id| name(id) == **owner));
         let fate = match owner {
-            Some(owner) => Fate::Stays { on: owner.clone() },
+            Some(owner) => LossOutcome::Stays { on: owner.clone() },
             None => goes(conf, service, &left),
         };
         (service.name.clone(), fate)
@@ -87,15 +87,15 @@ fn loss(
     }
 }
 
-fn goes(conf: &Conf, service: &Service, left: &[NodeId]) -> Fate {
-    let situation = Situation { online: left, owner: None, running: false };
-    let levels: Vec<(NodeId, Level)> = left.iter().map(|&id| (id, level(conf, service, id, situation))).collect();
-    let best = levels.iter().map(|(_, level)| *level).max().unwrap_or(Level::Illegal);
-    if best == Level::Illegal {
-        return Fate::Nowhere;
+fn goes(conf: &Conf, service: &Service, left: &[NodeId]) -> LossOutcome {
+    let situation = RatingContext { online: left, owner: None, running: false };
+    let levels: Vec<(NodeId, RatingLevel)> = left.iter().map(|&id| (id, level(conf, service, id, situation))).collect();
+    let best = levels.iter().map(|(_, level)| *level).max().unwrap_or(RatingLevel::Illegal);
+    if best == RatingLevel::Illegal {
+        return LossOutcome::Nowhere;
     }
     let chosen = levels.iter().filter(|(_, level)| *level == best).filter_map(|(id, _)| conf.node_by_id(*id));
-    Fate::Goes { to: chosen.map(|node| node.name.clone()).collect() }
+    LossOutcome::Goes { to: chosen.map(|node| node.name.clone()).collect() }
 }
 
 #[cfg(test)]
@@ -119,9 +119,9 @@ mod tests {
         let list = |names: &[NodeName]| names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(" ");
         let line = |loss: &Loss| {
             let fates = loss.fates.iter().map(|(service, fate)| match fate {
-                Fate::Stays { on } => format!("{} stays on {on}", service.bare()),
-                Fate::Goes { to } => format!("{} to {}", service.bare(), list(to)),
-                Fate::Nowhere => format!("{} nowhere", service.bare()),
+                LossOutcome::Stays { on } => format!("{} stays on {on}", service.bare()),
+                LossOutcome::Goes { to } => format!("{} to {}", service.bare(), list(to)),
+                LossOutcome::Nowhere => format!("{} nowhere", service.bare()),
             });
             let quorum = if loss.quorate { "" } else { " no quorum" };
             format!("{}: {}{quorum}", list(&loss.lost), fates.collect::<Vec<_>>().join(", "))

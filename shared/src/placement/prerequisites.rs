@@ -8,7 +8,7 @@ use crate::ids::{NodeId, NodeName};
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
 use crate::status::{ApplicationFault, FolderReport};
-use crate::why::{Outcome, RuleKind, Test};
+use crate::why::{RuleKind, Test, TestOutcome};
 
 impl Prerequisite {
     /// `None`: the node has not reported.
@@ -49,11 +49,13 @@ pub fn tests(service: &Service, (node, node_name): (NodeId, &NodeName), usage: &
         let (rule, outcome, why) = match (it, it.is_met(node, usage)?) {
             (Prerequisite::Folder { name, .. }, true) => {
                 let why = sentence!("{node} can use the folder {name}", node = node_name, name);
-                (RuleKind::Promotion, Outcome::Passes, why)
+                (RuleKind::Promotion, TestOutcome::Passes, why)
             }
-            (Prerequisite::Folder { .. }, false) => (RuleKind::Promotion, Outcome::Blocks, it.sentence(node_name)),
+            (Prerequisite::Folder { .. }, false) => (RuleKind::Promotion, TestOutcome::Blocks, it.sentence(node_name)),
             (Prerequisite::Application { .. }, true) => return None,
-            (Prerequisite::Application { .. }, false) => (RuleKind::Images, Outcome::Blocks, it.sentence(node_name)),
+            (Prerequisite::Application { .. }, false) => {
+                (RuleKind::Images, TestOutcome::Blocks, it.sentence(node_name))
+            }
         };
         Some(Test::Rule { rule, outcome, why })
     };

@@ -7,11 +7,11 @@ use crate::conf::model::Service;
 use crate::ids::{NodeId, NodeName};
 use crate::sentence;
 use crate::sentence::Sentence;
-use crate::why::{Outcome, RuleKind, Test};
+use crate::why::{RuleKind, Test, TestOutcome};
 
 /// Why a copy cannot be promoted. The text is the instance of the resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hindrance<'a> {
+pub enum PromotionObstacle<'a> {
     Banned(&'a str),
     NotRunning,
     NoScore(&'a str),
@@ -19,18 +19,18 @@ pub enum Hindrance<'a> {
 }
 
 /// The lowest score of the service's resources on the node. It is 0 for a service without `<replicated>`.
-pub fn score<'a>(service: &'a Service, node: NodeId, usage: &dyn Usage) -> Result<i64, Hindrance<'a>> {
+pub fn score<'a>(service: &'a Service, node: NodeId, usage: &dyn Usage) -> Result<i64, PromotionObstacle<'a>> {
     let mut lowest = None;
     for instance in &service.promoted {
         if usage.attribute(node, &ban_name(instance)).is_some() {
-            return Err(Hindrance::Banned(instance));
+            return Err(PromotionObstacle::Banned(instance));
         }
         if !usage.has_replica(node, &service.name) {
-            return Err(Hindrance::NotRunning);
+            return Err(PromotionObstacle::NotRunning);
         }
         match usage.attribute(node, &score_name(instance)).and_then(parse_score) {
-            None => return Err(Hindrance::NoScore(instance)),
-            Some(..0) => return Err(Hindrance::Negative(instance)),
+            None => return Err(PromotionObstacle::NoScore(instance)),
+            Some(..0) => return Err(PromotionObstacle::Negative(instance)),
             Some(score) => lowest = Some(lowest.map_or(score, |lowest: i64| lowest.min(score))),
         }
     }
@@ -41,15 +41,19 @@ pub fn score<'a>(service: &'a Service, node: NodeId, usage: &dyn Usage) -> Resul
 pub fn test(service: &Service, (node, name): (NodeId, &NodeName), usage: &dyn Usage) -> Option<Test> {
     service.promoted.first()?;
     let (outcome, why) = match score(service, node, usage) {
-        Ok(score) => (Outcome::Passes, sentence!("the agent gives {name} the promotion score {score}", name, score)),
+        Ok(score) => {
+            (TestOutcome::Passes, sentence!("the agent gives {name} the promotion score {score}", name, score))
+        }
         // A primary that was taken over stays without a score.
-        Err(it @ Hindrance::NoScore(_)) if usage.runs(node, &service.name) => (Outcome::Told, it.sentence(name)),
-        Err(hindrance) => (Outcome::Blocks, hindrance.sentence(name)),
+        Err(it @ PromotionObstacle::NoScore(_)) if usage.runs(node, &service.name) => {
+            (TestOutcome::Told, it.sentence(name))
+        }
+        Err(hindrance) => (TestOutcome::Blocks, hindrance.sentence(name)),
     };
     Some(Test::Rule { rule: RuleKind::Promotion, outcome, why })
 }
 
-impl Hindrance<'_> {
+impl PromotionObstacle<'_> {
     pub fn sentence(self, name: &NodeName) -> Sentence {
         match self {
             Self::Banned(instance) => sentence!(

@@ -7,8 +7,8 @@
 use super::constraints::{Breach, Position, breaches};
 use super::is_allowed;
 use super::prerequisites;
-use super::promotion::{self, Hindrance};
-use crate::agents::footprint::Rival;
+use super::promotion::{self, PromotionObstacle};
+use crate::agents::footprint::ServiceConflict;
 use crate::conf::model::{Conf, Service};
 use crate::conf::placement::Dimension;
 use crate::conf::prerequisite::Prerequisite;
@@ -54,7 +54,7 @@ pub enum Veto<'a> {
     /// The node is outside the restricted failover domain.
     OutsideDomain,
     /// A service on the node uses the same files.
-    SameFiles(&'a Rival),
+    SameFiles(&'a ServiceConflict),
     /// The service is exclusive, and the node runs others.
     Exclusive,
     /// The node runs an exclusive service.
@@ -64,7 +64,7 @@ pub enum Veto<'a> {
     /// The node has no up-to-date copy of the service's database.
     NoData,
     /// `<replicated>`: the node's copy cannot be promoted.
-    Unpromotable(Hindrance<'a>),
+    Unpromotable(PromotionObstacle<'a>),
     /// The node lacks the current data of a folder, or an image.
     Lacks(&'a Prerequisite),
     /// A placement rule of cluster.conf.
@@ -162,7 +162,7 @@ impl Veto<'_> {
         match self {
             Self::Standby => sentence!("{name} is in standby", name),
             Self::OutsideDomain => sentence!("{name} is outside the restricted failover domain of the service", name),
-            Self::SameFiles(Rival { service, resource, .. }) => {
+            Self::SameFiles(ServiceConflict { service, resource, .. }) => {
                 sentence!("{name} runs {service}, which uses the same files ({resource})", name, service, resource)
             }
             Self::Exclusive => sentence!("the service is exclusive, and {name} runs another service", name),

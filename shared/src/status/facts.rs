@@ -3,8 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DatabaseReason, FencedHow, MoreTargets};
-use crate::agents::footprint::Rival;
+use super::{DatabaseReason, FenceConfirmationKind, MoreTargets};
+use crate::agents::footprint::ServiceConflict;
 use crate::ids::{ConfVersion, NodeName, ResourceName, ServiceName, Time};
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
@@ -122,7 +122,7 @@ pub enum Reason {
     /// The owner failed and is confirmed off without a fence agent.
     OwnerDown {
         node: NodeName,
-        how: FencedHow,
+        how: FenceConfirmationKind,
     },
     CheckFailed {
         node: NodeName,
@@ -182,7 +182,7 @@ pub enum Reason {
     /// `exclusive`, or a service that needs the same address, disk or files.
     ExclusiveConflict {
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        rival: Option<Rival>,
+        rival: Option<ServiceConflict>,
     },
     /// Stopped for an exclusive service with a higher priority (`central_processing`).
     Evicted {
@@ -323,12 +323,14 @@ impl Reason {
             Self::OwnerLeft { node } => sentence!("{node} left the cluster", node),
             Self::OwnerFenced { node } => sentence!("{node} failed and was fenced", node),
             Self::OwnerDown { node, how } => match how {
-                FencedHow::Agent { .. } => sentence!("{node} failed and was fenced", node),
-                FencedHow::Acknowledged { origin } => {
+                FenceConfirmationKind::Agent { .. } => sentence!("{node} failed and was fenced", node),
+                FenceConfirmationKind::Acknowledged { origin } => {
                     sentence!("{node} failed, and {origin} confirmed that it is off", node, origin)
                 }
-                FencedHow::Rebooted => sentence!("{node} failed and rebooted", node),
-                FencedHow::Assumed => sentence!("{node} is assumed to be off (clean_start or skip_undefined)", node),
+                FenceConfirmationKind::Rebooted => sentence!("{node} failed and rebooted", node),
+                FenceConfirmationKind::Assumed => {
+                    sentence!("{node} is assumed to be off (clean_start or skip_undefined)", node)
+                }
             },
             Self::CheckFailed { node, resource } => sentence!("{resource} failed its check on {node}", resource, node),
             Self::StartFailed { node, resource } => sentence!("{resource} failed to start on {node}", resource, node),

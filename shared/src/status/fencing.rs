@@ -195,7 +195,7 @@ impl FenceDeviceRun {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct FenceOutcome {
     pub at: Time,
-    pub how: FencedHow,
+    pub how: FenceConfirmationKind,
     /// Whether the node had left the corosync membership when fencing completed.
     pub witnessed_gone: bool,
     /// Whether the node returned with a new boot ID. `None` until it returns.
@@ -204,7 +204,8 @@ pub struct FenceOutcome {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "how", rename_all = "kebab-case")]
-pub enum FencedHow {
+#[schemars(rename = "FencedHow")]
+pub enum FenceConfirmationKind {
     /// By a fence method in cluster.conf.
     Agent { by: NodeName, method: String },
     /// An operator confirmed that the node is off (`fence_ack_manual`).

@@ -38,7 +38,7 @@ pub use evidence::{
 };
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
-    FENCE_PROOF_LIFE_MS, FenceAttempt, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencedHow,
+    FENCE_PROOF_LIFE_MS, FenceAttempt, FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict,
     FencingStatus, FencingStep, WatchdogStatus, fencing_advice,
 };
 pub use prerequisites::{
@@ -49,7 +49,7 @@ pub use requests::{Answer, Command, Outcome, Refusal, Request};
 pub use services::{
     Failure, NodeReadiness, ReadyState, RequestStatus, ResourceState, ResourceStatus, ServiceStatus, with_cause,
 };
-pub use weak_points::{Fault, WeakPoint, Weakness};
+pub use weak_points::{Fault, WeakPoint, WeakPointCause};
 
 /// The whole cluster as one member sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

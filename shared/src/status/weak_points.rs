@@ -48,13 +48,14 @@ pub enum Fault {
 pub struct WeakPoint {
     pub failure: Fault,
     pub services: Vec<ServiceName>,
-    pub cause: Weakness,
+    pub cause: WeakPointCause,
 }
 
 /// Why services stay down.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
-pub enum Weakness {
+#[schemars(rename = "Weakness")]
+pub enum WeakPointCause {
     /// `offline`: the nodes whose votes are missing already.
     NoQuorum {
         offline: Vec<NodeName>,

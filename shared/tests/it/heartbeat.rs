@@ -8,7 +8,7 @@ use imports::heartbeat::{Folder, GROUPS_MAX, RESOURCES_MAX, import};
 use imports::report::Outcome;
 use imports::{BYTES_MAX, Import};
 use shared::conf::model::{Conf, Resource};
-use shared::conf::{Loaded, load};
+use shared::conf::{LoadedConf, load};
 
 use crate::size::worked;
 
@@ -27,7 +27,7 @@ fn with_groups(haresources: &str) -> Folder {
     Folder { ha_cf: Some(ha_cf.to_owned()), haresources: Some(haresources.to_owned()), ..Folder::default() }
 }
 
-fn loaded(import: &Import) -> Loaded {
+fn loaded(import: &Import) -> LoadedConf {
     load(&import.document.as_ref().unwrap().print())
 }
 

@@ -6,7 +6,7 @@
 
 #![expect(clippy::print_stdout, reason = "this test prints a table for review")]
 
-use shared::agents::kinds::{Becomes, Kind, Runs};
+use shared::agents::kinds::{AttributeMapping, ResourceKind, Runs};
 use shared::agents::mapping;
 
 const ROWS: &[(&str, &str, &str)] = &[
@@ -122,7 +122,7 @@ const ROWS: &[(&str, &str, &str)] = &[
 /// Types that RHEL 6 did not have.
 const OURS: [&str; 4] = ["systemd", "ocf", "replicated", "lvs"];
 
-fn runner(kind: &Kind) -> String {
+fn runner(kind: &ResourceKind) -> String {
     match kind.runs {
         Runs::Ocf { provider, agent } => format!("ocf:{provider}:{agent}"),
         Runs::Systemd { unit } => format!("systemd:{unit}"),
@@ -163,11 +163,11 @@ fn table_has_every_rhel_6_type_and_attribute() {
                 }
                 continue;
             };
-            ignored += usize::from(matches!(row.becomes, Becomes::Ignored(_)));
+            ignored += usize::from(matches!(row.becomes, AttributeMapping::Ignored(_)));
             if row.required != flags.contains('!') && !(row.required && inherits.is_some()) {
                 fault(format!("{attribute}: required is {}", row.required));
             }
-            let counts = !matches!(row.becomes, Becomes::Ignored(_));
+            let counts = !matches!(row.becomes, AttributeMapping::Ignored(_));
             if counts && flags.contains('+') && !row.unique && kind.primary != attribute {
                 fault(format!("{attribute} is not unique"));
             }
@@ -197,7 +197,9 @@ fn each_attribute_without_successor_is_a_finding() {
     let mut checked = 0;
     for (name, _, _) in ROWS {
         let kind = mapping::kind(name).unwrap();
-        for attribute in kind.attributes.iter().filter(|attribute| matches!(attribute.becomes, Becomes::Ignored(_))) {
+        for attribute in
+            kind.attributes.iter().filter(|attribute| matches!(attribute.becomes, AttributeMapping::Ignored(_)))
+        {
             let text = format!(
                 "<cluster name=\"c\" config_version=\"1\"><clusternodes><clusternode name=\"a\" nodeid=\"1\"/></clusternodes><rm>\
                  <service name=\"s\"><{name} {}=\"x\"/></service></rm></cluster>",

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use expect_test::expect_file;
-use shared::agents::kinds::{Attribute, Becomes, Kind, Runs};
+use shared::agents::kinds::{Attribute, AttributeMapping, ResourceKind, Runs};
 use shared::agents::mapping;
-use shared::conf::elements::{self, ACTION, ELEMENTS, Element, OF_RESOURCES, Others, Values};
+use shared::conf::elements::{self, ACTION, ELEMENTS, Element, OF_RESOURCES, OtherAttributes, Values};
 
 const HEAD: &str = "\
 # Resource types
@@ -23,7 +23,7 @@ const WIDTH: usize = 98;
 
 #[test]
 fn reference_lists_every_resource_type() {
-    let mut kinds: Vec<&Kind> = mapping::kinds().iter().collect();
+    let mut kinds: Vec<&ResourceKind> = mapping::kinds().iter().collect();
     kinds.sort_by_key(|kind| kind.name.to_lowercase());
     let mut text = HEAD.to_owned();
     for kind in kinds {
@@ -37,7 +37,7 @@ fn reference_lists_every_resource_type() {
     expect_file!["../../../docs/reference/resource-types.md"].assert_eq(&text);
 }
 
-fn describe(kind: &Kind) -> String {
+fn describe(kind: &ResourceKind) -> String {
     let mut text = match kind.runs {
         Runs::Ocf { provider, agent } => format!("{}. Agent: `ocf:{provider}:{agent}`.", kind.title),
         Runs::OcfByAttributes => format!("{}. Agent: `ocf:PROVIDER:TYPE`, as the attributes say.", kind.title),
@@ -62,7 +62,7 @@ fn describe(kind: &Kind) -> String {
     text
 }
 
-fn describe_attribute(kind: &Kind, attribute: &Attribute) -> String {
+fn describe_attribute(kind: &ResourceKind, attribute: &Attribute) -> String {
     let mut notes = Vec::new();
     if attribute.required || attribute.name == kind.primary {
         notes.push("required".to_owned());
@@ -73,7 +73,7 @@ fn describe_attribute(kind: &Kind, attribute: &Attribute) -> String {
         notes.push("unique".to_owned());
     }
     let values = describe_values(attribute.values);
-    if !values.is_empty() && !matches!(attribute.becomes, Becomes::Ignored(_)) {
+    if !values.is_empty() && !matches!(attribute.becomes, AttributeMapping::Ignored(_)) {
         notes.push(values);
     }
     if let Some(inherited) = attribute.inherits {
@@ -81,12 +81,15 @@ fn describe_attribute(kind: &Kind, attribute: &Attribute) -> String {
         notes.push(format!("inherited from `{}` of {from}", inherited.attribute));
     }
     match attribute.becomes {
-        Becomes::Parameter(parameter) | Becomes::Truth(parameter) if parameter != attribute.name => {
+        AttributeMapping::Parameter(parameter) | AttributeMapping::Truth(parameter) if parameter != attribute.name => {
             notes.push(format!("parameter `{parameter}` of the agent"));
         }
-        Becomes::OptionOf { parameter, .. } => notes.push(format!("added to the parameter `{parameter}`")),
-        Becomes::Ignored(reason) => notes.push(format!("no effect: {reason}")),
-        Becomes::Parameter(_) | Becomes::Truth(_) | Becomes::Composed | Becomes::Known => {}
+        AttributeMapping::OptionOf { parameter, .. } => notes.push(format!("added to the parameter `{parameter}`")),
+        AttributeMapping::Ignored(reason) => notes.push(format!("no effect: {reason}")),
+        AttributeMapping::Parameter(_)
+        | AttributeMapping::Truth(_)
+        | AttributeMapping::Composed
+        | AttributeMapping::Known => {}
     }
     let facts = notes.join("; ");
     let sentences = [facts.as_str(), attribute.effect].into_iter().filter(|sentence| !sentence.is_empty());
@@ -133,9 +136,11 @@ fn reference_lists_every_element() {
 
 fn push_element(text: &mut String, path: &str, element: &Element) {
     let others = match element.others {
-        Others::None => "",
-        Others::Arguments => " Other attributes are arguments of the fence agent: ccs --lsfenceopts AGENT lists them.",
-        Others::OfMachine => " It also has the attributes of its [type](resource-types.md#vm).",
+        OtherAttributes::None => "",
+        OtherAttributes::Arguments => {
+            " Other attributes are arguments of the fence agent: ccs --lsfenceopts AGENT lists them."
+        }
+        OtherAttributes::OfMachine => " It also has the attributes of its [type](resource-types.md#vm).",
     };
     write!(text, "\n### {path}\n\n").unwrap();
     push_wrapped(text, "", &format!("{}{others}", element.effect));

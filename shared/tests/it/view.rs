@@ -7,7 +7,7 @@ use shared::agents::mapping;
 use shared::conf::model::{Conf, Recovery, Resource};
 use shared::conf::{self};
 use shared::ids::{NodeName, ServiceName};
-use shared::placement::{Level, Situation, is_allowed, level};
+use shared::placement::{RatingContext, RatingLevel, is_allowed, level};
 
 use crate::samples::{sample, samples};
 
@@ -211,11 +211,16 @@ fn a_node_is_allowed_exactly_if_its_level_is_legal() {
     let mut refused = 0;
     for conf in samples().iter().filter_map(|(_, text)| conf::load_view(text)) {
         let online: Vec<_> = conf.nodes.iter().map(|node| node.id).collect();
-        let situation = Situation { online: &online, owner: None, running: false };
+        let situation = RatingContext { online: &online, owner: None, running: false };
         for (service, node) in conf.services.iter().flat_map(|service| online.iter().map(move |node| (service, *node)))
         {
             let allowed = is_allowed(&conf, service, node);
-            assert_eq!(allowed, level(&conf, service, node, situation) > Level::Illegal, "{} on {node}", service.name);
+            assert_eq!(
+                allowed,
+                level(&conf, service, node, situation) > RatingLevel::Illegal,
+                "{} on {node}",
+                service.name
+            );
             refused += usize::from(!allowed);
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use shared::ids::{NodeName, ServiceName};
-use shared::socket::{Ask, PutConf, Reply, SOCKET_PATH};
+use shared::socket::{PutConfResult, Reply, SOCKET_PATH, SocketRequest};
 use shared::status::{ClusterStatus, Membership, ReadyState, ServiceStatus};
 use shared::text::ServiceState;
 
@@ -248,7 +248,7 @@ impl Cluster {
     }
 
     /// Sends a request to a host's daemon over its control socket, as root.
-    pub fn ask(&self, host: usize, ask: &Ask) -> Result<Reply> {
+    pub fn ask(&self, host: usize, ask: &SocketRequest) -> Result<Reply> {
         let init = self.lab.init(host).with_context(|| format!("{} has no power", host_name(host)))?;
         // A socket with a path is reachable from any network namespace.
         let path = format!("/proc/{init}/root{SOCKET_PATH}");
@@ -264,9 +264,13 @@ impl Cluster {
 
     /// Activates the current options as this configuration version through a host's daemon.
     pub fn put_conf(&self, host: usize, version: u64) -> Result<()> {
-        let ask = Ask::PutConf { text: self.options.conf(version), origin: "the lab".into(), despite_agents: false };
+        let ask = SocketRequest::PutConf {
+            text: self.options.conf(version),
+            origin: "the lab".into(),
+            despite_agents: false,
+        };
         match self.ask(host, &ask)? {
-            Reply::PutConf { result: PutConf::Accepted { .. } } => Ok(()),
+            Reply::PutConf { result: PutConfResult::Accepted { .. } } => Ok(()),
             other => bail!("the configuration was not accepted: {other:?}"),
         }
     }

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use shared::agents::metadata::{AgentClass, parse};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 
 const METADATA: &str = r#"a warning
 <?xml version="1.0"?><!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd">
@@ -100,7 +100,7 @@ pub(crate) fn socket_lines() -> Vec<String> {
 }
 
 pub(crate) fn check_socket(text: &str) {
-    let _: Option<Ask> = read_json(text);
+    let _: Option<SocketRequest> = read_json(text);
     let _: Option<Reply> = read_json(text);
 }
 

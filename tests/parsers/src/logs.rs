@@ -3,7 +3,7 @@
 use management::formats::masking::Mask;
 use management::formats::period::{Clock, HOUR_US, Period, time_text};
 use management::formats::{point_in_time, quotes};
-use management::wire::logs::{LogQuery, Record, Selection};
+use management::wire::logs::{JournalRecord, LogQuery, Selection};
 use management::wire::usage::{Counters, Tables};
 
 const CANARY: &str = "Zq7-canary";
@@ -38,7 +38,8 @@ pub(crate) fn check(text: &str) {
 
     let query = LogQuery { service: Some("service:web".into()), lines: 5, ..LogQuery::default() };
     let mut selection = Selection::new(&query, None, mask);
-    let _complete = text.lines().filter_map(|line| Record::parse(line.as_bytes())).all(|record| selection.take(record));
+    let _complete =
+        text.lines().filter_map(|line| JournalRecord::parse(line.as_bytes())).all(|record| selection.take(record));
     assert!(selection.finish().entries.iter().all(|entry| !entry.text.contains(['\x1b', '\r'])));
 
     let until = |text: &str| Period::parse("", text, HOUR_US, Clock::utc(1_797_617_137_309_999)).ok()?.until_us;

@@ -1,7 +1,7 @@
 //! What must hold for services with `copies="all"` and for those that need them: at every start and stop of an agent,
 //! and in the end.
 
-use engine::{CopyState, Record, Replicated, Run};
+use engine::{CopyState, ReplicatedState, Run, ServiceRecord};
 use shared::conf::model::{Conf, Service};
 use shared::conf::placement::Condition;
 use shared::ids::{NodeId, ServiceName};
@@ -48,9 +48,9 @@ impl Sim {
     /// In the end, an enabled service runs on exactly the nodes of its domain that have what it needs.
     pub(crate) fn unmet_by_copies(
         &self,
-        (state, conf): (&Replicated, &Conf),
+        (state, conf): (&ReplicatedState, &Conf),
         service: &Service,
-        record: &Record,
+        record: &ServiceRecord,
     ) -> Option<String> {
         let name = &service.name;
         let is_settled = matches!(record.state, ServiceState::Started | ServiceState::Disabled);
@@ -77,7 +77,7 @@ impl Sim {
     }
 
     /// Whether every copy that the service needs really runs on the node.
-    pub(crate) fn has_needed_copies(&self, state: &Replicated, service: &Service, id: NodeId) -> bool {
+    pub(crate) fn has_needed_copies(&self, state: &ReplicatedState, service: &Service, id: NodeId) -> bool {
         let is_started = |name| state.services.get(name).is_some_and(|record| record.state == ServiceState::Started);
         let is_database = |name| self.confs.values().any(|it| it.services_with_database().contains(name));
         let runs =
@@ -90,7 +90,7 @@ impl Sim {
 }
 
 /// Whether a soft dependency delays the copy on a node, or a copy that it needs.
-fn is_delayed((state, conf): (&Replicated, &Conf), service: &Service, id: NodeId) -> bool {
+fn is_delayed((state, conf): (&ReplicatedState, &Conf), service: &Service, id: NodeId) -> bool {
     let runs =
         state.services.get(&service.name).is_some_and(|it| it.copies.nodes.get(&id) == Some(&CopyState::Running));
     let mut needed = service.needs.iter().filter_map(|name| conf.service(name));

@@ -141,10 +141,10 @@ impl Sim {
             }
             Action::AnswerConf { offer, result } => {
                 self.tell(|| match &result {
-                    shared::socket::PutConf::Accepted { version, .. } => {
+                    shared::socket::PutConfResult::Accepted { version, .. } => {
                         format!("n{id}: configuration {version} taken")
                     }
-                    shared::socket::PutConf::Refused { findings } => format!(
+                    shared::socket::PutConfResult::Refused { findings } => format!(
                         "n{id}: configuration refused: {}",
                         findings.first().map(|finding| finding.text.to_string()).unwrap_or_default()
                     ),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::{DatabaseNews, Decision, Event, Message};
+use engine::{DatabaseMessage, Decision, Event, Message};
 use shared::conf::watchdog;
 use shared::feature;
 use shared::ids::{NodeId, ServiceName};
@@ -123,7 +123,7 @@ fn moment_of(message: &Message) -> Option<(Moment, Option<NodeId>)> {
             Decision::Switch { .. } => (Moment::Switch, None),
             _ => return None,
         },
-        Message::Database { news, .. } if matches!(**news, DatabaseNews::Copy(_)) => (Moment::Copy, None),
+        Message::Database { news, .. } if matches!(**news, DatabaseMessage::Copy(_)) => (Moment::Copy, None),
         Message::Database { .. } => (Moment::RosterSaved, None),
         Message::Report(_) => (Moment::Report, None),
         Message::FenceReport(_) => (Moment::FenceReport, None),
@@ -420,7 +420,7 @@ impl Sim {
         // A leaving node accepts little besides stop requests.
         let (_, on, state) = working.min_by_key(|(leaving, id, _)| (*leaving, *id))?;
         let state = state.clone();
-        let is_unarmed = |lost: &engine::Lost| {
+        let is_unarmed = |lost: &engine::LostNode| {
             let tried = lost.last.iter().flat_map(|last| &last.devices);
             lost.boot.is_some() && tried.filter(|run| run.code != Some(0)).any(|run| run.agent == watchdog::AGENT)
         };
@@ -428,7 +428,7 @@ impl Sim {
             let mut engines = self.nodes.values().filter_map(|node| Some(&node.daemon.as_ref()?.engine));
             engines.any(|engine| !engine.believes_power_status(*id))
         };
-        let waits = |(id, lost): &(&NodeId, &engine::Lost)| {
+        let waits = |(id, lost): &(&NodeId, &engine::LostNode)| {
             // A node that nobody has begun to fence must rejoin by itself.
             let rejoins = state.supports(feature::Feature::MergedHalves) && state.is_spared(**id);
             (lost.unfenceable && !rejoins)

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use engine::placement::{Level, Situation, level};
-use engine::{CopyState, Replicated};
+use engine::placement::{RatingContext, RatingLevel, level};
+use engine::{CopyState, ReplicatedState};
 use shared::conf::model::{Conf, Resource};
 use shared::feature::Feature;
 use shared::ids::{NodeId, ResourceName, ServiceName};
@@ -69,7 +69,7 @@ impl Sim {
 
     fn unmet_by_service(
         &self,
-        state: &Replicated,
+        state: &ReplicatedState,
         conf: &Conf,
         service: &shared::conf::model::Service,
     ) -> Option<String> {
@@ -124,7 +124,7 @@ impl Sim {
                 if let Some(needs) = needs.find(|needs| !there(*needs)) {
                     return Some(format!("{name} is started although {needs}, on which it depends, is not"));
                 }
-                let situation = Situation { online: &online, owner: Some(owner), running: true };
+                let situation = RatingContext { online: &online, owner: Some(owner), running: true };
                 let best = online.iter().map(|&id| level(conf, service, id, situation)).max()?;
                 let here = level(conf, service, owner, situation);
                 let kept_by_rule = service.domain.as_ref().is_some_and(|domain| self.changed_domains.contains(&domain.0))
@@ -149,8 +149,8 @@ impl Sim {
                     .then(|| format!("{name} runs on n{owner}, which is not where its domain wants it"))
             }
             other => {
-                let situation = Situation { online: &online, owner: None, running: false };
-                let is_allowed = |id| level(conf, service, id, situation) > Level::Illegal;
+                let situation = RatingContext { online: &online, owner: None, running: false };
+                let is_allowed = |id| level(conf, service, id, situation) > RatingLevel::Illegal;
                 let has_copy = |id| !service.promotes() || keeps_ready(state, conf, name, id);
                 let place = online
                     .iter()
@@ -168,7 +168,7 @@ impl Sim {
         }
     }
 
-    fn unmet_requests(&self, state: &Replicated, unmet: &mut Vec<String>) {
+    fn unmet_requests(&self, state: &ReplicatedState, unmet: &mut Vec<String>) {
         for record in &state.requests {
             // Beside an older member, the result for a removed service is announced but not remembered.
             let is_announced = self.asked.get(&record.id).is_some_and(|asked| asked.finished);
@@ -218,7 +218,7 @@ fn is_stopped_part(tree: &[Resource], name: &ResourceName, parts: &BTreeSet<Reso
 }
 
 /// Whether the node runs the service's always-ready resources in addition to the owner.
-pub(crate) fn keeps_ready(state: &Replicated, conf: &Conf, service: &ServiceName, node: NodeId) -> bool {
+pub(crate) fn keeps_ready(state: &ReplicatedState, conf: &Conf, service: &ServiceName, node: NodeId) -> bool {
     let domain = conf.service(service).and_then(|service| service.domain.as_ref()).and_then(|name| conf.domain(name));
     let in_domain = domain.is_none_or(|domain| {
         domain.nodes.iter().any(|(name, _)| conf.node(name).is_some_and(|configured| configured.id == node))
@@ -232,14 +232,14 @@ pub(crate) fn keeps_ready(state: &Replicated, conf: &Conf, service: &ServiceName
 }
 
 /// Started, with an owner or a copy.
-pub(crate) fn is_up(state: &Replicated, service: &ServiceName) -> bool {
+pub(crate) fn is_up(state: &ReplicatedState, service: &ServiceName) -> bool {
     state.services.get(service).is_some_and(|record| {
         let has_copy = record.copies.nodes.values().any(|copy| *copy == CopyState::Running);
         record.state == ServiceState::Started && (record.owner.is_some() || has_copy)
     })
 }
 
-pub(crate) fn waits_for_dependency(state: &Replicated, service: &shared::conf::model::Service) -> bool {
+pub(crate) fn waits_for_dependency(state: &ReplicatedState, service: &shared::conf::model::Service) -> bool {
     service.depend.iter().any(|needs| !is_up(state, needs))
 }
 

@@ -1,10 +1,14 @@
 //! The law with one rule disabled, to test that the simulator detects the violation.
 
-use engine::Replicated;
-use engine::law::{LawCheck, Proposal, RULES, Unlawful};
+use engine::ReplicatedState;
+use engine::law::{LawCheck, LawViolation, Proposal, RULES};
 use shared::conf::model::Conf;
 
-fn without<const RULE: usize>(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+fn without<const RULE: usize>(
+    state: &ReplicatedState,
+    conf: &Conf,
+    proposal: Proposal<'_>,
+) -> Result<(), LawViolation> {
     RULES
         .iter()
         .enumerate()

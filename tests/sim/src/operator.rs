@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{ConfText, Event, MethodTried, OfferId};
+use engine::{ConfText, Event, MethodAttempt, OfferId};
 use shared::ids::{NodeId, RequestId, ServiceName};
 use shared::status::{Command, Request};
 
@@ -62,7 +62,7 @@ impl Sim {
             let boots = !self.fences_leave_off;
             self.later(duration / 2, Task::FenceEffect { victim, boots, waited_on: None });
         }
-        let tried = method.map(|method| MethodTried { method, succeeded: !fails }).into_iter().collect();
+        let tried = method.map(|method| MethodAttempt { method, succeeded: !fails }).into_iter().collect();
         self.later(duration, Task::ByHandEnd { by, pid, victim, tried });
         true
     }
@@ -73,7 +73,7 @@ impl Sim {
         }
     }
 
-    pub(crate) fn by_hand_end(&mut self, by: NodeId, pid: u32, victim: NodeId, tried: Vec<MethodTried>) {
+    pub(crate) fn by_hand_end(&mut self, by: NodeId, pid: u32, victim: NodeId, tried: Vec<MethodAttempt>) {
         if self.lives(by, pid) {
             self.happen(by, Event::FencedByHand { victim, tried });
         }

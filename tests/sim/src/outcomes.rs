@@ -2,11 +2,11 @@
 //!
 //! As in RHEL 6, a service may start on another node than the requested one, but only if that node could not run it.
 
-use engine::{Action, Decision, Engine, Event, Message, Record, Replicated, ReportOutcome};
+use engine::{Action, Decision, Engine, Event, Message, ReplicatedState, ReportOutcome, ServiceRecord};
 use shared::ids::{NodeId, RequestId, ServiceName, Time};
 use shared::status::{Command, FactKind, Subject};
 use shared::text::{ResultCode, ServiceState};
-use shared::why::Verdict;
+use shared::why::NodeEligibility;
 
 use crate::sim::{Asked, Sim};
 
@@ -108,13 +108,13 @@ fn could_run(engine: &Engine, now: Time, name: &ServiceName, node: NodeId, follo
         return Some(waited_ms < RELOAD_MS);
     }
     let competes = conf.has_rules(name) || !conf.exclusive_services().is_empty() || conf.rivals.contains_key(name);
-    let is_unplaced = |other| state.services.get(other).is_some_and(|it: &Record| it.owner.is_none());
+    let is_unplaced = |other| state.services.get(other).is_some_and(|it: &ServiceRecord| it.owner.is_none());
     let may_be_taken = (competes && follows_others) || conf.apart_from(name, true).any(is_unplaced);
     // Another copy may have commits that nobody has acknowledged.
     let has_crashed = |database: &engine::Replication| database.vacancy.as_ref().is_some_and(|it| it.has_crashed);
     let may_be_behind = record.database.as_deref().is_some_and(|it| has_crashed(it) || waited_ms >= RELOAD_MS);
     let shown = engine.explain(now, name)?.nodes.into_iter().find(|it| it.node.0 == format!("n{node}"))?;
-    Some(shown.verdict != Verdict::MayNot && !may_be_taken && !may_be_behind)
+    Some(shown.verdict != NodeEligibility::MayNot && !may_be_taken && !may_be_behind)
 }
 
 /// `None`: the service was removed, or its name has passed to another one.
@@ -152,7 +152,7 @@ fn service_goal(engine: &Engine, asked: &Asked, before: Option<NodeId>) -> Optio
 }
 
 fn cluster_goal(engine: &Engine, command: &Command, actions: &[Action]) -> Option<bool> {
-    let (Replicated { locked, standby, .. }, conf) = (engine.replicated()?, engine.conf()?);
+    let (ReplicatedState { locked, standby, .. }, conf) = (engine.replicated()?, engine.conf()?);
     Some(match command {
         Command::Lock => *locked,
         Command::Unlock => !locked,

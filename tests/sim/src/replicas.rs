@@ -1,7 +1,7 @@
 //! The agent of a `<replicated>`: a promotion needs its copy, and a running copy has a score.
 
 use engine::{ChangeId, Event, Operation};
-use shared::attributes::{Change, Scope, score_name};
+use shared::attributes::{AttributeChange, Scope, score_name};
 use shared::conf::replicated::{copy_name, is_part};
 use shared::ids::{NodeId, ResourceName};
 
@@ -25,7 +25,7 @@ impl Sim {
     /// Does what `crm_attribute --lifetime reboot` does.
     pub fn set_attribute(&mut self, id: NodeId, name: &str, value: Option<&str>) {
         let scope = Scope::Boot(format!("n{id}").into());
-        let change = Change { scope, name: name.to_owned(), value: value.map(str::to_owned) };
+        let change = AttributeChange { scope, name: name.to_owned(), value: value.map(str::to_owned) };
         let key = ChangeId(self.new_key());
         self.happen(id, Event::SetAttribute { id: key, change });
     }

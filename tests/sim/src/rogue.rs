@@ -2,8 +2,8 @@
 //! harmless; with a rule disabled, the simulator must detect a violation.
 
 use anyhow::{Context, Result, bail};
-use engine::placement::{Level, Situation, level};
-use engine::{AfterStop, Branch, Decide, Decision, Message, Replicated, RosterChange, ViewTag};
+use engine::placement::{RatingContext, RatingLevel, level};
+use engine::{AfterStop, Branch, Decision, DecisionMessage, Message, ReplicatedState, RosterChange, ViewTag};
 use shared::ids::{ConfDigest, NodeId, ServiceName};
 use shared::status::Reason;
 use shared::text::ServiceState;
@@ -57,7 +57,7 @@ pub(crate) fn send(sim: &mut Sim, node: NodeId, words: &[&str]) -> Result<()> {
     Ok(())
 }
 
-fn some_state(sim: &mut Sim) -> Option<(NodeId, Replicated)> {
+fn some_state(sim: &mut Sim) -> Option<(NodeId, ReplicatedState)> {
     let with_state: Vec<NodeId> = sim
         .nodes
         .iter()
@@ -72,14 +72,14 @@ fn some_state(sim: &mut Sim) -> Option<(NodeId, Replicated)> {
 
 fn decide(sim: &Sim, node: NodeId, branch: Branch, decision: Decision) -> Message {
     let at = sim.time_on(node);
-    Message::Decide(Box::new(Decide { view: ViewTag(0), branch, at, joins: 0, decision, reason: Reason::New }))
+    Message::Decide(Box::new(DecisionMessage { view: ViewTag(0), branch, at, joins: 0, decision, reason: Reason::New }))
 }
 
 fn pick_service(
     sim: &mut Sim,
-    state: &Replicated,
-    wanted: impl Fn(&engine::Record) -> bool,
-) -> Option<(ServiceName, engine::Record)> {
+    state: &ReplicatedState,
+    wanted: impl Fn(&engine::ServiceRecord) -> bool,
+) -> Option<(ServiceName, engine::ServiceRecord)> {
     let fitting: Vec<&ServiceName> =
         state.services.iter().filter(|(_, record)| wanted(record)).map(|(name, _)| name).collect();
     let name = (*sim.rng.pick(&fitting)?).clone();
@@ -87,7 +87,11 @@ fn pick_service(
     Some((name, record))
 }
 
-fn pick_member(sim: &mut Sim, state: &Replicated, wanted: impl Fn(NodeId, &engine::Member) -> bool) -> Option<NodeId> {
+fn pick_member(
+    sim: &mut Sim,
+    state: &ReplicatedState,
+    wanted: impl Fn(NodeId, &engine::Member) -> bool,
+) -> Option<NodeId> {
     let fitting: Vec<NodeId> =
         state.members.iter().filter(|(id, member)| wanted(**id, member)).map(|(&id, _)| id).collect();
     sim.rng.pick(&fitting).copied()
@@ -96,18 +100,26 @@ fn pick_member(sim: &mut Sim, state: &Replicated, wanted: impl Fn(NodeId, &engin
 /// Picks only nodes that the service's domain allows: the test looks for gaps in the law, not in the policy.
 fn pick_target(
     sim: &mut Sim,
-    state: &Replicated,
+    state: &ReplicatedState,
     service: &ServiceName,
     wanted: impl Fn(NodeId, &engine::Member) -> bool,
 ) -> Option<NodeId> {
     let conf = sim.conf(&state.conf)?;
     let service = conf.service(service)?.clone();
     let online: Vec<NodeId> = state.members.keys().copied().collect();
-    let situation = Situation { online: &online, owner: None, running: false };
-    pick_member(sim, state, |id, member| wanted(id, member) && level(&conf, &service, id, situation) > Level::Illegal)
+    let situation = RatingContext { online: &online, owner: None, running: false };
+    pick_member(sim, state, |id, member| {
+        wanted(id, member) && level(&conf, &service, id, situation) > RatingLevel::Illegal
+    })
 }
 
-fn start(sim: &mut Sim, node: NodeId, state: &Replicated, what: (ServiceName, engine::Record), on: NodeId) -> Message {
+fn start(
+    sim: &mut Sim,
+    node: NodeId,
+    state: &ReplicatedState,
+    what: (ServiceName, engine::ServiceRecord),
+    on: NodeId,
+) -> Message {
     // The law does not make a start follow a request.
     if let Some(asked) = what.1.order.as_ref().and_then(|order| sim.asked.get_mut(&order.request.id)) {
         (asked.was_attempted, asked.may_fall_back) = (true, true);
@@ -116,9 +128,9 @@ fn start(sim: &mut Sim, node: NodeId, state: &Replicated, what: (ServiceName, en
     decide(sim, node, state.branch, Decision::Start { service, epoch: record.epoch, on })
 }
 
-fn wrong_message(rule: u8, node: NodeId, state: &Replicated, sim: &mut Sim) -> Option<Message> {
-    let held = |record: &engine::Record| record.owner.is_some() && record.state != ServiceState::Failed;
-    let free = |record: &engine::Record| record.owner.is_none() && !record.frozen;
+fn wrong_message(rule: u8, node: NodeId, state: &ReplicatedState, sim: &mut Sim) -> Option<Message> {
+    let held = |record: &engine::ServiceRecord| record.owner.is_some() && record.state != ServiceState::Failed;
+    let free = |record: &engine::ServiceRecord| record.owner.is_none() && !record.frozen;
     match rule {
         1 => {
             let what = pick_service(sim, state, held)?;

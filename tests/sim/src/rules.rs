@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use engine::{Decision, Replicated};
+use engine::{Decision, ReplicatedState};
 use shared::conf::model::{Conf, Service};
 use shared::conf::placement::Dimension;
 use shared::ids::{NodeId, NodeName, ServiceName, Time};
@@ -115,7 +115,7 @@ fn draw_lists(services: &[&ServiceSpec], rng: &mut Rng) -> String {
 
 /// The rules of a configuration, applied to the owners in a state.
 struct Judge<'a> {
-    state: &'a Replicated,
+    state: &'a ReplicatedState,
     conf: &'a Conf,
 }
 
@@ -219,7 +219,7 @@ impl Judge<'_> {
 }
 
 /// The rule that a decision would break.
-pub(crate) fn broken_by(state: &Replicated, conf: &Conf, decision: &Decision) -> Option<String> {
+pub(crate) fn broken_by(state: &ReplicatedState, conf: &Conf, decision: &Decision) -> Option<String> {
     let (Decision::Start { service, on, .. } | Decision::Migrate { service, to: on, .. }) = decision else {
         return None;
     };
@@ -231,12 +231,12 @@ pub(crate) fn broken_by(state: &Replicated, conf: &Conf, decision: &Decision) ->
 }
 
 /// What is wrong with a service that has rules, if the cluster is at rest.
-pub(crate) fn wrong_at_rest(state: &Replicated, conf: &Conf, service: &Service) -> Option<String> {
+pub(crate) fn wrong_at_rest(state: &ReplicatedState, conf: &Conf, service: &Service) -> Option<String> {
     Judge { state, conf }.wrong_at_rest(service)
 }
 
 impl Sim {
-    fn first_state(&self) -> Option<&Replicated> {
+    fn first_state(&self) -> Option<&ReplicatedState> {
         self.daemon(NodeId(1))?.engine.replicated()
     }
 
@@ -270,7 +270,7 @@ impl Sim {
         while self.violation.is_none() && self.now < since + REST_MS {
             self.step();
             let Some(state) = self.first_state() else { break };
-            let is_busy = |it: &engine::Record| {
+            let is_busy = |it: &engine::ServiceRecord| {
                 !matches!(it.state, ServiceState::Started | ServiceState::Stopped | ServiceState::Disabled)
             };
             if state.decided != decided || state.services.values().any(is_busy) {
@@ -286,7 +286,7 @@ impl Sim {
             if self.has_lost_all_copies(&conf, service) {
                 continue;
             }
-            let epoch = |state: &Replicated| state.services.get(&service.name).map_or(0, |record| record.epoch.0);
+            let epoch = |state: &ReplicatedState| state.services.get(&service.name).map_or(0, |record| record.epoch.0);
             let changes = epoch(&after).saturating_sub(epoch(&before));
             let flaps =
                 (changes > STARTS_MAX * EPOCHS_PER_START).then(|| format!("{} changed {changes} times", service.name));

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use engine::law::LawCheck;
-use engine::{ConfText, Engine, Event, FenceId, Incarnation, Intents, Message, MethodTried, Operation, RunId};
+use engine::{ConfText, Engine, Event, FenceId, Incarnation, Intents, Message, MethodAttempt, Operation, RunId};
 use shared::conf::model::{Conf, Service};
 use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ResourceName, ServiceName, Time};
 use shared::status::Command;
@@ -78,7 +78,7 @@ pub enum Task {
         by: NodeId,
         pid: u32,
         victim: NodeId,
-        tried: Vec<MethodTried>,
+        tried: Vec<MethodAttempt>,
     },
     Boot(NodeId),
     StartCorosync(NodeId),

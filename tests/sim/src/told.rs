@@ -4,7 +4,7 @@ use engine::{Decision, Message, why};
 use shared::ids::{NodeId, NodeName, ServiceName, Time};
 use shared::status::{ClusterStatus, CopyStatus, ServiceStatus};
 use shared::text::ServiceState;
-use shared::why::{Assumption, Outcome, Test, Verdict};
+use shared::why::{Assumption, NodeEligibility, Test, TestOutcome};
 
 use crate::sim::Sim;
 
@@ -22,7 +22,7 @@ impl Sim {
             return self.violate(|| format!("n{id} starts {service} and cannot explain it"));
         };
         let there = explanation.nodes.iter().find(|node| node.node.0 == format!("n{on}"));
-        let candidate = there.is_some_and(|node| matches!(node.verdict, Verdict::Candidate { .. }));
+        let candidate = there.is_some_and(|node| matches!(node.verdict, NodeEligibility::Candidate { .. }));
         if !candidate || !why::lets_run(&explanation) {
             self.violate(|| {
                 format!("n{id} starts {service} on n{on}, but explains that it may not run there: {explanation:?}")
@@ -138,10 +138,10 @@ impl Sim {
         let explanation = self.daemon(id)?.engine.explain(Time(self.now), service)?;
         let tested = |tests: &[Test]| -> String {
             let word = |test: &Test| match test.outcome() {
-                Outcome::Passes => "yes",
-                Outcome::Blocks => "NO",
-                Outcome::Told => "-",
-                Outcome::Unknown => "?",
+                TestOutcome::Passes => "yes",
+                TestOutcome::Blocks => "NO",
+                TestOutcome::Told => "-",
+                TestOutcome::Unknown => "?",
             };
             tests.iter().map(|test| format!("{} {}", word(test), test.text())).collect::<Vec<_>>().join("; ")
         };

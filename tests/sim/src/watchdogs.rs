@@ -3,7 +3,7 @@
 //! The device keeps running while its node stands still, except in a guest. As in Linux, a daemon that ends without
 //! disarming it feeds it once more.
 
-use engine::{Event, GuestPower, Replicated, WatchdogDevice};
+use engine::{Event, GuestPower, ReplicatedState, WatchdogDevice};
 use shared::conf::watchdog::CorosyncTimes;
 use shared::ids::{NodeId, Time};
 
@@ -148,7 +148,7 @@ impl Sim {
     }
 
     /// Why a lost node must not count as reset now. A node that has ended its promise is not reset, but runs nothing.
-    pub(crate) fn not_reset(&self, state: &Replicated, victim: NodeId) -> Option<String> {
+    pub(crate) fn not_reset(&self, state: &ReplicatedState, victim: NodeId) -> Option<String> {
         let node = self.nodes.get(&victim).filter(|node| node.power)?;
         let is_same_boot = state.lost.get(&victim)?.boot.as_ref()?.0 == format!("boot-{victim}-{}", node.boots);
         let is_retired = node.watchdog.until.is_none() && node.running.is_empty();

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use management::judgement::agent_differences::{Distributions, Installed, differences};
-use shared::agents::metadata::{AgentClass, AgentSchema, Given, ParameterType, check};
+use management::judgement::agent_differences::{Distributions, InstalledAgents, differences};
+use shared::agents::metadata::{AgentClass, AgentSchema, ParameterScope, ParameterType, check};
 use shared::conf::edit::Attributes;
-use shared::conf::{self, Finding, Loaded};
+use shared::conf::{self, Finding, LoadedConf};
 use shared::sentence::Text;
 use tokio::sync::Semaphore;
 
@@ -58,7 +58,7 @@ impl App {
 
     /// Reports agents that a configuration requires and that are missing or different on a node, as far as luci has the
     /// nodes' agent lists.
-    pub async fn agent_differences(&self, cluster: &Cluster, loaded: &Loaded) -> Result<Vec<Finding>, AppError> {
+    pub async fn agent_differences(&self, cluster: &Cluster, loaded: &LoadedConf) -> Result<Vec<Finding>, AppError> {
         let (installed, distributions) = self.installed_agents(cluster).await?;
         Ok(differences(loaded, &installed, &distributions))
     }
@@ -76,7 +76,7 @@ impl App {
         tokio::task::spawn_blocking(check).await.map_err(|error| internal(&error))
     }
 
-    async fn installed_agents(&self, cluster: &Cluster) -> Result<(Installed, Distributions), AppError> {
+    async fn installed_agents(&self, cluster: &Cluster) -> Result<(InstalledAgents, Distributions), AppError> {
         let resource = self.repo.agents(cluster.id, AgentClass::Resource).await?;
         let mut fence = self.repo.agents(cluster.id, AgentClass::Fence).await?;
         // Skips nodes whose lists are incomplete; all agents would seem to be missing there.
@@ -93,8 +93,8 @@ impl App {
     pub(super) async fn new_agent_differences(
         &self,
         cluster: &Cluster,
-        before: &Loaded,
-        after: &Loaded,
+        before: &LoadedConf,
+        after: &LoadedConf,
     ) -> Result<Vec<Text>, AppError> {
         let known = self.agent_differences(cluster, before).await?;
         let mut new = self.agent_differences(cluster, after).await?;
@@ -147,7 +147,7 @@ pub fn listed_spelling(schema: &AgentSchema, name: &str, value: &str) -> String 
 pub fn check_attributes(
     schema: &AgentSchema,
     attributes: &Attributes,
-    whole: impl Fn(Given) -> bool,
+    whole: impl Fn(ParameterScope) -> bool,
 ) -> Result<(), AppError> {
     let given: Vec<(String, String)> =
         attributes.iter().map(|(name, value)| (name.clone(), listed_spelling(schema, name, value))).collect();

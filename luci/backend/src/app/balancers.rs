@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::setup::balancer::{KernelTable, Live, NetworkFacts, TestedServer, live};
+use management::setup::balancer::{BalancerState, KernelTable, NetworkFacts, TestedServer, live};
 use shared::conf::model::{Conf, Resource};
 use shared::ids::{NodeName, ServiceName};
 use shared::tree::start_order;
@@ -28,7 +28,7 @@ pub enum Running {
 
 impl Running {
     /// The state of the servers in a configuration.
-    pub fn live(&self, config: &str) -> Option<Live> {
+    pub fn live(&self, config: &str) -> Option<BalancerState> {
         match self {
             Self::On(_, table) => Some(live(config, table)),
             Self::Nowhere | Self::Unknown(..) => None,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use management::wire::api::{ConfAccepted, ProblemCode, PutConf};
 use shared::conf::edit::{self, Edit, EditError};
 use shared::conf::model::Conf;
-use shared::conf::{self, Loaded};
+use shared::conf::{self, LoadedConf};
 use shared::ids::{ConfDigest, ConfVersion, NodeName};
 use shared::sentence;
 use shared::sentence::Text;
@@ -63,7 +63,7 @@ pub(super) fn or_edited(message: &Text) -> Text {
 #[derive(Debug, Clone)]
 pub struct Current {
     pub stored: StoredConf,
-    pub loaded: Loaded,
+    pub loaded: LoadedConf,
 }
 
 /// A change to apply.

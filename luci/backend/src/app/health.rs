@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use management::judgement::health::{
-    Acceptance, FailingChannel, Health, Kind, Problem, Records, UnprovenMethod, risks_of_checks,
+    Acceptance, FailingChannel, Health, Problem, ProblemKind, Records, UnprovenMethod, risks_of_checks,
 };
 use shared::agents::fence_names::is_same_argument;
 use shared::conf::model::Conf;
@@ -162,7 +162,7 @@ impl App {
         self.audit(who, Some(&cluster.name), "accept-problem", key, &detail, "done").await?;
         let acceptance = Acceptance { by: who.name.clone(), reason: reason.to_owned(), until: clock::time(until) };
         // The nodes keep what `clustat` shows too, so that a command can withdraw it.
-        let is_of_nodes = kind != Kind::Check;
+        let is_of_nodes = kind != ProblemKind::Check;
         let mut keys = self.risks(cluster, key).await?;
         // What an earlier release has accepted is not renewed with its wider scope.
         if keys.len() > 1 {

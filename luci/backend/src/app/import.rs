@@ -63,7 +63,7 @@ pub async fn translate_pacemaker(input: Input) -> Import {
 /// stores no passwords, so the draft gets only the references.
 pub fn passwords(import: &Import) -> Vec<(String, String, String)> {
     let Some(document) = &import.document else { return Vec::new() };
-    let replace = |found: sealed::Found| {
+    let replace = |found: sealed::SecretLocation| {
         let reference = sealed::reference(&format!("{}.imported", sealed::stem(document, &found)));
         (found.attribute, found.value, reference)
     };

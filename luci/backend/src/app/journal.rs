@@ -1,8 +1,10 @@
 //! A task as its procedure sees it in luci: its rows in the database, its secrets in memory, and the requests and
 //! versions in the name of its user.
 
-use procedures::drill::{DrillResult, Record};
-use procedures::{Boxed, EditConf, Failure, Note, Plan, Registration, Result, StepRecord, StepState, Wish};
+use procedures::drill::{DrillRecord, DrillResult};
+use procedures::{
+    BoxFuture, EditConf, Failure, NoteKey, Plan, Registration, Result, StepRecord, StepState, TaskControl,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -61,7 +63,7 @@ impl<'a> Journal<'a> {
     }
 
     /// An aborted drill saves nothing more, so it causes no failure.
-    async fn keep_drill(&self, record: Record) -> Result<()> {
+    async fn keep_drill(&self, record: DrillRecord) -> Result<()> {
         let (repo, stored) = (&self.app.repo, self.app.drill_of(&self.task).await?);
         repo.set_drill_report(&stored.id, &record.report).await?;
         let is_kept = match record.result {
@@ -101,7 +103,7 @@ impl procedures::Task for Journal<'_> {
         clock::time(self.task.at)
     }
 
-    fn steps(&self) -> Boxed<'_, Result<Vec<StepRecord>>> {
+    fn steps(&self) -> BoxFuture<'_, Result<Vec<StepRecord>>> {
         Box::pin(async {
             let nodes = self.nodes.known().await?;
             let name = |row| nodes.iter().find(|node| node.id == row).map(|node| node.name.clone()).unwrap_or_default();
@@ -117,7 +119,7 @@ impl procedures::Task for Journal<'_> {
         })
     }
 
-    fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, text: &'a Text) -> Boxed<'a, Result<()>> {
+    fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, text: &'a Text) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.app.repo.set_step(&self.task.id, step.stage, NodeRow(step.id), state, text).await?;
             self.touch();
@@ -125,7 +127,7 @@ impl procedures::Task for Journal<'_> {
         })
     }
 
-    fn say<'a>(&'a self, step: &'a StepRecord, text: &'a Text) -> Boxed<'a, Result<()>> {
+    fn say<'a>(&'a self, step: &'a StepRecord, text: &'a Text) -> BoxFuture<'a, Result<()>> {
         Box::pin(async {
             self.app.repo.set_step_text(&self.task.id, step.stage, NodeRow(step.id), text).await?;
             self.touch();
@@ -133,17 +135,17 @@ impl procedures::Task for Journal<'_> {
         })
     }
 
-    fn wish(&self) -> Boxed<'_, Result<Wish>> {
+    fn wish(&self) -> BoxFuture<'_, Result<TaskControl>> {
         Box::pin(async {
             let (repo, id) = (&self.app.repo, &self.task.id);
             if repo.task(id).await?.is_none_or(|task| task.state != TaskState::Running) {
-                return Ok(Wish::Cancel);
+                return Ok(TaskControl::Cancel);
             }
-            Ok(if repo.is_stop_requested(id).await? { Wish::Stop } else { Wish::Continue })
+            Ok(if repo.is_stop_requested(id).await? { TaskControl::Stop } else { TaskControl::Continue })
         })
     }
 
-    fn is_confirmed<'a>(&'a self, step: &'a StepRecord) -> Boxed<'a, Result<bool>> {
+    fn is_confirmed<'a>(&'a self, step: &'a StepRecord) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async {
             let steps = self.app.repo.steps(&self.task.id).await?;
             let seen = steps.iter().filter(|other| other.stage < step.stage).filter_map(|other| other.ended_at).max();
@@ -151,34 +153,34 @@ impl procedures::Task for Journal<'_> {
         })
     }
 
-    fn note<'a>(&'a self, note: Note<'a>) -> Boxed<'a, Result<Option<Value>>> {
+    fn note<'a>(&'a self, note: NoteKey<'a>) -> BoxFuture<'a, Result<Option<Value>>> {
         Box::pin(async move {
             let (repo, id) = (&self.app.repo, &self.task.id);
             match note {
-                Note::OfStep(step, node) => {
+                NoteKey::OfStep(step, node) => {
                     Ok(serde_json::from_str(&repo.step_memo(id, self.row(node).await?, step).await?).ok())
                 }
-                Note::FenceCheck => Ok(None),
-                Note::PowerCycle(node) => repo.proof(id, node.as_str()).await?.as_ref().map(to_value).transpose(),
-                Note::Drill => {
+                NoteKey::FenceCheck => Ok(None),
+                NoteKey::PowerCycle(node) => repo.proof(id, node.as_str()).await?.as_ref().map(to_value).transpose(),
+                NoteKey::Drill => {
                     let drill = self.app.drill_of(&self.task).await?;
-                    to_value(&Record { caused_at: drill.caused_at, result: drill.result, report: drill.report })
+                    to_value(&DrillRecord { caused_at: drill.caused_at, result: drill.result, report: drill.report })
                         .map(Some)
                 }
             }
         })
     }
 
-    fn set_note<'a>(&'a self, note: Note<'a>, value: Value) -> Boxed<'a, Result<()>> {
+    fn set_note<'a>(&'a self, note: NoteKey<'a>, value: Value) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let repo = &self.app.repo;
             match note {
-                Note::OfStep(step, node) => {
+                NoteKey::OfStep(step, node) => {
                     repo.set_step_memo(&self.task.id, self.row(node).await?, step, &value.to_string()).await?;
                 }
-                Note::FenceCheck => repo.store_rung(self.nodes.managed()?.id, &from_value(value)?).await?,
-                Note::PowerCycle(_) => self.keep_power_cycle(value).await?,
-                Note::Drill => self.keep_drill(from_value(value)?).await?,
+                NoteKey::FenceCheck => repo.store_rung(self.nodes.managed()?.id, &from_value(value)?).await?,
+                NoteKey::PowerCycle(_) => self.keep_power_cycle(value).await?,
+                NoteKey::Drill => self.keep_drill(from_value(value)?).await?,
             }
             self.touch();
             Ok(())
@@ -189,7 +191,7 @@ impl procedures::Task for Journal<'_> {
         self.app.secrets.of_procedure(&self.task.id, NodeRow(step.id))
     }
 
-    fn save<'a>(&'a self, message: Text, edit: EditConf<'a>) -> Boxed<'a, Result<ConfVersion>> {
+    fn save<'a>(&'a self, message: Text, edit: EditConf<'a>) -> BoxFuture<'a, Result<ConfVersion>> {
         Box::pin(async move {
             let change =
                 Change { cluster: self.nodes.managed()?, user: &self.task.user_name, who: None, message, base: None };
@@ -197,7 +199,7 @@ impl procedures::Task for Journal<'_> {
         })
     }
 
-    fn send<'a>(&'a self, word: &'a str, command: Command) -> Boxed<'a, Result<()>> {
+    fn send<'a>(&'a self, word: &'a str, command: Command) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let request = StoredRequest {
                 id: self.request_id(word),
@@ -214,7 +216,7 @@ impl procedures::Task for Journal<'_> {
         })
     }
 
-    fn request<'a>(&'a self, word: &'a str) -> Boxed<'a, Result<procedures::RequestState>> {
+    fn request<'a>(&'a self, word: &'a str) -> BoxFuture<'a, Result<procedures::RequestState>> {
         use procedures::RequestState::{Accepted, Done, Failed, NotSent, Refused, Sending};
         Box::pin(async {
             let Some(request) = self.app.repo.request(&self.request_id(word)).await? else { return Ok(NotSent) };
@@ -229,7 +231,7 @@ impl procedures::Task for Journal<'_> {
         })
     }
 
-    fn register<'a>(&'a self, step: &'a StepRecord, what: Registration) -> Boxed<'a, Result<Text>> {
+    fn register<'a>(&'a self, step: &'a StepRecord, what: Registration) -> BoxFuture<'a, Result<Text>> {
         Box::pin(async move {
             let mut nodes = self.nodes.known().await?;
             nodes.retain(|node| step.node.is_none() || node.id.0 == step.id);

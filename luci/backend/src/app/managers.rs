@@ -1,6 +1,6 @@
 //! Lists and revokes the managers that are paired with the nodes.
 
-use procedures::pairings::{self, Pairings, Revoked};
+use procedures::pairings::{self, Pairings, RevocationResult};
 use shared::sentence;
 
 use super::{App, AppError, Who};
@@ -11,7 +11,12 @@ impl App {
         Ok(Pairings::read(&self.reach(cluster)).await?)
     }
 
-    pub async fn revoke_manager(&self, who: &Who, cluster: &Cluster, fingerprint: &str) -> Result<Revoked, AppError> {
+    pub async fn revoke_manager(
+        &self,
+        who: &Who,
+        cluster: &Cluster,
+        fingerprint: &str,
+    ) -> Result<RevocationResult, AppError> {
         let revoked = pairings::revoke(&self.reach(cluster), fingerprint).await;
         let result = match &revoked {
             Ok(revoked) => revoked.summary.clone(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use calls::Exchange;
 use calls::claims::{Lease, LeaseRequest};
-use procedures::{Boxed, Event, Failure, Result, View};
+use procedures::{BoxFuture, Event, Failure, Result, View};
 use shared::ids::{NodeName, Time};
 use shared::sentence;
 
@@ -110,11 +110,11 @@ impl Reach<'_> {
 }
 
 impl procedures::Cluster for Reach<'_> {
-    fn nodes(&self) -> Boxed<'_, Result<Vec<NodeName>>> {
+    fn nodes(&self) -> BoxFuture<'_, Result<Vec<NodeName>>> {
         Box::pin(async { Ok(self.known().await?.into_iter().map(|node| node.name).collect()) })
     }
 
-    fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> Boxed<'a, Result<Vec<u8>>> {
+    fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> BoxFuture<'a, Result<Vec<u8>>> {
         Box::pin(async move {
             let ricci = self.app.clients.paired(&self.node(node).await?)?;
             let is_fence_test = exchange.spec == calls::TEST_FENCE.spec;
@@ -123,12 +123,12 @@ impl procedures::Cluster for Reach<'_> {
         })
     }
 
-    fn view(&self) -> Boxed<'_, View> {
+    fn view(&self) -> BoxFuture<'_, View> {
         let snapshot = self.cluster.as_ref().map(|cluster| self.app.watchers.snapshot_or_unknown(cluster));
         Box::pin(std::future::ready(snapshot.as_ref().map(view).unwrap_or_default()))
     }
 
-    fn wait(&self, limit: Duration, seen: Option<u64>) -> Boxed<'_, ()> {
+    fn wait(&self, limit: Duration, seen: Option<u64>) -> BoxFuture<'_, ()> {
         let changes = self.cluster.as_ref().and_then(|cluster| self.app.watchers.subscribe(cluster.id));
         let changed = async move {
             let has_changed = match (changes, seen) {
@@ -150,15 +150,15 @@ impl procedures::Cluster for Reach<'_> {
         }
     }
 
-    fn conf(&self) -> Boxed<'_, Result<String>> {
+    fn conf(&self) -> BoxFuture<'_, Result<String>> {
         Box::pin(async { Ok(self.app.current_conf(self.managed()?).await?.stored.text) })
     }
 
-    fn last_event(&self) -> Boxed<'_, Result<i64>> {
+    fn last_event(&self) -> BoxFuture<'_, Result<i64>> {
         Box::pin(async { Ok(self.app.repo.last_event(self.managed()?.id).await?) })
     }
 
-    fn events(&self, after: i64) -> Boxed<'_, Result<Vec<Event>>> {
+    fn events(&self, after: i64) -> BoxFuture<'_, Result<Vec<Event>>> {
         Box::pin(async move {
             // Events are sorted by the clocks of several nodes, so a few older ones can be among the newest.
             let new = (self.last_event().await? - after + 100).clamp(1, EVENTS_MAX);

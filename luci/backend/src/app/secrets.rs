@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use management::wire::api::Secret;
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentClass, AgentSchema};
-use shared::conf::sealed::{self, Found};
+use shared::conf::sealed::{self, SecretLocation};
 use shared::conf::{Document, ElementId};
 use shared::sentence;
 use shared::sentence::Text;
@@ -96,7 +96,8 @@ impl App {
         }
         let metadata = self.metadata_of(cluster.id, &document).await?;
         let old = Document::parse(before).0;
-        let known: Vec<Found> = sealed::plain(&old, |document, element, name| metadata.says(document, element, name));
+        let known: Vec<SecretLocation> =
+            sealed::plain(&old, |document, element, name| metadata.says(document, element, name));
         let mut plain = sealed::plain(&document, |document, element, name| metadata.says(document, element, name));
         plain.retain(|found| !known.iter().any(|old| old.attribute == found.attribute && old.value == found.value));
         self.seal_found(cluster, after, &mut document, plain).await
@@ -107,7 +108,7 @@ impl App {
         cluster: &Cluster,
         text: &str,
         document: &mut Document,
-        plain: Vec<Found>,
+        plain: Vec<SecretLocation>,
     ) -> Result<Sealed, AppError> {
         if let Some(found) = plain.iter().find(|found| !sealed::is_value(&found.value)) {
             return Err(AppError::field(
@@ -118,7 +119,7 @@ impl App {
                 ),
             ));
         }
-        let mut named: Vec<(Found, String)> = Vec::new();
+        let mut named: Vec<(SecretLocation, String)> = Vec::new();
         for found in plain {
             // Equal values in several devices get separate names, unless they were entered as one secret.
             let name = format!("{}.{:08x}", sealed::stem(document, &found), uuid::Uuid::new_v4().as_fields().0);
@@ -141,7 +142,7 @@ impl App {
     async fn store_secrets(
         &self,
         cluster: &Cluster,
-        named: &[(Found, String)],
+        named: &[(SecretLocation, String)],
     ) -> Result<Option<RicciError>, AppError> {
         let mut stored = 0_usize;
         let mut silent: Option<RicciError> = None;

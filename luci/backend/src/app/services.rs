@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::agents::mapping;
 use shared::conf::check::is_invisible;
 use shared::conf::edit::{Attributes, Edit, ResourceSpec, ServiceSpec};
@@ -54,7 +54,7 @@ pub fn occupied(document: &Document, service: &ServiceName) -> Result<Vec<Occupi
         let has_label = is_label(&own);
         // Some attributes are unique in the cluster although they occupy nothing, such as the file of a script.
         let is_inline = spec.reference.is_none() && spec.kind != client_check::ELEMENT;
-        if (is_inline && (has_label || !used.is_empty())) || used.iter().any(Thing::is_for_one_node) {
+        if (is_inline && (has_label || !used.is_empty())) || used.iter().any(FootprintItem::is_for_one_node) {
             own.attributes.retain(|key, _| !(key.starts_with("__") || is_secret(key) || (has_label && key == "name")));
             found.push(Occupied { place: place.to_owned(), title: identity(spec), attributes: own.attributes });
         }
@@ -157,7 +157,7 @@ fn defined(document: &Document, spec: &ResourceSpec) -> ResourceSpec {
     own
 }
 
-fn uses(spec: &ResourceSpec) -> Vec<Thing> {
+fn uses(spec: &ResourceSpec) -> Vec<FootprintItem> {
     things(&Resource {
         name: identity(spec).into(),
         kind: spec.kind.clone(),
@@ -172,7 +172,7 @@ fn uses(spec: &ResourceSpec) -> Vec<Thing> {
 fn is_label(spec: &ResourceSpec) -> bool {
     let mut other = spec.clone();
     other.attributes.entry("name".to_owned()).or_default().push('x');
-    let disks = |spec: &ResourceSpec| uses(spec).into_iter().filter(Thing::is_for_one_node).collect::<Vec<_>>();
+    let disks = |spec: &ResourceSpec| uses(spec).into_iter().filter(FootprintItem::is_for_one_node).collect::<Vec<_>>();
     mapping::kind(&spec.kind).is_some() && disks(spec) == disks(&other)
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use management::setup::{databases, storage};
 use management::wire::servers::Setup;
 use procedures::drill::{Drill, DrillReport};
-use procedures::take_over::{Source, TakeOver};
+use procedures::take_over::{ConfSource, TakeOver};
 use procedures::{Plan, database, fence_test, hand_back, join, leave, maintenance, rehearsal, template, witness};
 use serde::{Deserialize, Serialize};
 use shared::conf::edit::ServiceSpec;
@@ -132,7 +132,7 @@ impl Input {
             Self::DeleteNode { name, out_of_reach, .. } => leave::DeleteNode { node: name, out_of_reach }.into(),
             Self::DestroyCluster { name, nodes } => leave::DestroyCluster { name, nodes: kept(nodes) }.into(),
             Self::TakeOver { nodes, answers, previewed } => {
-                TakeOver { nodes: names(nodes), source: Source::Cib { answers, previewed } }.into()
+                TakeOver { nodes: names(nodes), source: ConfSource::Cib { answers, previewed } }.into()
             }
             Self::HandBack { nodes } => hand_back::HandBack { nodes: kept(nodes) }.into(),
             Self::ProveFencing { name, testers, power } => {

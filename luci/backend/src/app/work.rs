@@ -1,6 +1,6 @@
 //! What a running maintenance, fencing test or drill does at the moment, for the health of its cluster.
 
-use management::judgement::health::{Work, WorkKind};
+use management::judgement::health::{TaskActivity, WorkKind};
 use procedures::{Plan, drill, fence_test, maintenance};
 use shared::ids::NodeName;
 use shared::sentence;
@@ -17,7 +17,7 @@ use crate::repo::tasks::{Step, StepState, Task, TaskKind};
 
 impl App {
     /// `None` unless a task has taken a node or a service away, or is about to. Claims allow only one such task.
-    pub(super) async fn work(&self, cluster: &Cluster, nodes: &[Node]) -> Result<Option<Work>, AppError> {
+    pub(super) async fn work(&self, cluster: &Cluster, nodes: &[Node]) -> Result<Option<TaskActivity>, AppError> {
         let mut tasks = self.repo.running_tasks().await?;
         tasks.sort_by_key(|task| task.kind == TaskKind::CreateService);
         for task in tasks {
@@ -36,10 +36,10 @@ impl App {
     }
 }
 
-fn of_task(task: &Task, steps: &[Step], nodes: &[Node]) -> Option<Work> {
+fn of_task(task: &Task, steps: &[Step], nodes: &[Node]) -> Option<TaskActivity> {
     let step = steps.iter().find(|step| step.state != StepState::Done).filter(|_| !is_in_line(task, steps))?;
     let since = step.started_at.or_else(|| steps.iter().filter_map(|step| step.ended_at).max()).unwrap_or(task.at);
-    let work = |kind, activity: Text, next: Text, node: Option<&NodeName>| Work {
+    let work = |kind, activity: Text, next: Text, node: Option<&NodeName>| TaskActivity {
         task: task.id.clone(),
         kind,
         activity,
@@ -64,15 +64,15 @@ fn of_task(task: &Task, steps: &[Step], nodes: &[Node]) -> Option<Work> {
             let service = database.creation.service.name;
             let activity = sentence!("making the copies of {name}", name = service.bare());
             let work = work(WorkKind::Creation, activity.into(), sentence!("luci continues by itself.").into(), None);
-            Some(Work { service: Some(service), ..work })
+            Some(TaskActivity { service: Some(service), ..work })
         }
         Plan::Drill(drill) => {
             let target = &drill.accepted.target;
             let (activity, next) = of_drill(step, target.name())?;
             let work = work(WorkKind::Drill, activity, next, None);
             Some(match target {
-                DrillTarget::Node(node) => Work { node: Some(node.clone()), ..work },
-                DrillTarget::Service(service) => Work { service: Some(service.clone()), ..work },
+                DrillTarget::Node(node) => TaskActivity { node: Some(node.clone()), ..work },
+                DrillTarget::Service(service) => TaskActivity { service: Some(service.clone()), ..work },
             })
         }
         _ => None,

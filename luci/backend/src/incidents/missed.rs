@@ -5,7 +5,8 @@ use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::{
-    ClusterStatus, Fact, FactKind, FactSeverity, FenceOutcome, FencedHow, Membership, Reason, ServiceStatus, Subject,
+    ClusterStatus, Fact, FactKind, FactSeverity, FenceConfirmationKind, FenceOutcome, Membership, Reason,
+    ServiceStatus, Subject,
 };
 use shared::text::ServiceState;
 
@@ -59,14 +60,16 @@ fn lost(name: &NodeName, ms: u64) -> Sentence {
     sentence!("{name} failed while luci had no contact with the cluster; the last report was {ms} ms earlier", name, ms)
 }
 
-fn fencing(name: &NodeName, how: &FencedHow) -> Sentence {
+fn fencing(name: &NodeName, how: &FenceConfirmationKind) -> Sentence {
     match how {
-        FencedHow::Agent { by, method } => {
+        FenceConfirmationKind::Agent { by, method } => {
             sentence!("{name} was fenced from {by} with method {method}", name, by, method)
         }
-        FencedHow::Acknowledged { origin } => sentence!("{origin} confirmed that {name} is off", origin, name),
-        FencedHow::Rebooted => sentence!("{name} rebooted; no fencing needed", name),
-        FencedHow::Assumed => sentence!("{name} is assumed to be off, as configured in cluster.conf", name),
+        FenceConfirmationKind::Acknowledged { origin } => {
+            sentence!("{origin} confirmed that {name} is off", origin, name)
+        }
+        FenceConfirmationKind::Rebooted => sentence!("{name} rebooted; no fencing needed", name),
+        FenceConfirmationKind::Assumed => sentence!("{name} is assumed to be off, as configured in cluster.conf", name),
     }
 }
 

@@ -1,8 +1,8 @@
 //! The tasks and drills of `ccs`. They have rows like luci's own, but luci never runs or changes them.
 
 use calls::tasks::{Progress, TaskCopy};
-use procedures::drill::{DrillResult, Record};
-use procedures::{Note, Plan, SavedTask, StepResult, StepState};
+use procedures::drill::{DrillRecord, DrillResult};
+use procedures::{NoteKey, Plan, SavedTask, StepResult, StepState};
 use shared::sentence::Text;
 
 use super::drills::Drill;
@@ -67,8 +67,8 @@ impl Repo {
 
     async fn store_drill_of_command(&self, cluster: ClusterId, copy: &TaskCopy, saved: &SavedTask) -> Result<()> {
         let Plan::Drill(planned) = &saved.plan else { return Ok(()) };
-        let noted = saved.notes.get(&Note::Drill.to_string()).and_then(|it| serde_json::from_value(it.clone()).ok());
-        let Record { caused_at, mut result, mut report } = noted.unwrap_or_else(|| Record {
+        let noted = saved.notes.get(&NoteKey::Drill.to_string()).and_then(|it| serde_json::from_value(it.clone()).ok());
+        let DrillRecord { caused_at, mut result, mut report } = noted.unwrap_or_else(|| DrillRecord {
             caused_at: None,
             result: DrillResult::Running,
             report: planned.accepted.clone(),

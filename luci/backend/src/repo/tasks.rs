@@ -9,7 +9,7 @@ use super::{Repo, Result, sentences};
 use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
 
-pub use procedures::{Kind as TaskKind, StepState};
+pub use procedures::{StepState, TaskKind};
 
 /// A background task.
 #[derive(Debug, Clone, sqlx::FromRow)]

@@ -7,7 +7,7 @@ pub mod deliver;
 
 use std::time::Duration;
 
-use procedures::End;
+use procedures::RunOutcome;
 use procedures::drill::DrillResult;
 use shared::sentence::Text;
 
@@ -61,9 +61,9 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
     // An imported cluster has only just become known.
     let Some(task) = app.repo.task(id).await? else { return Ok(()) };
     let state = match end {
-        End::Done => return finish(app, &task).await,
-        End::Unconfirmed => TaskState::Confirm,
-        End::Failed(failures) => {
+        RunOutcome::Done => return finish(app, &task).await,
+        RunOutcome::Unconfirmed => TaskState::Confirm,
+        RunOutcome::Failed(failures) => {
             for (step, error) in &failures {
                 tracing::warn!(task = id, step = step.name, error = shared::chain(error), "a step failed");
             }
@@ -72,8 +72,8 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
             }
             if procedure.can_retry() { TaskState::Failed } else { TaskState::GivenUp }
         }
-        End::Stopped => TaskState::GivenUp,
-        End::Canceled => {
+        RunOutcome::Stopped => TaskState::GivenUp,
+        RunOutcome::Canceled => {
             journal.undo(&plan).await;
             TaskState::GivenUp
         }

@@ -13,7 +13,7 @@ mod usage;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
-use management::judgement::health::{Health, Observation, Records, Ricci, Silence, Work, health};
+use management::judgement::health::{Health, Observation, Records, Ricci, TaskActivity, UnreachableCause, health};
 use management::wire::api::NodeReport;
 use shared::ids::{ConfVersion, NodeName};
 use shared::status::{ClusterStatus, NodeStatus};
@@ -88,7 +88,7 @@ impl Snapshot {
     /// The problems of the cluster.
     pub fn health(&self) -> Health {
         let health = self.health_without_work();
-        match &self.records.work.clone().or_else(|| Work::of_marks(self.live()?)) {
+        match &self.records.work.clone().or_else(|| TaskActivity::of_marks(self.live()?)) {
             Some(work) => health.during(work),
             None => health,
         }
@@ -120,11 +120,11 @@ impl Snapshot {
     }
 
     /// How the ricci of a node fails, if it does.
-    pub fn silence(&self, node: &NodeName) -> Silence {
+    pub fn silence(&self, node: &NodeName) -> UnreachableCause {
         match self.nodes.get(node) {
-            Some(seen) if seen.needs_pairing => Silence::Unpaired,
-            _ if self.is_unreachable(node) => Silence::Unreachable,
-            _ => Silence::Refused,
+            Some(seen) if seen.needs_pairing => UnreachableCause::Unpaired,
+            _ if self.is_unreachable(node) => UnreachableCause::Unreachable,
+            _ => UnreachableCause::Refused,
         }
     }
 

@@ -7,7 +7,7 @@ use axum::extract::{Path, State};
 use backend::app::balancers::{Running, configs};
 use backend::app::{App, AppError};
 use backend::repo::clusters::Cluster;
-use management::setup::balancer::{Live, LiveServer, Requirement, TestedServer, checklist};
+use management::setup::balancer::{BalancerState, LiveServer, Requirement, TestedServer, checklist};
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::conf::ldirectord;
@@ -65,7 +65,7 @@ async fn balancer(
 ) -> Answer<Json<BalancerBody>> {
     let (service, conf) = find(&app, &cluster, &service).await?;
     let running = app.running_balancer(&cluster, &service).await?;
-    let mut all = Live::default();
+    let mut all = BalancerState::default();
     for live in configs(&conf, &service).iter().filter_map(|(_, config)| running.live(config)) {
         all.servers.extend(live.servers);
         all.on_fallback.extend(live.on_fallback);

@@ -13,7 +13,7 @@ use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use management::formats::secret_marks::{MASK, is_secret_setting};
 use management::setup::databases::NewDatabase;
-use management::setup::databases::edits::{self, Change};
+use management::setup::databases::edits::{self, SettingsChange};
 use management::setup::review::Review;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -180,7 +180,7 @@ async fn change(
 ) -> Answer<Response> {
     let name = ServiceName::parse(&service);
     let (clients, access) = (clients.map(|networks| networks.join(" ")), access.map(|rules| rules.join("\n")));
-    let change = Change { clients, mode, settings, access, restart: None };
+    let change = SettingsChange { clients, mode, settings, access, restart: None };
     let message = sentence!("database settings of {name} changed", name = name.bare());
     let done = app.edit_conf(&who, &cluster, ConfVersion(base), message, |current| {
         Ok(vec![edits::change(&current.loaded.document, model(current)?, &name, &change)?])

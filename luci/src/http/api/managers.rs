@@ -5,7 +5,7 @@ use axum::extract::State;
 use backend::app::{App, Who};
 use backend::repo::clusters::Cluster;
 use management::wire::managers::Revocation;
-use procedures::pairings::{Pairings, Revoked};
+use procedures::pairings::{Pairings, RevocationResult};
 
 use super::route::{ADMINISTRATOR, Answer, Body, says};
 use crate::http::auth::{Route, get, post};
@@ -15,7 +15,7 @@ pub(super) fn routes() -> Vec<Route> {
         get("/api/v1/clusters/{cluster}/managers", ADMINISTRATOR, list)
             .doc(says("Each luci and ccs that is paired with the nodes", 200).gives::<Pairings>()),
         post("/api/v1/clusters/{cluster}/managers/revoke", ADMINISTRATOR, revoke)
-            .doc(says("End the access of another manager", 200).takes::<Revocation>().gives::<Revoked>()),
+            .doc(says("End the access of another manager", 200).takes::<Revocation>().gives::<RevocationResult>()),
     ]
 }
 
@@ -28,6 +28,6 @@ async fn revoke(
     who: Who,
     cluster: Cluster,
     Body(body): Body<Revocation>,
-) -> Answer<Json<Revoked>> {
+) -> Answer<Json<RevocationResult>> {
     Ok(Json(Box::pin(app.revoke_manager(&who, &cluster, &body.fingerprint)).await?))
 }

@@ -5,14 +5,14 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use backend::app::resources::tree::{self, TreeChange};
-use backend::app::resources::{AgentWord, Sketch, Verdict, users_of};
+use backend::app::resources::{AgentWord, ResourceInput, Verdict, users_of};
 use backend::app::{App, AppError, Who, client_checks};
 use backend::repo::clusters::Cluster;
 use management::formats::secret_marks::MASK;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::agents::metadata::{AgentClass, AgentSchema};
-use shared::conf::Loaded;
+use shared::conf::LoadedConf;
 use shared::conf::edit::{Attributes, ResourceSpec};
 use shared::ids::{ConfVersion, NodeName, ServiceName};
 use shared::text::ocf_meaning;
@@ -154,7 +154,7 @@ struct ServiceTree {
     resources: Vec<Placed>,
 }
 
-fn tree_of(loaded: &Loaded, service: &ServiceName) -> Result<Vec<ResourceSpec>, AppError> {
+fn tree_of(loaded: &LoadedConf, service: &ServiceName) -> Result<Vec<ResourceSpec>, AppError> {
     Ok(client_checks::split(&loaded.document, service)?.0)
 }
 
@@ -218,8 +218,8 @@ fn with_below(spec: &ResourceSpec) -> Vec<&ResourceSpec> {
     std::iter::once(spec).chain(spec.children.iter().flat_map(with_below)).collect()
 }
 
-fn sketch(spec: &ResourceSpec) -> Sketch<'_> {
-    Sketch {
+fn sketch(spec: &ResourceSpec) -> ResourceInput<'_> {
+    ResourceInput {
         kind: &spec.kind,
         attributes: &spec.attributes,
         actions: &spec.actions,

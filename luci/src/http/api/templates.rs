@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use backend::app::services::check_name as check_service_name;
-use backend::app::templates::{Created, Review, ServiceLogin, Wanted};
+use backend::app::templates::{Created, Review, ServiceFromTemplate, ServiceLogin};
 use backend::app::{App, AppError, FieldError, Who};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
@@ -20,12 +20,12 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         post("/api/v1/clusters/{cluster}/template-review", ADMINISTRATOR, review).doc(
             says("Check a service from a template on all nodes; nothing is changed", 200)
-                .takes_as::<Wanted>("ServiceFromTemplate")
+                .takes_as::<ServiceFromTemplate>("ServiceFromTemplate")
                 .gives_as::<Review>("TemplateReview"),
         ),
         post("/api/v1/clusters/{cluster}/template-services", ADMINISTRATOR, create).doc(
             says("Prepare the nodes and create a service from a template; the response names the task", 202)
-                .takes_as::<Wanted>("ServiceFromTemplate")
+                .takes_as::<ServiceFromTemplate>("ServiceFromTemplate")
                 .gives_as::<CreatedBody>("TemplateTask"),
         ),
         post("/api/v1/clusters/{cluster}/services/{service}/rehearse", ADMINISTRATOR, rehearse).doc(
@@ -48,7 +48,11 @@ struct RehearsalBody {
     task: String,
 }
 
-async fn review(State(app): State<App>, cluster: Cluster, Body(wanted): Body<Wanted>) -> Answer<Json<Review>> {
+async fn review(
+    State(app): State<App>,
+    cluster: Cluster,
+    Body(wanted): Body<ServiceFromTemplate>,
+) -> Answer<Json<Review>> {
     check_service_name(wanted.name.trim())?;
     Ok(Json(app.review_service(&cluster, wanted).await?))
 }
@@ -66,7 +70,7 @@ async fn create(
     State(app): State<App>,
     who: Who,
     cluster: Cluster,
-    Body(wanted): Body<Wanted>,
+    Body(wanted): Body<ServiceFromTemplate>,
 ) -> Answer<(StatusCode, Json<CreatedBody>)> {
     check_service_name(wanted.name.trim())?;
     match Box::pin(app.create_service(&who, &cluster, wanted, None)).await? {

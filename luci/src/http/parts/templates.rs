@@ -3,7 +3,9 @@
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
 use backend::app::services::check_name as check_service_name;
-use backend::app::templates::{Cloud, Created, Review, RunningServers, ServiceTemplate, Submitted, Wanted};
+use backend::app::templates::{
+    Cloud, Created, Review, RunningServers, ServiceFromTemplate, ServiceTemplate, Submitted,
+};
 use backend::app::{App, AppError, Who};
 use backend::repo::clusters::Cluster;
 use shared::ids::NodeName;
@@ -80,11 +82,11 @@ fn refuse_unknown_entries(fields: &Fields) -> Result<(), AppError> {
     Err(AppError::field("form", text))
 }
 
-fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<Wanted, AppError> {
+fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<ServiceFromTemplate, AppError> {
     check_service_name(fields.text("name"))?;
     refuse_unknown_entries(fields)?;
     let unknown_cloud = || AppError::field("cloud", "unknown cloud");
-    Ok(Wanted {
+    Ok(ServiceFromTemplate {
         template,
         name: fields.text("name").to_owned(),
         domain: fields.optional("domain"),
@@ -112,7 +114,7 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<Wanted, AppError
     })
 }
 
-/// Moves errors from the fields of `Wanted` to those of the form.
+/// Moves errors from the fields of `ServiceFromTemplate` to those of the form.
 fn in_form(mut errors: FormErrors) -> FormErrors {
     for (field, _) in &mut errors.0 {
         if let Some((_, name, _)) = ENTRIES.iter().find(|(key, ..)| *key == field.as_str()) {

@@ -1,6 +1,6 @@
 //! The form of a resource: the same for shared resources and for resources in a service's tree.
 
-use backend::app::resources::{AgentWords, Sketch, Verdict, agent_of, nodes_of};
+use backend::app::resources::{AgentWords, ResourceInput, Verdict, agent_of, nodes_of};
 use backend::app::{App, AppError, Who};
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentClass, in_language};
@@ -85,8 +85,8 @@ impl Subject {
         self.script().filter(|path| before.script() != Some(*path))
     }
 
-    pub(super) fn sketch(&self) -> Sketch<'_> {
-        Sketch {
+    pub(super) fn sketch(&self) -> ResourceInput<'_> {
+        ResourceInput {
             kind: &self.kind,
             attributes: &self.attributes,
             actions: &self.actions,

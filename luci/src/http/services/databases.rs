@@ -7,7 +7,7 @@ use backend::app::databases::{Accepted, model};
 use backend::app::{App, AppError, Who};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
-use management::setup::databases::edits::{self, Change};
+use management::setup::databases::edits::{self, SettingsChange};
 use management::setup::databases::{NewDatabase, OFFERS, Offer};
 use management::setup::review::Review;
 use shared::conf::database::DatabaseKind;
@@ -167,11 +167,11 @@ async fn settings_form(
 }
 
 /// The form lists all settings, so those that it lacks are removed.
-fn change_of(fields: &Fields, current: &Current, name: &ServiceName) -> Result<Change, AppError> {
+fn change_of(fields: &Fields, current: &Current, name: &ServiceName) -> Result<SettingsChange, AppError> {
     let (_, database, _) = edits::find(model(current)?, name)?;
     let removed = database.settings.keys().map(|name| (name.clone(), None));
     let kept = edits::read_settings(fields.text("a-settings"))?.into_iter().map(|(name, value)| (name, Some(value)));
-    Ok(Change {
+    Ok(SettingsChange {
         clients: Some(fields.text("a-clients").to_owned()),
         mode: fields.optional("a-mode"),
         settings: removed.chain(kept).collect(),

@@ -1,7 +1,7 @@
 //! Forms for fence devices and for their use by a node. The fields come from the agent's metadata, or from a built-in
 //! list if no node has reported the metadata yet.
 
-use shared::agents::metadata::{AgentSchema, Given, Parameter};
+use shared::agents::metadata::{AgentSchema, Parameter, ParameterScope};
 use shared::conf::edit::Attributes;
 
 use super::agents::{FENCE_FIELDS, PLUG, fence_agent};
@@ -30,9 +30,9 @@ pub fn device(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes
     let Some(schema) = schema else { return AttributeForm::device(agent, attributes) };
     let rank = |name: &str| FIRST.iter().position(|first| *first == name);
     let mut form = drawn(schema, attributes, &["name", "agent"], |parameter| match parameter.given {
-        Given::Once if rank(&parameter.name).is_some() => Place::Common,
-        Given::Once => Place::Advanced,
-        Given::PerNode | Given::PerRun => Place::Absent,
+        ParameterScope::Once if rank(&parameter.name).is_some() => Place::Common,
+        ParameterScope::Once => Place::Advanced,
+        ParameterScope::PerNode | ParameterScope::PerRun => Place::Absent,
     });
     form.fields.sort_by_key(|field| rank(&field.name).unwrap_or(FIRST.len()));
     form
@@ -42,10 +42,10 @@ pub fn device(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes
 pub fn instance(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes) -> AttributeForm {
     let Some(schema) = schema else { return AttributeForm::instance(agent, attributes) };
     drawn(schema, attributes, &[], |parameter| match parameter.given {
-        Given::PerNode => Place::Common,
+        ParameterScope::PerNode => Place::Common,
         // In a two-node cluster, a delay on one device prevents both nodes from fencing each other.
-        Given::Once if parameter.name == "delay" => Place::Common,
-        Given::Once | Given::PerRun => Place::Absent,
+        ParameterScope::Once if parameter.name == "delay" => Place::Common,
+        ParameterScope::Once | ParameterScope::PerRun => Place::Absent,
     })
 }
 

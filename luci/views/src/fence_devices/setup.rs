@@ -3,7 +3,7 @@
 use askama::Template;
 use backend::language::filters;
 use management::setup::platforms::{NodePlatform, PLATFORMS, PlatformRow};
-use shared::agents::metadata::{AgentSchema, Given, Parameter};
+use shared::agents::metadata::{AgentSchema, Parameter, ParameterScope};
 use shared::conf::edit::Attributes;
 use shared::sentence::Text;
 
@@ -58,10 +58,9 @@ pub fn hypervisor_fields(platform: NodePlatform) -> [Vec<Field>; 2] {
 pub fn agent_fields(schema: &AgentSchema) -> [Vec<Field>; 2] {
     let attributes = &Attributes::new();
     let drawing = Drawing { schema, attributes, elsewhere: &[], language: language_of_agents(), kind: None };
-    let shared = schema
-        .parameters
-        .iter()
-        .filter(|it| it.given == Given::Once && !it.deprecated && !matches!(it.name.as_str(), "ip" | "ipaddr"));
+    let shared = schema.parameters.iter().filter(|it| {
+        it.given == ParameterScope::Once && !it.deprecated && !matches!(it.name.as_str(), "ip" | "ipaddr")
+    });
     let (login, options): (Vec<&Parameter>, _) =
         shared.partition(|it| it.required || it.secret || it.name == "username");
     [login, options].map(|list| list.into_iter().map(|it| drawing.field(it, &it.name)).collect())

@@ -7,7 +7,7 @@ use askama::Template;
 use backend::app::balancers::{NodeTest, Running};
 use backend::language::filters;
 use management::setup::balancer::{
-    Live, LiveServer, NetworkFacts, Requirement, RequirementState, TestedServer, Use, checklist,
+    BalancerState, LiveServer, NetworkFacts, RealServerState, Requirement, RequirementState, TestedServer, checklist,
 };
 use shared::conf::ldirectord::VirtualService;
 
@@ -36,7 +36,7 @@ pub struct ServerPart {
 #[derive(Debug)]
 pub struct BalancerNow {
     pub summary: BalancerPart,
-    live: Live,
+    live: BalancerState,
 }
 
 impl BalancerNow {
@@ -186,14 +186,14 @@ fn requirement_badge(state: RequirementState) -> Badge {
     }
 }
 
-fn badge(state: Use) -> Badge {
+fn badge(state: RealServerState) -> Badge {
     let (kind, word) = match state {
-        Use::InUse => (Kind::Ok, "in use"),
-        Use::Draining => (Kind::Off, "draining"),
-        Use::NotResponding => (Kind::Bad, "not responding"),
-        Use::OutOfUse => (Kind::Off, "out of use"),
-        Use::Changing => (Kind::Busy, "not applied yet"),
-        Use::Unknown => return UNKNOWN,
+        RealServerState::InUse => (Kind::Ok, "in use"),
+        RealServerState::Draining => (Kind::Off, "draining"),
+        RealServerState::NotResponding => (Kind::Bad, "not responding"),
+        RealServerState::OutOfUse => (Kind::Off, "out of use"),
+        RealServerState::Changing => (Kind::Busy, "not applied yet"),
+        RealServerState::Unknown => return UNKNOWN,
     };
     Badge { kind, word }
 }

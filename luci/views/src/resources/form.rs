@@ -2,7 +2,7 @@
 //! help of the current agent. Other agents use their own metadata. Also contains the timeouts and intervals of a
 //! resource's actions. Pure functions from type, schema and attributes to fields.
 
-use shared::agents::kinds::{Attribute, Becomes, Inherits, Kind, Runs};
+use shared::agents::kinds::{Attribute, AttributeMapping, Inheritance, ResourceKind, Runs};
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentSchema, Parameter, ParameterType};
 use shared::conf::edit::Attributes;
@@ -44,7 +44,7 @@ pub fn resource(kind: &str, schema: Option<&AgentSchema>, attributes: &Attribute
 pub const AGENT: &[&str] = &["provider", "type"];
 
 /// All parameters of an agent, as attributes of `<ocf>`.
-fn of_agent(row: &Kind, schema: &AgentSchema, attributes: &Attributes) -> AttributeForm {
+fn of_agent(row: &ResourceKind, schema: &AgentSchema, attributes: &Attributes) -> AttributeForm {
     let elsewhere: Vec<&str> =
         ISOLATION.iter().chain(&["ref"]).copied().chain(row.attributes.iter().map(|it| it.name)).collect();
     let drawing =
@@ -58,7 +58,7 @@ fn of_agent(row: &Kind, schema: &AgentSchema, attributes: &Attributes) -> Attrib
 }
 
 /// The attributes from the table, in its order.
-fn of_table(row: &'static Kind, schema: Option<&AgentSchema>, attributes: &Attributes) -> AttributeForm {
+fn of_table(row: &'static ResourceKind, schema: Option<&AgentSchema>, attributes: &Attributes) -> AttributeForm {
     let (mut fields, mut advanced, mut older) = (Vec::new(), Vec::new(), Vec::new());
     let primary = row.attribute(row.primary).into_iter();
     let others = row.attributes.iter().filter(|one| one.name != row.primary);
@@ -66,9 +66,9 @@ fn of_table(row: &'static Kind, schema: Option<&AgentSchema>, attributes: &Attri
         let set = attributes.get(one.name).is_some_and(|value| !value.is_empty());
         let drawn = drawn(row, one, schema, attributes);
         match one.becomes {
-            Becomes::Ignored(_) if !set => older.push(drawn),
-            Becomes::Known if !set && !OURS.contains(&one.name) => {}
-            Becomes::Known if !set && one.name == "name" && row.primary != "name" => {}
+            AttributeMapping::Ignored(_) if !set => older.push(drawn),
+            AttributeMapping::Known if !set && !OURS.contains(&one.name) => {}
+            AttributeMapping::Known if !set && one.name == "name" && row.primary != "name" => {}
             _ if drawn.required || set || one.name == row.primary => fields.push(drawn),
             _ if RARE.contains(&one.name) || !has_label(one.name) => advanced.push(drawn),
             _ => fields.push(drawn),
@@ -90,7 +90,12 @@ fn with_extras(
 }
 
 /// One attribute from the table, with the widget, default and help of the agent's parameter.
-fn drawn(row: &'static Kind, one: &'static Attribute, schema: Option<&AgentSchema>, attributes: &Attributes) -> Field {
+fn drawn(
+    row: &'static ResourceKind,
+    one: &'static Attribute,
+    schema: Option<&AgentSchema>,
+    attributes: &Attributes,
+) -> Field {
     let needed = one.required && one.inherits.is_none() && !(row.primary == one.name && row.primary_instead.is_some());
     let ours = resource_field(one, attributes, needed);
     let parameter = mapping::parameter_of(row, one.name).and_then(|name| schema?.parameter(name));
@@ -98,13 +103,13 @@ fn drawn(row: &'static Kind, one: &'static Attribute, schema: Option<&AgentSchem
         Some((parameter, schema)) => by_agent(row, one, (schema, parameter), attributes, ours),
         None => ours,
     };
-    if let Some(Inherits { kind, attribute }) = one.inherits {
+    if let Some(Inheritance { kind, attribute }) = one.inherits {
         drawn.notes.push(match kind {
             Some(kind) => sentence!("Leave empty to use {attribute} of the parent {kind}.", attribute, kind).into(),
             None => sentence!("Leave empty to use {attribute} of the parent resource.", attribute).into(),
         });
     }
-    if let Becomes::Ignored(why) = one.becomes {
+    if let AttributeMapping::Ignored(why) = one.becomes {
         drawn.deprecated = true;
         drawn.notes.push("No longer has any effect.".into());
         drawn.notes.push(why.into());
@@ -113,7 +118,7 @@ fn drawn(row: &'static Kind, one: &'static Attribute, schema: Option<&AgentSchem
 }
 
 fn by_agent(
-    row: &Kind,
+    row: &ResourceKind,
     one: &Attribute,
     (schema, parameter): (&AgentSchema, &Parameter),
     attributes: &Attributes,
@@ -124,7 +129,7 @@ fn by_agent(
     if let Some((_, value)) = row.fixed.iter().find(|(name, _)| *name == parameter.name) {
         parameter.default = Some((*value).to_owned());
     }
-    let truth = matches!(one.becomes, Becomes::Truth(_));
+    let truth = matches!(one.becomes, AttributeMapping::Truth(_));
     if truth {
         parameter.kind = ParameterType::Boolean;
     }

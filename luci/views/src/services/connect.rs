@@ -6,7 +6,7 @@ use askama::Template;
 use backend::language::filters;
 use management::formats::commands;
 use management::setup::databases::edits;
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::database::{Database, DatabaseKind};
 use shared::conf::model::{Conf, Service};
 use shared::conf::sealed::referred;
@@ -30,7 +30,7 @@ pub struct ConnectCard {
 
 fn address(service: &Service) -> Option<IpAddr> {
     start_order(service).into_iter().flat_map(things).find_map(|thing| match thing {
-        Thing::Address(address) => Some(address),
+        FootprintItem::Address(address) => Some(address),
         _ => None,
     })
 }

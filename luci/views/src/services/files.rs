@@ -3,7 +3,7 @@
 use askama::Template;
 use backend::clock;
 use backend::language::filters;
-use procedures::service_files::{FileVersions, KeptVersion};
+use procedures::service_files::{FileVersions, StoredFileVersion};
 
 #[derive(Debug, Template)]
 #[template(path = "services/files.html")]
@@ -15,7 +15,7 @@ pub struct FilesCard {
 }
 
 impl FilesCard {
-    pub fn time(kept: &KeptVersion) -> String {
+    pub fn time(kept: &StoredFileVersion) -> String {
         clock::text(clock::ms(kept.version.at))
     }
 }

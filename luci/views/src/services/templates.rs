@@ -15,8 +15,8 @@ use crate::form_errors::FormErrors;
 use crate::head::HeadPanel;
 use crate::resources::fields::resource_field;
 
-/// The entries of a template: the field of `Wanted`, the name in the form without `a-`, and the type of resource whose
-/// form has the label.
+/// The entries of a template: the field of `ServiceFromTemplate`, the name in the form without `a-`, and the type of
+/// resource whose form has the label.
 pub const ENTRIES: &[(&str, &str, &str)] = &[
     ("address", "ip-address", "ip"),
     ("interface", "ip-interface", ""),

@@ -8,7 +8,7 @@ use calls::tasks::{Progress, TaskCopy, latest};
 use calls::{Call, Exchange};
 use management::judgement::health::{Observation, Records, health};
 use management::wire::api::ProblemCode;
-use procedures::{Boxed, Cluster, Event, Failure, Result, View};
+use procedures::{BoxFuture, Cluster, Event, Failure, Result, View};
 use shared::conf::load_view;
 use shared::ids::{NodeName, Time};
 use shared::status::{ClusterStatus, Phase, StreamItem, Subject};
@@ -221,11 +221,11 @@ impl Nodes {
 }
 
 impl Cluster for Nodes {
-    fn nodes(&self) -> Boxed<'_, Result<Vec<NodeName>>> {
+    fn nodes(&self) -> BoxFuture<'_, Result<Vec<NodeName>>> {
         Box::pin(std::future::ready(Ok(self.names())))
     }
 
-    fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> Boxed<'a, Result<Vec<u8>>> {
+    fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> BoxFuture<'a, Result<Vec<u8>>> {
         Box::pin(async move {
             let is_fence_test = exchange.spec == calls::TEST_FENCE.spec;
             let _one_at_a_time = if is_fence_test { Some(self.fence_test.lock().await) } else { None };
@@ -233,7 +233,7 @@ impl Cluster for Nodes {
         })
     }
 
-    fn view(&self) -> Boxed<'_, View> {
+    fn view(&self) -> BoxFuture<'_, View> {
         Box::pin(async {
             let (status, now) = (self.status().await, clock::now());
             let observation = match &status {
@@ -248,11 +248,11 @@ impl Cluster for Nodes {
         })
     }
 
-    fn wait(&self, limit: Duration, seen: Option<u64>) -> Boxed<'_, ()> {
+    fn wait(&self, limit: Duration, seen: Option<u64>) -> BoxFuture<'_, ()> {
         Box::pin(tokio::time::sleep(if seen.is_some() { limit.min(POLL) } else { limit }))
     }
 
-    fn conf(&self) -> Boxed<'_, Result<String>> {
+    fn conf(&self) -> BoxFuture<'_, Result<String>> {
         Box::pin(async {
             if self.uses_draft {
                 let mut target = Target::Host(self.host.clone());
@@ -273,11 +273,11 @@ impl Cluster for Nodes {
         })
     }
 
-    fn last_event(&self) -> Boxed<'_, Result<i64>> {
+    fn last_event(&self) -> BoxFuture<'_, Result<i64>> {
         Box::pin(async { Ok(self.read_events().await.last().map_or(0, |event| event.at)) })
     }
 
-    fn events(&self, after: i64) -> Boxed<'_, Result<Vec<Event>>> {
+    fn events(&self, after: i64) -> BoxFuture<'_, Result<Vec<Event>>> {
         Box::pin(async move { Ok(self.read_events().await.into_iter().filter(|event| event.at > after).collect()) })
     }
 

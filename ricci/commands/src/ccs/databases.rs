@@ -1,7 +1,7 @@
 //! The commands of `ccs` that edit the configuration of a replicated database, with the edits of
 //! `management::setup::databases`.
 
-use management::setup::databases::edits::{self, Change};
+use management::setup::databases::edits::{self, SettingsChange};
 use management::setup::databases::{Invalid, backups};
 use management::wire::api::Secret;
 use procedures::Cluster;
@@ -63,7 +63,7 @@ pub(super) fn edit(command: &str, options: &Options) -> Result<String, Fault> {
     let changes = match (command, rest) {
         ("setdatabase", [_, ..]) => {
             let [clients, mode] = take(command, rest, ["clients", "mode"])?;
-            vec![edits::change(document, conf, &name, &Change { clients, mode, ..Change::default() })?]
+            vec![edits::change(document, conf, &name, &SettingsChange { clients, mode, ..SettingsChange::default() })?]
         }
         ("setparameter", []) => {
             let settings = &edits::find(conf, &name)?.1.settings;
@@ -76,7 +76,7 @@ pub(super) fn edit(command: &str, options: &Options) -> Result<String, Fault> {
         ("setparameter", _) => {
             let given = attributes(rest)?.into_iter();
             let settings = given.map(|(name, value)| (name, Some(value).filter(|value| !value.is_empty()))).collect();
-            vec![edits::change(document, conf, &name, &Change { settings, ..Change::default() })?]
+            vec![edits::change(document, conf, &name, &SettingsChange { settings, ..SettingsChange::default() })?]
         }
         ("lsaccess", []) => {
             let rules = &edits::find(conf, &name)?.1.access;
@@ -84,7 +84,12 @@ pub(super) fn edit(command: &str, options: &Options) -> Result<String, Fault> {
             return Ok(edits::write_access(rules));
         }
         ("setaccess", [_, ..]) => {
-            vec![edits::change(document, conf, &name, &Change { access: Some(rest.join("\n")), ..Change::default() })?]
+            vec![edits::change(
+                document,
+                conf,
+                &name,
+                &SettingsChange { access: Some(rest.join("\n")), ..SettingsChange::default() },
+            )?]
         }
         ("rmcopy", [node]) => {
             edits::remove_copy(document, conf, (&name, node.as_str()), owner(&target, &name).as_ref())?

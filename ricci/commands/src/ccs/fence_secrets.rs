@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use shared::agents::fence_names::is_known_argument;
 use shared::agents::metadata::{self, AgentClass, AgentSchema};
 use shared::conf::Document;
-use shared::conf::sealed::{self, Found};
+use shared::conf::sealed::{self, SecretLocation};
 
 use super::home::Home;
 use super::remote::Remote;
@@ -24,7 +24,7 @@ pub(super) fn schema(host: Option<&Remote>, agent: &str) -> Option<AgentSchema> 
 }
 
 /// An agent is queried only for a device with an unknown option, and need not be installed.
-pub(super) fn plain(host: Option<&Remote>, document: &Document) -> Vec<Found> {
+pub(super) fn plain(host: Option<&Remote>, document: &Document) -> Vec<SecretLocation> {
     let is_unknown =
         |(name, _): &(String, String)| !matches!(name.as_str(), "name" | "agent") && !is_known_argument(name);
     let instances = document.select("/cluster/clusternodes/clusternode/fence/method/device");

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use calls::tasks::{Progress, SEND_EVERY_MS, TaskCopy};
 use procedures::{
-    Boxed, Cluster, EditConf, Failure, Kind, Note, Plan, Registration, RequestState, Result, SavedTask, StepRecord,
-    StepState, Task, Wish,
+    BoxFuture, Cluster, EditConf, Failure, NoteKey, Plan, Registration, RequestState, Result, SavedTask, StepRecord,
+    StepState, Task, TaskControl, TaskKind,
 };
 use serde_json::Value;
 use shared::conf::load_view;
@@ -105,7 +105,7 @@ impl<'a> Journal<'a> {
         self.saved().steps.iter().any(|step| step.has_begun)
     }
 
-    pub(super) fn noted(&self, note: Note<'_>) -> Option<Value> {
+    pub(super) fn noted(&self, note: NoteKey<'_>) -> Option<Value> {
         self.saved().notes.get(&note.to_string()).cloned()
     }
 
@@ -125,7 +125,10 @@ impl<'a> Journal<'a> {
     /// `None` for a task that begins or ends without the cluster.
     fn copy(&self, progress: Progress) -> Option<TaskCopy> {
         let mut saved = self.saved();
-        if matches!(saved.plan.kind(), Kind::CreateCluster | Kind::DestroyCluster | Kind::TakeOver | Kind::HandBack) {
+        if matches!(
+            saved.plan.kind(),
+            TaskKind::CreateCluster | TaskKind::DestroyCluster | TaskKind::TakeOver | TaskKind::HandBack
+        ) {
             return None;
         }
         saved.revision.change += u64::from(progress != Progress::Running);
@@ -173,7 +176,7 @@ impl<'a> Journal<'a> {
     }
 }
 
-fn ready<'a, T: Send + 'a>(value: T) -> Boxed<'a, T> {
+fn ready<'a, T: Send + 'a>(value: T) -> BoxFuture<'a, T> {
     Box::pin(std::future::ready(value))
 }
 
@@ -190,11 +193,11 @@ impl Task for Journal<'_> {
         self.saved().started
     }
 
-    fn steps(&self) -> Boxed<'_, Result<Vec<StepRecord>>> {
+    fn steps(&self) -> BoxFuture<'_, Result<Vec<StepRecord>>> {
         ready(Ok(self.saved().steps.clone()))
     }
 
-    fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, text: &'a Text) -> Boxed<'a, Result<()>> {
+    fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, text: &'a Text) -> BoxFuture<'a, Result<()>> {
         let result = self.write(|saved| {
             let Some((own, result)) = saved.step_mut(step) else { return };
             let (begins, now) = (state == StepState::Running, Some(clock::now()));
@@ -211,7 +214,7 @@ impl Task for Journal<'_> {
         })
     }
 
-    fn say<'a>(&'a self, step: &'a StepRecord, text: &'a Text) -> Boxed<'a, Result<()>> {
+    fn say<'a>(&'a self, step: &'a StepRecord, text: &'a Text) -> BoxFuture<'a, Result<()>> {
         let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (step.stage, step.id);
         let is_running =
@@ -231,19 +234,19 @@ impl Task for Journal<'_> {
         ready(Ok(()))
     }
 
-    fn wish(&self) -> Boxed<'_, Result<Wish>> {
-        ready(Ok(Wish::Continue))
+    fn wish(&self) -> BoxFuture<'_, Result<TaskControl>> {
+        ready(Ok(TaskControl::Continue))
     }
 
-    fn is_confirmed<'a>(&'a self, _: &'a StepRecord) -> Boxed<'a, Result<bool>> {
+    fn is_confirmed<'a>(&'a self, _: &'a StepRecord) -> BoxFuture<'a, Result<bool>> {
         ready(Ok(true))
     }
 
-    fn note<'a>(&'a self, note: Note<'a>) -> Boxed<'a, Result<Option<Value>>> {
+    fn note<'a>(&'a self, note: NoteKey<'a>) -> BoxFuture<'a, Result<Option<Value>>> {
         ready(Ok(self.noted(note)))
     }
 
-    fn set_note<'a>(&'a self, note: Note<'a>, value: Value) -> Boxed<'a, Result<()>> {
+    fn set_note<'a>(&'a self, note: NoteKey<'a>, value: Value) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.change(move |saved| drop(saved.notes.insert(note.to_string(), value))))
     }
 
@@ -251,7 +254,7 @@ impl Task for Journal<'_> {
         self.secret.clone()
     }
 
-    fn save<'a>(&'a self, _: Text, edit: EditConf<'a>) -> Boxed<'a, Result<ConfVersion>> {
+    fn save<'a>(&'a self, _: Text, edit: EditConf<'a>) -> BoxFuture<'a, Result<ConfVersion>> {
         Box::pin(async move {
             let mut target = Target::Host(self.nodes.host.clone());
             let (source, mut target) = unblocked(move || target.read().map(|source| (source, target))).await?;
@@ -268,7 +271,7 @@ impl Task for Journal<'_> {
         })
     }
 
-    fn send<'a>(&'a self, word: &'a str, command: Command) -> Boxed<'a, Result<()>> {
+    fn send<'a>(&'a self, word: &'a str, command: Command) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             if matches!(self.state_of(word), RequestState::Accepted | RequestState::Done(_) | RequestState::Failed(_)) {
                 return Ok(());
@@ -288,7 +291,7 @@ impl Task for Journal<'_> {
         })
     }
 
-    fn request<'a>(&'a self, word: &'a str) -> Boxed<'a, Result<RequestState>> {
+    fn request<'a>(&'a self, word: &'a str) -> BoxFuture<'a, Result<RequestState>> {
         Box::pin(async move {
             let (state, reporter) = (self.state_of(word), self.nodes.reporter_first().into_iter().next());
             let (RequestState::Accepted, Some(node)) = (&state, reporter) else { return Ok(state) };
@@ -302,7 +305,7 @@ impl Task for Journal<'_> {
         })
     }
 
-    fn register<'a>(&'a self, _: &'a StepRecord, _: Registration) -> Boxed<'a, Result<Text>> {
+    fn register<'a>(&'a self, _: &'a StepRecord, _: Registration) -> BoxFuture<'a, Result<Text>> {
         ready(Ok(Text::default()))
     }
 }

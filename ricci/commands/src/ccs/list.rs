@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use serde_json::json;
-use shared::agents::kinds::Kind;
+use shared::agents::kinds::ResourceKind;
 use shared::agents::mapping;
 use shared::conf::elements::find;
 use shared::conf::secret::{MASK, holds_secret, shown};
@@ -137,7 +137,7 @@ const UNLISTED: [&str; 3] = ["name", "ref", "hardrecovery"];
 /// `--lsserviceopts` and `--lsresourceopts`: all types, or the attributes of one.
 pub(super) fn render_kinds(command: &str, only: Option<&str>) -> Result<String, Fault> {
     let of_services = command == "lsserviceopts";
-    let wanted = |kind: &&Kind| of_services == (kind.name == "vm");
+    let wanted = |kind: &&ResourceKind| of_services == (kind.name == "vm");
     let Some(only) = only else {
         let service = of_services.then_some(("service", "A group of resources"));
         let kinds = mapping::kinds().iter().filter(wanted).map(|kind| (kind.name, kind.title));

@@ -10,7 +10,7 @@ use procedures::leave::DestroyCluster;
 use procedures::maintenance::Maintenance;
 use procedures::rehearsal::Rehearsal;
 use procedures::rolling_restart::RollingRestart;
-use procedures::template::{self, ServiceTemplate, Wanted};
+use procedures::template::{self, ServiceFromTemplate, ServiceTemplate};
 use procedures::{Cluster as _, Plan};
 use serde_json::Value;
 use shared::conf::Document;
@@ -190,7 +190,7 @@ fn restart_database(options: &Options, host: Remote, words: &[String]) -> Result
 }
 
 /// The options have the names of the API's fields.
-fn wanted(name: &str, words: &[String]) -> Result<Wanted, Fault> {
+fn wanted(name: &str, words: &[String]) -> Result<ServiceFromTemplate, Fault> {
     let given = attributes(words)?;
     if !given.iter().any(|(key, id)| key == "template" && ServiceTemplate::parse(&id.to_lowercase()).is_some()) {
         let all: Vec<&str> = ServiceTemplate::ALL.iter().map(|template| template.id()).collect();
@@ -212,7 +212,9 @@ fn wanted(name: &str, words: &[String]) -> Result<Wanted, Fault> {
             return Err(Fault::usage(format!("{key}= is given twice")));
         }
     }
-    serde_json::from_value(fields.into()).map(Wanted::trimmed).map_err(|error| Fault::usage(error.to_string()))
+    serde_json::from_value(fields.into())
+        .map(ServiceFromTemplate::trimmed)
+        .map_err(|error| Fault::usage(error.to_string()))
 }
 
 fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {

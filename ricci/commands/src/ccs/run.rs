@@ -3,8 +3,8 @@
 use std::os::unix::fs::MetadataExt as _;
 
 use calls::tasks::{Progress, TaskCopy};
-use procedures::drill::{DrillResult, Record};
-use procedures::{Cluster, End, Note, Plan, SavedTask, Task as _};
+use procedures::drill::{DrillRecord, DrillResult};
+use procedures::{Cluster, NoteKey, Plan, RunOutcome, SavedTask, Task as _};
 use shared::conf::load_view;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -159,30 +159,31 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
             never = progress::name_long_steps(journal) => match never {},
         }
     });
-    let (is_interrupted, mut undone) = (!matches!(end, Some(Ok(End::Done | End::Failed(_)) | Err(_))), Ok(()));
+    let (is_interrupted, mut undone) =
+        (!matches!(end, Some(Ok(RunOutcome::Done | RunOutcome::Failed(_)) | Err(_))), Ok(()));
     if is_interrupted {
         undone = runtime()?.block_on(undo(plan, nodes, journal));
     }
     block_on(journal.share(match end {
-        Some(Ok(End::Done)) => Progress::Done,
+        Some(Ok(RunOutcome::Done)) => Progress::Done,
         _ if !journal.has_begun() || !procedure.can_retry() => Progress::GivenUp,
         _ if is_interrupted => Progress::Interrupted,
         _ => Progress::Failed,
     }))?;
     progress::note_steps(journal.id(), &block_on(journal.steps())?);
     let mut lines = match end {
-        Some(Ok(End::Done)) => {
+        Some(Ok(RunOutcome::Done)) => {
             journal.file.remove();
             return closing(plan, nodes, journal);
         }
-        Some(Ok(End::Failed(failures))) if !journal.has_begun() => {
+        Some(Ok(RunOutcome::Failed(failures))) if !journal.has_begun() => {
             journal.file.remove();
             return Err(failures
                 .into_iter()
                 .next()
                 .map_or_else(|| Fault::new("nothing was changed"), |(_, it)| it.into()));
         }
-        Some(Ok(End::Failed(failures))) => {
+        Some(Ok(RunOutcome::Failed(failures))) => {
             let lines = failures.iter().map(|(step, error)| {
                 let (label, place) = (wording::label(step), wording::place(step));
                 wording::titled(&format!("\"{label}\" failed{place}"), &wording::failure(error))
@@ -233,7 +234,8 @@ fn closing(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, 
         Plan::HandBack(_) => "Pacemaker manages the cluster.\n".to_owned(),
         Plan::Keepalived(_) => format!("{}rgmanager manages the addresses.\n", services()?),
         Plan::Drill(_) => {
-            let record: Option<Record> = journal.noted(Note::Drill).and_then(|note| serde_json::from_value(note).ok());
+            let record: Option<DrillRecord> =
+                journal.noted(NoteKey::Drill).and_then(|note| serde_json::from_value(note).ok());
             if record.is_none_or(|record| record.result != DrillResult::AsPredicted) {
                 return Err(Fault::new("the result differs from the prediction"));
             }

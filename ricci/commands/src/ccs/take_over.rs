@@ -5,7 +5,7 @@ use management::wire::api::HostOperationKind;
 use procedures::Failure;
 use procedures::hand_back::HandBack;
 use procedures::keepalived::TakeOverKeepalived;
-use procedures::take_over::{self, Source, TakeOver, preview_digest};
+use procedures::take_over::{self, ConfSource, TakeOver, preview_digest};
 use shared::conf::load;
 
 use super::cluster::Nodes;
@@ -42,11 +42,11 @@ fn from_pacemaker(options: &Options, host: Remote, words: &[String]) -> Result<S
     if let Some(record) = record.filter(|record| !options.dry_run && file.as_ref().is_none_or(|file| file == record)) {
         let nodes = open(options, host.clone(), &record)?;
         if block_on(take_over::interrupted(&nodes, &record))? {
-            return start(options, &nodes, TakeOver { nodes: nodes.names(), source: Source::Record }, None);
+            return start(options, &nodes, TakeOver { nodes: nodes.names(), source: ConfSource::Record }, None);
         }
     }
     let (text, source) = match file {
-        Some(text) => (text.clone(), Source::File(text)),
+        Some(text) => (text.clone(), ConfSource::File(text)),
         None => translate(&host, words)?,
     };
     let nodes = open(options, host, &text)?;
@@ -63,7 +63,7 @@ fn from_pacemaker(options: &Options, host: Remote, words: &[String]) -> Result<S
 }
 
 /// Imports the files of the host, and prints the report.
-fn translate(host: &Remote, words: &[String]) -> Result<(String, Source), Fault> {
+fn translate(host: &Remote, words: &[String]) -> Result<(String, ConfSource), Fault> {
     let (answers, others) = split_answers(words.iter());
     if let Some(word) = others.first() {
         return Err(Fault::usage(format!("unexpected argument '{word}'; running nodes cannot be renamed")));
@@ -73,7 +73,7 @@ fn translate(host: &Remote, words: &[String]) -> Result<(String, Source), Fault>
     print(&format!("{report}\n"));
     let document = imported.document.filter(|_| errors == 0);
     let document = document.ok_or_else(|| Fault::new("nothing was changed: the import has errors"))?;
-    Ok((document.print(), Source::Cib { answers: answers.0, previewed: preview_digest(&document) }))
+    Ok((document.print(), ConfSource::Cib { answers: answers.0, previewed: preview_digest(&document) }))
 }
 
 pub(super) fn hand_back(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {

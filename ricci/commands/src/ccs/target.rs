@@ -15,7 +15,7 @@ use shared::conf::diff::line_diff;
 use shared::conf::model::Service;
 use shared::conf::{Document, Finding, Severity, digest, drop_known_errors, load, load_view};
 use shared::ids::ConfVersion;
-use shared::socket::{Ask, CHECK_LIMIT, PutConf, Reply};
+use shared::socket::{CHECK_LIMIT, PutConfResult, Reply, SocketRequest};
 use shared::why::{Assumption, Prediction};
 
 use super::declared::in_words;
@@ -310,7 +310,7 @@ impl Target {
         let assumption = Assumption::Conf { text: text.to_owned() };
         let prediction: Prediction = match self {
             Self::File(_) => return Ok(()),
-            Self::Local(client) => match ask_rgmanager(client, &Ask::Predict { assumption })? {
+            Self::Local(client) => match ask_rgmanager(client, &SocketRequest::Predict { assumption })? {
                 Reply::Prediction { prediction } => *prediction,
                 _ => return Err(unexpected()),
             },
@@ -332,7 +332,7 @@ impl Target {
         let text = text.to_owned();
         let mut findings = match self {
             Self::File(_) => Vec::new(),
-            Self::Local(client) => match client.ask(&Ask::CheckConf { text }, CHECK_LIMIT) {
+            Self::Local(client) => match client.ask(&SocketRequest::CheckConf { text }, CHECK_LIMIT) {
                 Ok(Reply::Findings { findings }) => findings,
                 Ok(_) => Vec::new(),
                 Err(error) => return Err(Fault::new(shared::chain(&error))),
@@ -385,12 +385,12 @@ impl Target {
         match self {
             Self::File(path) => write(path, text.as_bytes(), FILE_MODE).map(|()| Vec::new()),
             Self::Local(client) => {
-                let ask = Ask::PutConf { text: text.to_owned(), origin: origin(), despite_agents };
+                let ask = SocketRequest::PutConf { text: text.to_owned(), origin: origin(), despite_agents };
                 match ask_rgmanager(client, &ask)? {
-                    Reply::PutConf { result: PutConf::Accepted { version, findings, .. } } => {
+                    Reply::PutConf { result: PutConfResult::Accepted { version, findings, .. } } => {
                         wait_until(version, || conf_in_force(client).map(|(version, _)| version)).map(|()| findings)
                     }
-                    Reply::PutConf { result: PutConf::Refused { findings } } => {
+                    Reply::PutConf { result: PutConfResult::Refused { findings } } => {
                         let errors: Vec<&Finding> =
                             findings.iter().filter(|finding| finding.severity == Severity::Error).collect();
                         let fault = refused(&errors, overruling(&findings));
@@ -479,8 +479,8 @@ fn refused(findings: &[&Finding], what_to_do: &str) -> Fault {
     Fault::new(format!("nothing was changed: {}{what_to_do}", told.join("\n")))
 }
 
-fn ask_rgmanager(client: &mut Client, ask: &Ask) -> Result<Reply, Fault> {
-    let is_change = matches!(ask, Ask::PutConf { .. });
+fn ask_rgmanager(client: &mut Client, ask: &SocketRequest) -> Result<Reply, Fault> {
+    let is_change = matches!(ask, SocketRequest::PutConf { .. });
     match if is_change { client.put_conf(ask) } else { client.ask(ask, QUICK_HERE) } {
         Ok(Reply::PermissionDenied) => Err(Fault::new("Permission denied; run this command as root")),
         Ok(Reply::Error { text }) => Err(Fault::new(crate::clustat::waiting::after(text))),
@@ -494,7 +494,7 @@ fn unexpected() -> Fault {
 }
 
 fn conf_in_force(client: &mut Client) -> Result<(ConfVersion, String), Fault> {
-    match ask_rgmanager(client, &Ask::Conf)? {
+    match ask_rgmanager(client, &SocketRequest::Conf)? {
         Reply::Conf { version, text, .. } => Ok((version, text)),
         _ => Err(unexpected()),
     }

@@ -7,7 +7,7 @@ use management::judgement::checks::Severity;
 use management::wire::servers::{Account, Server};
 use procedures::drill::{DrillClients, DrillEffect, DrillReport, DrillService};
 use procedures::restore;
-use procedures::{Failure, Note, Plan, SavedTask, StepRecord, database, drill, folder, leave, template, witness};
+use procedures::{Failure, NoteKey, Plan, SavedTask, StepRecord, database, drill, folder, leave, template, witness};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
@@ -55,8 +55,10 @@ pub(super) fn step_done(task: &SavedTask, step: &StepRecord, text: &Text) -> Str
         }
         // The return of the node and of its services can take many minutes more.
         Plan::Drill(_) if name == drill::Step::Observe.name() => {
-            let note = notes.get(&Note::Drill.to_string()).cloned().unwrap_or_default();
-            serde_json::from_value::<drill::Record>(note).map(|record| observation(&record.report)).unwrap_or_default()
+            let note = notes.get(&NoteKey::Drill.to_string()).cloned().unwrap_or_default();
+            serde_json::from_value::<drill::DrillRecord>(note)
+                .map(|record| observation(&record.report))
+                .unwrap_or_default()
         }
         _ => line,
     }

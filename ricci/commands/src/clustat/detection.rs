@@ -6,7 +6,7 @@ use shared::conf::model::Conf;
 use shared::delays::BUCKETS;
 use shared::ids::NodeName;
 use shared::pauses::{Detection, Pauses};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 
 use super::LIMIT;
 use crate::client::ask_once;
@@ -48,7 +48,7 @@ fn row(name: &str, cells: [impl std::fmt::Display; BUCKETS.len()]) -> String {
 
 fn read() -> Result<Detection, String> {
     let ask = |ask| ask_once(&ask, LIMIT / 2).map_err(|error| shared::chain(&error));
-    let (text, local) = match (ask(Ask::Conf)?, ask(Ask::Status)?) {
+    let (text, local) = match (ask(SocketRequest::Conf)?, ask(SocketRequest::Status)?) {
         (Reply::Conf { text, .. }, Reply::Status { status }) => (text, status.local),
         (Reply::PermissionDenied, _) => return Err("Permission denied; run this command as root".into()),
         _ => return Err(crate::clustat::waiting::or("this node has no configuration yet".into())),

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use shared::ids::{NodeName, Time};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{Alarm, AlarmKind, ClusterStatus, Membership, NodeStatus, Phase, Quorum};
 
 use super::LIMIT;
@@ -39,7 +39,7 @@ pub(super) struct NoFacts {
 
 pub(super) fn gather() -> Result<Facts, NoFacts> {
     let mut told = None;
-    let gap = match ask_once(&Ask::Status, STATUS_LIMIT) {
+    let gap = match ask_once(&SocketRequest::Status, STATUS_LIMIT) {
         Ok(Reply::Status { status }) => {
             // corosync still reports its last membership, too.
             if let Some(Alarm { cause, remedy, .. }) = status.stuck() {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use management::judgement::health::{
-    Answer, Health, Kind, Observation, Problem, Readiness, Records, Severity, Work, health,
+    Health, Observation, Problem, ProblemKind, Readiness, ReadinessAnswer, Records, Severity, TaskActivity, health,
 };
 use shared::agents::fence_names::is_same_argument;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::ClusterStatus;
 
 use super::{facts, remedies};
@@ -61,12 +61,12 @@ fn with_proofs(status: &ClusterStatus) -> Health {
 }
 
 fn is_note(problem: &Problem) -> bool {
-    matches!(problem.kind, Kind::FencingUntested | Kind::FenceMethodFailed)
+    matches!(problem.kind, ProblemKind::FencingUntested | ProblemKind::FenceMethodFailed)
 }
 
 /// Earlier results can show a problem, but not that there is none.
 fn read_after_trials() -> Result<(Health, ClusterStatus), String> {
-    match ask_once(&Ask::Try, TRY_LIMIT).map_err(|error| shared::chain(&error))? {
+    match ask_once(&SocketRequest::Try, TRY_LIMIT).map_err(|error| shared::chain(&error))? {
         Reply::Done => read(),
         Reply::PermissionDenied => Err("Permission denied; run this command as root".into()),
         Reply::Error { text } if !text.starts_with("invalid request") => {
@@ -102,7 +102,7 @@ fn render_ready(health: &Health, status: &ClusterStatus, zone: Zone, json: bool)
     Ok(blocks.join("\n\n"))
 }
 
-fn answer_lines(question: &str, answer: &Answer, zone: Zone) -> String {
+fn answer_lines(question: &str, answer: &ReadinessAnswer, zone: Zone) -> String {
     let time = |at: Option<_>| at.map(|at| format!(" ({})", zone.ctime(at))).unwrap_or_default();
     let exception = answer.exception().map(|exception| format!(", {exception}")).unwrap_or_default();
     let first = format!("{}{exception}: {}{}", answer.verdict.word(), answer.evidence, time(answer.at));
@@ -123,7 +123,7 @@ fn read() -> Result<(Health, ClusterStatus), String> {
         Records { device_addresses: device_addresses(&facts.status).unwrap_or_default(), ..Records::default() };
     let judge = |records: &Records| health(&Observation::Live(&facts.status), &[], records, clock::now());
     let mut health = Health { accepted: judge(&Records::of_members(&facts.status)).accepted, ..judge(&records) };
-    if let Some(work) = Work::of_marks(&facts.status).filter(|_| !health.problems.is_empty()) {
+    if let Some(work) = TaskActivity::of_marks(&facts.status).filter(|_| !health.problems.is_empty()) {
         health = health.during(&work);
     }
     Ok((health, facts.status))
@@ -132,7 +132,7 @@ fn read() -> Result<(Health, ClusterStatus), String> {
 /// Read only after an attempt to fence a node.
 fn device_addresses(status: &ClusterStatus) -> Option<BTreeMap<String, String>> {
     status.nodes.iter().find_map(|node| node.fencing.as_ref()?.last.as_ref())?;
-    let Reply::Conf { text, .. } = ask_once(&Ask::Conf, super::LIMIT).ok()? else { return None };
+    let Reply::Conf { text, .. } = ask_once(&SocketRequest::Conf, super::LIMIT).ok()? else { return None };
     let conf = shared::conf::load_view(&text)?;
     let addresses = conf.fence_devices.into_iter().filter_map(|device| {
         Some((device.name, device.attributes.into_iter().find(|(name, _)| is_same_argument(name, "ip"))?.1))
@@ -159,11 +159,11 @@ fn render(health: &Health, zone: Zone, json: bool) -> Result<String, String> {
 /// The message of a fence agent does not name its device.
 fn cause(problem: &Problem) -> Option<String> {
     let cause = problem.cause.as_ref()?;
-    let agent = problem.agent.as_ref().filter(|_| problem.kind == Kind::NodeFailed);
+    let agent = problem.agent.as_ref().filter(|_| problem.kind == ProblemKind::NodeFailed);
     Some(agent.map_or_else(|| cause.to_string(), |agent| format!("{cause} ({})", agent.meaning.trim_end_matches('.'))))
 }
 
-fn block(problem: &Problem, work: Option<&Work>, zone: Zone) -> String {
+fn block(problem: &Problem, work: Option<&TaskActivity>, zone: Zone) -> String {
     let services: Vec<&str> = problem.services.iter().map(|service| service.as_str()).collect();
     let fields = [
         ("Services", Some(services.join(", ")).filter(|names| !names.is_empty())),

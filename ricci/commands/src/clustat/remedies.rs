@@ -1,7 +1,7 @@
 //! The commands for what the console offers as the buttons of a problem.
 
 use management::formats::commands::of_request;
-use management::judgement::health::{Kind, Problem, Remedy};
+use management::judgement::health::{Problem, ProblemKind, Remedy};
 use shared::ids::NodeName;
 use shared::status::Command;
 use shared::text::shell_word;
@@ -19,7 +19,7 @@ fn of_remedy(remedy: &Remedy, problem: &Problem) -> Vec<String> {
             format!("ccs --addmethod power {}", shell_word(node)),
             format!("ccs --addfenceinst DEVICE {} power", shell_word(node)),
         ],
-        Remedy::TestFencing { .. } if problem.kind != Kind::Alarm => problem.nodes.iter().map(test).collect(),
+        Remedy::TestFencing { .. } if problem.kind != ProblemKind::Alarm => problem.nodes.iter().map(test).collect(),
         Remedy::Disable { service } => vec![of_request(&Command::Disable { service: service.clone() })],
         Remedy::Start { service } => {
             vec![of_request(&Command::Enable { service: service.clone(), on: None, by_domain: true })]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use shared::forecast::slowest;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::survival::{Survival, SurvivalQuery, WeakPoint};
 
 use crate::client::ask_once;
@@ -28,7 +28,7 @@ pub(super) fn show(pairs: bool, json: bool) -> u8 {
 }
 
 fn ask(pairs: bool) -> Result<Survival, String> {
-    let ask = Ask::Survival { query: SurvivalQuery { pairs, conf: None } };
+    let ask = SocketRequest::Survival { query: SurvivalQuery { pairs, conf: None } };
     match ask_once(&ask, LIMIT).map_err(|error| shared::chain(&error))? {
         Reply::Survival { survival } => match &survival.refused {
             Some(refusal) => Err(refusal.text.to_string()),

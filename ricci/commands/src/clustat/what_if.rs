@@ -1,7 +1,7 @@
 //! `clustat --what-if-lost`: predicts the result of a node failure. Changes nothing.
 
 use shared::ids::NodeName;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::text::ServiceState;
 use shared::why::{Assumption, PredictedChange, Prediction};
 
@@ -36,7 +36,7 @@ pub(super) fn show(node: &str, json: bool) -> u8 {
 fn predict(node: &str) -> Result<Prediction, String> {
     let mut client = Client::connect(&socket_path(), LIMIT).map_err(|error| shared::chain(&error))?;
     let assumption = Assumption::NodeLost { node: NodeName::from(node) };
-    let prediction = match client.ask(&Ask::Predict { assumption }, LIMIT) {
+    let prediction = match client.ask(&SocketRequest::Predict { assumption }, LIMIT) {
         Ok(Reply::Prediction { prediction }) => *prediction,
         Ok(Reply::PermissionDenied) => return Err("Permission denied; run this command as root".into()),
         Ok(Reply::Error { text }) => return Err(text),
@@ -56,7 +56,7 @@ fn predict(node: &str) -> Result<Prediction, String> {
 
 /// Suggests a similar name if there is no member of this name.
 fn meant(client: &mut Client, node: &str) -> String {
-    let Ok(Reply::Status { status }) = client.ask(&Ask::Status, LIMIT) else { return String::new() };
+    let Ok(Reply::Status { status }) = client.ask(&SocketRequest::Status, LIMIT) else { return String::new() };
     if status.node(&NodeName::from(node)).is_some() {
         return String::new();
     }

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use shared::ids::ServiceName;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::text::ServiceState;
-use shared::why::{Explanation, Outcome, Test, Verdict};
+use shared::why::{Explanation, NodeEligibility, Test, TestOutcome};
 
 use super::LIMIT;
 use super::facts::phase_gap;
@@ -21,7 +21,7 @@ const EXIT_UNKNOWN: u8 = 255;
 /// unknown.
 pub(super) fn show(service: &str, node: Option<&str>, json: bool) -> u8 {
     let name = ServiceName::parse(service);
-    let ask = Ask::Explain { service: name.clone() };
+    let ask = SocketRequest::Explain { service: name.clone() };
     let mut client = match Client::connect(&socket_path(), LIMIT) {
         Ok(client) => client,
         Err(error) => return refuse(&shared::chain(&error)),
@@ -56,7 +56,7 @@ pub(super) fn show(service: &str, node: Option<&str>, json: bool) -> u8 {
 
 /// Why rgmanager has no explanation: this node has not joined, or there is no service of this name.
 fn unexplained(client: &mut Client, name: &ServiceName, error: String) -> String {
-    let Ok(Reply::Status { status }) = client.ask(&Ask::Status, LIMIT) else { return error };
+    let Ok(Reply::Status { status }) = client.ask(&SocketRequest::Status, LIMIT) else { return error };
     if let Some(gap) = phase_gap(status.phase) {
         return waiting::or(format!("{gap}; find the cause with: clustat --diagnose"));
     }
@@ -78,10 +78,10 @@ fn render(explanation: &Explanation) -> String {
     render_tests(&mut text, &explanation.checks());
     for node in nodes {
         let verdict = match node.verdict {
-            Verdict::Owner => "runs the service".to_owned(),
-            Verdict::Candidate { rank: 1 } => "is the next choice".to_owned(),
-            Verdict::Candidate { rank } => format!("is choice {rank}"),
-            Verdict::MayNot => "cannot run the service".to_owned(),
+            NodeEligibility::Owner => "runs the service".to_owned(),
+            NodeEligibility::Candidate { rank: 1 } => "is the next choice".to_owned(),
+            NodeEligibility::Candidate { rank } => format!("is choice {rank}"),
+            NodeEligibility::MayNot => "cannot run the service".to_owned(),
         };
         let _ = write!(text, "\n{} {verdict}\n", node.node);
         render_tests(&mut text, &node.checks());
@@ -92,10 +92,10 @@ fn render(explanation: &Explanation) -> String {
 fn render_tests(text: &mut String, tests: &[Test]) {
     for test in tests {
         let mark = match test.outcome() {
-            Outcome::Passes => "yes",
-            Outcome::Blocks => "NO",
-            Outcome::Told => "-",
-            Outcome::Unknown => "?",
+            TestOutcome::Passes => "yes",
+            TestOutcome::Blocks => "NO",
+            TestOutcome::Told => "-",
+            TestOutcome::Unknown => "?",
         };
         let _ = writeln!(text, "  {mark:<4}{:<22} {}", test.name(), test.text());
     }
@@ -105,7 +105,7 @@ fn render_tests(text: &mut String, tests: &[Test]) {
 mod tests {
     use super::*;
     use shared::ids::NodeName;
-    use shared::placement::{Judgement, Level, Why};
+    use shared::placement::{NodeRating, RatingLevel, RatingReason};
     use shared::status::Reason;
     use shared::why::{NodeExplanation, NodeTargets};
 
@@ -122,9 +122,9 @@ mod tests {
             ],
             nodes: vec![NodeExplanation {
                 node: NodeName("node2".into()),
-                verdict: Verdict::Candidate { rank: 1 },
+                verdict: NodeEligibility::Candidate { rank: 1 },
                 tests: vec![
-                    Test::Domain { judgement: Judgement { level: Level::Best, why: Why::NoDomain } },
+                    Test::Domain { judgement: NodeRating { level: RatingLevel::Best, why: RatingReason::NoDomain } },
                     Test::Load { services: 1 },
                 ],
                 targets: Some(NodeTargets { known: true, lost: vec!["gateway".into()] }),

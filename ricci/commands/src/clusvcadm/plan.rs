@@ -1,6 +1,6 @@
 //! `clusvcadm --plan`: predicts the result of a request. Changes nothing.
 
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::Command;
 use shared::why::{Assumption, Prediction};
 
@@ -12,7 +12,7 @@ use crate::request::{Failed, QUICK, no_reply, unexpected};
 
 /// Prints the prediction and returns the exit code: 0, or 1 if the request would be refused.
 pub(super) fn show(client: &mut Client, command: Command, output: Output) -> Result<u8, Failed> {
-    let ask = Ask::Predict { assumption: Assumption::Request { command } };
+    let ask = SocketRequest::Predict { assumption: Assumption::Request { command } };
     let prediction = match client.ask(&ask, QUICK) {
         Ok(Reply::Prediction { prediction }) => *prediction,
         Ok(reply) => return Err(unexpected(reply)),

@@ -5,7 +5,7 @@ use std::io::{IsTerminal, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use shared::ids::ServiceName;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{ClusterStatus, Reason, ResourceState, ServiceStatus};
 use shared::text::ServiceState;
 
@@ -59,7 +59,7 @@ impl Progress {
 /// Calls `draw` for each new step until it returns false.
 fn watch(service: &ServiceName, draw: impl Fn(&str) -> bool) {
     let Ok(mut client) = Client::connect(&socket_path(), QUICK) else { return };
-    let mut reply = client.ask(&Ask::Watch { since: None }, QUICK);
+    let mut reply = client.ask(&SocketRequest::Watch { since: None }, QUICK);
     let mut status: Option<ClusterStatus> = None;
     let mut shown = String::new();
     while let Ok(Reply::Stream { stream }) = reply {

@@ -1,7 +1,7 @@
 //! `clusvcadm --rebalance`: shows the moves that would bring services to better nodes. With `--apply` it then sends
 //! them as ordinary requests, one after the other.
 
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::why::{Assumption, PredictedChange, Prediction};
 
 use super::DEFINITION;
@@ -21,8 +21,9 @@ fn open() -> Result<Client, Failed> {
 pub(super) fn run(apply: bool, output: Output) -> Result<u8, Failed> {
     let mut client = open()?;
     let status = ask_status(&mut client)?;
-    let reply =
-        client.ask(&Ask::Predict { assumption: Assumption::Rebalance }, QUICK).map_err(|error| no_reply(&error))?;
+    let reply = client
+        .ask(&SocketRequest::Predict { assumption: Assumption::Rebalance }, QUICK)
+        .map_err(|error| no_reply(&error))?;
     let Reply::Prediction { prediction } = reply else {
         return Err(Failed("Cannot rebalance: rgmanager is too old. Run: systemctl reload rgmanager".into()));
     };

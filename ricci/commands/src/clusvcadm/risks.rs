@@ -3,7 +3,7 @@
 use management::judgement::health::{Observation, Records, health, risks_of_checks};
 use shared::feature::Feature;
 use shared::risks::{AcceptedRisk, DAYS_MAX, meant};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 
 use super::options::Output;
 use crate::client::ACCEPT_LIMIT;
@@ -58,7 +58,10 @@ pub(super) fn run(Wish { risk, reason, days }: Wish, output: Output) -> Result<u
     let until = now.plus_ms(if accepts { days * DAY_MS } else { 0 });
     let risk = AcceptedRisk { key, by: crate::operator(), reason: reason.trim().to_owned(), until };
     for change in keys.into_iter().flat_map(|key| AcceptedRisk { key, ..risk.clone() }.changes(now)) {
-        match client.ask(&Ask::SetAttribute { change }, ACCEPT_LIMIT).map_err(|error| fail(&shared::chain(&error)))? {
+        match client
+            .ask(&SocketRequest::SetAttribute { change }, ACCEPT_LIMIT)
+            .map_err(|error| fail(&shared::chain(&error)))?
+        {
             Reply::Done => {}
             Reply::Error { text } => return Err(fail(&text)),
             _ => return Err(denied()),

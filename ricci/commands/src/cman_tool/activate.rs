@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use shared::conf::validation::only_agents_refuse;
 use shared::conf::{Severity, load};
 use shared::ids::ConfVersion;
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 
 use super::options::Terms;
 use crate::client::{Client, socket_path};
@@ -56,9 +56,9 @@ pub(super) fn activate(terms: Terms) -> Result<(), String> {
         ));
     }
     let origin = format!("{} with cman_tool", crate::operator());
-    let offer = Ask::PutConf { text: text.clone(), origin, despite_agents: terms.despite_agents };
+    let offer = SocketRequest::PutConf { text: text.clone(), origin, despite_agents: terms.despite_agents };
     match ask(&mut client, &offer)? {
-        Reply::PutConf { result: PutConf::Accepted { version, findings, .. } } => {
+        Reply::PutConf { result: PutConfResult::Accepted { version, findings, .. } } => {
             let news = news_of(&text, &before, &findings);
             let told = render_findings(&path.display().to_string(), &news, Severity::Warning);
             if !told.is_empty() && !terms.is_silent {
@@ -66,7 +66,7 @@ pub(super) fn activate(terms: Terms) -> Result<(), String> {
             }
             wait_until_in_force(&mut client, version)
         }
-        Reply::PutConf { result: PutConf::Refused { findings } } => {
+        Reply::PutConf { result: PutConfResult::Refused { findings } } => {
             let what_to_do = if only_agents_refuse(&findings) { OVERRULING } else { "" };
             let told: Vec<String> = findings
                 .iter()
@@ -102,7 +102,7 @@ fn ask_in_force() -> Result<(Client, ConfVersion, String), String> {
 }
 
 fn in_force(client: &mut Client) -> Result<(ConfVersion, String), String> {
-    match ask(client, &Ask::Conf)? {
+    match ask(client, &SocketRequest::Conf)? {
         Reply::Conf { version, text, .. } => Ok((version, text)),
         _ => Err(unexpected()),
     }
@@ -123,8 +123,8 @@ fn wait_until_in_force(client: &mut Client, version: ConfVersion) -> Result<(), 
 }
 
 /// Sends a request and converts general errors to messages.
-fn ask(client: &mut Client, ask: &Ask) -> Result<Reply, String> {
-    let is_change = matches!(ask, Ask::PutConf { .. });
+fn ask(client: &mut Client, ask: &SocketRequest) -> Result<Reply, String> {
+    let is_change = matches!(ask, SocketRequest::PutConf { .. });
     match if is_change { client.put_conf(ask) } else { client.ask(ask, ANSWER_LIMIT) } {
         Ok(Reply::PermissionDenied) => Err("Permission denied; run this command as root".into()),
         Ok(Reply::Error { text }) => Err(crate::clustat::waiting::after(text)),

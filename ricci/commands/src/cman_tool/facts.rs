@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use shared::conf::Document;
 use shared::ids::{NodeId, NodeName};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{ClusterStatus, Fact, FactKind, Phase, StreamItem, Subject};
 
 use super::layout::{Facts, NodeFacts};
@@ -35,14 +35,14 @@ pub(super) fn collect(limit: Duration) -> Result<Facts, String> {
 
 /// The status and the recent events.
 fn watch(limit: Duration) -> Option<(ClusterStatus, Vec<Fact>)> {
-    match ask_once(&Ask::Watch { since: None }, limit) {
+    match ask_once(&SocketRequest::Watch { since: None }, limit) {
         Ok(Reply::Stream { stream: StreamItem::Whole { status, facts, .. } }) => Some((*status, facts)),
         _ => None,
     }
 }
 
 fn ask_conf(limit: Duration) -> Option<String> {
-    match ask_once(&Ask::Conf, limit) {
+    match ask_once(&SocketRequest::Conf, limit) {
         Ok(Reply::Conf { text, .. }) => Some(text),
         _ => None,
     }

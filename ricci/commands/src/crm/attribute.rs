@@ -1,6 +1,6 @@
 //! `crm_attribute`, `crm_master` and `attrd_updater`: read, set and delete one attribute.
 
-use shared::attributes::{Change, Scope, score_name};
+use shared::attributes::{AttributeChange, Scope, score_name};
 
 use super::arguments::{Arguments, Known};
 use super::{Cluster, Code, Effect, Fault};
@@ -97,7 +97,11 @@ fn scope(call: &Arguments, usual: Option<&str>, cluster: &Cluster) -> Result<Sco
 }
 
 fn write(call: &Arguments, scope: Scope, name: String) -> Effect {
-    Effect::change(Change { scope, name, value: call.get("update").filter(|_| !call.has("delete")).map(str::to_owned) })
+    Effect::change(AttributeChange {
+        scope,
+        name,
+        value: call.get("update").filter(|_| !call.has("delete")).map(str::to_owned),
+    })
 }
 
 fn access(call: &Arguments, (scope, name): (Scope, String), cluster: &Cluster) -> Result<Effect, Fault> {

@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use shared::attributes::{Attributes, Change};
+use shared::attributes::{AttributeChange, Attributes};
 use shared::ids::NodeName;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{ClusterStatus, NodeStatus};
 
 use crate::client::{ACCEPT_LIMIT, AskError, Client, socket_path};
@@ -59,7 +59,7 @@ pub struct Cluster {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Effect {
     pub output: String,
-    pub changes: Vec<Change>,
+    pub changes: Vec<AttributeChange>,
 }
 
 impl Effect {
@@ -67,7 +67,7 @@ impl Effect {
         Self { output, changes: Vec::new() }
     }
 
-    fn change(change: Change) -> Self {
+    fn change(change: AttributeChange) -> Self {
         Self { output: String::new(), changes: vec![change] }
     }
 }
@@ -125,13 +125,14 @@ fn real_tool(tool: &str) -> Option<PathBuf> {
 }
 
 fn run(mut client: Client, tool: &str, arguments: &[String]) -> Result<(), Fault> {
-    let mut ask = |ask: Ask| match client.ask(&ask, ACCEPT_LIMIT) {
+    let mut ask = |ask: SocketRequest| match client.ask(&ask, ACCEPT_LIMIT) {
         Ok(Reply::Error { text }) => Err(Fault(Code::Error, text)),
         Ok(Reply::PermissionDenied) => Err(Fault(Code::Error, "permission denied; run this command as root".into())),
         Ok(reply) => Ok(reply),
         Err(error) => Err(Fault(Code::NotConnected, error.to_string())),
     };
-    let (Reply::Status { status }, Reply::Attributes { attributes }) = (ask(Ask::Status)?, ask(Ask::Attributes)?)
+    let (Reply::Status { status }, Reply::Attributes { attributes }) =
+        (ask(SocketRequest::Status)?, ask(SocketRequest::Attributes)?)
     else {
         return Err(Fault(Code::Error, "unexpected response from rgmanager".into()));
     };
@@ -139,7 +140,7 @@ fn run(mut client: Client, tool: &str, arguments: &[String]) -> Result<(), Fault
     let Effect { output, changes } =
         answer(tool, arguments, &Cluster { status: *status, attributes: *attributes, instance })?;
     for change in changes {
-        ask(Ask::SetAttribute { change })?;
+        ask(SocketRequest::SetAttribute { change })?;
     }
     print(&output);
     Ok(())

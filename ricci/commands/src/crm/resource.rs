@@ -1,6 +1,6 @@
 //! `crm_resource`: where the copies of a `<replicated>` run, and bans.
 
-use shared::attributes::{Change, Role, Scope, ban_name};
+use shared::attributes::{AttributeChange, Role, Scope, ban_name};
 use shared::ids::NodeName;
 
 use super::arguments::{Arguments, Known};
@@ -18,7 +18,7 @@ const KNOWN: &[Known] = &[
 pub(super) fn crm_resource(words: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
     let call = Arguments::parse(words, KNOWN)?;
     let resource = cluster.resource(call.get("resource"))?;
-    let ban = |node, value| Change { scope: Scope::Node(node), name: ban_name(resource), value };
+    let ban = |node, value| AttributeChange { scope: Scope::Node(node), name: ban_name(resource), value };
     if call.has("locate") {
         let line = |(node, role): (NodeName, Role)| match (call.has("quiet"), role) {
             (true, _) => format!("{node}\n"),

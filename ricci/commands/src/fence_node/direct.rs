@@ -4,7 +4,7 @@
 use shared::conf::model::{FenceInstance, Node};
 use shared::conf::watchdog::AGENT;
 use shared::ids::NodeName;
-use shared::socket::{Ask, FenceOperation, Reply, VERIFY_LIMIT};
+use shared::socket::{FenceOperation, Reply, SocketRequest, VERIFY_LIMIT};
 use shared::status::{FenceAttempt, FenceDeviceRun};
 use tokio_util::sync::CancellationToken;
 
@@ -41,7 +41,7 @@ fn contradict(node: &Node, attempt: &mut FenceAttempt) {
         method.devices.iter().zip(&mut attempt.devices).filter(|(it, _)| it.switches_power()).collect();
     let is_off = runs.iter().all(|(_, run)| run.code == Some(STATUS_OFF));
     let Some((device, run)) = runs.pop().filter(|_| is_off) else { return };
-    let ask = Ask::VerifyOff { agent: device.agent.clone(), arguments: device.query_arguments() };
+    let ask = SocketRequest::VerifyOff { agent: device.agent.clone(), arguments: device.query_arguments() };
     let is_online = |known: Members| known.nodes.iter().any(|one| one.id == node.id && one.online);
     let why = match Client::connect(&socket_path(), super::QUICK).and_then(|mut it| it.ask(&ask, VERIFY_LIMIT)) {
         Ok(Reply::Disproved { text }) => text,
@@ -62,7 +62,7 @@ fn report_repair(node: &Node, attempt: &FenceAttempt) {
     let Some(device) = method.devices.first().filter(|_| silent_devices::read(&socket_path()).contains(&silent)) else {
         return;
     };
-    let ask = Ask::VerifyOff { agent: device.agent.clone(), arguments: device.query_arguments() };
+    let ask = SocketRequest::VerifyOff { agent: device.agent.clone(), arguments: device.query_arguments() };
     // Otherwise its next regular query finds the repair.
     let _ = Client::connect(&socket_path(), super::QUICK).and_then(|mut it| it.ask(&ask, VERIFY_LIMIT));
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use shared::conf::model::Conf;
 use shared::conf::{Finding, Severity};
 use shared::ids::NodeName;
-use shared::socket::{Ask, FenceOperation, Reply};
+use shared::socket::{FenceOperation, Reply, SocketRequest};
 use shared::status::FenceAttempt;
 
 pub use self::direct::run_agents;
@@ -100,7 +100,7 @@ fn run(job: &Job) -> Result<u8, String> {
 
 /// The active configuration, or the file on this node if rgmanager is not running.
 pub(super) fn conf(rgmanager: Option<&mut Client>) -> Result<Conf, String> {
-    let (text, origin) = match rgmanager.map(|client| client.ask(&Ask::Conf, QUICK)) {
+    let (text, origin) = match rgmanager.map(|client| client.ask(&SocketRequest::Conf, QUICK)) {
         Some(Ok(Reply::Conf { text, .. })) => (text, "the active configuration".to_owned()),
         Some(Ok(Reply::PermissionDenied)) => return Err("Permission denied; run this command as root".into()),
         Some(Err(error)) => return Err(shared::chain(&error)),
@@ -164,7 +164,7 @@ fn ask_for_fencing(
     operation: FenceOperation,
     node: &NodeName,
 ) -> Result<Vec<FenceAttempt>, String> {
-    match client.ask(&Ask::FenceNode { node: node.clone(), operation }, FENCING_LIMIT) {
+    match client.ask(&SocketRequest::FenceNode { node: node.clone(), operation }, FENCING_LIMIT) {
         Ok(Reply::Fence { attempts }) => Ok(attempts),
         Ok(Reply::PermissionDenied) => Err("Permission denied; run this command as root".into()),
         Ok(Reply::Error { text }) => Err(crate::clustat::waiting::after(text)),

@@ -8,7 +8,7 @@ use shared::conf::corosync::detection_ms;
 use shared::conf::load_view;
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{ClusterStatus, Membership, NodeStatus, TargetStatus};
 use shared::text::ServiceState;
 
@@ -163,7 +163,7 @@ fn parse(arguments: Vec<String>) -> Parsed {
 }
 
 fn run(job: &Job) -> Result<Shown, Failed> {
-    let status = match ask_once(&Ask::Status, LIMIT) {
+    let status = match ask_once(&SocketRequest::Status, LIMIT) {
         Ok(Reply::Status { status }) => *status,
         Ok(_) => return Err(Failed("unexpected response from rgmanager".into(), EXIT_OTHER)),
         Err(error) => return without_status(job, &error),
@@ -358,7 +358,7 @@ fn held(status: &ClusterStatus, conf: &Conf) -> &'static str {
 }
 
 fn ask_conf() -> Result<Conf, Failed> {
-    match ask_once(&Ask::Conf, LIMIT) {
+    match ask_once(&SocketRequest::Conf, LIMIT) {
         Ok(Reply::Conf { text, .. }) => {
             load_view(&text).ok_or_else(|| Failed("cluster.conf is invalid".into(), EXIT_OTHER))
         }

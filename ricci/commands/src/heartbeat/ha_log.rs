@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use shared::ids::Time;
 use shared::sentence::{Sentence, Value, fill};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{Fact, FactSeverity, StreamItem, StreamPosition};
 
 use crate::VERSION;
@@ -107,7 +107,7 @@ impl Reader {
     fn read(&mut self, follows: bool) -> Result<(), String> {
         let failed = |error: AskError| shared::chain(&error);
         let mut client = Client::connect(&socket_path(), QUICK).map_err(failed)?;
-        let mut reply = client.ask(&Ask::Watch { since: self.since.clone() }, QUICK).map_err(failed)?;
+        let mut reply = client.ask(&SocketRequest::Watch { since: self.since.clone() }, QUICK).map_err(failed)?;
         loop {
             match reply {
                 Reply::Stream { stream } => self.show(&stream),

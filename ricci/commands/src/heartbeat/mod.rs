@@ -12,7 +12,7 @@ pub mod takeover;
 use shared::conf::load_view;
 use shared::conf::model::{Conf, Service};
 use shared::ids::NodeName;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 
 use super::client::Client;
 use super::request::{Failed, QUICK, no_reply, unexpected};
@@ -26,7 +26,7 @@ fn is_home(conf: &Conf, service: &Service, node: &NodeName) -> bool {
 
 /// The active configuration.
 fn ask_conf(client: &mut Client) -> Result<Conf, Failed> {
-    match client.ask(&Ask::Conf, QUICK) {
+    match client.ask(&SocketRequest::Conf, QUICK) {
         Ok(Reply::Conf { text, .. }) => load_view(&text).ok_or_else(|| Failed("cluster.conf is invalid".into())),
         Ok(other) => Err(unexpected(other)),
         Err(error) => Err(no_reply(&error)),

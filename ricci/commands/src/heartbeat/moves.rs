@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeName, ServiceName};
-use shared::placement::{Level, Situation, level};
+use shared::placement::{RatingContext, RatingLevel, level};
 use shared::status::{ClusterStatus, Command, ServiceStatus};
 use shared::text::{ResultCode, ServiceState};
 
@@ -173,8 +173,8 @@ fn select(
         Some((conf.service(&service.name)?, owner))
     });
     let is_allowed = |service: &Service| {
-        let situation = Situation { online: &[here.id], owner: None, running: false };
-        level(conf, service, here.id, situation) != Level::Illegal
+        let situation = RatingContext { online: &[here.id], owner: None, running: false };
+        level(conf, service, here.id, situation) != RatingLevel::Illegal
     };
     let selected = running.filter(|(service, owner)| {
         let (is_here, is_ours) = (*owner == &here.name, is_home(conf, service, &here.name));

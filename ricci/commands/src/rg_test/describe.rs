@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use shared::agents::kinds::{Attribute, Becomes, Kind, Runs};
+use shared::agents::kinds::{Attribute, AttributeMapping, ResourceKind, Runs};
 use shared::agents::mapping::{self, kinds};
 use shared::conf::model::{Conf, Domain, GlobalResource, Resource, Service};
 use shared::conf::secret::{MASK, is_secret};
@@ -140,7 +140,7 @@ pub fn render_rules() -> String {
     out
 }
 
-fn agent_text(kind: &Kind) -> String {
+fn agent_text(kind: &ResourceKind) -> String {
     match kind.runs {
         Runs::Ocf { provider, agent } => format!("ocf:{provider}:{agent}"),
         Runs::OcfByAttributes => "the OCF agent named by provider and type".to_owned(),
@@ -153,7 +153,7 @@ fn agent_text(kind: &Kind) -> String {
     }
 }
 
-fn attribute_text(kind: &Kind, attribute: &Attribute) -> String {
+fn attribute_text(kind: &ResourceKind, attribute: &Attribute) -> String {
     let mut flags = Vec::new();
     if attribute.name == kind.primary {
         flags.push("primary".to_owned());
@@ -170,7 +170,7 @@ fn attribute_text(kind: &Kind, attribute: &Attribute) -> String {
     }
     let flags = if flags.is_empty() { String::new() } else { format!(" [ {} ]", flags.join(" ")) };
     match attribute.becomes {
-        Becomes::Ignored(reason) => format!("{}{flags}: ignored; {reason}", attribute.name),
+        AttributeMapping::Ignored(reason) => format!("{}{flags}: ignored; {reason}", attribute.name),
         _ => format!("{}{flags}", attribute.name),
     }
 }

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use shared::conf::model::{Conf, Resource, Service};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::text::ServiceState;
 
 use super::noop::{NotFound, Operation, resources};
@@ -80,7 +80,7 @@ async fn run(conf: &Conf, service: &Service, order: &[&Resource], operation: Ope
 
 /// `Err` if the cluster manages the service.
 fn refuse_held(service: &Service) -> Result<(), String> {
-    let status = match ask_once(&Ask::Status, STATUS_LIMIT) {
+    let status = match ask_once(&SocketRequest::Status, STATUS_LIMIT) {
         Ok(Reply::Status { status }) => status,
         Err(AskError::NotRunning { .. }) => return Ok(()),
         Ok(_) => return Err("unexpected response from rgmanager; stop rgmanager first".into()),

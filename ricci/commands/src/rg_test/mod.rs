@@ -14,7 +14,7 @@ use std::process::ExitCode;
 
 use shared::conf::delta::Delta;
 use shared::conf::model::Conf;
-use shared::conf::{Loaded, Severity, load};
+use shared::conf::{LoadedConf, Severity, load};
 
 pub use self::delta::render_delta;
 pub use self::describe::{render_conf, render_rules};
@@ -240,7 +240,7 @@ fn noop(file: &std::path::Path, operation: Operation, kind: &str, name: &str) ->
 }
 
 /// Loads a file and prints its problems on stderr.
-fn loaded(file: &std::path::Path, least: Severity) -> Option<Loaded> {
+fn loaded(file: &std::path::Path, least: Severity) -> Option<LoadedConf> {
     let text = match read(file) {
         Ok(text) => text,
         Err(error) => {

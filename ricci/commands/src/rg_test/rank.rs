@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, NodeName, ServiceName};
-use shared::placement::{Judgement, Situation, evaluate};
+use shared::placement::{NodeRating, RatingContext, evaluate};
 
 /// The situation from the command line.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -24,7 +24,7 @@ pub struct Imagined {
 pub struct Ranked {
     pub node: NodeName,
     #[serde(flatten)]
-    pub judgement: Judgement,
+    pub judgement: NodeRating,
     pub text: String,
 }
 
@@ -59,7 +59,7 @@ pub fn rank(conf: &Conf, imagined: &Imagined) -> Result<Vec<Ranked>, Unfit> {
         ) => false,
         Some(other) => return Err(Unfit::NoState(other.to_owned())),
     };
-    let situation = Situation { online: &online, owner, running };
+    let situation = RatingContext { online: &online, owner, running };
     let mut ranked: Vec<(NodeId, Ranked)> = conf
         .nodes
         .iter()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use management::formats::masking::Mask;
 use management::formats::quotes;
-use management::wire::api::AgentSaid;
+use management::wire::api::AgentOutput;
 use shared::agents::metadata::AgentClass;
 use shared::conf::secret::is_secret_argument;
 
@@ -68,7 +68,7 @@ pub(super) async fn validate(
     name: &str,
     path: &Path,
     parameters: &Resolved,
-) -> Result<AgentSaid, ProcessError> {
+) -> Result<AgentOutput, ProcessError> {
     let Resolved { arguments: parameters, secrets } = parameters;
     let mut environment = environment(ocf_root, name);
     for (name, value) in parameters {
@@ -78,7 +78,7 @@ pub(super) async fn validate(
     let run =
         Run { program: path, arguments: &["validate-all"], environment: &environment, stdin: b"", wait: VALIDATE_WAIT };
     match run.end().await {
-        Ok(ended) => Ok(AgentSaid {
+        Ok(ended) => Ok(AgentOutput {
             code: ended.code,
             output: quotes::hide(&mask(&format!("{}{}", ended.stdout, ended.stderr), parameters, secrets))
                 .chars()
@@ -86,7 +86,7 @@ pub(super) async fn validate(
                 .collect(),
             duration_ms: u64::try_from(ended.duration.as_millis()).unwrap_or(u64::MAX),
         }),
-        Err(ProcessError::TooSlow { seconds, .. }) => Ok(AgentSaid {
+        Err(ProcessError::TooSlow { seconds, .. }) => Ok(AgentOutput {
             code: None,
             output: format!("no response within {seconds} seconds; killed"),
             duration_ms: seconds * 1000,

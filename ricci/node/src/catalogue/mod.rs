@@ -14,7 +14,7 @@ use std::time::Duration;
 
 pub use ask::mask;
 use futures_util::StreamExt as _;
-use management::wire::api::{AgentMetadata, AgentSummary, Validated};
+use management::wire::api::{AgentMetadata, AgentSummary, ValidateAgentResponse};
 use shared::agents::metadata::{AgentClass, AgentSchema, check, in_language};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -104,21 +104,25 @@ impl Catalogue {
     }
 
     /// Validates the parameters of a resource agent against its schema and with the agent itself.
-    pub async fn validate(&self, name: &str, parameters: &[(String, String)]) -> Result<Validated, CatalogueError> {
+    pub async fn validate(
+        &self,
+        name: &str,
+        parameters: &[(String, String)],
+    ) -> Result<ValidateAgentResponse, CatalogueError> {
         let told = self.ask(AgentClass::Resource, name).await?;
         if let Some((name, _)) = parameters.iter().find(|(name, value)| !crate::parameters::is_passable(name, value)) {
             return Err(CatalogueError::ParameterName(name.clone()));
         }
         let complaints = check(&told.schema, parameters);
         if !told.schema.has_action("validate-all") {
-            return Ok(Validated { complaints, said: None });
+            return Ok(ValidateAgentResponse { complaints, said: None });
         }
         let path = self.path(AgentClass::Resource, name)?;
         let (secrets, given) = (self.inner.secrets.clone(), parameters.to_vec());
         let parameters = files::off_loop(move || secrets.resolve(&given)).await?;
         let _place = self.inner.place().await?;
         let said = ask::validate(&self.inner.folders.ocf_root, name, &path, &parameters).await?;
-        Ok(Validated { complaints, said: Some(said) })
+        Ok(ValidateAgentResponse { complaints, said: Some(said) })
     }
 
     /// The program of an agent that is installed here.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use shared::ids::{NodeName, RequestId, ServiceName, Time};
 use shared::status::{AlarmKind, ClusterStatus, Command, FolderState, Membership, NodeStatus, Request, ServiceStatus};
 use shared::text::ServiceState;
-use shared::why::{Explanation, Verdict};
+use shared::why::{Explanation, NodeEligibility};
 
 /// Pause before the same service is sent to the same node again. A failed move interrupts the service.
 const RETRY_MS: u64 = 600_000;
@@ -53,7 +53,8 @@ impl Evacuation {
         let mut requests = Vec::new();
         for service in movable.map(|service| service.name.clone()) {
             let nodes = explain(&service).map(|why| why.nodes).unwrap_or_default().into_iter();
-            let mut candidates = nodes.filter(|it| matches!(it.verdict, Verdict::Candidate { .. })).map(|it| it.node);
+            let mut candidates =
+                nodes.filter(|it| matches!(it.verdict, NodeEligibility::Candidate { .. })).map(|it| it.node);
             let is_new = |to: &NodeName| !self.tried.contains_key(&(service.clone(), to.clone()));
             let Some(to) = candidates.find(|to| status.node(to).is_some_and(is_healthy) && is_new(to)) else {
                 continue;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use engine::database::{Condition, FirstData, Job, JobId, Observation, Position, Repair, Role, Stray};
+use engine::database::{Condition, FirstData, Job, JobId, Observation, Position, Repair, Role, StrayCopy};
 use shared::conf::database::{Database, ReplicationMode};
 use shared::ids::NodeName;
 use tokio::sync::watch;
@@ -683,7 +683,7 @@ impl<S: Server> Keeper<S> {
 fn observation(condition: Condition, seen: &Seen) -> Observation {
     let (condition, stray) = match condition {
         Condition::Standby { position, is_complete } if seen.has_local_writes => {
-            (Condition::Diverged, Some(Stray { position, is_complete }))
+            (Condition::Diverged, Some(StrayCopy { position, is_complete }))
         }
         other => (other, None),
     };

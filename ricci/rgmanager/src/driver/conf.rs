@@ -8,7 +8,7 @@ use engine::{ConfText, Event};
 use shared::conf::model::Conf;
 use shared::conf::{Finding, Severity, validation};
 use shared::ids::{ConfVersion, ServiceName};
-use shared::socket::PutConf;
+use shared::socket::PutConfResult;
 use tokio::sync::oneshot;
 
 use super::connection::count_votes;
@@ -50,7 +50,7 @@ pub(super) struct Validated {
     origin: String,
     despite_agents: bool,
     findings: Vec<Finding>,
-    reply: oneshot::Sender<PutConf>,
+    reply: oneshot::Sender<PutConfResult>,
 }
 
 impl Driver {
@@ -178,7 +178,7 @@ impl Driver {
         self.conf.record_due = Some(Instant::now() + RECORD_RETRY);
         let (reply, answer) = oneshot::channel();
         self.tasks.spawn(async move {
-            if let Ok(PutConf::Refused { findings }) = answer.await {
+            if let Ok(PutConfResult::Refused { findings }) = answer.await {
                 let causes = Vec::from_iter(findings.iter().map(|finding| finding.text.to_string()));
                 tracing::warn!("cannot record the data of a database in cluster.conf: {}", causes.join("; "));
             }
@@ -228,7 +228,7 @@ impl Driver {
         text: String,
         origin: String,
         despite_agents: bool,
-        reply: oneshot::Sender<PutConf>,
+        reply: oneshot::Sender<PutConfResult>,
     ) {
         let (done, ring_seq, asked) = (self.beside.clone(), self.connection.ring_seq(), self.ask_outside(text.clone()));
         self.tasks.spawn(async move {
@@ -252,7 +252,7 @@ impl Driver {
         }
         if findings.iter().any(|finding| finding.severity == Severity::Error) {
             // The client may have disconnected.
-            drop(reply.send(PutConf::Refused { findings }));
+            drop(reply.send(PutConfResult::Refused { findings }));
             return;
         }
         let offer = self.clients.waiting.for_offer(reply, findings);

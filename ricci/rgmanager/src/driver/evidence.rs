@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use engine::Outlook;
+use engine::FailoverPrediction;
 use management::judgement::diagnosis::facts::NodeFacts;
 use node::corosync::{Corosync, Event, Handle};
 use serde::{Deserialize, Serialize};
@@ -75,7 +75,7 @@ pub(super) enum Message {
 pub(super) enum News {
     Joined(Option<Handle>),
     Group(Event),
-    Predicted(BTreeMap<ServiceName, Outlook>, Duration),
+    Predicted(BTreeMap<ServiceName, FailoverPrediction>, Duration),
     Tried(Message),
     /// With the IDs of the `Try` that still wait for it.
     Canceled(ServiceName, Vec<String>),

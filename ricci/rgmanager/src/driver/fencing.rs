@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::{Event, FenceId, MethodTried};
+use engine::{Event, FenceId, MethodAttempt};
 use shared::conf::model::{FenceInstance, FenceMethod, Node};
 use shared::conf::watchdog::allows_two_quorums;
 use shared::ids::{BootId, NodeId, NodeName};
@@ -213,7 +213,7 @@ impl Driver {
             }
             if fences {
                 let tried =
-                    attempts.iter().map(|it| MethodTried { method: it.method.clone(), succeeded: it.succeeded });
+                    attempts.iter().map(|it| MethodAttempt { method: it.method.clone(), succeeded: it.succeeded });
                 let _ = done.send(Beside::FencedByHand { victim, tried: tried.collect() }).await;
             }
             if let (Some((attempt, outcome)), Some(last)) = (fenced, attempts.last_mut()) {

@@ -24,7 +24,7 @@ mod watchdog;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use engine::{Action, ConfText, Engine, Event, ExitReason, Incarnation, Intents, MethodFinding, MethodTried};
+use engine::{Action, ConfText, Engine, Event, ExitReason, Incarnation, Intents, MethodAttempt, MethodFinding};
 use node::corosync::{self, Handle, SpawnError};
 use shared::conf::model::{FenceMethod, Service};
 use shared::ids::{BootId, NodeId, ServiceName};
@@ -167,7 +167,7 @@ enum Beside {
     /// `fence_node` has ended.
     FencedByHand {
         victim: NodeId,
-        tried: Vec<MethodTried>,
+        tried: Vec<MethodAttempt>,
     },
     /// The current vote count of corosync, for a pending prediction.
     Counted {

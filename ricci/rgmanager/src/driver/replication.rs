@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine::{ChangeId, Event, Message};
-use shared::attributes::{Attributes, Change};
+use shared::attributes::{AttributeChange, Attributes};
 use shared::ids::NodeId;
 use shared::sentence::Sentence;
 use tokio::sync::oneshot;
@@ -47,7 +47,7 @@ impl Driver {
         }
     }
 
-    pub(super) fn set_attribute(&mut self, change: Change, reply: Reply) {
+    pub(super) fn set_attribute(&mut self, change: AttributeChange, reply: Reply) {
         let id = ChangeId(self.replication.next_id);
         self.replication.next_id += 1;
         self.replication.waiting.retain(|_, reply| !reply.is_closed());

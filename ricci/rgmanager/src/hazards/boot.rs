@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use management::judgement::diagnosis::facts::{Lack, LackFault};
+use management::judgement::diagnosis::facts::{ProgramFault, ProgramProblem};
 use shared::agents::{mapping, servers};
 use shared::conf::model::{Conf, Node, Resource};
 
@@ -21,7 +21,7 @@ pub(super) async fn is_cluster_enabled() -> Option<bool> {
     }
 }
 
-pub(super) async fn started_at_boot(conf: &Conf, node: &Node) -> Vec<Lack> {
+pub(super) async fn started_at_boot(conf: &Conf, node: &Node) -> Vec<ProgramProblem> {
     let services = conf.services.iter().filter(|it| !it.copies && shared::placement::is_allowed(conf, it, node.id));
     let resources: Vec<&Resource> = services.flat_map(shared::tree::start_order).collect();
     let units = resources.iter().copied().filter_map(servers::unit_of).collect();
@@ -32,12 +32,12 @@ pub(super) async fn started_at_boot(conf: &Conf, node: &Node) -> Vec<Lack> {
     let fstab = String::from_utf8_lossy(&fstab);
     let mounts = directories.into_iter().filter_map(|path| {
         let field = entry_for_boot(&fstab, &path)?.to_owned();
-        Some(Lack { name: path, service: None, fault: LackFault::InFstab { field } })
+        Some(ProgramProblem { name: path, service: None, fault: ProgramFault::InFstab { field } })
     });
     let started = enabled.at_boot.into_iter().map(|(unit, start)| {
         let service = servers::unguarded_service(conf, &unit).filter(|_| !systemd::is_needed_by_node(&start.unit));
         let name = if service.is_some() { start.unit } else { start.enabled };
-        Lack { name, service, fault: LackFault::Enabled { quadlet: start.quadlet } }
+        ProgramProblem { name, service, fault: ProgramFault::Enabled { quadlet: start.quadlet } }
     });
     mounts.chain(started).collect()
 }

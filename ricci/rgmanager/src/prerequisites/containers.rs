@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use management::setup::applications::deployment::{Allowed, objection_texts};
+use management::setup::applications::deployment::{AllowedAdditions, objection_texts};
 use management::setup::applications::holder_texts;
 use node::compose::{self, Record};
 use node::docker::{self, Container, DockerError};
@@ -51,7 +51,7 @@ struct Watched {
     mountpoint: Option<String>,
     /// The containers that can keep it busy.
     holders: Vec<String>,
-    allowed: Allowed,
+    allowed: AllowedAdditions,
 }
 
 impl Watched {
@@ -59,7 +59,7 @@ impl Watched {
         let file_systems = shared::tree::start_order(service).into_iter().filter(|it| it.kind == "fs");
         let mut mountpoints = file_systems.filter_map(|it| it.attributes.get("mountpoint"));
         let mountpoint = mountpoints.find(|it| Path::new(&application.directory).starts_with(it)).cloned();
-        let (service, allowed) = (service.name.clone(), Allowed::of(service));
+        let (service, allowed) = (service.name.clone(), AllowedAdditions::of(service));
         Self { service, allowed, application, complete_at: None, lacks_image: false, mountpoint, holders: Vec::new() }
     }
 

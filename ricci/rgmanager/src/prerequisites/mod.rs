@@ -10,7 +10,7 @@ mod notices;
 use std::sync::Arc;
 use std::time::Duration;
 
-use shared::attributes::{Change, Scope, Values};
+use shared::attributes::{AttributeChange, Scope, Values};
 use shared::conf::model::Conf;
 use shared::conf::prerequisite::{application_attribute, folder_attribute};
 use shared::status::{ClusterStatus, Membership, NodeStatus};
@@ -87,8 +87,10 @@ impl Observer {
             for (name, value) in
                 changed.map(|(name, value)| (name, Some(value.clone()))).chain(ended.map(|name| (name, None)))
             {
-                let (change, (reply, result)) =
-                    (Change { scope: Scope::Boot(own.name.clone()), name: name.clone(), value }, oneshot::channel());
+                let (change, (reply, result)) = (
+                    AttributeChange { scope: Scope::Boot(own.name.clone()), name: name.clone(), value },
+                    oneshot::channel(),
+                );
                 if change.check().is_ok() {
                     self.errands.send(Errand::Set(change, reply)).await.ok()?;
                     let is_refused = matches!(tokio::time::timeout(DELIVERY_WAIT, result).await, Ok(Ok(Err(_))));

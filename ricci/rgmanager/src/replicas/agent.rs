@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{Operation, Run, RunId};
-use shared::attributes::{Change, Role, Scope, role_name};
+use shared::attributes::{AttributeChange, Role, Scope, role_name};
 use shared::conf::replicated;
 use tokio_util::sync::CancellationToken;
 
@@ -130,7 +130,9 @@ impl Agent {
         let view = self.context.view();
         if let Some(node) = view.name().filter(|_| view.own_role(&self.instance) != role) {
             let value = role.map(|role| role.name().to_owned());
-            self.context.set(Change { scope: Scope::Boot(node.clone()), name: role_name(&self.instance), value }).await;
+            self.context
+                .set(AttributeChange { scope: Scope::Boot(node.clone()), name: role_name(&self.instance), value })
+                .await;
         }
     }
 }

@@ -14,9 +14,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use engine::{Operation, ReplicaNews, Run, RunId};
-use shared::attributes::{Change, Role};
-use shared::conf::replicated::{self, Part};
+use engine::{Operation, ReplicaMessage, Run, RunId};
+use shared::attributes::{AttributeChange, Role};
+use shared::conf::replicated::{self, ReplicatedPart};
 use shared::ids::NodeId;
 use shared::sentence::Sentence;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -38,8 +38,8 @@ const FIRST_OWN_RUN: u64 = 1 << 62;
 /// What the driver does for the copies.
 #[derive(Debug)]
 pub(crate) enum Errand {
-    Set(Change, oneshot::Sender<Result<(), Sentence>>),
-    Send(ReplicaNews),
+    Set(AttributeChange, oneshot::Sender<Result<(), Sentence>>),
+    Send(ReplicaMessage),
 }
 
 /// All copies of this node.
@@ -84,9 +84,9 @@ impl Replicas {
         self.context.runs.start_with((id, is_probe), Settings::of_run(&agent.check), |abort| async move {
             let agent = agent.aborted_by(abort);
             let finished = match (part, operation) {
-                (Some(Part::Copy), Operation::Start) => agent.start().await,
-                (Some(Part::Copy), Operation::Stop) => agent.stop().await,
-                (Some(Part::Copy), _) => agent.check_copy().await,
+                (Some(ReplicatedPart::Copy), Operation::Start) => agent.start().await,
+                (Some(ReplicatedPart::Copy), Operation::Stop) => agent.stop().await,
+                (Some(ReplicatedPart::Copy), _) => agent.check_copy().await,
                 (_, Operation::Start) => agent.promote().await,
                 (_, Operation::Stop) => agent.demote().await,
                 _ => agent.check_promotion().await,
@@ -110,16 +110,16 @@ impl Replicas {
         }
     }
 
-    pub(crate) fn take(&mut self, from: NodeId, news: ReplicaNews, times: &Times) {
+    pub(crate) fn take(&mut self, from: NodeId, news: ReplicaMessage, times: &Times) {
         let me = self.view.borrow().me;
         match news {
-            ReplicaNews::Notify { id, instance, to, variables } if me.is_some_and(|me| to.contains(&me)) => {
-                self.notify(&instance, vec![variables], Some(ReplicaNews::Notified { id, by: from }), times);
+            ReplicaMessage::Notify { id, instance, to, variables } if me.is_some_and(|me| to.contains(&me)) => {
+                self.notify(&instance, vec![variables], Some(ReplicaMessage::Notified { id, by: from }), times);
             }
-            ReplicaNews::Notified { id, by } if Some(by) == me => self.context.unconfirmed.send_modify(|all| {
+            ReplicaMessage::Notified { id, by } if Some(by) == me => self.context.unconfirmed.send_modify(|all| {
                 all.entry(id).and_modify(|nodes| nodes.retain(|node| *node != from));
             }),
-            ReplicaNews::Notify { .. } | ReplicaNews::Notified { .. } => {}
+            ReplicaMessage::Notify { .. } | ReplicaMessage::Notified { .. } => {}
         }
     }
 
@@ -128,7 +128,7 @@ impl Replicas {
         &mut self,
         instance: &str,
         notices: Vec<BTreeMap<String, String>>,
-        done: Option<ReplicaNews>,
+        done: Option<ReplicaMessage>,
         times: &Times,
     ) {
         let (context, run) = (Arc::clone(&self.context), self.view.borrow().check_of(instance));
@@ -166,7 +166,7 @@ impl Context {
     }
 
     /// Returns when all members have the attribute. A failure must not keep an agent from stopping its server.
-    async fn set(&self, change: Change) {
+    async fn set(&self, change: AttributeChange) {
         let (name, (reply, answer)) = (change.name.clone(), oneshot::channel());
         self.send(Errand::Set(change, reply)).await;
         match tokio::time::timeout(DELIVERY_LIMIT, answer).await {
@@ -190,7 +190,7 @@ impl Context {
         let id = self.new_id();
         self.unconfirmed.send_modify(|all| drop(all.insert(id, to.clone())));
         let (mut unconfirmed, mut view) = (self.unconfirmed.subscribe(), self.view.clone());
-        self.send(Errand::Send(ReplicaNews::Notify { id, instance: instance.to_owned(), to, variables })).await;
+        self.send(Errand::Send(ReplicaMessage::Notify { id, instance: instance.to_owned(), to, variables })).await;
         let confirmed = async {
             while unconfirmed.borrow().get(&id).is_some_and(|nodes| !nodes.is_disjoint(&view.borrow().members)) {
                 tokio::select! {

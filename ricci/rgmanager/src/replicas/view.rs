@@ -162,7 +162,7 @@ impl View {
 
 #[cfg(test)]
 mod tests {
-    use shared::attributes::{Change, Scope, role_name};
+    use shared::attributes::{AttributeChange, Scope, role_name};
 
     use super::*;
 
@@ -176,8 +176,11 @@ mod tests {
         let mut view = View::alone(&shared::conf::load_view(&text).unwrap());
         (view.me, view.members) = (Some(NodeId(1)), [1, 2, 3].map(NodeId).into());
         for (node, role) in [("n1", Role::Unpromoted), ("n2", Role::Promoted)] {
-            let change =
-                Change { scope: Scope::Boot(node.into()), name: role_name("db"), value: Some(role.name().into()) };
+            let change = AttributeChange {
+                scope: Scope::Boot(node.into()),
+                name: role_name("db"),
+                value: Some(role.name().into()),
+            };
             view.attributes.apply(&change).unwrap();
         }
         view

@@ -23,7 +23,7 @@ pub mod watch;
 
 use std::collections::BTreeSet;
 
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::model::Conf;
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -45,9 +45,9 @@ fn random() -> u64 {
 
 /// The host name of this node, and those of its addresses that belong to no service.
 pub fn own_names(conf: &Conf) -> BTreeSet<String> {
-    let used: Vec<Thing> = conf.services.iter().flat_map(shared::tree::start_order).flat_map(things).collect();
+    let used: Vec<FootprintItem> = conf.services.iter().flat_map(shared::tree::start_order).flat_map(things).collect();
     let addresses = crate::netlink::addresses().unwrap_or_default().into_iter().map(|own| own.address);
-    let own = addresses.filter(|address| !address.is_loopback() && !used.contains(&Thing::Address(*address)));
+    let own = addresses.filter(|address| !address.is_loopback() && !used.contains(&FootprintItem::Address(*address)));
     own.map(|address| address.to_string()).take(64).chain([node::corosync_conf::hostname()]).collect()
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use engine::Operation;
 use node::process::Run;
-use shared::agents::footprint::{Thing, parse_address, things};
+use shared::agents::footprint::{FootprintItem, parse_address, things};
 use shared::sentence;
 use shared::status::CheckCode;
 use shared::tree::start_order;
@@ -73,9 +73,9 @@ impl Step<'_> {
 
     /// Whether a parameter is an address that only the owner has.
     fn needs_address(&self, spec: &RunSpec) -> bool {
-        let used: Vec<Thing> = start_order(&self.trial.service).into_iter().flat_map(things).collect();
+        let used: Vec<FootprintItem> = start_order(&self.trial.service).into_iter().flat_map(things).collect();
         let mut named = spec.parameters.values().filter_map(|value| parse_address(value));
-        !self.trial.is_owner() && named.any(|address| used.contains(&Thing::Address(address)))
+        !self.trial.is_owner() && named.any(|address| used.contains(&FootprintItem::Address(address)))
     }
 
     async fn rejected(&mut self, spec: &RunSpec, output: &str) {

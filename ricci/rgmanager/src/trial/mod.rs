@@ -30,7 +30,7 @@ use std::time::{Duration, SystemTime};
 use engine::{Operation, RunId};
 use management::formats::passwords::Passwords;
 use node::process::Ended;
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::model::{Conf, Resource, Service};
 use shared::conf::replicated;
 use shared::ids::{NodeName, ResourceName, Time};
@@ -154,7 +154,7 @@ impl Trial {
             outcome.needs.inputs.extend(has_inputs.then_some((step.resource, step.inputs)));
             step.checks.iter_mut().for_each(|found| found.is_certain &= !is_optional);
             outcome.add(step.checks);
-            is_preceded |= !matches!(things(resource)[..], [Thing::Address(_)]);
+            is_preceded |= !matches!(things(resource)[..], [FootprintItem::Address(_)]);
         }
         self.network(outcome).await;
         outcome.add(node::files::off_loop(programs::full_folder).await);

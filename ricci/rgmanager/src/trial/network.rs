@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rustix::net::{RecvFlags, recv};
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::agents::servers::unit_of;
 use shared::sentence;
 use shared::status::CheckCode;
@@ -108,7 +108,12 @@ impl Trial {
     }
 
     pub(super) fn is_of_a_service(&self, address: IpAddr) -> bool {
-        self.conf.services.iter().flat_map(start_order).flat_map(things).any(|thing| thing == Thing::Address(address))
+        self.conf
+            .services
+            .iter()
+            .flat_map(start_order)
+            .flat_map(things)
+            .any(|thing| thing == FootprintItem::Address(address))
     }
 
     /// The tests of servers bind no address, so they accept one that only the owner has.
@@ -125,7 +130,7 @@ impl Trial {
     fn links(&self, outcome: &mut Outcome) {
         let own = netlink::addresses().unwrap_or_default();
         for thing in start_order(&self.service).into_iter().flat_map(things) {
-            let Thing::Address(address) = thing else { continue };
+            let FootprintItem::Address(address) = thing else { continue };
             let near = own.iter().find(|it| it.address != address && !it.is_secondary && it.is_in_subnet(address));
             outcome.address = outcome.address.or(near.map(|it| it.address));
             if near.is_none() || !links::serve(&[address]).unwrap_or(true) {

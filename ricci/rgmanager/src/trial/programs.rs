@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use node::process::Ended;
 use rustix::fs::{StatVfsMountFlags, statvfs};
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::CheckCode;
@@ -82,7 +82,7 @@ impl Step<'_> {
     /// Whether the path lies on a file system of a service.
     pub(super) fn is_stored(&self, file: &str) -> bool {
         let mut used = self.trial.conf.services.iter().flat_map(start_order).flat_map(things);
-        used.any(|it| matches!(it, Thing::MountPoint { path, .. } if Path::new(file).starts_with(&path)))
+        used.any(|it| matches!(it, FootprintItem::MountPoint { path, .. } if Path::new(file).starts_with(&path)))
     }
 
     /// A program that is named without its folder.

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, anyhow, bail};
-use management::setup::applications::deployment::Allowed;
-use management::setup::applications::edits::{self, Configured};
+use management::setup::applications::deployment::AllowedAdditions;
+use management::setup::applications::edits::{self, ConfiguredProject};
 use node::compose::Record;
 use node::docker;
 use shared::conf::Document;
@@ -14,7 +14,7 @@ use shared::conf::edit::{Edit, apply_all};
 use shared::conf::model::{Conf, Service};
 use shared::feature::Feature;
 use shared::ids::ConfVersion;
-use shared::socket::{Ask, PutConf};
+use shared::socket::{PutConfResult, SocketRequest};
 use shared::status::ClusterStatus;
 use shared::text::ServiceState;
 
@@ -22,7 +22,7 @@ use crate::agent::app::App;
 use crate::agent::conf::offer;
 use crate::agent::problem::ApiError;
 
-fn projects(conf: &Conf) -> Vec<(&Service, Configured)> {
+fn projects(conf: &Conf) -> Vec<(&Service, ConfiguredProject)> {
     let all = conf.services.iter().flat_map(|service| Application::all_of(service).map(move |it| (service, it)));
     all.filter_map(|(service, it)| Some((service, edits::find(conf, &service.name, &it.project)?))).collect()
 }
@@ -32,7 +32,7 @@ fn due(service: &Service, application: &Application, status: &ClusterStatus) -> 
     // The note ends with an update, before the agent has stopped the containers.
     let is_current = status.node(own.owner.as_ref()?)?.local && node::compose::has_other_images(application);
     let record = Record::read(application).filter(|_| is_current)?;
-    let is_approved = Allowed::of(service).objections(record.additions.as_ref()).is_empty();
+    let is_approved = AllowedAdditions::of(service).objections(record.additions.as_ref()).is_empty();
     record.deployed.filter(|images| is_approved && *images != application.images)
 }
 
@@ -48,8 +48,8 @@ pub(super) async fn record(app: &App, (conf, text): (&Conf, &str), status: &Clus
     changes.push(Edit::SetVersion { version: ConfVersion(conf.version.0 + 1) });
     apply_all(&mut document, &changes).map_err(|(_, error)| error)?;
     let origin = format!("deployment of {name} on {}", app.hostname);
-    let ask = Ask::PutConf { text: document.print(), origin, despite_agents: false };
-    if let PutConf::Refused { findings } = offer(app, &ask).await.map_err(|error| anyhow!(error.told()))? {
+    let ask = SocketRequest::PutConf { text: document.print(), origin, despite_agents: false };
+    if let PutConfResult::Refused { findings } = offer(app, &ask).await.map_err(|error| anyhow!(error.told()))? {
         bail!(ApiError::findings(findings).told());
     }
     tracing::info!("recorded the deployed images of {name}: {}", write_images(&images));
@@ -59,7 +59,7 @@ pub(super) async fn record(app: &App, (conf, text): (&Conf, &str), status: &Clus
 /// Gives up the images that are no longer even the former ones. `former`: their tags at the last call.
 pub(super) async fn release_images(conf: &Conf, former: &mut BTreeSet<String>) {
     let (before, mut present) = (std::mem::take(former), BTreeSet::new());
-    for (_, Configured { application, former: images, .. }) in projects(conf) {
+    for (_, ConfiguredProject { application, former: images, .. }) in projects(conf) {
         present.extend(application.tags());
         former.extend(Application { images, ..application }.tags());
     }

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
-use management::setup::applications::project::{Part, Place, Project};
+use management::setup::applications::project::{ComposeService, Project, VolumeLocation};
 use management::setup::applications::selection::{self, Activity};
-use management::setup::applications::{Found, HostFacts, HostNeeds, ProjectFacts, ProjectQuery, StoreFacts};
+use management::setup::applications::{HostFacts, HostNeeds, InspectedProject, ProjectFacts, ProjectQuery, StoreFacts};
 use node::compose::{self, DIRECTORY, PROJECT, SERVICE};
 use node::docker::{self, Container};
 use shared::conf::compose::{Application, VOLUMES, is_apart, short_id};
@@ -104,7 +104,7 @@ fn is_from(container: &Container, folder: &str) -> bool {
     Path::new(container.label(DIRECTORY)).starts_with(folder)
 }
 
-async fn read(query: &ProjectQuery, facts: &mut ProjectFacts) -> Result<Option<Found>> {
+async fn read(query: &ProjectQuery, facts: &mut ProjectFacts) -> Result<Option<InspectedProject>> {
     let directory = query.directory.as_str();
     tool::start_docker(QUERY_WAIT).await?;
     let all = docker::containers().await?;
@@ -139,9 +139,13 @@ async fn read(query: &ProjectQuery, facts: &mut ProjectFacts) -> Result<Option<F
     }
     let unset: BTreeSet<&str> =
         warnings.lines().filter(|line| line.contains("variable is not set")).filter_map(variable).collect();
-    let mut found =
-        Found { unset: unset.into_iter().map(str::to_owned).collect(), application, project, ..Found::default() };
-    let may_have_ended = |it: &&Part| if facts.runs { ailing.contains(&it.name) } else { it.may_end };
+    let mut found = InspectedProject {
+        unset: unset.into_iter().map(str::to_owned).collect(),
+        application,
+        project,
+        ..InspectedProject::default()
+    };
+    let may_have_ended = |it: &&ComposeService| if facts.runs { ailing.contains(&it.name) } else { it.may_end };
     found.ailing = found.project.parts.iter().filter(may_have_ended).map(|it| it.name.clone()).collect();
     let folder = query.shared_folder.as_deref();
     add_storage(&mut found, &own, &all, folder).await?;
@@ -152,13 +156,13 @@ async fn read(query: &ProjectQuery, facts: &mut ProjectFacts) -> Result<Option<F
 }
 
 /// `docker compose run --rm` leaves no container that would turn the profile of a tool on.
-async fn left_volumes(found: &Found) -> Result<Vec<String>> {
+async fn left_volumes(found: &InspectedProject) -> Result<Vec<String>> {
     let whole = Application { profiles: vec!["*".into()], ..found.application.clone() };
     // A profile that nobody uses may be broken.
     let all = tool::resolve(&whole, &[]).await.map(|it| it.project.volumes).unwrap_or_default();
     let mut left = Vec::new();
     for volume in all {
-        if volume.place == Place::Local
+        if volume.place == VolumeLocation::Local
             && !found.project.volumes.contains(&volume)
             && docker::volume(&volume.name).await?.is_some_and(|it| it.own_folder.is_some())
         {
@@ -177,7 +181,7 @@ fn real(path: &str) -> PathBuf {
     Path::new(path).canonicalize().unwrap_or_else(|_| path.into())
 }
 
-fn add_surroundings(found: &mut Found, own: &[Container], all: &[Container], folder: &str) {
+fn add_surroundings(found: &mut InspectedProject, own: &[Container], all: &[Container], folder: &str) {
     let networks = BTreeSet::from_iter(own.iter().flat_map(Container::networks));
     for other in all.iter().filter(|it| it.runs() && !is_from(it, folder)) {
         found.holders.extend(other.can_hold(folder).then(|| other.name().to_owned()));
@@ -188,7 +192,12 @@ fn add_surroundings(found: &mut Found, own: &[Container], all: &[Container], fol
 }
 
 /// `shared`: the folder that the project shares with others.
-async fn add_storage(found: &mut Found, own: &[Container], all: &[Container], shared: Option<&str>) -> Result<()> {
+async fn add_storage(
+    found: &mut InspectedProject,
+    own: &[Container],
+    all: &[Container],
+    shared: Option<&str>,
+) -> Result<()> {
     let (application, project) = (&found.application, &found.project);
     let paths = project.paths();
     let links = paths.iter().map(|path| ((*path).clone(), real(path).display().to_string()));

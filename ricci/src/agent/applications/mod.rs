@@ -15,7 +15,7 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Extension, Path, Query, State};
 use commands::logs::Local;
 use management::setup::applications::{
-    ApplicationDone, ApplicationStep, ContainerStatus, HostFacts, HostNeeds, ProjectFacts, ProjectQuery,
+    ApplicationStep, ApplicationStepResult, ContainerStatus, HostFacts, HostNeeds, ProjectFacts, ProjectQuery,
 };
 use management::wire::api::ProblemCode;
 use node::compose::{Record, SERVICE};
@@ -71,7 +71,7 @@ pub(super) async fn step(
     State(app): State<Arc<App>>,
     Extension(manager): Extension<Manager>,
     JsonBody(step): JsonBody<ApplicationStep>,
-) -> Result<Json<ApplicationDone>, ApiError> {
+) -> Result<Json<ApplicationStepResult>, ApiError> {
     tracing::info!(who = %manager, ?step, "application step");
     // A lost connection must not end a copy half-way.
     let work = tokio::spawn(async move {

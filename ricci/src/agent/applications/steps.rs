@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use management::setup::applications::project::Project;
-use management::setup::applications::{ApplicationDone, ApplicationStep, Tags};
+use management::setup::applications::{ApplicationStep, ApplicationStepResult, Tags};
 use node::docker;
 use node::{compose, files};
 use shared::conf::compose::{Application, read_images, short_id};
@@ -21,7 +21,7 @@ use crate::compose::tool::{self, COPY_WAIT, HOOK_WAIT, QUERY_WAIT};
 use crate::compose::{images, plain, store, trial, volumes};
 use crate::tree_copy::Pass;
 
-pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<ApplicationDone, ApiError> {
+pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<ApplicationStepResult, ApiError> {
     tool::start_docker(QUERY_WAIT).await.map_err(refused)?;
     let conf = super::conf(app).await?;
     let unadopted = |application: &Application| {
@@ -82,7 +82,7 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
         }
         ApplicationStep::Release { application } => release(&unadopted(&application)?).await,
     };
-    Ok(ApplicationDone { text: text.map_err(refused)?.into(), ..ApplicationDone::default() })
+    Ok(ApplicationStepResult { text: text.map_err(refused)?.into(), ..ApplicationStepResult::default() })
 }
 
 /// With a store, the mark does not stay in the directory.
@@ -150,7 +150,7 @@ fn recorded(application: &Application) -> Sentence {
     sentence!("images: {images}", images = shared::conf::compose::write_images(&application.images))
 }
 
-async fn renew(mut application: Application, pulls: bool) -> Result<ApplicationDone> {
+async fn renew(mut application: Application, pulls: bool) -> Result<ApplicationStepResult> {
     let tool::Resolved { config, project, .. } = tool::resolve(&application, &[]).await?;
     trial::try_generated(&application, &config).await?;
     let tags: Tags = project.images();
@@ -174,7 +174,7 @@ async fn renew(mut application: Application, pulls: bool) -> Result<ApplicationD
         application.images.insert(part.clone(), short_id(&image.id));
     }
     images::pin(&application).await?;
-    Ok(ApplicationDone { text: recorded(&application).into(), images: application.images, tags })
+    Ok(ApplicationStepResult { text: recorded(&application).into(), images: application.images, tags })
 }
 
 /// The tags of the present and the former images of all applications.

@@ -9,7 +9,7 @@ use anyhow::Result;
 use node::compose::{self, Record};
 use node::docker;
 use shared::conf::compose::Application;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::ApplicationFault;
 
 use super::{deployments, transfer};
@@ -68,7 +68,9 @@ async fn round(
             drop(images::verify(&tag).await);
         }
     }
-    let Ok(Reply::Status { status }) = app.rgmanager.ask(&Ask::Status, STATUS_WAIT).await else { return Ok(()) };
+    let Ok(Reply::Status { status }) = app.rgmanager.ask(&SocketRequest::Status, STATUS_WAIT).await else {
+        return Ok(());
+    };
     let frozen = Vec::from_iter(
         conf.services
             .iter()

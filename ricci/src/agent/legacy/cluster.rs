@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use management::wire::api::{HostOperationKind, PutConf};
 use shared::ids::{ConfVersion, NodeName, RequestId, ServiceName};
-use shared::socket::{Ask, FenceOperation, PutConf as PutResult, Reply};
+use shared::socket::{FenceOperation, PutConfResult, Reply, SocketRequest};
 use shared::status::{Answer, ClusterStatus, Command, Membership, Outcome, Request};
 use shared::text::{ResultCode, ServiceState};
 
@@ -85,7 +85,7 @@ fn service(with: &Arguments<'_>) -> Result<ServiceName, Failed> {
 }
 
 async fn status(app: &App) -> Result<ClusterStatus, Failed> {
-    match app.rgmanager.ask(&Ask::Status, ASK_WAIT).await? {
+    match app.rgmanager.ask(&SocketRequest::Status, ASK_WAIT).await? {
         Reply::Status { status } => Ok(*status),
         other => Err(unexpected(&other).into()),
     }
@@ -93,7 +93,7 @@ async fn status(app: &App) -> Result<ClusterStatus, Failed> {
 
 /// The active configuration, or the file on disk if the cluster is not running here.
 async fn text_in_force(app: &App) -> Result<String, Failed> {
-    match app.rgmanager.ask(&Ask::Conf, ASK_WAIT).await {
+    match app.rgmanager.ask(&SocketRequest::Conf, ASK_WAIT).await {
         Ok(Reply::Conf { text, .. }) => Ok(text),
         Ok(other) => Err(unexpected(&other).into()),
         Err(SocketError::NotRunning { .. }) => Ok(conf::document(app).await?.text),
@@ -188,7 +188,7 @@ async fn replace_cluster(app: &App, origin: &str, next: &str) -> Result<(), Fail
 }
 
 async fn bring_into_force(app: &App, origin: &str, text: String) -> Called {
-    match app.rgmanager.ask(&Ask::Conf, ASK_WAIT).await {
+    match app.rgmanager.ask(&SocketRequest::Conf, ASK_WAIT).await {
         // Tools send the same text to each node in turn. The first node has already activated it everywhere.
         Ok(Reply::Conf { text: present, .. }) if present == text || layout::is_same_content(&present, &text) => {
             return Ok(Vec::new());
@@ -201,10 +201,10 @@ async fn bring_into_force(app: &App, origin: &str, text: String) -> Called {
         }
         Err(error) => return Err(error.into()),
     }
-    let ask = Ask::PutConf { text, origin: origin.to_owned(), despite_agents: false };
+    let ask = SocketRequest::PutConf { text, origin: origin.to_owned(), despite_agents: false };
     match conf::offer(app, &ask).await? {
-        PutResult::Accepted { version, .. } => wait_in_force(app, version).await,
-        PutResult::Refused { findings } => {
+        PutConfResult::Accepted { version, .. } => wait_in_force(app, version).await,
+        PutConfResult::Refused { findings } => {
             let told: Vec<String> =
                 findings.iter().map(|finding| format!("line {}: {}", finding.place.line, finding.text)).collect();
             Err(Failed::new(format!("the cluster refused the configuration: {}", told.join("; "))))
@@ -277,12 +277,12 @@ async fn request(app: &App, origin: &str, command: Command) -> Called {
     let id = RequestId(uuid::Uuid::new_v4().to_string());
     let request = Request { id: id.clone(), command, origin: origin.to_owned() };
     tracing::info!(origin, verb = request.command.verb(), %id, "legacy protocol request");
-    match app.rgmanager.ask(&Ask::Request { request }, REQUEST_WAIT).await? {
+    match app.rgmanager.ask(&SocketRequest::Request { request }, REQUEST_WAIT).await? {
         Reply::Answer { answer: Answer::Accepted } => {}
         Reply::Answer { answer: Answer::Refused(refusal) } => return Err(failed(refusal.code, &refusal.text)),
         other => return Err(unexpected(&other).into()),
     }
-    match app.rgmanager.ask(&Ask::Await { id }, OUTCOME_WAIT).await? {
+    match app.rgmanager.ask(&SocketRequest::Await { id }, OUTCOME_WAIT).await? {
         Reply::Outcome { outcome: Outcome { code, .. } } if code.exit_status() == 0 => Ok(Vec::new()),
         Reply::Outcome { outcome: Outcome { code, text, .. } } => Err(failed(code, &text)),
         other => Err(unexpected(&other).into()),
@@ -290,7 +290,7 @@ async fn request(app: &App, origin: &str, command: Command) -> Called {
 }
 
 async fn fence(app: &App, node: &str) -> Called {
-    let ask = Ask::FenceNode { node: NodeName::from(node), operation: FenceOperation::Fence };
+    let ask = SocketRequest::FenceNode { node: NodeName::from(node), operation: FenceOperation::Fence };
     match app.rgmanager.ask(&ask, FENCE_WAIT).await? {
         Reply::Fence { attempts } if attempts.last().is_some_and(|attempt| attempt.succeeded) => Ok(Vec::new()),
         Reply::Fence { attempts } if attempts.is_empty() => {

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use shared::agents::kinds::{KINDS, Kind};
-use shared::conf::elements::{self, ACTION, ELEMENTS, OF_RESOURCES, Others};
+use shared::agents::kinds::{KINDS, ResourceKind};
+use shared::conf::elements::{self, ACTION, ELEMENTS, OF_RESOURCES, OtherAttributes};
 
 use super::xml::Element;
 
@@ -44,11 +44,11 @@ fn element(row: &elements::Element) -> Element {
     let has_resources = WITH_RESOURCES.contains(&row.path);
     children.extend(has_resources.then(|| reference("CHILD")));
     let content = (!children.is_empty()).then(|| pattern("zeroOrMore", [pattern("choice", children)]));
-    let attributes = attributes(names, row.others != Others::None || has_resources);
+    let attributes = attributes(names, row.others != OtherAttributes::None || has_resources);
     Element { children: attributes.into_iter().chain(content).chain([Element::new("empty")]).collect(), ..head }
 }
 
-fn resource(kind: &Kind) -> Element {
+fn resource(kind: &ResourceKind) -> Element {
     let own = kind.attributes.iter().map(|attribute| (attribute.name, ""));
     let common = OF_RESOURCES.iter().map(|attribute| (attribute.name, attribute.effect));
     let names = own.chain([("ref", "The shared resource that this element refers to.")]).chain(common);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use management::setup::databases::backups::{RepositoryFacts, RepositoryQuery, Work, WorkState};
+use management::setup::databases::backups::{BackupWorkRequest, RepositoryFacts, RepositoryQuery, WorkState};
 use rgmanager::{BackupRequest, BackupWork};
 use shared::conf::backup::{Backup, PREFIX};
 use shared::conf::database::{Database, DatabaseKind};
@@ -41,7 +41,7 @@ pub(in crate::agent) async fn inspect_repository(
 
 pub(in crate::agent) async fn follow_backup_work(
     State(app): State<Arc<App>>,
-    JsonBody(Work { repository, number, kind, options }): JsonBody<Work>,
+    JsonBody(BackupWorkRequest { repository, number, kind, options }): JsonBody<BackupWorkRequest>,
 ) -> Result<Json<WorkState>, ApiError> {
     let request = request(&app, repository).await?;
     let name = request.database.name.clone();

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Extension, State};
-use management::setup::databases::{Contents, CopyFacts, CopyQuery, Installed};
-use management::wire::api::StepDone;
+use management::setup::databases::{Contents, CopyFacts, CopyQuery, InstalledServer};
+use management::wire::api::StorageStepResult;
 use management::wire::servers::{Server, Setup};
 use node::databases::{self, mariadb, postgresql, redis};
 use node::distribution;
@@ -158,10 +158,10 @@ fn free_bytes(folder: &Path) -> u64 {
     space.map_or(0, |space| space.f_bavail.saturating_mul(space.f_frsize))
 }
 
-async fn describe(found: Found, port: Option<u16>) -> Result<Installed, ApiError> {
+async fn describe(found: Found, port: Option<u16>) -> Result<InstalledServer, ApiError> {
     let port = port.unwrap_or(found.port);
     let data = disk::data(&found.data, &found.data, None).await;
-    Ok(Installed {
+    Ok(InstalledServer {
         version: found.version,
         version_needed: found.version_needed,
         architecture: std::env::consts::ARCH.to_owned(),
@@ -202,13 +202,13 @@ pub(in crate::agent) async fn set_copy_aside(
     State(app): State<Arc<App>>,
     Extension(manager): Extension<Manager>,
     JsonBody(query): JsonBody<CopyQuery>,
-) -> Result<Json<StepDone>, ApiError> {
+) -> Result<Json<StorageStepResult>, ApiError> {
     tracing::info!(who = %manager, ?query, "set data aside");
     let _one_at_a_time = app.storage.lock().await;
     let holds_data =
         |found: &Found| !matches!(found.contents, databases::Contents::Nothing | databases::Contents::Fresh);
     let Some(found) = find(&query).await?.filter(holds_data) else {
-        return Ok(Json(StepDone { text: sentence!("no data to set aside").into() }));
+        return Ok(Json(StorageStepResult { text: sentence!("no data to set aside").into() }));
     };
     let directory = found.data.display().to_string();
     // A folder that the client names must be one of this server.
@@ -234,7 +234,7 @@ pub(in crate::agent) async fn set_copy_aside(
     // Not "replaced" or "new": rgmanager deletes folders with these names.
     let kept = databases::set_aside(&found.data, "other").map_err(failed("rename", &found.data))?;
     let text = sentence!("{directory} renamed to {kept}", directory, kept = kept.display().to_string());
-    Ok(Json(StepDone { text: text.into() }))
+    Ok(Json(StorageStepResult { text: text.into() }))
 }
 
 /// A database server works in its data folder.

@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
-use management::wire::servers::Data;
+use management::wire::servers::DataDirectory;
 use node::files::off_loop;
 use rgmanager::systemd::{Server, package_files};
 
@@ -105,7 +105,7 @@ fn user_id(folder: &Path) -> Option<u32> {
 }
 
 /// With their sizes. `chosen` is among them if it exists.
-pub(super) async fn measured(server: &Server, chosen: Option<&str>) -> Vec<Data> {
+pub(super) async fn measured(server: &Server, chosen: Option<&str>) -> Vec<DataDirectory> {
     let mut folders = in_use(server).await;
     if folders.is_empty() {
         let file = server.main().file.clone();

@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use management::setup::folders::contents;
 use management::setup::storage::FileSystem;
-use management::wire::servers::{Data, SharedDisk};
+use management::wire::servers::{DataDirectory, SharedDisk};
 pub(in crate::agent) use node::mount_points::is_mounted;
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -33,7 +33,7 @@ fn resolved(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
 }
 
-pub(super) async fn data(directory: &Path, mountpoint: &Path, user_id: Option<u32>) -> Data {
+pub(super) async fn data(directory: &Path, mountpoint: &Path, user_id: Option<u32>) -> DataDirectory {
     let (directory, mountpoint) = (text(&resolved(directory)), text(&resolved(mountpoint)));
     // A directory that is too large to measure in time counts as the largest.
     let bytes = match query("du", &["-sxb", "--", &directory]).await {
@@ -41,7 +41,7 @@ pub(super) async fn data(directory: &Path, mountpoint: &Path, user_id: Option<u3
         Err(_) => u64::from(u32::MAX) << 20,
     };
     let is_shared = is_on_shared_file_system(&directory).await;
-    Data { directory, mountpoint, bytes, user_id, is_shared }
+    DataDirectory { directory, mountpoint, bytes, user_id, is_shared }
 }
 
 async fn find(device: &str) -> Result<Option<PathBuf>, ApiError> {

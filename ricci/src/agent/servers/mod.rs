@@ -24,7 +24,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Extension, State};
 use management::setup::storage::drbd;
-use management::wire::api::StepDone;
+use management::wire::api::StorageStepResult;
 use management::wire::servers::{
     InspectServer, Profile, Program, Server, ServerFacts, ServerStep, Settings, Setup, Step,
 };
@@ -172,7 +172,7 @@ pub(super) async fn step(
     State(app): State<Arc<App>>,
     Extension(manager): Extension<Manager>,
     JsonBody(request): JsonBody<ServerStep>,
-) -> Result<Json<StepDone>, ApiError> {
+) -> Result<Json<StorageStepResult>, ApiError> {
     tracing::info!(who = %manager, step = ?request.step, setup = ?request.setup, "server step");
     // A lost connection must not end the step while the disk is mounted.
     let step = tokio::spawn(async move {
@@ -190,7 +190,7 @@ pub(super) async fn step(
             }
             Step::Configure => Box::pin(configure(setup, credentials.as_ref())).await,
         };
-        done.map(|text| Json(StepDone { text }))
+        done.map(|text| Json(StorageStepResult { text }))
     });
     step.await.map_err(|error| ApiError::internal(&error))?
 }

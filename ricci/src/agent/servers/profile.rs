@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use futures_util::future::join_all;
-use management::wire::servers::{Data, Port, PortAnswer, Profile};
+use management::wire::servers::{DataDirectory, Port, PortAnswer, Profile};
 use rgmanager::passes_client_check;
 use rgmanager::systemd::{Bus, Server, is_needed_by_node};
 use shared::conf::client_check::CheckKind;
@@ -120,7 +120,8 @@ pub(super) async fn running(sockets: &[Socket]) -> Result<Vec<Profile>, ApiError
             continue;
         }
         listed.extend(server.units().iter().map(|unit| &unit.id));
-        let unmeasured = |directory: String| Data { mountpoint: directory.clone(), directory, ..Data::default() };
+        let unmeasured =
+            |directory: String| DataDirectory { mountpoint: directory.clone(), directory, ..DataDirectory::default() };
         let folders = data_folders::in_use(server).await.into_iter().map(unmeasured).collect();
         let ports = ports(server, sockets).collect();
         found.push(Profile { ports, folders, ..of_units(server).await? });

@@ -18,7 +18,7 @@ use shared::conf::service_files::{FileSet, objection};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{ClusterStatus, ServiceStatus};
 
 use super::reviews::Reviews;
@@ -110,7 +110,7 @@ async fn status(app: &App, life: Duration) -> Result<Arc<ClusterStatus>> {
     if let Some((_, status)) = last.clone().filter(|(read, _)| read.elapsed() < life) {
         return Ok(status);
     }
-    let Ok(Reply::Status { status }) = app.rgmanager.ask(&Ask::Status, STATUS_WAIT).await else {
+    let Ok(Reply::Status { status }) = app.rgmanager.ask(&SocketRequest::Status, STATUS_WAIT).await else {
         return Err(not_running(app));
     };
     Ok(Arc::clone(&last.insert((Instant::now(), status.into())).1))
@@ -212,7 +212,7 @@ impl Context {
 
     /// What would keep the service from starting here.
     pub(super) async fn test(&self) -> Result<Vec<Text>> {
-        match self.app.rgmanager.ask(&Ask::TestFiles { service: self.name.clone() }, TEST_WAIT).await {
+        match self.app.rgmanager.ask(&SocketRequest::TestFiles { service: self.name.clone() }, TEST_WAIT).await {
             Ok(Reply::Failures { failures: Some(failures) }) => Ok(failures),
             _ => Err(sentence!("their test has no result")),
         }

@@ -13,7 +13,7 @@ use rgmanager::service_files::replica::Replica;
 use rgmanager::service_files::version::Entry;
 use rgmanager::service_files::watch::{Look, Occasion, Seen};
 use serde::Serialize;
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::tree::start_order;
@@ -59,7 +59,7 @@ async fn require_member(ctx: &Context, call: &PeerCall, from: &NodeName) -> Resu
 async fn has_address_of(ctx: &Context, call: &PeerCall, member: &NodeName) -> Result<bool> {
     let source = call.caller.address.ip();
     let is_floating =
-        ctx.conf.services.iter().flat_map(start_order).flat_map(things).any(|it| it == Thing::Address(source));
+        ctx.conf.services.iter().flat_map(start_order).flat_map(things).any(|it| it == FootprintItem::Address(source));
     if is_floating || call.comes_from_address_of(member).await {
         return Ok(true);
     }

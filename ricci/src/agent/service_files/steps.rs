@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::{Path, State};
-use management::wire::api::StepDone;
+use management::wire::api::StorageStepResult;
 use management::wire::service_files::{
     CompareFiles, FileDifferences, FileHistory, FilesAction, FilesStep, Programs, file_list,
 };
@@ -105,9 +105,9 @@ fn require_member(ctx: &Context, node: &NodeName) -> Result<()> {
 pub(in crate::agent) async fn step(
     State(app): State<Arc<App>>,
     JsonBody(step): JsonBody<FilesStep>,
-) -> Answer<StepDone> {
+) -> Answer<StorageStepResult> {
     let done = tokio::spawn(Box::pin(perform(app, step))).await.map_err(|error| ApiError::internal(&error))?;
-    answer(done.map(|text| StepDone { text: text.into() }))
+    answer(done.map(|text| StorageStepResult { text: text.into() }))
 }
 
 async fn perform(app: Arc<App>, FilesStep { service, files, action, review }: FilesStep) -> Result<Sentence> {

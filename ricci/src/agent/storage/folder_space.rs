@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use management::setup::folders::contents::{BLANK, SUPERBLOCK};
-use management::setup::folders::{self, Backing, FILES, Space};
+use management::setup::folders::{self, BackingSpace, FILES, Space};
 use management::setup::storage::drbd::{self, Definition};
 use management::setup::storage::size_text;
 use node::files::{self, FileError};
@@ -49,11 +49,11 @@ pub(in crate::agent) fn file_room_bytes() -> Option<u64> {
 }
 
 /// The sizes are 0 if the space is gone.
-pub(in crate::agent) async fn backing(name: &str) -> Result<Option<Backing>, ApiError> {
+pub(in crate::agent) async fn backing(name: &str) -> Result<Option<BackingSpace>, ApiError> {
     let Some(Folder { mountpoint, space }) = read(name).await? else { return Ok(None) };
     let Some((group, volume)) = space.volume(name) else {
         let (path, room_bytes) = (Space::file(name), free_bytes(Path::new(FILES)));
-        return Ok(Some(Backing {
+        return Ok(Some(BackingSpace {
             mountpoint,
             size_bytes: std::fs::metadata(&path).map_or(0, |it| it.len()),
             path,
@@ -62,7 +62,7 @@ pub(in crate::agent) async fn backing(name: &str) -> Result<Option<Backing>, Api
     };
     let group = facts::groups().await?.usable.into_iter().find(|it| it.name == group);
     let size_bytes = group.iter().flat_map(|it| &it.volumes).find(|it| it.name == volume).map_or(0, |it| it.size_bytes);
-    Ok(Some(Backing {
+    Ok(Some(BackingSpace {
         mountpoint,
         path: space.device(name),
         size_bytes,

@@ -4,9 +4,9 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use management::setup::storage::{Inspect, Inspection, MountPoint};
+use management::setup::storage::{Inspection, InspectionRequest, MountPoint};
 use shared::ids::Time;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 
 use super::facts::Found;
 use super::{claims, disk, end_of, multipath, run};
@@ -26,8 +26,8 @@ const TAGS: [(&str, &str); 5] = [
     ("ID=", "/dev/disk/by-id"),
 ];
 
-pub(in crate::agent) async fn inspect(app: &App, subjects: Inspect) -> Result<Inspection, ApiError> {
-    let Inspect { disk: id, mountpoint, units } = subjects;
+pub(in crate::agent) async fn inspect(app: &App, subjects: InspectionRequest) -> Result<Inspection, ApiError> {
+    let InspectionRequest { disk: id, mountpoint, units } = subjects;
     if !mountpoint.starts_with('/') {
         return Err(ApiError::bad_request(format!("the mount point {mountpoint} is not an absolute path")));
     }
@@ -174,7 +174,9 @@ async fn system_id() -> Option<String> {
 
 /// False while rgmanager is not running, and for a node that has no other to fence it.
 async fn is_fencing_untested(app: &App) -> bool {
-    let Ok(Reply::Status { status }) = app.rgmanager.ask(&Ask::Status, STATUS_WAIT).await else { return false };
+    let Ok(Reply::Status { status }) = app.rgmanager.ask(&SocketRequest::Status, STATUS_WAIT).await else {
+        return false;
+    };
     let now = Time(now_ms());
     let mut own = status.nodes.iter().filter(|node| node.local && status.nodes.len() > 1);
     own.any(|node| node.fence_proofs.iter().all(|proof| proof.believed_until().is_none_or(|until| until < now)))

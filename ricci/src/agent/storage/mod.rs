@@ -22,7 +22,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use management::setup::storage::{FileSystem, NodeStorage, Step, StepRequest};
-use management::wire::api::StepDone;
+use management::wire::api::StorageStepResult;
 use shared::sentence;
 use shared::sentence::Sentence;
 
@@ -51,7 +51,7 @@ pub(super) async fn read(app: &App) -> Result<NodeStorage, ApiError> {
 }
 
 /// Runs a step. Only one runs at a time.
-pub(super) async fn perform(app: &App, who: &str, request: StepRequest) -> Result<StepDone, ApiError> {
+pub(super) async fn perform(app: &App, who: &str, request: StepRequest) -> Result<StorageStepResult, ApiError> {
     let _one_at_a_time = app.storage.lock().await;
     tracing::info!(who, step = ?request.step, "storage step");
     let text = match request.step {
@@ -89,7 +89,7 @@ pub(super) async fn perform(app: &App, who: &str, request: StepRequest) -> Resul
         Step::FormatSbd { disks, timeout_s, erase } => sbd::format(&disks, timeout_s, &erase).await?,
         Step::StartSbd { disks, slot } => sbd::start(&disks, &slot).await?,
     };
-    Ok(StepDone { text: text.into() })
+    Ok(StorageStepResult { text: text.into() })
 }
 
 async fn configured_groups(app: &App) -> Result<BTreeSet<String>, ApiError> {

@@ -12,14 +12,14 @@ use axum::Json;
 use axum::extract::{Extension, State};
 use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverRecord, TakeOverStep};
 use management::wire::api::CheckConf;
-use management::wire::api::StepDone;
+use management::wire::api::StorageStepResult;
 use node::files::{self, off_loop};
 use rgmanager::by_hand;
 use rgmanager::take_over::{Mark, corosync_obstacle};
 use serde::Serialize;
 use shared::adoption::{Adoption, AdoptionForecast};
 use shared::conf::model::Conf;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 
 use self::record::Record;
 use super::app::App;
@@ -84,11 +84,11 @@ pub(super) async fn step(
     State(app): Shared,
     Extension(manager): Extension<Manager>,
     JsonBody(step): JsonBody<TakeOverStep>,
-) -> Result<Json<StepDone>, ApiError> {
+) -> Result<Json<StorageStepResult>, ApiError> {
     let _one_at_a_time = app.changing_files.lock().await;
     let done = Box::pin(perform(&app, step)).await?;
     tracing::info!(who = %manager, "take-over: {done}");
-    Ok(Json(StepDone { text: done.into() }))
+    Ok(Json(StorageStepResult { text: done.into() }))
 }
 
 async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError> {
@@ -184,7 +184,8 @@ async fn start_rgmanager(app: &App) -> Result<(), ApiError> {
 async fn release_services(app: &App, record: &Record) -> Result<(), ApiError> {
     if is_active("rgmanager").await? {
         record.require()?;
-        if let Ok(Reply::Attributes { attributes }) = app.rgmanager.ask(&Ask::Attributes, RELEASE_LIMIT).await {
+        if let Ok(Reply::Attributes { attributes }) = app.rgmanager.ask(&SocketRequest::Attributes, RELEASE_LIMIT).await
+        {
             write_json(&record.attributes_path(), &attributes)?;
         }
         files::write_atomic(&Mark::Release.path(&app.options.socket), b"", 0o600)?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use imports::pacemaker::{PacemakerFiles, ping_resources};
 use imports::take_over::{PacemakerForecast, PacemakerStatus, agent_attributes};
 use node::files;
-use shared::attributes::{Attributes, Change};
+use shared::attributes::{AttributeChange, Attributes};
 use tokio::time::{Instant, sleep};
 
 use crate::agent::problem::ApiError;
@@ -100,7 +100,7 @@ async fn start_pings() -> Result<(), ApiError> {
 }
 
 /// What the agents have set on this node and for the cluster.
-pub(super) async fn attributes() -> Result<Vec<Change>, ApiError> {
+pub(super) async fn attributes() -> Result<Vec<AttributeChange>, ApiError> {
     let mut parts = Vec::new();
     // The operation history and the resources are large, and not needed.
     let node = output("crm_node", &["--name"]).await?.trim().to_owned();

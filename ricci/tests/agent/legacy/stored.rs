@@ -4,7 +4,7 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use shared::conf::{Document, digest, load_view};
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 use shared::status::{ClusterStatus, ConfInForce};
 
 use super::{Client, ONE_NODE, conf, node, paired, set_conf, value};
@@ -29,15 +29,17 @@ fn cluster(node: &Node) -> (FakeRgmanager, Arc<Mutex<Vec<String>>>) {
     let (held, path) = (Arc::clone(&history), node.conf_path());
     let rgmanager = FakeRgmanager::listen(node, move |ask| {
         let mut history = held.lock().unwrap();
-        if let Ask::PutConf { text, .. } = ask {
+        if let SocketRequest::PutConf { text, .. } = ask {
             std::fs::write(&path, text).unwrap();
             history.push(text.clone());
         }
         let text = history.last().unwrap().clone();
         let (version, digest) = (load_view(&text).unwrap().version, digest(&text));
         vec![match ask {
-            Ask::PutConf { .. } => Reply::PutConf { result: PutConf::Accepted { version, digest, findings: vec![] } },
-            Ask::Status => {
+            SocketRequest::PutConf { .. } => {
+                Reply::PutConf { result: PutConfResult::Accepted { version, digest, findings: vec![] } }
+            }
+            SocketRequest::Status => {
                 let conf = Some(ConfInForce { version, digest });
                 Reply::Status { status: Box::new(ClusterStatus { conf, ..empty_status() }) }
             }

@@ -10,18 +10,18 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, Stdio};
 use std::sync::{Arc, Mutex};
 
-use shared::conf::{Finding, Place, Severity, digest, load};
+use shared::conf::{ConfLocation, Finding, Severity, digest, load};
 use shared::ids::{NodeName, ServiceName, Time};
-use shared::placement::{Judgement, Level, Why};
+use shared::placement::{NodeRating, RatingLevel, RatingReason};
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::socket::{Ask, FenceOperation, PutConf, Reply};
+use shared::socket::{FenceOperation, PutConfResult, Reply, SocketRequest};
 use shared::status::{
     Answer, ClusterStatus, Command as Request, Fact, FactKind, FactSeverity, FenceAttempt, FenceDeviceRun, Membership,
     Outcome, Phase, Reason, Refusal, StreamItem, StreamPosition, Subject, TargetStatus,
 };
 use shared::text::{ResultCode, ServiceState};
-use shared::why::{Explanation, NodeExplanation, PredictedChange, Prediction, Test, Verdict};
+use shared::why::{Explanation, NodeEligibility, NodeExplanation, PredictedChange, Prediction, Test};
 
 use super::{Command, difference, render};
 use crate::fake::{FakeRgmanager, PATIENT, Ran, Say, path_of, three_nodes, with_victim};
@@ -147,7 +147,8 @@ impl Stage {
         if let Some(count) = command.head {
             ran.out = ran.out.split_inclusive('\n').take(count).collect();
         }
-        let asked: Vec<Ask> = self.fake.iter().flat_map(|fake| fake.asked().into_iter().skip(asked_before)).collect();
+        let asked: Vec<SocketRequest> =
+            self.fake.iter().flat_map(|fake| fake.asked().into_iter().skip(asked_before)).collect();
         let asked: Vec<String> =
             asked.iter().filter_map(told).map(|told| self.say(&format!("{told}\n")).trim_end().to_owned()).collect();
         let changed: String = self
@@ -352,36 +353,36 @@ fn interrupt(mut child: Child, text: &str) -> Ran {
 }
 
 /// A request as shown in a transcript; `None` if it is read-only.
-fn told(ask: &Ask) -> Option<String> {
+fn told(ask: &SocketRequest) -> Option<String> {
     match ask {
-        Ask::Request { request } => {
+        SocketRequest::Request { request } => {
             Some(format!("request {} by {}", serde_json::to_string(&request.command).unwrap(), request.origin))
         }
-        Ask::PutConf { origin, despite_agents: false, .. } => Some(format!("put-conf by {origin}")),
-        Ask::PutConf { origin, .. } => Some(format!("put-conf despite agents by {origin}")),
-        Ask::FenceNode { node, operation } => {
+        SocketRequest::PutConf { origin, despite_agents: false, .. } => Some(format!("put-conf by {origin}")),
+        SocketRequest::PutConf { origin, .. } => Some(format!("put-conf despite agents by {origin}")),
+        SocketRequest::FenceNode { node, operation } => {
             Some(format!("{} {node}", serde_json::to_string(operation).unwrap().trim_matches('"')))
         }
-        Ask::Leave => Some("leave".to_owned()),
-        Ask::SetAttribute { change } => Some(format!("set {}", change.name)),
-        Ask::Status
-        | Ask::Attributes
-        | Ask::Watch { .. }
-        | Ask::Await { .. }
-        | Ask::Conf
-        | Ask::Explain { .. }
-        | Ask::Survival { .. }
-        | Ask::FailService { .. }
-        | Ask::Try
-        | Ask::TestFiles { .. }
-        | Ask::CheckConf { .. }
-        | Ask::VerifyOff { .. }
-        | Ask::ExplainNode { .. }
-        | Ask::Predict { .. } => None,
+        SocketRequest::Leave => Some("leave".to_owned()),
+        SocketRequest::SetAttribute { change } => Some(format!("set {}", change.name)),
+        SocketRequest::Status
+        | SocketRequest::Attributes
+        | SocketRequest::Watch { .. }
+        | SocketRequest::Await { .. }
+        | SocketRequest::Conf
+        | SocketRequest::Explain { .. }
+        | SocketRequest::Survival { .. }
+        | SocketRequest::FailService { .. }
+        | SocketRequest::Try
+        | SocketRequest::TestFiles { .. }
+        | SocketRequest::CheckConf { .. }
+        | SocketRequest::VerifyOff { .. }
+        | SocketRequest::ExplainNode { .. }
+        | SocketRequest::Predict { .. } => None,
     }
 }
 
-pub(crate) type Part = Box<dyn Fn(&Ask) -> Say + Send + Sync>;
+pub(crate) type Part = Box<dyn Fn(&SocketRequest) -> Say + Send + Sync>;
 
 fn run(device: &str, agent: &str, code: Option<i32>, output: &str) -> FenceDeviceRun {
     FenceDeviceRun { device: device.into(), agent: agent.into(), code, output: output.into(), duration_ms: 5 }
@@ -393,44 +394,52 @@ fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
     Box::new(move |ask| {
         let path = in_force.lock().unwrap().clone();
         Say::Reply(match ask {
-            Ask::Status => Reply::Status { status: Box::new(status.clone()) },
-            Ask::Watch { .. } => Reply::Stream {
+            SocketRequest::Status => Reply::Status { status: Box::new(status.clone()) },
+            SocketRequest::Watch { .. } => Reply::Stream {
                 stream: StreamItem::Whole {
                     position: StreamPosition { stream: "s".into(), sequence: 1 },
                     status: Box::new(status.clone()),
                     facts: Vec::new(),
                 },
             },
-            Ask::Request { request } => {
+            SocketRequest::Request { request } => {
                 let answer = admit(&status, &request.command);
                 *last.lock().unwrap() = Some(request.command.clone());
                 Reply::Answer { answer }
             }
-            Ask::Await { .. } => Reply::Outcome { outcome: outcome(last.lock().unwrap().as_ref()) },
-            Ask::Conf => match std::fs::read_to_string(&path) {
+            SocketRequest::Await { .. } => Reply::Outcome { outcome: outcome(last.lock().unwrap().as_ref()) },
+            SocketRequest::Conf => match std::fs::read_to_string(&path) {
                 Ok(text) => Reply::Conf { version: version(&text), digest: digest(&text), text },
                 Err(_) => Reply::Error { text: "this node has not received the active configuration yet".into() },
             },
-            Ask::PutConf { text, .. } => {
+            SocketRequest::PutConf { text, .. } => {
                 std::fs::write(&path, text).unwrap();
                 Reply::PutConf {
-                    result: PutConf::Accepted { version: version(text), digest: digest(text), findings: Vec::new() },
+                    result: PutConfResult::Accepted {
+                        version: version(text),
+                        digest: digest(text),
+                        findings: Vec::new(),
+                    },
                 }
             }
-            Ask::Explain { service } if status.service(service).is_some() => {
+            SocketRequest::Explain { service } if status.service(service).is_some() => {
                 Reply::Explanation { explanation: Box::new(explanation(service)) }
             }
-            Ask::Explain { service } => {
+            SocketRequest::Explain { service } => {
                 Reply::Error { text: format!("{service} does not exist, or this node is not a member yet") }
             }
-            Ask::ExplainNode { .. } | Ask::FailService { .. } => Reply::Error { text: "no command asks this".into() },
-            Ask::Survival { query } => Reply::Survival { survival: Box::new(survival(query.pairs)) },
-            Ask::Predict { assumption } => Reply::Prediction { prediction: Box::new(prediction(&status, assumption)) },
-            Ask::FenceNode { node, operation } => Reply::Fence { attempts: fenced(node, *operation) },
-            Ask::CheckConf { .. } => Reply::Findings { findings: Vec::new() },
-            Ask::VerifyOff { .. } | Ask::Try | Ask::TestFiles { .. } => Reply::Done,
-            Ask::Attributes => Reply::Attributes { attributes: Box::default() },
-            Ask::Leave | Ask::SetAttribute { .. } => Reply::Done,
+            SocketRequest::ExplainNode { .. } | SocketRequest::FailService { .. } => {
+                Reply::Error { text: "no command asks this".into() }
+            }
+            SocketRequest::Survival { query } => Reply::Survival { survival: Box::new(survival(query.pairs)) },
+            SocketRequest::Predict { assumption } => {
+                Reply::Prediction { prediction: Box::new(prediction(&status, assumption)) }
+            }
+            SocketRequest::FenceNode { node, operation } => Reply::Fence { attempts: fenced(node, *operation) },
+            SocketRequest::CheckConf { .. } => Reply::Findings { findings: Vec::new() },
+            SocketRequest::VerifyOff { .. } | SocketRequest::Try | SocketRequest::TestFiles { .. } => Reply::Done,
+            SocketRequest::Attributes => Reply::Attributes { attributes: Box::default() },
+            SocketRequest::Leave | SocketRequest::SetAttribute { .. } => Reply::Done,
         })
     })
 }
@@ -466,17 +475,17 @@ fn remembering(part: Part) -> Part {
 /// An rgmanager whose local agent rejects every version unless overridden.
 fn judging(part: Part) -> Part {
     Box::new(move |ask| {
-        if matches!(ask, Ask::PutConf { despite_agents: false, .. }) {
+        if matches!(ask, SocketRequest::PutConf { despite_agents: false, .. }) {
             let findings = vec![refusal(Severity::Error)];
-            return Say::Reply(Reply::PutConf { result: PutConf::Refused { findings } });
+            return Say::Reply(Reply::PutConf { result: PutConfResult::Refused { findings } });
         }
         match part(ask) {
             Say::Reply(Reply::Findings { .. }) => {
                 Say::Reply(Reply::Findings { findings: vec![refusal(Severity::Error)] })
             }
-            Say::Reply(Reply::PutConf { result: PutConf::Accepted { version, digest, .. } }) => {
+            Say::Reply(Reply::PutConf { result: PutConfResult::Accepted { version, digest, .. } }) => {
                 let findings = vec![refusal(Severity::Warning)];
-                Say::Reply(Reply::PutConf { result: PutConf::Accepted { version, digest, findings } })
+                Say::Reply(Reply::PutConf { result: PutConfResult::Accepted { version, digest, findings } })
             }
             other => other,
         }
@@ -484,7 +493,7 @@ fn judging(part: Part) -> Part {
 }
 
 fn refusal(severity: Severity) -> Finding {
-    let place = Place { line: 12, column: 5, path: "/cluster/rm/service[@name='web']/ip".into() };
+    let place = ConfLocation { line: 12, column: 5, path: "/cluster/rm/service[@name='web']/ip".into() };
     let text =
         "ocf:heartbeat:IPaddr2 rejects ip:10.1.1.9 of service:web (validate-all returned 6, not configured): no device";
     let hint = "correct the parameter; if the agent is wrong, you can apply the configuration anyway";
@@ -516,7 +525,7 @@ fn outcome(command: Option<&Request>) -> Outcome {
 }
 
 fn explanation(service: &ServiceName) -> Explanation {
-    let best = Judgement { level: Level::Best, why: Why::NoDomain };
+    let best = NodeRating { level: RatingLevel::Best, why: RatingReason::NoDomain };
     let node = |name: &str, verdict, services| NodeExplanation {
         targets: None,
         node: NodeName::from(name),
@@ -532,16 +541,16 @@ fn explanation(service: &ServiceName) -> Explanation {
         owner: Some(NodeName::from("node1")),
         reason: Reason::Autostart,
         tests: vec![Test::Quorate { quorate: Some(true), votes: Some(2), votes_expected: Some(3) }],
-        nodes: vec![node("node1", Verdict::Owner, 1), node("node2", Verdict::Candidate { rank: 1 }, 0)],
+        nodes: vec![node("node1", NodeEligibility::Owner, 1), node("node2", NodeEligibility::Candidate { rank: 1 }, 0)],
     }
 }
 
 fn survival(pairs: bool) -> shared::survival::Survival {
-    use shared::survival::{Fault, Survival, WeakPoint, Weakness};
+    use shared::survival::{Fault, Survival, WeakPoint, WeakPointCause};
     let both = WeakPoint {
         failure: Fault::Pair { first: "node1".into(), second: "node2".into() },
         services: vec!["service:web".into(), "vm:guest1".into()],
-        cause: Weakness::NoQuorum { offline: vec!["node3".into()] },
+        cause: WeakPointCause::NoQuorum { offline: vec!["node3".into()] },
     };
     let survived = vec![Fault::Node { node: "node1".into() }, Fault::Link { number: 0 }];
     let weak_points = pairs.then_some(both).into_iter().collect();
@@ -549,7 +558,7 @@ fn survival(pairs: bool) -> shared::survival::Survival {
         node: "node1".into(),
         failure,
         runs_services: true,
-        recovery: fenced_ms.map(|fenced_ms| shared::forecast::FencedAfter {
+        recovery: fenced_ms.map(|fenced_ms| shared::forecast::FencingTimes {
             detected_ms: 6_330,
             is_detected_early: false,
             fenced_ms,

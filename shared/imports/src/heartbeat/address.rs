@@ -4,7 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::scripts::report_dropped;
-use crate::report::{Place, Report, short};
+use crate::report::{Report, SourceLocation, short};
 use shared::sentence;
 
 /// The settings of an address resource.
@@ -27,7 +27,7 @@ impl Address {
 }
 
 /// Parses an address; `None` if it is invalid.
-pub(super) fn parse(specification: &str, place: Place, report: &mut Report) -> Option<Address> {
+pub(super) fn parse(specification: &str, place: SourceLocation, report: &mut Report) -> Option<Address> {
     let mut fields = specification.split('/');
     let Some(address) = fields.next().and_then(|text| text.parse::<IpAddr>().ok()) else {
         let text = sentence!("{address} is not a valid address", address = short(specification));

@@ -4,7 +4,7 @@
 use super::haresources::{ADDRESS_SCRIPT, Group, Resource};
 use super::scripts::report_dropped_parameters;
 use crate::File;
-use crate::report::{Place, Report, short};
+use crate::report::{Report, SourceLocation, short};
 use shared::conf::{Document, ElementId};
 use shared::sentence;
 
@@ -49,7 +49,7 @@ pub fn parse(text: &str, report: &mut Report) -> Cib {
     Cib { groups, has_failback: !stays(&document) }
 }
 
-fn place(document: &Document, element: ElementId) -> Place {
+fn place(document: &Document, element: ElementId) -> SourceLocation {
     File::Cib.line(document.place(element).line)
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::haresources::Resource;
 use super::scripts::spec;
 use crate::File;
-use crate::report::{Outcome, Place, Report, short};
+use crate::report::{Outcome, Report, SourceLocation, short};
 use crate::source::{BYTES_MAX, report_undecoded, with_plain_characters};
 use shared::conf::Severity;
 use shared::conf::edit::ResourceSpec;
@@ -29,7 +29,7 @@ pub(super) fn file_of<'t>(resource: &Resource, files: &'t BTreeMap<String, Strin
 }
 
 /// The resource that runs the file.
-pub(super) fn translate(text: &str, place: Place, report: &mut Report) -> ResourceSpec {
+pub(super) fn translate(text: &str, place: SourceLocation, report: &mut Report) -> ResourceSpec {
     report_undecoded(text, File::Ldirectord, report);
     let text = &comment_out_unknown(&with_plain_characters(text), report);
     let director = parse(text);

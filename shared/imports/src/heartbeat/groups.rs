@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Answers;
 use super::haresources::{Group, Resource};
-use super::scripts::{Ground, Translation, translate};
+use super::scripts::{ConversionContext, Translation, translate};
 use super::sharing::{label, share};
 use crate::File;
 use crate::ImportedGroup;
-use crate::report::{Outcome, Place, Report, short};
+use crate::report::{Outcome, Report, SourceLocation, short};
 use shared::agents::mapping;
 use shared::conf::Edit;
 use shared::conf::edit::{Attributes, DomainNodeSpec, DomainSpec, ResourceSpec, ServiceSpec};
@@ -28,7 +28,7 @@ pub(super) struct Cluster<'a> {
     /// New node names, keyed by the old name in lower case.
     pub(super) renamed: &'a BTreeMap<String, String>,
     pub(super) has_failback: bool,
-    pub(super) ground: Ground<'a>,
+    pub(super) ground: ConversionContext<'a>,
 }
 
 /// A group being converted.
@@ -121,7 +121,12 @@ fn ask_about_connections(draft: &Draft<'_>, report: &mut Report) {
     }
 }
 
-fn add(resource: &Resource, draft: &mut Draft<'_>, (ground, place): (Ground<'_>, Place), report: &mut Report) {
+fn add(
+    resource: &Resource,
+    draft: &mut Draft<'_>,
+    (ground, place): (ConversionContext<'_>, SourceLocation),
+    report: &mut Report,
+) {
     match translate(resource, ground, place, report) {
         Translation::Resource(spec) => {
             if draft.resources.contains(&spec) {

@@ -221,9 +221,9 @@ mod tests {
     }
 
     /// Line, directive and values.
-    type Read = (u32, &'static str, Vec<String>);
+    type DirectiveLine = (u32, &'static str, Vec<String>);
 
-    fn read_file(text: &str) -> (Vec<Read>, Vec<(u32, &'static str)>) {
+    fn read_file(text: &str) -> (Vec<DirectiveLine>, Vec<(u32, &'static str)>) {
         let mut report = Report::default();
         let entries = parse(text, &mut report).into_iter();
         let entries = entries.map(|entry| (entry.line, entry.name, entry.words().to_vec())).collect();

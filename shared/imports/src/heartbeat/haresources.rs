@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use super::note_repair;
 use super::scripts::is_known;
 use crate::File;
-use crate::report::{Place, Report, short};
+use crate::report::{Report, SourceLocation, short};
 use crate::source::{Comments, lines};
 use shared::sentence;
 
@@ -14,7 +14,7 @@ use shared::sentence;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
     /// Where the line starts.
-    pub place: Place,
+    pub place: SourceLocation,
     /// Joined, without comments.
     pub text: String,
     /// In lower case, as Heartbeat compares it.
@@ -116,7 +116,7 @@ fn read_group(line: u32, joined: &str, report: &mut Report) -> Option<Group> {
     Some(Group { place, text: words.join(" "), home: home.to_lowercase(), resources })
 }
 
-fn read_resource(word: &str, place: Place, report: &mut Report) -> Resource {
+fn read_resource(word: &str, place: SourceLocation, report: &mut Report) -> Resource {
     if is_address(word) {
         if is_ipv6(word) {
             report_ipv6(word, place, report);
@@ -136,7 +136,7 @@ fn read_resource(word: &str, place: Place, report: &mut Report) -> Resource {
     Resource { script, arguments: rest.split("::").map(str::to_owned).collect() }
 }
 
-fn report_ipv6(word: &str, place: Place, report: &mut Report) {
+fn report_ipv6(word: &str, place: SourceLocation, report: &mut Report) {
     let text =
         sentence!("Heartbeat cannot read the IPv6 address {word}, because :: separates arguments", word = short(word));
     report.warning(place, "ipv6-split", text, "read as one address");
@@ -163,9 +163,9 @@ mod tests {
     use super::*;
 
     /// Line, home node and resources.
-    type Drawn = (u32, String, Vec<String>);
+    type GroupLine = (u32, String, Vec<String>);
 
-    fn read(text: &str) -> (Vec<Drawn>, Vec<&'static str>) {
+    fn read(text: &str) -> (Vec<GroupLine>, Vec<&'static str>) {
         let mut report = Report::default();
         let groups = parse(text, &mut report).into_iter();
         let resource = |resource: &Resource| format!("{}({})", resource.script, resource.arguments.join(" "));
@@ -173,7 +173,7 @@ mod tests {
         (groups.collect(), report.mistakes.into_iter().map(|mistake| mistake.rule).collect())
     }
 
-    fn group(line: u32, home: &str, resources: &[&str]) -> Drawn {
+    fn group(line: u32, home: &str, resources: &[&str]) -> GroupLine {
         (line, home.to_owned(), resources.iter().map(|text| (*text).to_owned()).collect())
     }
 

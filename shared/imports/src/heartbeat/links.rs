@@ -6,7 +6,7 @@ use super::address::Address;
 use super::ha_cf::Entry;
 use super::settings::{MEDIA, place};
 use crate::File;
-use crate::report::{Place, Report};
+use crate::report::{Report, SourceLocation};
 use shared::sentence;
 
 /// A network interface or serial line of Heartbeat.
@@ -14,7 +14,7 @@ use shared::sentence;
 pub(super) struct Link {
     pub(super) name: String,
     /// Where the link first appears.
-    place: Place,
+    place: SourceLocation,
     /// Addresses of `ucast` lines.
     peers: Vec<IpAddr>,
     /// Number of unicast lines.
@@ -88,7 +88,7 @@ pub(super) fn report_links(links: &[Link], nodes: usize, report: &mut Report) {
 }
 
 /// A service address must be in its interface's network and must not belong to a node.
-pub(super) fn check_address(address: &Address, links: &[Link], place: Place, report: &mut Report) {
+pub(super) fn check_address(address: &Address, links: &[Link], place: SourceLocation, report: &mut Report) {
     if links.iter().any(|link| link.peers.contains(&address.address)) {
         let text = sentence!("{address} is the address of a node in ha.cf", address = address.address);
         return report.error(place, "address-taken", text, "a service needs an address of its own");

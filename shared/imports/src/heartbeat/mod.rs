@@ -30,12 +30,12 @@ use serde::{Deserialize, Serialize};
 pub use crate::Answers;
 pub use groups::{GROUPS_MAX, RESOURCES_MAX};
 
-use crate::report::Place;
+use crate::report::SourceLocation;
 use crate::{File, Import, Report, result, source};
 use groups::Cluster;
 use ha_cf::Entry;
 use haresources::Group;
-use scripts::Ground;
+use scripts::ConversionContext;
 use settings::{Failback, Settings};
 use shared::conf::{Document, Edit};
 use shared::ids::NodeName;
@@ -118,7 +118,7 @@ pub fn import_with(folder: &Folder, answers: &Answers) -> Import {
     let (groups, has_failback) = read_groups(folder, &settings, is_node, &mut report);
     let homes: Vec<&str> = groups.iter().map(|group| group.home.as_str()).collect();
     cluster::check_renamed(&entries, &homes, &folder.renamed, &mut report);
-    let ground = Ground {
+    let ground = ConversionContext {
         own_scripts: &folder.scripts,
         idle_scripts: &folder.idle_scripts,
         links: &links,
@@ -193,7 +193,7 @@ fn build(name: &str, nodes: &[NodeName], edits: &[Edit], report: &mut Report) ->
     result::build(name, nodes, edits, report)
 }
 
-fn note_repair(place: Place, report: &mut Report) {
+fn note_repair(place: SourceLocation, report: &mut Report) {
     let text = "the line contains quotes or characters from a web page that Heartbeat cannot read";
     report.note(place, "characters-replaced", text, "read as plain characters");
 }

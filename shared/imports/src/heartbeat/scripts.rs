@@ -7,7 +7,7 @@ use super::address;
 use super::director;
 use super::haresources::{OCF, Resource};
 use super::links::{Link, check_address};
-use crate::report::{Place, Report, short};
+use crate::report::{Report, SourceLocation, short};
 use shared::agents::mapping;
 use shared::conf::edit::{Attributes, ResourceSpec};
 use shared::sentence;
@@ -15,7 +15,7 @@ use shared::sentence::Sentence;
 
 /// The context for converting a resource.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Ground<'a> {
+pub(super) struct ConversionContext<'a> {
     /// Names of the scripts in `resource.d`; they take precedence over init scripts.
     pub(super) own_scripts: &'a [String],
     /// The scripts that are not executable.
@@ -155,7 +155,12 @@ const QUESTIONS: &[(&str, &str, &str)] = &[
 ];
 
 /// Translates one resource.
-pub(super) fn translate(resource: &Resource, ground: Ground<'_>, place: Place, report: &mut Report) -> Translation {
+pub(super) fn translate(
+    resource: &Resource,
+    ground: ConversionContext<'_>,
+    place: SourceLocation,
+    report: &mut Report,
+) -> Translation {
     let script = resource.script.as_str();
     if let Some(name) = other_case(resource, ground) {
         let text = sentence!("Heartbeat does not find the script {script}: names are case-sensitive", script);
@@ -211,7 +216,7 @@ pub(super) fn is_known(script: &str) -> bool {
 }
 
 /// The arguments of a resource for these attributes. Further arguments are more mount options, or they are reported.
-fn fitted(resource: &Resource, attributes: &[&str], place: Place, report: &mut Report) -> Vec<String> {
+fn fitted(resource: &Resource, attributes: &[&str], place: SourceLocation, report: &mut Report) -> Vec<String> {
     let mut values = resource.arguments.clone();
     let extra = values.split_off(attributes.len().min(values.len()));
     match values.last_mut() {
@@ -228,7 +233,7 @@ fn fitted(resource: &Resource, attributes: &[&str], place: Place, report: &mut R
 }
 
 /// Reports positional values that have no place in cluster.conf, if there are any.
-pub(super) fn report_dropped(name: &str, values: &[impl AsRef<str>], place: Place, report: &mut Report) {
+pub(super) fn report_dropped(name: &str, values: &[impl AsRef<str>], place: SourceLocation, report: &mut Report) {
     let values: Vec<&str> = values.iter().map(AsRef::as_ref).filter(|value| !value.is_empty()).collect();
     if !values.is_empty() {
         let text =
@@ -238,7 +243,7 @@ pub(super) fn report_dropped(name: &str, values: &[impl AsRef<str>], place: Plac
 }
 
 /// Reports named parameters that have no place in cluster.conf, if there are any. Their values can be secret.
-pub(super) fn report_dropped_parameters(name: &str, names: &[&str], place: Place, report: &mut Report) {
+pub(super) fn report_dropped_parameters(name: &str, names: &[&str], place: SourceLocation, report: &mut Report) {
     if !names.is_empty() {
         let text = sentence!(
             "these parameters of {name} are not imported: {names}",
@@ -250,7 +255,7 @@ pub(super) fn report_dropped_parameters(name: &str, names: &[&str], place: Place
 }
 
 /// The shipped script whose name differs only in case, as in `IPAddr`. Init scripts run without arguments.
-fn other_case(resource: &Resource, ground: Ground<'_>) -> Option<&'static str> {
+fn other_case(resource: &Resource, ground: ConversionContext<'_>) -> Option<&'static str> {
     let mut names = SHIPPED.iter().map(|(name, _)| *name);
     let is_known = ground.own_scripts.contains(&resource.script) || names.clone().any(|name| name == resource.script);
     let is_other = !is_known && !resource.arguments.is_empty();
@@ -266,7 +271,7 @@ fn translate_agent(
     provider: &str,
     agent: &str,
     parameters: &[String],
-    place: Place,
+    place: SourceLocation,
     report: &mut Report,
 ) -> ResourceSpec {
     let mut resource = spec("ocf", [("type", agent), ("provider", provider)].into_iter());
@@ -286,7 +291,12 @@ fn translate_agent(
     resource
 }
 
-fn translate_address(resource: &Resource, ground: Ground<'_>, place: Place, report: &mut Report) -> Translation {
+fn translate_address(
+    resource: &Resource,
+    ground: ConversionContext<'_>,
+    place: SourceLocation,
+    report: &mut Report,
+) -> Translation {
     let specification = &resource.arguments.join("/");
     if resource.arguments.len() > 1 {
         let text = sentence!("{script} takes one argument, with slashes between its parts", script = resource.script);
@@ -301,7 +311,12 @@ fn translate_address(resource: &Resource, ground: Ground<'_>, place: Place, repo
     Translation::Resource(spec("ip", [("address", text.as_str())].into_iter().chain(interface)))
 }
 
-fn translate_script(resource: &Resource, ground: Ground<'_>, place: Place, report: &mut Report) -> Translation {
+fn translate_script(
+    resource: &Resource,
+    ground: ConversionContext<'_>,
+    place: SourceLocation,
+    report: &mut Report,
+) -> Translation {
     let script = resource.script.as_str();
     let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '@');
     if script.is_empty() || !script.chars().all(is_name) || !script.contains(|c: char| c.is_ascii_alphabetic()) {

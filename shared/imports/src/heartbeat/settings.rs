@@ -3,7 +3,7 @@
 
 use super::ha_cf::{Entry, Value, parse_switch};
 use crate::File;
-use crate::report::{Place, Report};
+use crate::report::{Report, SourceLocation};
 use shared::sentence;
 
 /// Directives that define a link between the nodes.
@@ -81,7 +81,7 @@ pub(super) fn find<'e>(entries: &'e [Entry], name: &str) -> Option<&'e Entry> {
     entries.iter().rev().find(|entry| entry.name == name)
 }
 
-pub(super) fn place(entry: &Entry) -> Place {
+pub(super) fn place(entry: &Entry) -> SourceLocation {
     File::HaCf.line(entry.line)
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::groups::Group;
-use super::tracking::Tracked;
+use super::tracking::TrackedCheck;
 
 /// Settings of ldirectord.cf that only say how often and how long a server is checked.
 const TIMES: [&str; 3] = ["checkinterval=", "checktimeout=", "negotiatetimeout="];
@@ -39,8 +39,8 @@ pub(super) fn between(first: &Group, other: &Group) -> Difference {
 }
 
 /// What keeps a node from running the service. A ping does not.
-fn conditions(group: &Group) -> impl Iterator<Item = &Tracked> {
-    group.tracked.keys().filter(|tracked| !matches!(tracked, Tracked::Ping(_)))
+fn conditions(group: &Group) -> impl Iterator<Item = &TrackedCheck> {
+    group.tracked.keys().filter(|tracked| !matches!(tracked, TrackedCheck::Ping(_)))
 }
 
 fn hooks(group: &Group) -> BTreeSet<(&str, &str)> {

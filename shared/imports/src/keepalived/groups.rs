@@ -7,7 +7,7 @@ use shared::agents::mapping::split_address;
 use shared::sentence;
 
 use super::syntax::Statement;
-use super::tracking::{self, Preference, Script, Timing, Tracked};
+use super::tracking::{self, Preference, Script, Timing, TrackedCheck};
 use crate::ledger::{Item, Ledger};
 use crate::report::{Outcome, short};
 
@@ -61,7 +61,7 @@ pub(super) struct Group {
     /// The position of each in `addresses`.
     positions: BTreeMap<IpAddr, usize>,
     /// What must work on the node.
-    pub(super) tracked: BTreeMap<Tracked, Timing>,
+    pub(super) tracked: BTreeMap<TrackedCheck, Timing>,
     /// The checks with a weight.
     pub(super) preferences: BTreeMap<Script, Preference>,
     pub(super) hooks: Vec<Hook>,

@@ -13,7 +13,7 @@ use shared::sentence::Sentence;
 use super::differences::{self, Difference};
 use super::groups::{Address, Group};
 use super::targets::Targets;
-use super::tracking::{Script, Timing, Tracked};
+use super::tracking::{Script, Timing, TrackedCheck};
 use crate::ImportedGroup;
 use crate::ledger::Ledger;
 use crate::specs::{self, attributes, chain, label, resource};
@@ -87,7 +87,7 @@ fn units(group: &Group) -> impl Iterator<Item = &str> {
     group
         .tracked
         .keys()
-        .filter_map(|tracked| if let Tracked::Unit(unit) = tracked { Some(unit.as_str()) } else { None })
+        .filter_map(|tracked| if let TrackedCheck::Unit(unit) = tracked { Some(unit.as_str()) } else { None })
 }
 
 /// `taken` has the other names in lower case.
@@ -161,8 +161,8 @@ fn report(name: &str, peers: &Peers<'_>, has_targets: bool, ledger: &mut Ledger)
 fn resources(name: &str, peers: &Peers<'_>) -> (Vec<ResourceSpec>, Vec<String>) {
     let first = peers[0].1;
     let checks = first.tracked.iter().filter_map(|(tracked, timing)| match tracked {
-        Tracked::Command(script) => Some((script, *timing)),
-        Tracked::Unit(_) | Tracked::Ping(_) => None,
+        TrackedCheck::Command(script) => Some((script, *timing)),
+        TrackedCheck::Unit(_) | TrackedCheck::Ping(_) => None,
     });
     let checks = checks
         .zip(1_u32..)

@@ -5,7 +5,7 @@ use shared::sentence;
 
 use super::files::NodeFiles;
 use crate::ledger::{Item, Ledger};
-use crate::report::{Outcome, Place, short};
+use crate::report::{Outcome, SourceLocation, short};
 use crate::source::{usable, with_plain_characters};
 use crate::{BYTES_MAX, File};
 
@@ -103,7 +103,7 @@ struct Parser<'a> {
     ledger: &'a mut Ledger,
     /// The blocks that are open, beginning with the file itself.
     open: Vec<Vec<Statement>>,
-    last: Place,
+    last: SourceLocation,
     bytes_left: usize,
 }
 
@@ -156,7 +156,7 @@ fn is_include(word: &str) -> bool {
 }
 
 /// Adds the line to the report. One that stands for other text is an error, because that text can define anything.
-fn statement(words: Vec<String>, label: &str, place: Place, ledger: &mut Ledger) -> Statement {
+fn statement(words: Vec<String>, label: &str, place: SourceLocation, ledger: &mut Ledger) -> Statement {
     let keyword = words[0].as_str();
     let shown = match keyword.split_once('=').filter(|_| keyword.starts_with('$')) {
         Some((parameter, _)) => parameter.to_owned(),

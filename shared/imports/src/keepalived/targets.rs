@@ -10,7 +10,7 @@ use shared::conf::edit::{AttributeChanges, TargetSpec};
 
 use super::groups::Group;
 use super::services::unique_name;
-use super::tracking::{Preference, Script, Timing, Tracked};
+use super::tracking::{Preference, Script, Timing, TrackedCheck};
 use crate::specs::changes;
 
 /// A ping without a weight was a condition, so it outweighs every weight of keepalived.
@@ -32,7 +32,7 @@ impl Targets {
         let (mut pings, mut preferences) = (BTreeSet::<IpAddr>::new(), BTreeMap::<&Script, &Preference>::new());
         for group in groups.rev() {
             pings.extend(
-                group.tracked.keys().filter_map(|it| if let Tracked::Ping(ip) = it { Some(*ip) } else { None }),
+                group.tracked.keys().filter_map(|it| if let TrackedCheck::Ping(ip) = it { Some(*ip) } else { None }),
             );
             preferences.extend(&group.preferences);
         }

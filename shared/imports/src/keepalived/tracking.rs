@@ -14,7 +14,7 @@ use crate::report::Outcome;
 const SERVERS: [&str; 8] = ["apache2", "dnsmasq", "haproxy", "httpd", "named", "nginx", "squid", "unbound"];
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Tracked {
+pub(super) enum TrackedCheck {
     /// A systemd unit that runs on every node.
     Unit(String),
     Ping(IpAddr),
@@ -87,22 +87,22 @@ fn is_plain(word: &str) -> bool {
 }
 
 /// Recognizes the commands that only look for a server or ping an address.
-fn recognize(check: Script) -> Tracked {
+fn recognize(check: Script) -> TrackedCheck {
     let words: Vec<&str> = check.command.split_whitespace().collect();
     let program = words.first().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
     let operands: Vec<&str> = words.iter().skip(1).copied().filter(|word| !word.starts_with('-')).collect();
     let is_simple = !check.command.contains([';', '|', '&', '$', '`']);
     let known = match (program, operands.as_slice()) {
         ("systemctl", ["is-active" | "status", unit]) if is_plain(unit) => {
-            Some(Tracked::Unit(unit.trim_end_matches(".service").to_owned()))
+            Some(TrackedCheck::Unit(unit.trim_end_matches(".service").to_owned()))
         }
         ("pidof" | "pgrep" | "killall" | "pkill", [name]) if SERVERS.contains(name) => {
-            Some(Tracked::Unit((*name).to_owned()))
+            Some(TrackedCheck::Unit((*name).to_owned()))
         }
-        ("ping" | "ping6", [.., address]) => address.parse().ok().map(Tracked::Ping),
+        ("ping" | "ping6", [.., address]) => address.parse().ok().map(TrackedCheck::Ping),
         _ => None,
     };
-    known.filter(|_| is_simple).unwrap_or(Tracked::Command(check))
+    known.filter(|_| is_simple).unwrap_or(TrackedCheck::Command(check))
 }
 
 fn script(definition: &Statement, file: &[Statement], ledger: &mut Ledger) -> Option<Script> {
@@ -177,20 +177,22 @@ pub(super) fn read(list: &Statement, file: &[Statement], group: &mut Group, ledg
 }
 
 /// Adds a check without a weight. Returns whether its command itself runs.
-fn require(tracked: Tracked, timing: Timing, item: Item, group: &mut Group, ledger: &mut Ledger) -> bool {
+fn require(tracked: TrackedCheck, timing: Timing, item: Item, group: &mut Group, ledger: &mut Ledger) -> bool {
     let (outcome, reason) = match &tracked {
-        Tracked::Unit(unit) => (
+        TrackedCheck::Unit(unit) => (
             Outcome::Changed,
             sentence!("the cluster runs {unit} on every node, and the service needs it", unit).into(),
         ),
-        Tracked::Ping(_) => (
+        TrackedCheck::Ping(_) => (
             Outcome::Changed,
             "the service moves to a node that reaches more targets, but does not stop if there is none".into(),
         ),
-        Tracked::Command(_) => (Outcome::Translated, "the service runs only on a node where the check passes".into()),
+        TrackedCheck::Command(_) => {
+            (Outcome::Translated, "the service runs only on a node where the check passes".into())
+        }
     };
     ledger.note(item, outcome, reason);
-    let is_run = matches!(tracked, Tracked::Command(_));
+    let is_run = matches!(tracked, TrackedCheck::Command(_));
     group.tracked.insert(tracked, timing);
     is_run
 }

@@ -11,7 +11,7 @@ use shared::ids::ResourceName;
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::cib::{Cib, KNOWN_META, Primitive, Shape};
+use super::cib::{Cib, CloneKind, KNOWN_META, Primitive};
 use super::values::{Values, get, seconds, switch};
 use crate::ledger::Ledger;
 use crate::report::short;
@@ -65,7 +65,7 @@ const TYPES: [(&str, &str); 8] = [
 
 /// What a primitive becomes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum PrimitiveMapping {
     Resource(ResourceSpec),
     /// A fence device or a ping resource, which belongs to no service.
     Elsewhere,
@@ -90,43 +90,43 @@ fn count(primitive: &Primitive, name: &str) -> Option<usize> {
 /// Whether the primitive runs on several nodes. A clone with one instance is an ordinary resource.
 pub(super) fn has_copies(cib: &Cib, primitive: &Primitive) -> bool {
     match cib.units[primitive.unit].shape {
-        Shape::Clone => count(primitive, "clone-max") != Some(1),
-        Shape::Promotable => count(primitive, "promoted-max").is_some_and(|count| count > 1),
-        Shape::Single | Shape::Bundle => false,
+        CloneKind::Clone => count(primitive, "clone-max") != Some(1),
+        CloneKind::Promotable => count(primitive, "promoted-max").is_some_and(|count| count > 1),
+        CloneKind::Single | CloneKind::Bundle => false,
     }
 }
 
 /// Whether the unit becomes `<drbd>`, which systemd keeps running outside of any service.
 pub(super) fn is_mirror(cib: &Cib, unit: usize) -> bool {
-    cib.units[unit].shape == Shape::Promotable
+    cib.units[unit].shape == CloneKind::Promotable
         && matches!(cib.members(unit), [only] if only.agent == "drbd" && !has_copies(cib, only))
 }
 
 /// Whether the agent of a primitive can set attributes of nodes after the import.
 pub(super) fn sets_attributes(cib: &Cib, primitive: &Primitive) -> bool {
-    let is_promotable = cib.units[primitive.unit].shape == Shape::Promotable && !is_mirror(cib, primitive.unit);
+    let is_promotable = cib.units[primitive.unit].shape == CloneKind::Promotable && !is_mirror(cib, primitive.unit);
     primitive.class == "ocf" && (is_promotable || mapping::uses_crm_tools(&model(&generic(primitive))))
 }
 
 /// One part for each primitive.
-pub(super) fn translate(cib: &Cib, ledger: &mut Ledger) -> Vec<Part> {
+pub(super) fn translate(cib: &Cib, ledger: &mut Ledger) -> Vec<PrimitiveMapping> {
     let mut unique_values = BTreeSet::new();
     let part = |primitive: &Primitive| {
         if is_fence_device(primitive) || is_ping(primitive) {
-            return Part::Elsewhere;
+            return PrimitiveMapping::Elsewhere;
         }
         if let Some(reason) = needless(cib, primitive) {
             ledger.changed(primitive.item, reason);
-            return Part::Needless;
+            return PrimitiveMapping::Needless;
         }
         match checked(cib, primitive, &mut unique_values, ledger) {
             Ok(spec) => {
                 report_differences(primitive, ledger);
-                Part::Resource(spec)
+                PrimitiveMapping::Resource(spec)
             }
             Err(reason) => {
                 ledger.refused(primitive.item, reason);
-                Part::Missing
+                PrimitiveMapping::Missing
             }
         }
     };
@@ -177,7 +177,7 @@ fn checked(
     unique_values: &mut BTreeSet<String>,
     ledger: &mut Ledger,
 ) -> Result<ResourceSpec, Text> {
-    let is_promotable = cib.units[primitive.unit].shape == Shape::Promotable;
+    let is_promotable = cib.units[primitive.unit].shape == CloneKind::Promotable;
     let is_cloned = has_copies(cib, primitive);
     if let Some(reason) = obstacle(cib, primitive) {
         return Err(reason);
@@ -220,7 +220,7 @@ fn checked(
 /// A volume group that the old agent `LVM` activates on all nodes, under the locks of clvmd.
 fn clustered_group(cib: &Cib, primitive: &Primitive) -> Option<ResourceSpec> {
     let is_shared = primitive.agent == "LVM"
-        && cib.units[primitive.unit].shape == Shape::Clone
+        && cib.units[primitive.unit].shape == CloneKind::Clone
         && has_copies(cib, primitive)
         && primitive.parameters.iter().all(|(name, value)| name == "volgrpname" || switch(value) == Some(false))
         && cib.primitives.iter().any(|other| matches!(other.agent.as_str(), "clvm" | "clvmd"));
@@ -232,7 +232,7 @@ fn clustered_group(cib: &Cib, primitive: &Primitive) -> Option<ResourceSpec> {
 fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
     let agent = primitive.agent.as_str();
     let reason = match cib.units[primitive.unit].shape {
-        Shape::Bundle => "bundles are not supported",
+        CloneKind::Bundle => "bundles are not supported",
         _ if agent == "remote" || primitive.meta.contains_key("remote-node") => {
             "remote and guest nodes are not supported"
         }
@@ -241,10 +241,12 @@ fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
         _ if primitive.parameters.values().any(|value| value == "lrm://") => {
             "a parameter is stored with cibsecret; put its value into the CIB and import again"
         }
-        Shape::Clone | Shape::Promotable if count(primitive, "clone-node-max").is_some_and(|count| count > 1) => {
+        CloneKind::Clone | CloneKind::Promotable
+            if count(primitive, "clone-node-max").is_some_and(|count| count > 1) =>
+        {
             "several instances on one node are not supported"
         }
-        Shape::Promotable => return None,
+        CloneKind::Promotable => return None,
         _ if primitive.class == "ocf" && NEED_PACEMAKER.contains(&agent) => {
             return Some(sentence!("the agent {agent} needs the tools of Pacemaker", agent).into());
         }

@@ -78,7 +78,7 @@ pub(super) struct Primitive {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(super) enum CloneKind {
     /// A primitive or a group.
     Single,
     Clone,
@@ -91,7 +91,7 @@ pub(super) enum Shape {
 pub(super) struct Unit {
     /// The ID of the group or primitive, also if it is cloned.
     pub(super) name: String,
-    pub(super) shape: Shape,
+    pub(super) shape: CloneKind,
     /// The clone and the group around the primitives.
     pub(super) containers: Vec<Item>,
     pub(super) members: Range<usize>,
@@ -99,7 +99,7 @@ pub(super) struct Unit {
 
 /// What a constraint names: a unit, or some of its primitives.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct End {
+pub(super) struct ConstraintTarget {
     pub(super) unit: usize,
     pub(super) members: Range<usize>,
 }
@@ -111,13 +111,13 @@ pub(super) struct Cib {
     pub(super) primitives: Vec<Primitive>,
     pub(super) units: Vec<Unit>,
     /// What the ID of each resource, template and tag stands for.
-    pub(super) ends: BTreeMap<String, Vec<End>>,
+    pub(super) ends: BTreeMap<String, Vec<ConstraintTarget>>,
     pub(super) operation_defaults: Values,
 }
 
 /// What a resource passes on to its children.
 #[derive(Debug, Clone, Default)]
-struct Heritage {
+struct InheritedValues {
     meta: Values,
     parameters: Values,
     load: Values,
@@ -132,13 +132,15 @@ impl Cib {
         cib.operation_defaults = cib.defaults("op_defaults", &[("default-action-timeout", "timeout")]);
         let old_defaults =
             [("default-resource-stickiness", "resource-stickiness"), ("is-managed-default", "is-managed")];
-        let defaults = Heritage { meta: cib.defaults("rsc_defaults", &old_defaults), ..Heritage::default() };
+        let defaults =
+            InheritedValues { meta: cib.defaults("rsc_defaults", &old_defaults), ..InheritedValues::default() };
         for element in xml.section("resources") {
             cib.read_unit(xml, element, &defaults, ledger);
         }
         for tag in xml.section("tags") {
             let ids = xml.document.children(tag).map(|reference| xml.text(reference, "id"));
-            let ends: Vec<End> = ids.filter_map(|id| cib.ends.get(id)).flatten().take(RESOURCES_MAX).cloned().collect();
+            let ends: Vec<ConstraintTarget> =
+                ids.filter_map(|id| cib.ends.get(id)).flatten().take(RESOURCES_MAX).cloned().collect();
             cib.ends.entry(xml.text(tag, "id").to_owned()).or_insert(ends);
             let item = xml.item(tag, ledger);
             ledger.translated(item, "its constraints apply to each of its resources");
@@ -214,15 +216,15 @@ impl Cib {
         }
     }
 
-    fn read_unit(&mut self, xml: &Xml, element: ElementId, defaults: &Heritage, ledger: &mut Ledger) {
+    fn read_unit(&mut self, xml: &Xml, element: ElementId, defaults: &InheritedValues, ledger: &mut Ledger) {
         let is_promotable =
-            || switch(get(&inherit(xml, element, &Heritage::default()).meta, "promotable")) == Some(true);
+            || switch(get(&inherit(xml, element, &InheritedValues::default()).meta, "promotable")) == Some(true);
         let shape = match xml.document.name(element) {
-            "primitive" | "group" => Shape::Single,
-            "clone" if is_promotable() => Shape::Promotable,
-            "clone" => Shape::Clone,
-            "master" | "master_slave" => Shape::Promotable,
-            "bundle" => Shape::Bundle,
+            "primitive" | "group" => CloneKind::Single,
+            "clone" if is_promotable() => CloneKind::Promotable,
+            "clone" => CloneKind::Clone,
+            "master" | "master_slave" => CloneKind::Promotable,
+            "bundle" => CloneKind::Bundle,
             other => {
                 let item = xml.item(element, ledger);
                 if other == "template" {
@@ -242,14 +244,14 @@ impl Cib {
         }
         let is_cloned = |child: &ElementId| matches!(xml.document.name(*child), "primitive" | "group");
         let named =
-            xml.document.children(element).find(is_cloned).filter(|_| shape != Shape::Single).unwrap_or(element);
+            xml.document.children(element).find(is_cloned).filter(|_| shape != CloneKind::Single).unwrap_or(element);
         let (name, first) = (xml.text(named, "id").to_owned(), self.primitives.len());
         self.units.push(Unit { name, shape, containers: Vec::new(), members: first..first });
         self.read_resource(xml, element, defaults, ledger);
     }
 
     /// Adds a resource and its children to the last unit.
-    fn read_resource(&mut self, xml: &Xml, element: ElementId, above: &Heritage, ledger: &mut Ledger) {
+    fn read_resource(&mut self, xml: &Xml, element: ElementId, above: &InheritedValues, ledger: &mut Ledger) {
         let (unit, first) = (self.units.len() - 1, self.primitives.len());
         let item = xml.item(element, ledger);
         let template = xml.by_id(xml.text(element, "template"));
@@ -289,7 +291,7 @@ impl Cib {
             }
         }
         self.units[unit].members.end = self.primitives.len();
-        let end = End { unit, members: first..self.primitives.len() };
+        let end = ConstraintTarget { unit, members: first..self.primitives.len() };
         for id in [xml.text(element, "id"), xml.text(element, "template")].into_iter().filter(|id| !id.is_empty()) {
             self.ends.entry(id.to_owned()).or_default().push(end.clone());
         }
@@ -319,7 +321,7 @@ fn is_variable(name: &str, is_for_shell: bool) -> bool {
 }
 
 /// The values of a resource, over those of its parent.
-fn inherit(xml: &Xml, element: ElementId, above: &Heritage) -> Heritage {
+fn inherit(xml: &Xml, element: ElementId, above: &InheritedValues) -> InheritedValues {
     let mut own = above.clone();
     let is_primitive = matches!(xml.document.name(element), "primitive" | "template");
     let misplaced = if is_primitive { OLD_META } else { KNOWN_META };

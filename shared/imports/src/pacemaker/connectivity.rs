@@ -16,7 +16,7 @@ use super::values::get;
 use crate::Answers;
 use crate::answers::{ADDRESS_OF, PING_HOSTS};
 use crate::ledger::Ledger;
-use crate::report::{Control, Place, Question, short};
+use crate::report::{Control, Question, SourceLocation, short};
 
 /// One more than the cluster can have as targets, so that too many are noticed.
 const HOSTS_MAX: usize = TARGETS_MAX + 1;
@@ -42,7 +42,7 @@ pub(super) fn attributes(cib: &Cib) -> Vec<&str> {
 }
 
 /// The addresses of the hosts that only `ha.cf` lists.
-fn hosts_of_heartbeat(place: Place, answers: &Answers, ledger: &mut Ledger) -> Vec<String> {
+fn hosts_of_heartbeat(place: SourceLocation, answers: &Answers, ledger: &mut Ledger) -> Vec<String> {
     let label = "IP addresses, separated by commas".into();
     let controls = vec![Control { key: PING_HOSTS.to_owned(), label, is_switch: false }];
     let text = "Which hosts does pingd ping? See the ping lines of ha.cf.".into();

@@ -6,7 +6,7 @@ use shared::conf::ElementId;
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::cib::{Cib, End, RESOURCES_MAX};
+use super::cib::{Cib, ConstraintTarget, RESOURCES_MAX};
 use super::expressions::{self, Effect};
 use super::values::{INFINITY, matches_pattern, score, switch};
 use super::xml::Xml;
@@ -54,8 +54,8 @@ pub(super) struct Link {
     pub(super) item: Item,
     pub(super) bond: Bond,
     /// Is placed relative to `base`, or starts after it.
-    pub(super) dependent: End,
-    pub(super) base: End,
+    pub(super) dependent: ConstraintTarget,
+    pub(super) base: ConstraintTarget,
     /// Of the dependent resource and of the base. In an order, `Promoted` stands for the promotion.
     pub(super) roles: [Role; 2],
 }
@@ -70,8 +70,8 @@ pub(super) struct Constraints {
 
 /// Some resources of a constraint, with their role or action.
 #[derive(Debug, Clone, Copy)]
-struct Side<'x> {
-    ends: &'x [End],
+struct ConstraintSide<'x> {
+    ends: &'x [ConstraintTarget],
     verb: &'x str,
 }
 
@@ -121,12 +121,12 @@ fn role(word: &str) -> Role {
 }
 
 impl<'a> Reader<'a> {
-    fn refuse(&mut self, item: Item, ends: &[End], reason: impl Into<Text>) {
+    fn refuse(&mut self, item: Item, ends: &[ConstraintTarget], reason: impl Into<Text>) {
         self.ledger.refused(item, reason);
         self.block(item, ends);
     }
 
-    fn block(&mut self, item: Item, ends: &[End]) {
+    fn block(&mut self, item: Item, ends: &[ConstraintTarget]) {
         if self.fits(self.read.refused.len() + ends.len()) {
             self.read.refused.extend(ends.iter().map(|end| (item, end.unit)));
         }
@@ -138,7 +138,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Empty, and reported, for an unknown ID.
-    fn ends(&mut self, id: &str, item: Item) -> &'a [End] {
+    fn ends(&mut self, id: &str, item: Item) -> &'a [ConstraintTarget] {
         let ends = self.cib.ends.get(id).map(Vec::as_slice).unwrap_or_default();
         if ends.is_empty() {
             self.ledger.refused(item, sentence!("the resource {name} is not imported", name = short(id)));
@@ -147,11 +147,11 @@ impl<'a> Reader<'a> {
     }
 
     /// The members of a resource set. `verb` is the attribute with their role or action.
-    fn members(&mut self, set: ElementId, verb: &str, item: Item) -> Vec<Side<'a>> {
+    fn members(&mut self, set: ElementId, verb: &str, item: Item) -> Vec<ConstraintSide<'a>> {
         let xml = self.xml;
         let references = xml.document.children_named(set, "resource_ref").take(RESOURCES_MAX);
         references
-            .map(|member| Side { ends: self.ends(xml.text(member, "id"), item), verb: xml.text(set, verb) })
+            .map(|member| ConstraintSide { ends: self.ends(xml.text(member, "id"), item), verb: xml.text(set, verb) })
             .collect()
     }
 
@@ -160,7 +160,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The resources of a location or a ticket.
-    fn all_ends(&mut self, element: ElementId, item: Item) -> Vec<End> {
+    fn all_ends(&mut self, element: ElementId, item: Item) -> Vec<ConstraintTarget> {
         let (xml, cib) = (self.xml, self.cib);
         let (pattern, sets) = (xml.text(element, "rsc-pattern"), self.sets(element));
         if !sets.is_empty() {
@@ -175,7 +175,7 @@ impl<'a> Reader<'a> {
         let ids: Vec<&str> = tops.map(|top| xml.text(top, "id")).collect();
         let is_readable = matches_pattern(pattern, "").is_some();
         let chosen = ids.into_iter().filter(|id| matches_pattern(pattern, id).is_none_or(|found| found == wanted));
-        let ends: Vec<End> = chosen.filter_map(|id| cib.ends.get(id)).flatten().cloned().collect();
+        let ends: Vec<ConstraintTarget> = chosen.filter_map(|id| cib.ends.get(id)).flatten().cloned().collect();
         if !is_readable {
             self.refuse(item, &ends, "the pattern is too complex; name the resources instead");
             return Vec::new();
@@ -216,7 +216,8 @@ impl<'a> Reader<'a> {
             match effect {
                 Ok(_) if !self.fits(self.read.locations.len() + ends.len()) => {}
                 Ok(effect) => {
-                    let location = |end: &End| Location { item, unit: end.unit, role, effect: effect.clone() };
+                    let location =
+                        |end: &ConstraintTarget| Location { item, unit: end.unit, role, effect: effect.clone() };
                     self.read.locations.extend(ends.iter().map(location));
                 }
                 Err(reason) => self.refuse(item, &ends, reason),
@@ -225,12 +226,12 @@ impl<'a> Reader<'a> {
     }
 
     /// The resources in the first of the attributes `names`, with the role or action in `verbs`.
-    fn side(&mut self, element: ElementId, names: &[&str], verbs: &[&str], item: Item) -> Side<'a> {
+    fn side(&mut self, element: ElementId, names: &[&str], verbs: &[&str], item: Item) -> ConstraintSide<'a> {
         let xml = self.xml;
-        Side { ends: self.ends(xml.any(element, names), item), verb: xml.any(element, verbs) }
+        ConstraintSide { ends: self.ends(xml.any(element, names), item), verb: xml.any(element, verbs) }
     }
 
-    fn link(&mut self, item: Item, bond: Bond, dependent: &Side<'_>, base: &Side<'_>) {
+    fn link(&mut self, item: Item, bond: Bond, dependent: &ConstraintSide<'_>, base: &ConstraintSide<'_>) {
         if !self.fits(self.read.links.len() + dependent.ends.len() * base.ends.len()) {
             return;
         }
@@ -239,7 +240,7 @@ impl<'a> Reader<'a> {
         }
         let roles = [role(dependent.verb), role(base.verb)];
         for end in dependent.ends {
-            let link = |base: &End| Link { item, bond, dependent: end.clone(), base: base.clone(), roles };
+            let link = |base: &ConstraintTarget| Link { item, bond, dependent: end.clone(), base: base.clone(), roles };
             self.read.links.extend(base.ends.iter().map(link));
         }
     }
@@ -247,8 +248,8 @@ impl<'a> Reader<'a> {
     fn colocation(&mut self, element: ElementId, item: Item) {
         let xml = self.xml;
         let own_score = score(xml.text(element, "score"));
-        let mut pairs: Vec<(Side<'a>, Side<'a>, Option<i64>)> = Vec::new();
-        let mut previous: Vec<Side<'a>> = Vec::new();
+        let mut pairs: Vec<(ConstraintSide<'a>, ConstraintSide<'a>, Option<i64>)> = Vec::new();
+        let mut previous: Vec<ConstraintSide<'a>> = Vec::new();
         let sets = self.sets(element);
         for set in &sets {
             let members = self.members(*set, "role", item);
@@ -290,7 +291,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Each pair of an order, as the resource that acts first and the one that follows.
-    fn ordered_pairs(&mut self, element: ElementId, item: Item) -> Vec<(Side<'a>, Side<'a>)> {
+    fn ordered_pairs(&mut self, element: ElementId, item: Item) -> Vec<(ConstraintSide<'a>, ConstraintSide<'a>)> {
         let (xml, sets) = (self.xml, self.sets(element));
         if xml.document.attribute(element, "from").is_some() {
             let from = self.side(element, &["from"], &["action"], item);
@@ -302,7 +303,7 @@ impl<'a> Reader<'a> {
             return vec![(first, self.side(element, &["then"], &["then-action", "first-action"], item))];
         }
         let mut pairs = Vec::new();
-        let mut previous: Vec<Side<'a>> = Vec::new();
+        let mut previous: Vec<ConstraintSide<'a>> = Vec::new();
         for set in sets {
             let mut members = self.members(set, "action", item);
             let is_sequential = switch(xml.text(set, "sequential")) != Some(false);
@@ -324,7 +325,7 @@ impl<'a> Reader<'a> {
         pairs
     }
 
-    fn are_addresses(&self, side: &Side<'_>) -> bool {
+    fn are_addresses(&self, side: &ConstraintSide<'_>) -> bool {
         side.ends.iter().flat_map(|end| self.cib.members(end.unit)).all(|member| member.agent.starts_with("IPaddr"))
     }
 
@@ -348,7 +349,7 @@ impl<'a> Reader<'a> {
             kind => kind != "optional",
         };
         let is_symmetrical = switch(xml.text(element, "symmetrical")) != Some(false);
-        let is_stop = |side: &Side<'_>| matches!(side.verb, "stop" | "demote");
+        let is_stop = |side: &ConstraintSide<'_>| matches!(side.verb, "stop" | "demote");
         let pairs = self.ordered_pairs(element, item);
         if pairs.is_empty() {
             self.ledger.translated(item, "no effect in Pacemaker either");

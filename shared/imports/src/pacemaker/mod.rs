@@ -35,7 +35,7 @@ use crate::ledger::Ledger;
 use crate::report::short;
 use crate::specs::label;
 use crate::{Answers, File, Import, ImportedGroup, Report, result, source};
-use agents::Part;
+use agents::PrimitiveMapping;
 use cib::{Cib, Node};
 use connectivity::Connectivity;
 use corosync::Corosync;
@@ -83,11 +83,13 @@ pub fn successors(files: &PacemakerFiles) -> BTreeMap<String, Option<ResourceNam
     let mut ledger = Ledger::default();
     let Some((_, cib, _)) = read(files, &mut ledger) else { return BTreeMap::new() };
     let parts = cib.primitives.iter().zip(agents::translate(&cib, &mut ledger));
-    let successor = |(primitive, part): (&cib::Primitive, Part)| match part {
-        Part::Elsewhere => Some((primitive.id.clone(), None)),
+    let successor = |(primitive, part): (&cib::Primitive, PrimitiveMapping)| match part {
+        PrimitiveMapping::Elsewhere => Some((primitive.id.clone(), None)),
         // DRBD needs another fence handler first.
-        Part::Resource(spec) if spec.kind != "drbd" => Some((primitive.id.clone(), Some(ResourceName(label(&spec))))),
-        Part::Resource(_) | Part::Needless | Part::Missing => None,
+        PrimitiveMapping::Resource(spec) if spec.kind != "drbd" => {
+            Some((primitive.id.clone(), Some(ResourceName(label(&spec)))))
+        }
+        PrimitiveMapping::Resource(_) | PrimitiveMapping::Needless | PrimitiveMapping::Missing => None,
     };
     parts.filter_map(successor).collect()
 }

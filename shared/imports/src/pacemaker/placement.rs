@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use shared::conf::placement::Condition;
 use shared::sentence;
 
-use super::agents::{Part, has_copies, is_mirror};
-use super::cib::{Cib, Shape};
+use super::agents::{PrimitiveMapping, has_copies, is_mirror};
+use super::cib::{Cib, CloneKind};
 use super::connectivity::Connectivity;
 use super::constraints::{Constraints, Role};
 use super::expressions::Effect;
@@ -52,7 +52,7 @@ impl Placement {
 /// The placement of each unit. Reports the location constraints.
 pub(super) fn of_units(
     cib: &Cib,
-    parts: &[Part],
+    parts: &[PrimitiveMapping],
     constraints: &mut Constraints,
     connectivity: &Connectivity,
     ledger: &mut Ledger,
@@ -64,11 +64,11 @@ pub(super) fn of_units(
     for location in &constraints.locations {
         let (item, unit, placement) = (location.item, &cib.units[location.unit], &mut placements[location.unit]);
         let own = &parts[unit.members.clone()];
-        if unit.shape == Shape::Bundle || own.iter().all(|part| *part == Part::Missing) {
+        if unit.shape == CloneKind::Bundle || own.iter().all(|part| *part == PrimitiveMapping::Missing) {
             ledger.refused(item, "its resource is not translated");
             continue;
         }
-        if own.iter().all(|part| *part == Part::Elsewhere) {
+        if own.iter().all(|part| *part == PrimitiveMapping::Elsewhere) {
             ledger.changed(item, "no effect; fence devices and connectivity targets are used by all nodes");
             continue;
         }
@@ -81,7 +81,7 @@ pub(super) fn of_units(
                 for (sum, score) in placement.scores.iter_mut().zip(scores) {
                     *sum = score.map(|score| add_scores(sum.unwrap_or(0), score)).or(*sum);
                 }
-                let is_replicated = unit.shape == Shape::Promotable && !is_mirror(cib, location.unit);
+                let is_replicated = unit.shape == CloneKind::Promotable && !is_mirror(cib, location.unit);
                 if is_replicated && location.role == Role::Promoted && scores.iter().flatten().any(|it| *it < 0) {
                     ledger.changed(item, "a node that must not have the primary has no copy either");
                 } else if is_replicated && scores.iter().flatten().any(|score| *score > 0) {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use shared::sentence;
 
-use super::agents::{Part, guest, has_copies};
-use super::cib::{Cib, Shape};
+use super::agents::{PrimitiveMapping, guest, has_copies};
+use super::cib::{Cib, CloneKind};
 use super::constraints::{Bond, Constraints, Link, Role};
 use super::placement::Placement;
 use super::values::INFINITY;
@@ -45,7 +45,7 @@ pub(super) struct Draft {
 
 /// Where a unit ends up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Home {
+pub(super) enum UnitDestination {
     Draft(usize),
     /// Only fence devices and ping resources.
     Elsewhere,
@@ -57,7 +57,7 @@ pub(super) enum Home {
 pub(super) struct Plan {
     pub(super) drafts: Vec<Draft>,
     /// For each unit.
-    pub(super) homes: Vec<Home>,
+    pub(super) homes: Vec<UnitDestination>,
     /// Pairs of drafts, of which the second gives way, and whether they must never share a node.
     pub(super) apart: BTreeSet<(usize, usize, bool)>,
     /// Guests that share a node.
@@ -70,16 +70,17 @@ pub(super) fn is_binding(link: &Link) -> bool {
     !link.roles.contains(&Role::Unpromoted) && matches!(link.bond, Bond::Colocation { score } if score >= needed)
 }
 
-fn kind(cib: &Cib, parts: &[Part], unit: usize) -> Result<Kind, Home> {
+fn kind(cib: &Cib, parts: &[PrimitiveMapping], unit: usize) -> Result<Kind, UnitDestination> {
     let (own, members) = (&parts[cib.units[unit].members.clone()], cib.members(unit));
-    if cib.units[unit].shape == Shape::Bundle {
-        return Err(Home::Missing);
+    if cib.units[unit].shape == CloneKind::Bundle {
+        return Err(UnitDestination::Missing);
     }
-    if !own.iter().any(|part| matches!(part, Part::Resource(_))) && own.contains(&Part::Missing) {
-        return Err(Home::Missing);
+    if !own.iter().any(|part| matches!(part, PrimitiveMapping::Resource(_))) && own.contains(&PrimitiveMapping::Missing)
+    {
+        return Err(UnitDestination::Missing);
     }
     match members {
-        _ if own.iter().all(|part| *part == Part::Elsewhere) => Err(Home::Elsewhere),
+        _ if own.iter().all(|part| *part == PrimitiveMapping::Elsewhere) => Err(UnitDestination::Elsewhere),
         [first, ..] if has_copies(cib, first) => Ok(Kind::Copies),
         [only] if guest(only).is_some() => Ok(Kind::Guest),
         _ => Ok(Kind::Service),
@@ -87,7 +88,7 @@ fn kind(cib: &Cib, parts: &[Part], unit: usize) -> Result<Kind, Home> {
 }
 
 /// For each unit, the first unit of those that share its nodes.
-fn leaders(kinds: &[Result<Kind, Home>], links: &[Link], placements: &[Placement]) -> Vec<usize> {
+fn leaders(kinds: &[Result<Kind, UnitDestination>], links: &[Link], placements: &[Placement]) -> Vec<usize> {
     let mut leaders: Vec<usize> = (0..kinds.len()).collect();
     for link in links {
         let (dependent, base) = (link.dependent.unit, link.base.unit);
@@ -114,10 +115,16 @@ fn leaders(kinds: &[Result<Kind, Home>], links: &[Link], placements: &[Placement
 
 impl Plan {
     /// `placements` has one entry for each unit.
-    pub(super) fn new(cib: &Cib, parts: &[Part], constraints: &Constraints, placements: &[Placement]) -> Self {
-        let kinds: Vec<Result<Kind, Home>> = (0..cib.units.len()).map(|unit| kind(cib, parts, unit)).collect();
+    pub(super) fn new(
+        cib: &Cib,
+        parts: &[PrimitiveMapping],
+        constraints: &Constraints,
+        placements: &[Placement],
+    ) -> Self {
+        let kinds: Vec<Result<Kind, UnitDestination>> =
+            (0..cib.units.len()).map(|unit| kind(cib, parts, unit)).collect();
         let leaders = leaders(&kinds, &constraints.links, placements);
-        let homes = kinds.iter().map(|kind| kind.err().unwrap_or(Home::Missing)).collect();
+        let homes = kinds.iter().map(|kind| kind.err().unwrap_or(UnitDestination::Missing)).collect();
         let mut plan = Self { drafts: Vec::new(), homes, apart: BTreeSet::new(), together: Vec::new() };
         for (leader, kind) in kinds.iter().enumerate() {
             let (Ok(kind), true) = (*kind, leaders[leader] == leader) else { continue };
@@ -137,21 +144,28 @@ impl Plan {
         plan
     }
 
-    fn add(&mut self, cib: &Cib, parts: &[Part], kind: Kind, units: Vec<usize>, placements: &[Placement]) -> usize {
+    fn add(
+        &mut self,
+        cib: &Cib,
+        parts: &[PrimitiveMapping],
+        kind: Kind,
+        units: Vec<usize>,
+        placements: &[Placement],
+    ) -> usize {
         let index = self.drafts.len();
         let members = |unit: &usize| cib.units[*unit].members.clone();
         let order: Vec<usize> = units.iter().flat_map(members).collect();
-        let missing = order.iter().filter(|member| parts[**member] == Part::Missing);
+        let missing = order.iter().filter(|member| parts[**member] == PrimitiveMapping::Missing);
         let gaps = missing.map(|member| cib.primitives[*member].item).collect();
         // The largest group gives its name; DRBD and lock managers are only the ground for it.
         let weight = |unit: &&usize| {
-            let count = members(unit).filter(|member| matches!(parts[*member], Part::Resource(_))).count();
-            (cib.units[**unit].shape != Shape::Promotable, count)
+            let count = members(unit).filter(|member| matches!(parts[*member], PrimitiveMapping::Resource(_))).count();
+            (cib.units[**unit].shape != CloneKind::Promotable, count)
         };
         let name = units.iter().rev().max_by_key(weight).map(|unit| cib.units[*unit].name.clone()).unwrap_or_default();
         let placement = Placement::merged(units.iter().map(|unit| &placements[*unit]));
         for unit in &units {
-            self.homes[*unit] = Home::Draft(index);
+            self.homes[*unit] = UnitDestination::Draft(index);
         }
         let none = BTreeSet::new;
         let (needs, depend, after, beside) = (none(), none(), none(), none());
@@ -173,7 +187,7 @@ impl Plan {
 
     /// Keeps the service of a unit from starting, because `item` is not translated.
     pub(super) fn block(&mut self, unit: usize, item: Item) {
-        if let Home::Draft(index) = self.homes[unit] {
+        if let UnitDestination::Draft(index) = self.homes[unit] {
             self.drafts[index].gaps.insert(item);
         }
     }
@@ -183,15 +197,15 @@ impl Plan {
         for (unit, home) in cib.units.iter().zip(&self.homes) {
             for item in unit.containers.iter().copied() {
                 match *home {
-                    _ if unit.shape == Shape::Bundle => ledger.refused(item, "bundles are not supported"),
-                    Home::Missing => ledger.refused(item, "none of its resources is translated"),
-                    Home::Elsewhere => {
+                    _ if unit.shape == CloneKind::Bundle => ledger.refused(item, "bundles are not supported"),
+                    UnitDestination::Missing => ledger.refused(item, "none of its resources is translated"),
+                    UnitDestination::Elsewhere => {
                         ledger.translated(item, "not needed; none of its resources belongs to a service")
                     }
-                    Home::Draft(index) if self.drafts[index].order.is_empty() => {
+                    UnitDestination::Draft(index) if self.drafts[index].order.is_empty() => {
                         ledger.translated(item, "not needed; none of its resources belongs to a service");
                     }
-                    Home::Draft(index) => {
+                    UnitDestination::Draft(index) => {
                         let Draft { name, kind, .. } = &self.drafts[index];
                         let text = match kind {
                             Kind::Copies => sentence!("service {name} with a copy on each node", name),

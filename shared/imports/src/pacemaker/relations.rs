@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::agents::{Part, is_mirror};
-use super::cib::{Cib, Shape};
+use super::agents::{PrimitiveMapping, is_mirror};
+use super::cib::{Cib, CloneKind};
 use super::constraints::{Bond, Link, Role};
-use super::plan::{Home, Kind, Plan, is_binding};
+use super::plan::{Kind, Plan, UnitDestination, is_binding};
 use super::values::INFINITY;
 use crate::ledger::Ledger;
 use crate::report::Outcome;
@@ -57,17 +57,17 @@ impl Precedence {
 
 struct Relations<'a> {
     cib: &'a Cib,
-    parts: &'a [Part],
+    parts: &'a [PrimitiveMapping],
     plan: &'a mut Plan,
     primitives: Precedence,
     services: Precedence,
 }
 
 /// `Err`: the link is not translated.
-type Verdict = Result<(Outcome, Text), Text>;
+type LinkResult = Result<(Outcome, Text), Text>;
 
 /// Translates and reports every link, and sorts the resources of each draft.
-pub(super) fn relate(cib: &Cib, parts: &[Part], links: &[Link], plan: &mut Plan, ledger: &mut Ledger) {
+pub(super) fn relate(cib: &Cib, parts: &[PrimitiveMapping], links: &[Link], plan: &mut Plan, ledger: &mut Ledger) {
     let mut relations =
         Relations { cib, parts, plan, primitives: Precedence::default(), services: Precedence::default() };
     for unit in &cib.units {
@@ -97,9 +97,9 @@ pub(super) fn relate(cib: &Cib, parts: &[Part], links: &[Link], plan: &mut Plan,
     }
     for draft in &mut relations.plan.drafts {
         let mut order = std::mem::take(&mut draft.order);
-        order.sort_by_key(|member| cib.units[cib.primitives[*member].unit].shape != Shape::Promotable);
+        order.sort_by_key(|member| cib.units[cib.primitives[*member].unit].shape != CloneKind::Promotable);
         draft.order = relations.primitives.sort(order);
-        draft.order.retain(|member| matches!(parts[*member], Part::Resource(_)));
+        draft.order.retain(|member| matches!(parts[*member], PrimitiveMapping::Resource(_)));
         for member in draft.order.split_off(draft.order.len().min(CHAIN_MAX)) {
             let item = cib.primitives[member].item;
             ledger.refused(item, sentence!("a service can have at most {limit} resources in a row", limit = CHAIN_MAX));
@@ -110,7 +110,7 @@ pub(super) fn relate(cib: &Cib, parts: &[Part], links: &[Link], plan: &mut Plan,
 
 impl Relations<'_> {
     fn is_missing(&self, link: &Link) -> bool {
-        [link.dependent.unit, link.base.unit].iter().any(|unit| self.plan.homes[*unit] == Home::Missing)
+        [link.dependent.unit, link.base.unit].iter().any(|unit| self.plan.homes[*unit] == UnitDestination::Missing)
     }
 
     /// Whether this end means every instance of a DRBD resource. They run all the time, outside of any service.
@@ -120,9 +120,9 @@ impl Relations<'_> {
 
     /// Whether this end means every instance of a promotable resource.
     fn is_every_copy(&self, unit: usize, role: Role) -> bool {
-        self.cib.units[unit].shape == Shape::Promotable
+        self.cib.units[unit].shape == CloneKind::Promotable
             && role != Role::Promoted
-            && self.plan.homes[unit] != Home::Missing
+            && self.plan.homes[unit] != UnitDestination::Missing
     }
 
     fn is_mandatory(&self, link: &Link) -> bool {
@@ -136,7 +136,7 @@ impl Relations<'_> {
     /// A service has one `depend_mode` for all its dependencies.
     fn becomes_symmetrical(&self, link: &Link) -> bool {
         let homes = (self.plan.homes[link.dependent.unit], self.plan.homes[link.base.unit]);
-        let (Home::Draft(own), Home::Draft(other)) = homes else { return false };
+        let (UnitDestination::Draft(own), UnitDestination::Draft(other)) = homes else { return false };
         let draft = &self.plan.drafts[own];
         link.bond == (Bond::Order { is_mandatory: true, is_symmetrical: false })
             && draft.is_hard
@@ -144,13 +144,15 @@ impl Relations<'_> {
     }
 
     fn has_resources(&self, draft: usize) -> bool {
-        self.plan.drafts[draft].order.iter().any(|member| matches!(self.parts[*member], Part::Resource(_)))
+        self.plan.drafts[draft].order.iter().any(|member| matches!(self.parts[*member], PrimitiveMapping::Resource(_)))
     }
 
-    fn translate(&mut self, link: &Link) -> Verdict {
+    fn translate(&mut self, link: &Link) -> LinkResult {
         let (own, other) = match (self.plan.homes[link.dependent.unit], self.plan.homes[link.base.unit]) {
-            (Home::Draft(own), Home::Draft(other)) => (own, other),
-            (Home::Missing, _) | (_, Home::Missing) => return Err("one of its resources is not translated".into()),
+            (UnitDestination::Draft(own), UnitDestination::Draft(other)) => (own, other),
+            (UnitDestination::Missing, _) | (_, UnitDestination::Missing) => {
+                return Err("one of its resources is not translated".into());
+            }
             _ => {
                 return Ok((
                     Outcome::Changed,
@@ -186,7 +188,7 @@ impl Relations<'_> {
         }
     }
 
-    fn bind(&mut self, own: usize, other: usize) -> Verdict {
+    fn bind(&mut self, own: usize, other: usize) -> LinkResult {
         let drafts = &mut self.plan.drafts;
         let (name, base) = (drafts[own].name.clone(), drafts[other].name.clone());
         let text = match (drafts[own].kind, drafts[other].kind) {
@@ -212,7 +214,7 @@ impl Relations<'_> {
         Ok((Outcome::Translated, text.into()))
     }
 
-    fn separate(&mut self, link: &Link, own: usize, other: usize) -> Verdict {
+    fn separate(&mut self, link: &Link, own: usize, other: usize) -> LinkResult {
         let (dependent, base) = (&self.plan.drafts[own], &self.plan.drafts[other]);
         let has_copies =
             self.is_every_copy(link.dependent.unit, link.roles[0]) || self.is_every_copy(link.base.unit, link.roles[1]);
@@ -235,7 +237,7 @@ impl Relations<'_> {
         Ok((Outcome::Translated, text.into()))
     }
 
-    fn order_inside(&mut self, link: &Link, own: usize) -> Verdict {
+    fn order_inside(&mut self, link: &Link, own: usize) -> LinkResult {
         let (first, then) = (link.base.members.clone().next_back(), link.dependent.members.clone().next());
         if first.zip(then).is_some_and(|(first, then)| first != then && !self.primitives.add(first, then)) {
             return Err(CIRCLE.into());
@@ -244,7 +246,7 @@ impl Relations<'_> {
         Ok((Outcome::Translated, sentence!("start order in service {name}", name).into()))
     }
 
-    fn order_between(&mut self, link: &Link, (own, other): (usize, usize), is_symmetrical: bool) -> Verdict {
+    fn order_between(&mut self, link: &Link, (own, other): (usize, usize), is_symmetrical: bool) -> LinkResult {
         let unit = link.dependent.unit;
         let orders_copies = self.is_every_copy(unit, link.roles[0]) && !is_mirror(self.cib, unit);
         let (is_mandatory, drafts) = (self.is_mandatory(link), &mut self.plan.drafts);

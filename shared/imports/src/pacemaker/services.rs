@@ -11,8 +11,8 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::agents::{Part, guest, is_about_cib, is_mirror, report_unused};
-use super::cib::{Cib, Primitive, Shape};
+use super::agents::{PrimitiveMapping, guest, is_about_cib, is_mirror, report_unused};
+use super::cib::{Cib, CloneKind, Primitive};
 use super::plan::{Draft, Kind, Plan};
 use super::values::{add_scores, get, score, switch};
 use super::{properties, recovery};
@@ -25,7 +25,7 @@ use crate::specs::{self, chain, label, resource};
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Builder<'a> {
     pub(super) cib: &'a Cib,
-    pub(super) parts: &'a [Part],
+    pub(super) parts: &'a [PrimitiveMapping],
     pub(super) plan: &'a Plan,
     pub(super) nodes: &'a [NodeName],
     pub(super) has_targets: bool,
@@ -91,8 +91,8 @@ impl<'a> Builder<'a> {
 
     fn specs(self, draft: &'a Draft) -> impl Iterator<Item = &'a ResourceSpec> {
         draft.order.iter().filter_map(move |member| match &self.parts[*member] {
-            Part::Resource(spec) => Some(spec),
-            Part::Elsewhere | Part::Needless | Part::Missing => None,
+            PrimitiveMapping::Resource(spec) => Some(spec),
+            PrimitiveMapping::Elsewhere | PrimitiveMapping::Needless | PrimitiveMapping::Missing => None,
         })
     }
 
@@ -235,7 +235,7 @@ impl<'a> Builder<'a> {
             }
             report_unused(primitive.parameters.keys().filter(|name| is_about_cib(name)), primitive, ledger);
         }
-        let is_promotable = self.cib.units[primitive.unit].shape == Shape::Promotable;
+        let is_promotable = self.cib.units[primitive.unit].shape == CloneKind::Promotable;
         if is_promotable && primitive.agent == "drbd" && nodes > 2 {
             ledger.changed(item, "restrict its failover domain to the two nodes of the DRBD resource");
         }

@@ -1,7 +1,7 @@
 //! The attributes that agents have set under Pacemaker. Some agents set a promotion score only when a copy starts, so
 //! the scores must survive a take-over.
 
-use shared::attributes::{Change, Scope};
+use shared::attributes::{AttributeChange, Scope};
 use shared::conf::{Document, ElementId};
 
 /// Pacemaker's own entries in the status of a node begin like this.
@@ -9,7 +9,7 @@ const BOOKKEEPING: [&str; 6] = ["#", "fail-count-", "last-failure-", "probe_comp
 
 /// The attributes of one node that last until its reboot, and those of the cluster. The import has the permanent ones.
 /// `cib` is the output of `cibadmin --query`.
-pub fn agent_attributes(cib: &str, node: &str) -> Vec<Change> {
+pub fn agent_attributes(cib: &str, node: &str) -> Vec<AttributeChange> {
     let document = Document::parse(cib).0;
     let has = |element: &ElementId, name: &str, value: &str| document.attribute(*element, name) == Some(value);
     let states = document.select("/cib/status/node_state").into_iter().filter(|state| has(state, "uname", node));
@@ -22,7 +22,7 @@ pub fn agent_attributes(cib: &str, node: &str) -> Vec<Change> {
         for pair in document.descendants(holder).into_iter().filter(|element| document.name(*element) == "nvpair") {
             let [name, value] =
                 ["name", "value"].map(|key| document.attribute(pair, key).unwrap_or_default().to_owned());
-            changes.push(Change { scope: scope.clone(), name, value: Some(value) });
+            changes.push(AttributeChange { scope: scope.clone(), name, value: Some(value) });
         }
     }
     changes.retain(|change| change.check().is_ok() && !BOOKKEEPING.iter().any(|own| change.name.starts_with(own)));
@@ -48,7 +48,8 @@ mod tests {
             state("n1"),
             state("n2")
         );
-        let change = |scope, name: &str, value: &str| Change { scope, name: name.into(), value: Some(value.into()) };
+        let change =
+            |scope, name: &str, value: &str| AttributeChange { scope, name: name.into(), value: Some(value.into()) };
         let expected =
             [change(Scope::Boot("n1".into()), "master-db", "of n1"), change(Scope::Cluster, "db_REPL_INFO", "n2")];
         assert_eq!(agent_attributes(&cib, "n1"), expected);

@@ -3,7 +3,7 @@
 mod keepalived;
 mod pacemaker;
 
-use imports::report::{Fate, Outcome};
+use imports::report::{LineOutcome, Outcome};
 use imports::{Answers, Import};
 
 /// The new cluster.conf, which must be valid.
@@ -29,7 +29,7 @@ fn assert_values(import: &Import, table: &[(&str, &str, &[&str])]) {
 
 /// Checks the outcome and the reason of the first line that begins with `text`.
 fn assert_line(import: &Import, text: &str, outcome: Outcome, reason: &str) {
-    let line: Option<&Fate> = import.report.lines.iter().find(|line| line.text.starts_with(text));
+    let line: Option<&LineOutcome> = import.report.lines.iter().find(|line| line.text.starts_with(text));
     assert!(line.is_some_and(|line| line.outcome == outcome && line.reason.contains(reason)), "{text}: {line:?}");
 }
 

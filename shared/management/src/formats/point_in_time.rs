@@ -37,7 +37,7 @@ const ZONES: [(i64, &str); 25] = [
     (780, "nzdt"),
 ];
 
-enum Fault {
+enum TimeError {
     Invalid,
     DayOrMonth,
     Zone,
@@ -62,19 +62,19 @@ pub fn read(text: &str, clock: Clock) -> Result<u64, Sentence> {
     let plain = text.to_ascii_lowercase().replace(['年', '月'], "-").replace(['日', ','], " ").replace('\u{ff1a}', ":");
     let plain = plain.split('[').next().unwrap_or_default().trim();
     let result = match plain == "now" || age_us(plain).is_some() || plain.parse::<u64>().is_ok() {
-        true => clock.read(plain).ok_or(Fault::Invalid),
+        true => clock.read(plain).ok_or(TimeError::Invalid),
         false => Parts::read(plain).and_then(|parts| parts.resolve(clock)),
     };
     result.map_err(|fault| match fault {
-        Fault::Invalid => sentence!("{text} is not a valid time; enter 2026-11-21 03:00:15+01:00, or latest", text),
-        Fault::DayOrMonth => sentence!("{text} is ambiguous; write the date as year-month-day", text),
-        Fault::Zone => {
+        TimeError::Invalid => sentence!("{text} is not a valid time; enter 2026-11-21 03:00:15+01:00, or latest", text),
+        TimeError::DayOrMonth => sentence!("{text} is ambiguous; write the date as year-month-day", text),
+        TimeError::Zone => {
             sentence!("{text} is ambiguous: several zones have this name. Use an offset such as +08:00", text)
         }
-        Fault::Repeated => {
+        TimeError::Repeated => {
             sentence!("{text} is ambiguous: the clocks were set back. Add an offset such as +01:00", text)
         }
-        Fault::Skipped => sentence!("{text} does not exist: the clocks were set forward", text),
+        TimeError::Skipped => sentence!("{text} does not exist: the clocks were set forward", text),
     })
 }
 
@@ -82,12 +82,12 @@ fn number_in(names: &str, word: &str) -> Option<u64> {
     names.split(' ').zip(1..).find(|(name, _)| word.len() >= 3 && name.starts_with(word)).map(|(_, number)| number)
 }
 
-fn set<T>(part: &mut Option<T>, value: T) -> Result<(), Fault> {
-    part.replace(value).map_or(Ok(()), |_| Err(Fault::Invalid))
+fn set<T>(part: &mut Option<T>, value: T) -> Result<(), TimeError> {
+    part.replace(value).map_or(Ok(()), |_| Err(TimeError::Invalid))
 }
 
 impl Parts {
-    fn read(text: &str) -> Result<Self, Fault> {
+    fn read(text: &str) -> Result<Self, TimeError> {
         let mut parts = Self::default();
         for word in text.split_whitespace() {
             if !word.starts_with(|first: char| first.is_ascii_digit()) {
@@ -104,7 +104,7 @@ impl Parts {
         Ok(parts)
     }
 
-    fn add_date(&mut self, word: &str) -> Result<(), Fault> {
+    fn add_date(&mut self, word: &str) -> Result<(), TimeError> {
         let numbers: Option<Vec<u64>> = word.split_terminator(['-', '/', '.']).map(|it| it.parse().ok()).collect();
         let (year, month, day) = match numbers.unwrap_or_default()[..] {
             [year @ 1970..10_000] => return set(&mut self.year, year),
@@ -112,21 +112,21 @@ impl Parts {
             [year @ 1970..10_000, month, day] => (year, month, day),
             [day, month, year @ 1970..10_000] if day > 12 || day == month || word.contains('.') => (year, month, day),
             [month, day @ 13..32, year @ 1970..10_000] => (year, month, day),
-            [_, _, _] => return Err(Fault::DayOrMonth),
-            _ => return Err(Fault::Invalid),
+            [_, _, _] => return Err(TimeError::DayOrMonth),
+            _ => return Err(TimeError::Invalid),
         };
         set(&mut self.year, year).and(set(&mut self.month, month)).and(set(&mut self.day, day))
     }
 
-    fn add_clock(&mut self, word: &str) -> Result<(), Fault> {
+    fn add_clock(&mut self, word: &str) -> Result<(), TimeError> {
         let end = word.find(|letter| !matches!(letter, '0'..='9' | ':' | '.'));
         let (clock, name) = word.split_at(end.unwrap_or(word.len()));
-        let (hour, rest) = clock.split_once(':').ok_or(Fault::Invalid)?;
-        set(&mut self.clock, (hour.parse().map_err(|_| Fault::Invalid)?, rest.to_owned()))?;
+        let (hour, rest) = clock.split_once(':').ok_or(TimeError::Invalid)?;
+        set(&mut self.clock, (hour.parse().map_err(|_| TimeError::Invalid)?, rest.to_owned()))?;
         self.add_name(name)
     }
 
-    fn add_name(&mut self, word: &str) -> Result<(), Fault> {
+    fn add_name(&mut self, word: &str) -> Result<(), TimeError> {
         if let Some(month) = number_in(MONTHS, word) {
             return set(&mut self.month, month);
         }
@@ -141,7 +141,7 @@ impl Parts {
                 let offset = zone_s(word).or_else(|| zone_s(word.strip_prefix("utc").or(word.strip_prefix("gmt"))?));
                 let offsets_s: Vec<i64> = named.map(|(minutes, _)| minutes * 60).chain(offset).collect();
                 if offsets_s.is_empty() || !self.offsets_s.is_empty() {
-                    return Err(Fault::Invalid);
+                    return Err(TimeError::Invalid);
                 }
                 self.offsets_s = offsets_s;
             }
@@ -171,19 +171,21 @@ impl Parts {
     }
 
     /// Of several offsets, the one counts that the local zone had at that time.
-    fn resolve(&self, clock: Clock) -> Result<u64, Fault> {
+    fn resolve(&self, clock: Clock) -> Result<u64, TimeError> {
         let local_s = |at_us: u64| (clock.offset_s)((at_us / SECOND_US).cast_signed());
         let at = |offset_s| self.at(offset_s, clock.now_us);
-        let near_us = at(0).ok_or(Fault::Invalid)?;
+        let near_us = at(0).ok_or(TimeError::Invalid)?;
         let (mut offsets_s, none) = match self.offsets_s[..] {
-            [offset_s] => return at(offset_s).ok_or(Fault::Invalid),
-            [] => (vec![local_s(near_us.saturating_sub(2 * DAY_US)), local_s(near_us + 2 * DAY_US)], Fault::Skipped),
-            _ => (self.offsets_s.clone(), Fault::Zone),
+            [offset_s] => return at(offset_s).ok_or(TimeError::Invalid),
+            [] => {
+                (vec![local_s(near_us.saturating_sub(2 * DAY_US)), local_s(near_us + 2 * DAY_US)], TimeError::Skipped)
+            }
+            _ => (self.offsets_s.clone(), TimeError::Zone),
         };
         offsets_s.dedup();
         let mut times = offsets_s.into_iter().filter_map(|offset_s| at(offset_s).filter(|it| local_s(*it) == offset_s));
         let first = times.next().ok_or(none)?;
-        times.next().map_or(Ok(first), |_| Err(Fault::Repeated))
+        times.next().map_or(Ok(first), |_| Err(TimeError::Repeated))
     }
 }
 

@@ -21,7 +21,7 @@ const NAMING: [&str; 4] = ["name", "ref", "address", "mountpoint"];
 
 /// What a secret belongs to. A mark is valid only in the same kind of place.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Spot {
+struct SecretScope {
     tag: String,
     attribute: String,
     /// Outside of a tag, or inside another attribute's value, where pages show the text.
@@ -30,9 +30,9 @@ struct Spot {
 
 /// The value of a secret attribute in the text of an XML document.
 #[derive(Debug)]
-struct Found {
+struct SecretSpan {
     span: Range<usize>,
-    spot: Spot,
+    spot: SecretScope,
     /// Name of the element, for the mark.
     owner: String,
 }
@@ -107,29 +107,29 @@ fn owner(tag: &str) -> Option<&str> {
 }
 
 /// The values of all secret attributes, including those in comments and malformed XML.
-fn find(text: &str) -> Vec<Found> {
+fn find(text: &str) -> Vec<SecretSpan> {
     let mut tags = Tags::new(text);
     let mut found = Vec::new();
     for (name, span) in secret::find(text).into_iter().filter(|(_, span)| !span.is_empty()) {
         let loose = !tags.read_to(span.start - 1);
-        let spot = Spot { tag: tags.tag.clone(), attribute: name.to_owned(), loose };
+        let spot = SecretScope { tag: tags.tag.clone(), attribute: name.to_owned(), loose };
         // Brackets and quotes in a secret must not count, because its mark has none.
         tags.read_to(span.start);
         tags.at = span.end;
-        found.push(Found { span, spot, owner: tags.owner.clone() });
+        found.push(SecretSpan { span, spot, owner: tags.owner.clone() });
     }
     found
 }
 
 /// The mark of each secret: its name, and a number if several have the same one.
-fn marks(found: &[Found]) -> Vec<String> {
+fn marks(found: &[SecretSpan]) -> Vec<String> {
     // A mark can be in a comment, where XML forbids two hyphens.
-    let name = |found: &Found| format!("{}.{}", found.owner, found.spot.attribute).replace("--", "_");
+    let name = |found: &SecretSpan| format!("{}.{}", found.owner, found.spot.attribute).replace("--", "_");
     let mut counts: BTreeMap<String, (usize, usize)> = BTreeMap::new();
     for one in found {
         counts.entry(name(one)).or_default().1 += 1;
     }
-    let mark = |one: &Found| {
+    let mark = |one: &SecretSpan| {
         let name = name(one);
         match counts.get_mut(&name) {
             Some((nth, count)) if *count > 1 => {
@@ -161,7 +161,7 @@ pub fn mark(text: &str) -> String {
 /// misplaced.
 pub fn put_back(edited: &str, base: &str) -> Result<String, Sentence> {
     let secrets = find(base);
-    let mut known: BTreeMap<String, &Found> = BTreeMap::new();
+    let mut known: BTreeMap<String, &SecretSpan> = BTreeMap::new();
     for (number, (one, mark)) in (1..).zip(secrets.iter().zip(marks(&secrets))) {
         // Earlier releases numbered the marks.
         known.insert(format!("{MARK}{number}]"), one);
@@ -192,7 +192,12 @@ fn is_mark(value: &str) -> bool {
 }
 
 /// Rejects marks outside secret attributes. Text that only resembles a mark is accepted.
-fn check_rest(edited: &str, part: Range<usize>, base: &str, known: &BTreeMap<String, &Found>) -> Result<(), Sentence> {
+fn check_rest(
+    edited: &str,
+    part: Range<usize>,
+    base: &str,
+    known: &BTreeMap<String, &SecretSpan>,
+) -> Result<(), Sentence> {
     for (at, _) in edited[part.clone()].match_indices(MARK) {
         let at = part.start + at;
         let rest = &edited[at + 1..part.end];

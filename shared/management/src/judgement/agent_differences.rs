@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::wire::api::AgentSummary;
 use shared::agents::packages::Distribution;
-use shared::conf::Loaded;
-use shared::conf::finding::{Finding, Place, Severity};
+use shared::conf::LoadedConf;
+use shared::conf::finding::{ConfLocation, Finding, Severity};
 use shared::conf::model::{Conf, Service};
 use shared::conf::validation;
 use shared::ids::{NodeName, ServiceName};
@@ -17,27 +17,27 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
 /// The agents of the nodes that answered, by name.
-pub type Installed = BTreeMap<NodeName, Vec<AgentSummary>>;
+pub type InstalledAgents = BTreeMap<NodeName, Vec<AgentSummary>>;
 
 /// The distribution of each node, if known.
 pub type Distributions = BTreeMap<NodeName, Distribution>;
 
 /// A required agent: where it is first used, its purpose, and the nodes that need it.
-struct Need {
+struct RequiredAgent {
     agent: String,
-    place: Place,
+    place: ConfLocation,
     what: Sentence,
     nodes: BTreeSet<NodeName>,
 }
 
 /// Reports every agent that is missing or different on a node that needs it. Skips nodes that are not in `installed`.
-pub fn differences(loaded: &Loaded, installed: &Installed, distributions: &Distributions) -> Vec<Finding> {
+pub fn differences(loaded: &LoadedConf, installed: &InstalledAgents, distributions: &Distributions) -> Vec<Finding> {
     needs(loaded).iter().flat_map(|need| check_need(need, installed, distributions)).collect()
 }
 
-fn needs(loaded: &Loaded) -> Vec<Need> {
+fn needs(loaded: &LoadedConf) -> Vec<RequiredAgent> {
     let Some(conf) = &loaded.conf else { return Vec::new() };
-    let mut needs: BTreeMap<String, Need> = BTreeMap::new();
+    let mut needs: BTreeMap<String, RequiredAgent> = BTreeMap::new();
     let services: BTreeMap<&ServiceName, &Service> =
         conf.services.iter().map(|service| (&service.name, service)).collect();
     // Every use of an agent within a service needs it on the same nodes.
@@ -48,7 +48,7 @@ fn needs(loaded: &Loaded) -> Vec<Need> {
         let nodes = service.map(|service| may_run(conf, service)).unwrap_or_default();
         let what = sentence!("{resource} of {service}", resource = question.resource, service = question.service);
         let agent = question.runner();
-        let need = Need { agent: agent.clone(), place: question.place, what, nodes: BTreeSet::new() };
+        let need = RequiredAgent { agent: agent.clone(), place: question.place, what, nodes: BTreeSet::new() };
         needs.entry(agent).or_insert(need).nodes.extend(nodes);
     }
     for device in loaded.document.select("/cluster/fencedevices/fencedevice") {
@@ -61,7 +61,7 @@ fn needs(loaded: &Loaded) -> Vec<Need> {
         let (place, what) = (loaded.document.place(device), sentence!("fence device {name}", name = attribute("name")));
         // Any surviving node may have to fence.
         let nodes = conf.nodes.iter().map(|node| node.name.clone()).collect();
-        needs.entry(agent.clone()).or_insert(Need { agent, place, what, nodes });
+        needs.entry(agent.clone()).or_insert(RequiredAgent { agent, place, what, nodes });
     }
     needs.into_values().collect()
 }
@@ -72,7 +72,7 @@ fn may_run(conf: &Conf, service: &Service) -> Vec<NodeName> {
     allowed.map(|node| node.name.clone()).collect()
 }
 
-fn check_need(need: &Need, installed: &Installed, distributions: &Distributions) -> Vec<Finding> {
+fn check_need(need: &RequiredAgent, installed: &InstalledAgents, distributions: &Distributions) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut tell = |rule: &str, text: Sentence, hint: &str| {
         let place = need.place.clone();

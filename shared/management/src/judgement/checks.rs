@@ -103,7 +103,7 @@ impl Finding {
 
 /// A node's clock compared with luci's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ClockSeen {
+pub struct ClockOffset {
     /// Negative if the node's clock is behind.
     pub ahead_ms: i64,
     /// Measurement error: half the round-trip time.
@@ -115,7 +115,7 @@ pub struct ClockSeen {
 pub struct NodeFacts {
     pub name: NodeName,
     pub report: Result<NodeReport, String>,
-    pub health: Result<(NodeHealth, ClockSeen), String>,
+    pub health: Result<(NodeHealth, ClockOffset), String>,
     /// Whether luci has the list of its agents.
     pub has_agents: bool,
     /// `None` if luci does not know the configuration.
@@ -501,7 +501,7 @@ mod tests {
         NodeFacts {
             name: name.into(),
             report: Ok(report()),
-            health: Ok((health, ClockSeen { ahead_ms: 3, within_ms: 1 })),
+            health: Ok((health, ClockOffset { ahead_ms: 3, within_ms: 1 })),
             has_agents: true,
             has_fence_method: Some(true),
         }
@@ -662,7 +662,7 @@ mod tests {
         let clocks = |ahead: [i64; 3], within_ms| {
             found(|facts| {
                 for (node, ahead_ms) in facts.nodes.iter_mut().zip(ahead) {
-                    node.health.as_mut().unwrap().1 = ClockSeen { ahead_ms, within_ms };
+                    node.health.as_mut().unwrap().1 = ClockOffset { ahead_ms, within_ms };
                 }
             })
             .len()

@@ -10,7 +10,7 @@ use shared::status::{
 use shared::text::shell_word;
 
 /// One fault of one node.
-pub(super) struct Lack<'a> {
+pub(super) struct PrerequisiteProblem<'a> {
     /// The code of its diagnosis.
     pub(super) code: &'static str,
     /// The folder or the project.
@@ -24,7 +24,7 @@ pub(super) struct Lack<'a> {
 }
 
 /// None for a copy that catches up by itself, or whose node is offline.
-pub(super) fn lacks(service: &ServiceStatus) -> Vec<Lack<'_>> {
+pub(super) fn lacks(service: &ServiceStatus) -> Vec<PrerequisiteProblem<'_>> {
     let of_folders = service.folders.iter().flat_map(|it| it.copies.iter().filter_map(move |copy| of_copy(it, copy)));
     let of_applications = service
         .applications
@@ -33,7 +33,7 @@ pub(super) fn lacks(service: &ServiceStatus) -> Vec<Lack<'_>> {
     of_folders.chain(of_applications).collect()
 }
 
-fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Lack<'a>> {
+fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<PrerequisiteProblem<'a>> {
     let (name, node, word) = (folder.name.as_str(), &copy.node, shell_word(&folder.name));
     let outdated = || sentence!("The copy of the folder {name} on {node} may lack writes", name, node);
     let (code, summary, advice, command) = match (copy.report.state, folder.protection()) {
@@ -81,10 +81,14 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Lack<'a
         ),
         _ => return None,
     };
-    Some(Lack { code, name, node, summary, advice, command })
+    Some(PrerequisiteProblem { code, name, node, summary, advice, command })
 }
 
-fn of_fault<'a>(service: &ServiceStatus, name: &'a str, NodeFault { node, fault }: &'a NodeFault) -> Option<Lack<'a>> {
+fn of_fault<'a>(
+    service: &ServiceStatus,
+    name: &'a str,
+    NodeFault { node, fault }: &'a NodeFault,
+) -> Option<PrerequisiteProblem<'a>> {
     let project = if service.applications.len() > 1 { format!(" project={name}") } else { String::new() };
     let update = |images: &str| {
         Some(format!(
@@ -115,5 +119,5 @@ fn of_fault<'a>(service: &ServiceStatus, name: &'a str, NodeFault { node, fault 
         }
         ApplicationFault::NotCopied | ApplicationFault::Unknown => return None,
     };
-    Some(Lack { code, name, node, summary, advice, command })
+    Some(PrerequisiteProblem { code, name, node, summary, advice, command })
 }

@@ -9,7 +9,7 @@ pub mod schemas;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use shared::agents::metadata::Complaint;
+use shared::agents::metadata::ParameterProblem;
 use shared::agents::packages::Distribution;
 use shared::conf::delta::Delta;
 use shared::conf::finding::Finding;
@@ -30,9 +30,9 @@ pub mod path {
     /// The start of ricci's error for an unknown path, which means that ricci is older than the client. Every release
     /// uses it.
     pub const NONE: &str = "there is no path ";
-    /// GET, open → `Alive`.
+    /// GET, open → `RicciInfo`.
     pub const ALIVE: &str = "/v1/alive";
-    /// POST `PairRequest`, open → `Paired`. DELETE: unpair the client.
+    /// POST `PairRequest`, open → `PairResponse`. DELETE: unpair the client.
     pub const PAIR: &str = "/v1/pair";
     /// GET → `NodeReport`.
     pub const NODE: &str = "/v1/node";
@@ -42,7 +42,7 @@ pub mod path {
     pub const DIAGNOSIS: &str = "/v1/diagnosis";
     /// POST `PeerQuestion`, open → `PeerAnswer`: the facts of this node, for a node with the same corosync key.
     pub const PEER_FACTS: &str = "/v1/diagnosis/facts";
-    /// POST `RepairNode` → `Repaired`: replaces cluster.conf and the key of this node, whatever they hold.
+    /// POST `RepairNode` → `RepairResult`: replaces cluster.conf and the key of this node, whatever they hold.
     pub const CLUSTER_REPAIR: &str = "/v1/cluster/repair";
     /// POST `InspectServer` → `ServerFacts`: how a server is installed and configured on this node.
     pub const SERVER_INSPECTION: &str = "/v1/servers/inspection";
@@ -58,7 +58,7 @@ pub mod path {
     pub const PROJECT: &str = "/v1/applications/project";
     /// POST `HostNeeds` → `HostFacts`: whether this node can run a project.
     pub const APPLICATION_INSPECTION: &str = "/v1/applications/inspection";
-    /// POST `ApplicationStep` → `ApplicationDone`: prepares a project for the cluster, or updates its images.
+    /// POST `ApplicationStep` → `ApplicationStepResult`: prepares a project for the cluster, or updates its images.
     pub const APPLICATION_STEP: &str = "/v1/applications/step";
     /// POST `ImagesQuestion`, open → the output of `docker save`, for a node with the same corosync key.
     pub const PEER_IMAGES: &str = "/v1/applications/images";
@@ -74,7 +74,7 @@ pub mod path {
     pub const BACKUP_WORK: &str = "/v1/databases/backups/work";
     /// GET → `NodeStorage`: disks, volume groups and iSCSI sessions of this node.
     pub const STORAGE: &str = "/v1/storage";
-    /// POST `Inspect` → `Inspection`: examines the disk and the mount point of a new file system.
+    /// POST `InspectionRequest` → `Inspection`: examines the disk and the mount point of a new file system.
     pub const STORAGE_INSPECTION: &str = "/v1/storage/inspection";
     /// POST `StorageStep` → `StorageStepDone`.
     pub const STORAGE_STEP: &str = "/v1/storage/step";
@@ -106,7 +106,7 @@ pub mod path {
     pub const REQUEST: &str = "/v1/requests/{id}";
     /// GET → `ConfDocument`. PUT `PutConf` → 202 `ConfAccepted`, or 422 `Problem` with findings.
     pub const CONF: &str = "/v1/conf";
-    /// POST `CheckConf` → `Checked`.
+    /// POST `CheckConf` → `CheckConfResponse`.
     pub const CONF_CHECK: &str = "/v1/conf/check";
     pub const CONF_TRY: &str = "/v1/conf/try";
     /// POST `CheckConf` → `ConfPreview`: the effect on services. Nothing is saved.
@@ -155,7 +155,7 @@ pub mod path {
     pub const REBOOT: &str = "/v1/reboot";
     /// GET → `NodePackages`. POST `UpdatePackages` → 202: update all packages, if this node allows it.
     pub const PACKAGE_UPDATE: &str = "/v1/packages/update";
-    /// POST `FenceTest` → `FenceTested`.
+    /// POST `FenceTest` → `FenceTestResponse`.
     pub const FENCE_TEST: &str = "/v1/fence/test";
     /// GET → `RunningTimes`.
     pub const COROSYNC_TIMES: &str = "/v1/corosync/times";
@@ -163,7 +163,7 @@ pub mod path {
     pub const FENCE_HARDWARE: &str = "/v1/fence/hardware";
     /// POST `GuestQuery` → `GuestList`.
     pub const FENCE_GUESTS: &str = "/v1/fence/guests";
-    /// POST `WatchdogTest` → `FenceTested`, when the node has reset.
+    /// POST `WatchdogTest` → `FenceTestResponse`, when the node has reset.
     pub const WATCHDOG_TEST: &str = "/v1/fence/watchdog-test";
     /// GET → `Vec<AgentSummary>`: resource agents installed on this node.
     pub const RESOURCE_AGENTS: &str = "/v1/agents/resource";
@@ -177,7 +177,7 @@ pub mod path {
     pub const RESOURCE_AGENT_SCHEMA: &str = "/v1/agents/resource/{name}/schema";
     /// GET → `AgentSchema` of a fence agent.
     pub const FENCE_AGENT_SCHEMA: &str = "/v1/agents/fence/{name}/schema";
-    /// POST `ValidateAgent` → `Validated`: checks the parameters against the schema and with the agent.
+    /// POST `ValidateAgent` → `ValidateAgentResponse`: checks the parameters against the schema and with the agent.
     pub const RESOURCE_AGENT_VALIDATE: &str = "/v1/agents/resource/{name}/validate";
     /// GET → `Vec<LogLine>`. Query: `lines` (default 200).
     pub const LOG: &str = "/v1/log";
@@ -197,7 +197,8 @@ pub mod path {
 
 /// Whether ricci is running, for all clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Alive {
+#[schemars(rename = "Alive")]
+pub struct RicciInfo {
     /// Always `ricci`.
     pub program: String,
     pub version: String,
@@ -229,7 +230,8 @@ impl std::fmt::Debug for PairRequest {
 
 /// The node after a successful pairing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Paired {
+#[schemars(rename = "Paired")]
+pub struct PairResponse {
     pub hostname: String,
     pub boot_id: BootId,
     /// Name of the cluster in the node's cluster.conf, if any.
@@ -421,7 +423,8 @@ pub struct CheckConf {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Checked {
+#[schemars(rename = "Checked")]
+pub struct CheckConfResponse {
     pub findings: Vec<Finding>,
 }
 
@@ -564,7 +567,8 @@ pub enum FenceTestAction {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct FenceTested {
+#[schemars(rename = "FenceTested")]
+pub struct FenceTestResponse {
     pub succeeded: bool,
     pub code: Option<i32>,
     pub output: String,
@@ -597,16 +601,18 @@ pub struct ValidateAgent {
 
 /// The result of a validation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Validated {
+#[schemars(rename = "Validated")]
+pub struct ValidateAgentResponse {
     /// Errors according to the schema.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<ParameterProblem>,
     /// The result of the agent on this node; `None` if it does not support `validate-all`.
-    pub said: Option<AgentSaid>,
+    pub said: Option<AgentOutput>,
 }
 
 /// The response of an agent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct AgentSaid {
+#[schemars(rename = "AgentSaid")]
+pub struct AgentOutput {
     /// 0: valid. `None`: timeout.
     pub code: Option<i32>,
     /// Secrets masked.
@@ -670,7 +676,7 @@ pub struct FailService {
 /// What a step did, for the administrator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "StorageStepDone")]
-pub struct StepDone {
+pub struct StorageStepResult {
     #[serde(flatten)]
     pub text: Text,
 }

@@ -90,14 +90,14 @@ pub struct NodeLog {
 
 /// A message with its origin.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
+pub struct JournalRecord {
     pub entry: LogEntry,
     /// The unit that wrote the message, or that systemd wrote about.
     pub unit: String,
     pub cgroup: String,
 }
 
-impl Record {
+impl JournalRecord {
     /// Reads a line of `journalctl --output=json`.
     pub fn parse(line: &[u8]) -> Option<Self> {
         let fields: Value = serde_json::from_slice(line).ok()?;
@@ -147,7 +147,7 @@ pub struct Selection {
     kernel: bool,
     mask: Mask,
     /// Newest first.
-    pending: Vec<Record>,
+    pending: Vec<JournalRecord>,
     log: NodeLog,
     bytes: usize,
 }
@@ -199,7 +199,7 @@ impl Selection {
     }
 
     /// Returns false when the log is full.
-    pub fn take(&mut self, record: Record) -> bool {
+    pub fn take(&mut self, record: JournalRecord) -> bool {
         self.pending.push(record);
         self.pending.len() < PENDING_MAX || self.release(PENDING_MAX - CONTEXT_RECORDS)
     }
@@ -217,11 +217,11 @@ impl Selection {
                 }
             }
         }
-        let released: Vec<Record> = self.pending.drain(..count).collect();
+        let released: Vec<JournalRecord> = self.pending.drain(..count).collect();
         self.log.older_us.is_none() && released.into_iter().all(|record| self.select(record))
     }
 
-    fn select(&mut self, record: Record) -> bool {
+    fn select(&mut self, record: JournalRecord) -> bool {
         let at_us = record.entry.at_us;
         let is_routine = self.query.problems && record.entry.level == LogLevel::Info;
         if is_routine || !self.query.period.contains(at_us) || !self.concerns(&record) {
@@ -255,7 +255,7 @@ impl Selection {
     }
 
     /// Lines about membership, quorum and fencing concern every service.
-    fn concerns(&self, record: &Record) -> bool {
+    fn concerns(&self, record: &JournalRecord) -> bool {
         let Some(service) = &self.query.service else { return true };
         if let Some((_, below)) = record.cgroup.split_once(SERVICE_CGROUPS) {
             return below.split('/').next() == Some(self.cgroup.as_str());
@@ -330,16 +330,16 @@ mod tests {
         <service name="web"><systemd unit="nginx"/></service><service name="web2"><systemd unit="redis"/></service>
         </rm></cluster>"#;
 
-    fn record(at_us: u64, unit: &str, text: &str) -> Record {
+    fn record(at_us: u64, unit: &str, text: &str) -> JournalRecord {
         let entry = LogEntry { at_us, program: "p".into(), level: LogLevel::Info, text: text.into() };
-        Record { entry, unit: unit.into(), cgroup: String::new() }
+        JournalRecord { entry, unit: unit.into(), cgroup: String::new() }
     }
 
     fn selection(query: &LogQuery) -> Selection {
         Selection::new(query, shared::conf::load_view(CONF).as_ref(), Mask::of(["hunter2"]))
     }
 
-    fn read(query: &LogQuery, records: Vec<Record>) -> NodeLog {
+    fn read(query: &LogQuery, records: Vec<JournalRecord>) -> NodeLog {
         let mut selection = selection(query);
         let _complete = records.into_iter().all(|record| selection.take(record));
         selection.finish()
@@ -354,7 +354,7 @@ mod tests {
         let query = LogQuery { service: Some("service:web".into()), lines: 20, ..LogQuery::default() };
         let arguments = selection(&query).arguments().join(" ");
         assert!(arguments.contains(" _SYSTEMD_UNIT=nginx.service") && !arguments.contains("redis"), "{arguments}");
-        let agent = |at_us, service: &str| Record {
+        let agent = |at_us, service: &str| JournalRecord {
             cgroup: format!("/system.slice/rgmanager.service/cluster-services/{service}/ip:a"),
             ..record(at_us, "rgmanager.service", "x")
         };
@@ -407,7 +407,10 @@ mod tests {
         let line = br#"{"__REALTIME_TIMESTAMP":"17","PRIORITY":"4","SYSLOG_IDENTIFIER":["a","b"],"MESSAGE":[104,255],
             "_PID":"1","UNIT":"nginx.service","_SYSTEMD_UNIT":"init.scope"}"#;
         let entry = LogEntry { at_us: 17, program: "a".into(), level: LogLevel::Warning, text: "h\u{fffd}".into() };
-        assert_eq!(Record::parse(line), Some(Record { entry, unit: "nginx.service".into(), cgroup: String::new() }));
+        assert_eq!(
+            JournalRecord::parse(line),
+            Some(JournalRecord { entry, unit: "nginx.service".into(), cgroup: String::new() })
+        );
     }
 
     #[test]

@@ -125,7 +125,7 @@ pub struct Profile {
     /// The best one for a client check first.
     pub ports: Vec<Port>,
     /// Where it keeps data; the most likely folder first.
-    pub folders: Vec<Data>,
+    pub folders: Vec<DataDirectory>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -158,7 +158,7 @@ impl Profile {
 
 impl ServerFacts {
     /// The folders of the server, then those of the further units.
-    pub fn folders(&self) -> impl Iterator<Item = &Data> {
+    pub fn folders(&self) -> impl Iterator<Item = &DataDirectory> {
         let known = self.settings.iter().filter_map(|settings| settings.data.as_ref());
         known.chain(self.profiles().flat_map(|profile| &profile.folders))
     }
@@ -168,7 +168,7 @@ impl ServerFacts {
     }
 
     /// The data that a disk at this mount point is to hold.
-    pub fn data_at(&self, mountpoint: &str) -> Option<&Data> {
+    pub fn data_at(&self, mountpoint: &str) -> Option<&DataDirectory> {
         let known = self.settings.as_ref().and_then(|settings| settings.data.as_ref());
         known.or_else(|| self.folders().find(|data| Path::new(&data.directory).starts_with(mountpoint)))
     }
@@ -194,7 +194,7 @@ pub struct Settings {
     /// `0.0.0.0` and `::` stand for all addresses of their family.
     pub addresses: Vec<IpAddr>,
     /// `None` for file servers, which get a new directory.
-    pub data: Option<Data>,
+    pub data: Option<DataDirectory>,
     pub login: Login,
     /// A power failure loses writes that the server has acknowledged.
     pub loses_writes: bool,
@@ -203,7 +203,8 @@ pub struct Settings {
 /// Where a server stores its data.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
-pub struct Data {
+#[schemars(rename = "Data")]
+pub struct DataDirectory {
     pub directory: String,
     /// The directory or one of its parents: where a disk for the data belongs.
     pub mountpoint: String,

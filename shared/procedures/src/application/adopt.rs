@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use management::formats::commands;
 use management::judgement::checks::Severity;
 use management::setup::applications::{
-    ApplicationStep, Data, Found, NewApplication, Tags, Wanted, edits, selection, store,
+    ApplicationSpec, ApplicationStep, DataSharing, InspectedProject, NewApplication, Tags, edits, selection, store,
 };
 use management::setup::folders::{self, FolderQuery, Layout};
 use management::setup::review::Review;
@@ -31,9 +31,9 @@ use crate::database::{digest, require_in_service, require_same};
 use crate::entries::nodes_of;
 use crate::failure::{Failure, Result, outdated};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::Start;
-use crate::task::Note;
+use crate::task::NoteKey;
 use crate::{folder, guard};
 
 /// For a project that starts beside a running one.
@@ -60,7 +60,7 @@ pub struct AddApplication {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     others: Vec<(Application, Tags)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    joins: Option<Joins>,
+    joins: Option<DirectoryLocation>,
     /// The source first.
     nodes: Vec<NodeName>,
     /// `None`: no folder is created.
@@ -72,7 +72,7 @@ pub struct AddApplication {
 /// Where the directory of a project is that joins a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Joins {
+enum DirectoryLocation {
     OnAllNodes,
     OnOwner,
 }
@@ -87,18 +87,18 @@ enum Progress {
     Saving,
 }
 
-fn progress<'a>(ctx: &'a Context<'_>) -> Note<'a> {
-    Note::OfStep(Step::Move.name(), ctx.step.node.as_ref())
+fn progress<'a>(ctx: &'a Context<'_>) -> NoteKey<'a> {
+    NoteKey::OfStep(Step::Move.name(), ctx.step.node.as_ref())
 }
 
 /// The folder, if the data is replicated.
 async fn review_data(
     cluster: &dyn Cluster,
-    wanted: &Wanted,
+    wanted: &ApplicationSpec,
     conf: &Conf,
     found: &Survey,
 ) -> Result<(Review, Option<Layout>)> {
-    let Data::Replicated(folder) = &wanted.data else { return Ok((Review::default(), None)) };
+    let DataSharing::Replicated(folder) = &wanted.data else { return Ok((Review::default(), None)) };
     let mut folder = folder.clone();
     folder.source = Some(found.source.clone());
     let query = FolderQuery { name: folder.name.clone(), mountpoint: Some(folder.mountpoint.clone()) };
@@ -111,7 +111,10 @@ fn listed<'a>(names: impl IntoIterator<Item = &'a String>) -> Option<String> {
     Some(Vec::from_iter(names.into_iter().map(String::as_str)).join(", ")).filter(|text| !text.is_empty())
 }
 
-fn changes_of_project(node: &NodeName, Found { application, project, .. }: &Found) -> Vec<Sentence> {
+fn changes_of_project(
+    node: &NodeName,
+    InspectedProject { application, project, .. }: &InspectedProject,
+) -> Vec<Sentence> {
     let (path, started) = (application.data_folder(), selection::started(project, application));
     let needed = if application.needed.is_empty() { started.clone() } else { selection::needed(project, application) };
     let all = [
@@ -131,12 +134,14 @@ fn changes_of_project(node: &NodeName, Found { application, project, .. }: &Foun
     all.into_iter().flatten().collect()
 }
 
-fn changes(wanted: &Wanted, survey: &Survey) -> Vec<Sentence> {
+fn changes(wanted: &ApplicationSpec, survey: &Survey) -> Vec<Sentence> {
     let (node, address, name) = (&survey.source, &wanted.address, &wanted.name);
     let nodes = listed(wanted.nodes.iter().filter(|it| *it != node).map(|it| &it.0));
     let mut all = Vec::from_iter(nodes.map(|nodes| sentence!("Copy the images from {node} to {nodes}", node, nodes)));
     all.extend(survey.projects().flat_map(|found| changes_of_project(node, found)));
-    all.extend(matches!(wanted.data, Data::Replicated(_)).then(|| folders::words::copy_in(wanted.folder(), node)));
+    all.extend(
+        matches!(wanted.data, DataSharing::Replicated(_)).then(|| folders::words::copy_in(wanted.folder(), node)),
+    );
     let names = listed(survey.projects().map(|it| &it.application.project)).unwrap_or_default();
     all.push(match (wanted.joins, survey.others.is_empty()) {
         (true, _) => sentence!("Add {names} to the service {name}, whose containers keep running", names, name),
@@ -163,11 +168,13 @@ impl AddApplication {
         let text = cluster.conf().await?;
         let conf = model(&text)?;
         let mut wanted = entries.parse(&conf)?;
-        let joins = wanted.joins.then(|| if wanted.data == Data::Shared { Joins::OnAllNodes } else { Joins::OnOwner });
+        let joins = wanted.joins.then(|| {
+            if wanted.data == DataSharing::Shared { DirectoryLocation::OnAllNodes } else { DirectoryLocation::OnOwner }
+        });
         if let Some(service) = entries.joined(&conf) {
             let owner = owner(cluster, &service.name).await?;
             wanted.nodes = nodes_of(&conf, std::slice::from_ref(&service.name));
-            wanted.source = Some(owner).filter(|_| joins == Some(Joins::OnOwner)).or(wanted.source);
+            wanted.source = Some(owner).filter(|_| joins == Some(DirectoryLocation::OnOwner)).or(wanted.source);
         }
         require_in_service(cluster, &wanted.nodes).await?;
         let survey = match Box::pin(Survey::take(cluster, &wanted, &conf)).await? {
@@ -225,7 +232,8 @@ impl AddApplication {
 
     async fn copy_images(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         // Proves that a shared directory is the same on all nodes.
-        let mark = (self.layout.is_none() && self.joins != Some(Joins::OnOwner)).then(|| ctx.task.id().to_owned());
+        let mark =
+            (self.layout.is_none() && self.joins != Some(DirectoryLocation::OnOwner)).then(|| ctx.task.id().to_owned());
         let mut texts = Vec::new();
         for (application, tags) in [self.others.clone(), vec![(self.application.clone(), self.tags.clone())]].concat() {
             let (from, mark) = (self.nodes.iter().take(1).cloned().collect(), mark.clone());
@@ -366,8 +374,8 @@ impl Procedure for AddApplication {
         images.into_iter().chain(folder).chain([Stage::on(Step::Move, source), Stage::once(Step::Start)]).collect()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
@@ -388,7 +396,7 @@ impl Procedure for AddApplication {
         }
         if let Some(joins) = self.joins
             && owner(ctx.cluster, &self.service.name).await? != *ctx.node()?
-            && joins == Joins::OnOwner
+            && joins == DirectoryLocation::OnOwner
         {
             return Err(outdated());
         }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use management::setup::applications::edits::Configured;
+use management::setup::applications::edits::ConfiguredProject;
 use management::setup::applications::{ApplicationStep, edits};
 use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, NONE_NEEDED};
@@ -21,7 +21,7 @@ use crate::context::{Context, saved};
 use crate::failure::{Failure, Result, outdated};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Leaving {
+pub(super) struct LeavingProject {
     service: ServiceName,
     resource: ResourceName,
     pub(super) application: Application,
@@ -35,11 +35,11 @@ pub(super) fn owner<'a>(view: &'a View, service: &ServiceName) -> Option<&'a Nod
     own.owner.as_ref().filter(|_| own.state == ServiceState::Started && !own.frozen)
 }
 
-impl Leaving {
+impl LeavingProject {
     pub(super) fn plan(
         view: &View,
         service: &Service,
-        Configured { resource, application, .. }: Configured,
+        ConfiguredProject { resource, application, .. }: ConfiguredProject,
     ) -> Result<Self> {
         let (name, Application { project, directory, needed, .. }) = (service.name.bare(), &application);
         let Some(owner) = owner(view, &service.name).cloned() else {

@@ -22,7 +22,7 @@ use crate::entries::nodes_of;
 use crate::failure::{Failure, Result, outdated};
 use crate::folder;
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::Start;
 
 steps! {
@@ -157,8 +157,8 @@ impl Procedure for MoveVolumes {
         [Step::Move, Step::Start].map(|step| Stage::at(step, &self.owner)).into()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {

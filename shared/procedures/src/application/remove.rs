@@ -18,7 +18,7 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::tree::start_order;
 
-use super::leave::Leaving;
+use super::leave::LeavingProject;
 use super::{run_each, with_advice};
 use crate::cluster::{Cluster, View, check_edits, model};
 use crate::context::{Context, saved};
@@ -26,7 +26,7 @@ use crate::database::{digest, require_same};
 use crate::entries::nodes_of;
 use crate::failure::{Failure, Result, outdated};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::{folder, guard};
 
 /// For the fencing of a node that has just failed.
@@ -50,7 +50,7 @@ pub struct RemoveApplication {
     folder: Option<Folder>,
     /// If only one of several projects leaves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    leaving: Option<Box<Leaving>>,
+    leaving: Option<Box<LeavingProject>>,
     /// The `digest` of the review.
     accepted: String,
 }
@@ -114,7 +114,7 @@ impl RemoveApplication {
         let found = edits::find(&conf, service, project);
         let found = found.ok_or_else(|| Failure::NoSuch { what: "application", name: project.to_owned() })?;
         if !project.is_empty() && Application::all_of(own).count() > 1 {
-            let leaving = Leaving::plan(&cluster.view().await, own, found)?;
+            let leaving = LeavingProject::plan(&cluster.view().await, own, found)?;
             let review =
                 Review { changes: leaving.changes().into_iter().map(Text::from).collect(), ..Review::default() };
             let plan = Self {
@@ -285,8 +285,8 @@ impl Procedure for RemoveApplication {
         [Stage::on(Step::Move, keeper), Stage::on(Step::Start, keeper)].into_iter().chain(free).collect()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use futures_util::future::join_all;
-use management::setup::applications::{Data, Found, HostNeeds, StoreFacts, Wanted, store};
+use management::setup::applications::{ApplicationSpec, DataSharing, HostNeeds, InspectedProject, StoreFacts, store};
 use management::setup::review::{Finding, warning};
 use shared::conf::compose::{Application, NO_STORE, store_beside};
 use shared::conf::model::{Conf, Service};
@@ -87,11 +87,11 @@ impl Search<'_> {
         }
     }
 
-    async fn by_default(&self, wanted: &Wanted, conf: &Conf) -> Result<Option<String>> {
+    async fn by_default(&self, wanted: &ApplicationSpec, conf: &Conf) -> Result<Option<String>> {
         let beside = [wanted.folder(), &self.application.directory].map(|it| store_beside(it));
         match (conf.service(&ServiceName::parse(&wanted.name)), &wanted.data) {
             (Some(service), _) => self.in_service(service).await,
-            (None, Data::Replicated(_)) => Ok(beside.into_iter().next()),
+            (None, DataSharing::Replicated(_)) => Ok(beside.into_iter().next()),
             (None, _) => self.first_beside(&beside).await,
         }
     }
@@ -100,16 +100,16 @@ impl Search<'_> {
 /// The store of a project that is adopted, and a warning if its volumes need one but get none.
 pub(super) async fn choose(
     cluster: &dyn Cluster,
-    wanted: &Wanted,
+    wanted: &ApplicationSpec,
     conf: &Conf,
-    Found { application, project, earlier_data, .. }: &Found,
+    InspectedProject { application, project, earlier_data, .. }: &InspectedProject,
 ) -> Result<(Option<String>, Option<Finding>)> {
     let (search, name) = (Search { cluster, nodes: &wanted.nodes, application }, &wanted.name);
     let (is_supported, is_inside) = (is_supported(cluster).await, *earlier_data == Some(application.data_folder()));
     let store = match wanted.store.as_deref() {
         Some(NO_STORE) => wanted.store.clone(),
         Some(_) if !is_supported => return Err(unsupported()),
-        Some(_) if wanted.data != Data::Shared => {
+        Some(_) if wanted.data != DataSharing::Shared => {
             return Err(Failure::refused(sentence!("store= is only for a directory that all nodes mount")));
         }
         Some(given) => Some(given.to_owned()),
@@ -126,7 +126,7 @@ pub(super) async fn choose(
             path
         )));
     }
-    let remedy = match is_supported && !is_inside && wanted.data == Data::Shared {
+    let remedy = match is_supported && !is_inside && wanted.data == DataSharing::Shared {
         true => question(&application.directory),
         false => sentence!("Move them later, when all nodes run this release: ccs --movevolumes {name}", name),
     };

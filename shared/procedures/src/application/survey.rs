@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use management::setup::applications::{self, Found, Hosts, Wanted, selection};
+use management::setup::applications::{self, ApplicationSpec, Hosts, InspectedProject, selection};
 use management::setup::review::{Finding, Review};
 use shared::conf::compose::{Application, NONE_NEEDED};
 use shared::conf::model::Conf;
@@ -15,19 +15,19 @@ use crate::failure::{Result, outdated};
 pub(super) struct Survey {
     pub(super) source: NodeName,
     /// The project with the port of the client check.
-    pub(super) main: Found,
-    pub(super) others: Vec<Found>,
+    pub(super) main: InspectedProject,
+    pub(super) others: Vec<InspectedProject>,
     pub(super) port: Option<u16>,
     pub(super) findings: Vec<Finding>,
 }
 
-async fn read(cluster: &dyn Cluster, wanted: &Wanted) -> Hosts {
+async fn read(cluster: &dyn Cluster, wanted: &ApplicationSpec) -> Hosts {
     let facts = join_all(wanted.nodes.iter().map(|node| cluster.call(node, calls::READ_PROJECT, &wanted.query))).await;
     Hosts(wanted.nodes.iter().cloned().zip(facts.into_iter().map(|it| it.map_err(|error| error.text()))).collect())
 }
 
 /// The project in the directory, or those that run below it.
-async fn read_all(cluster: &dyn Cluster, wanted: &Wanted) -> Vec<(Wanted, Hosts)> {
+async fn read_all(cluster: &dyn Cluster, wanted: &ApplicationSpec) -> Vec<(ApplicationSpec, Hosts)> {
     let (hosts, mut all) = (read(cluster, wanted).await, Vec::new());
     let Some((node, below)) = hosts.below(wanted) else { return vec![(wanted.clone(), hosts)] };
     for directory in below {
@@ -41,7 +41,7 @@ async fn read_all(cluster: &dyn Cluster, wanted: &Wanted) -> Vec<(Wanted, Hosts)
 }
 
 /// `serves`: the project has the port, or is the only one.
-fn choose_needed(found: &mut Found, given: &[String], serves: bool, port: Option<u16>) {
+fn choose_needed(found: &mut InspectedProject, given: &[String], serves: bool, port: Option<u16>) {
     let mut needed = Vec::from_iter(given.iter().filter(|name| found.project.part(name).is_some()).cloned());
     if given.is_empty() && serves {
         needed.extend(selection::serving(&found.project, port).into_iter().filter(|it| !found.ailing.contains(it)));
@@ -53,7 +53,7 @@ impl Survey {
     /// The inner `Err`: a review with errors.
     pub(super) async fn take(
         cluster: &dyn Cluster,
-        wanted: &Wanted,
+        wanted: &ApplicationSpec,
         conf: &Conf,
     ) -> Result<std::result::Result<Self, Review>> {
         let (mut projects, mut findings, mut has_older_node) = (Vec::new(), Vec::new(), false);
@@ -63,7 +63,8 @@ impl Survey {
                 Err(review) => return Ok(Err(review)),
             };
             let (store, exposed) = Box::pin(super::store::choose(cluster, &own, conf, found)).await?;
-            let found = &Found { application: Application { store, ..found.application.clone() }, ..found.clone() };
+            let found =
+                &InspectedProject { application: Application { store, ..found.application.clone() }, ..found.clone() };
             findings.extend(exposed);
             let needs = applications::needs(&own, found);
             let facts = join_all(own.nodes.iter().map(|it| cluster.call(it, calls::INSPECT_APPLICATION, &needs))).await;
@@ -92,7 +93,7 @@ impl Survey {
     }
 
     /// In start order.
-    pub(super) fn projects(&self) -> impl Iterator<Item = &Found> {
+    pub(super) fn projects(&self) -> impl Iterator<Item = &InspectedProject> {
         self.others.iter().chain([&self.main])
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use calls::claims::Claim;
 use management::formats::commands;
-use management::setup::applications::edits::Configured;
-use management::setup::applications::{ApplicationDone, ApplicationStep, ImageSource, edits};
+use management::setup::applications::edits::ConfiguredProject;
+use management::setup::applications::{ApplicationStep, ApplicationStepResult, ImageSource, edits};
 use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, Images, write_images};
@@ -24,9 +24,9 @@ use crate::database::require_in_service;
 use crate::entries::nodes_of;
 use crate::failure::{Failure, Result, outdated};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::Start;
-use crate::task::Note;
+use crate::task::NoteKey;
 
 /// For the stop and the start of all containers.
 const RESTART_WAIT: Duration = Duration::from_secs(900);
@@ -51,7 +51,7 @@ pub struct UpdateApplication {
 }
 
 /// When the containers last changed their state before the update.
-const BEFORE: Note<'static> = Note::OfStep(Step::Save.name(), None);
+const BEFORE: NoteKey<'static> = NoteKey::OfStep(Step::Save.name(), None);
 
 /// When the containers started, if they run.
 fn started_at(own: &ServiceStatus, resource: &ResourceName) -> Option<Time> {
@@ -76,7 +76,8 @@ impl UpdateApplication {
             what: "application",
             name: if project.is_empty() { name } else { project }.to_owned(),
         };
-        let Configured { mut application, former, .. } = edits::find(&conf, service, project).ok_or_else(missing)?;
+        let ConfiguredProject { mut application, former, .. } =
+            edits::find(&conf, service, project).ok_or_else(missing)?;
         let nodes = nodes_of(&conf, std::slice::from_ref(service));
         require_in_service(cluster, &nodes).await?;
         let own = view.require_live()?.service(service).ok_or_else(missing)?;
@@ -116,15 +117,15 @@ impl UpdateApplication {
         matches!(self.source, ImageSource::Pull | ImageSource::Local)
     }
 
-    fn renewed(&self) -> Note<'_> {
-        Note::OfStep(Step::Renew.name(), self.owner.as_ref())
+    fn renewed(&self) -> NoteKey<'_> {
+        NoteKey::OfStep(Step::Renew.name(), self.owner.as_ref())
     }
 
-    async fn chosen(&self, ctx: &Context<'_>) -> Result<ApplicationDone> {
+    async fn chosen(&self, ctx: &Context<'_>) -> Result<ApplicationStepResult> {
         if self.renews() {
             return ctx.recall(self.renewed()).await?.ok_or_else(outdated);
         }
-        Ok(ApplicationDone { images: self.application.images.clone(), ..ApplicationDone::default() })
+        Ok(ApplicationStepResult { images: self.application.images.clone(), ..ApplicationStepResult::default() })
     }
 
     async fn renew(&self, ctx: &Context<'_>) -> Result<Text> {
@@ -136,7 +137,7 @@ impl UpdateApplication {
     }
 
     async fn fetch(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (ApplicationDone { images, tags, .. }, own) = (self.chosen(ctx).await?, ctx.node()?);
+        let (ApplicationStepResult { images, tags, .. }, own) = (self.chosen(ctx).await?, ctx.node()?);
         let mut from: Vec<NodeName> = self.nodes.iter().filter(|node| *node != own).cloned().collect();
         from.sort_by_key(|node| Some(node) != self.owner.as_ref());
         run(
@@ -151,7 +152,7 @@ impl UpdateApplication {
         .await
     }
 
-    async fn configured(&self, ctx: &Context<'_>) -> Result<Configured> {
+    async fn configured(&self, ctx: &Context<'_>) -> Result<ConfiguredProject> {
         edits::find(&model(&ctx.cluster.conf().await?)?, &self.service, &self.application.project).ok_or_else(outdated)
     }
 
@@ -162,7 +163,7 @@ impl UpdateApplication {
 
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
         let (images, service): (Images, _) = (self.chosen(ctx).await?.images, &self.service);
-        let Configured { resource, application, .. } = self.configured(ctx).await?;
+        let ConfiguredProject { resource, application, .. } = self.configured(ctx).await?;
         // Another save would restart the containers, perhaps during their migration.
         let are_other_images = !self.renews() || images != self.application.images;
         if are_other_images && application.images == images && ctx.task.note(BEFORE).await?.is_some() {
@@ -248,8 +249,8 @@ impl Procedure for UpdateApplication {
         renew.into_iter().chain([Stage::on(Step::Fetch, &self.nodes)]).chain(restart).collect()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
@@ -274,7 +275,7 @@ impl Procedure for UpdateApplication {
         if step != Step::Save {
             return Ok(());
         }
-        let Configured { application, former, .. } = self.configured(ctx).await?;
+        let ConfiguredProject { application, former, .. } = self.configured(ctx).await?;
         let is_as_reviewed = self.application.images == *if self.renews() { &application.images } else { &former };
         if is_as_reviewed || application.images == self.chosen(ctx).await?.images { Ok(()) } else { Err(outdated()) }
     }

@@ -20,16 +20,16 @@ use shared::status::{Answer, ClusterStatus, Command, CopyRole, FolderProtection,
 use shared::text::ServiceState;
 use shared::why::Assumption;
 
-use self::observe::Course;
+use self::observe::RecoveryProgress;
 use crate::cluster::{Cluster, View, is_changing};
 use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Risk, Stage, Terms, called};
-use crate::task::{Note, RequestState};
+use crate::procedure::{Preconditions, Procedure, Risk, Stage, called};
+use crate::task::{NoteKey, RequestState};
 
 pub use prediction::{obstacle, predict};
-pub use report::{DrillClients, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget, Record};
+pub use report::{DrillClients, DrillEffect, DrillRecord, DrillReport, DrillResult, DrillService, DrillTarget};
 
 /// Timeout for the detection and the recovery, and for one move; a database can be slow to stop and start.
 const RECOVERY_WAIT: Duration = Duration::from_secs(600);
@@ -66,15 +66,15 @@ impl Drill {
     }
 
     async fn cause(&self, ctx: &Context<'_>) -> Result<()> {
-        if ctx.recall::<Record>(Note::Drill).await?.is_some_and(|record| record.caused_at.is_some()) {
+        if ctx.recall::<DrillRecord>(NoteKey::Drill).await?.is_some_and(|record| record.caused_at.is_some()) {
             return Ok(());
         }
         if ctx.is_resumed {
             return Err(Failure::refused("the drill was interrupted before it caused the failure; start a new drill"));
         }
         let report = self.predict_again(ctx.cluster).await?;
-        let record = Record { caused_at: Some(ctx.cluster.now_ms()), result: DrillResult::Running, report };
-        ctx.keep(Note::Drill, &record).await?;
+        let record = DrillRecord { caused_at: Some(ctx.cluster.now_ms()), result: DrillResult::Running, report };
+        ctx.keep(NoteKey::Drill, &record).await?;
         let service = match &record.report.target {
             DrillTarget::Node(node) => return ctx.task.send("fence", Command::Fence { node: node.clone() }).await,
             DrillTarget::Service(service) => service,
@@ -107,10 +107,12 @@ impl Procedure for Drill {
         steps.into_iter().chain([Step::Restore]).map(Stage::once).collect()
     }
 
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Preconditions {
         match &self.accepted.target {
-            DrillTarget::Node(node) => Terms::node(node, if step == Step::Cause { Risk::Outage } else { Risk::None }),
-            DrillTarget::Service(_) => Terms::of(Claim::Cluster),
+            DrillTarget::Node(node) => {
+                Preconditions::node(node, if step == Step::Cause { Risk::Outage } else { Risk::None })
+            }
+            DrillTarget::Service(_) => Preconditions::of(Claim::Cluster),
         }
     }
 
@@ -132,12 +134,12 @@ impl Procedure for Drill {
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
-        match (step, ctx.recall::<Record>(Note::Drill).await?) {
-            (_, Some(Record { result: DrillResult::Aborted | DrillResult::Failed, .. })) => {
+        match (step, ctx.recall::<DrillRecord>(NoteKey::Drill).await?) {
+            (_, Some(DrillRecord { result: DrillResult::Aborted | DrillResult::Failed, .. })) => {
                 return Err(Failure::Canceled);
             }
             // The task was interrupted between the end of the drill and its own.
-            (_, Some(Record { result: DrillResult::AsPredicted | DrillResult::Different, .. })) => {}
+            (_, Some(DrillRecord { result: DrillResult::AsPredicted | DrillResult::Different, .. })) => {}
             (Step::Cause, _) | (_, None) => self.cause(ctx).await?,
             (Step::Observe, Some(record)) => Run { ctx, record }.observe().await?,
             (Step::AwaitNode, Some(record)) => Run { ctx, record }.await_node().await?,
@@ -155,7 +157,7 @@ fn current(view: &View) -> Option<&ClusterStatus> {
 /// A drill that has caused its failure.
 struct Run<'a> {
     ctx: &'a Context<'a>,
-    record: Record,
+    record: DrillRecord,
 }
 
 impl Run<'_> {
@@ -170,7 +172,7 @@ impl Run<'_> {
     }
 
     /// What has happened so far, as soon as it fulfills the wish.
-    async fn course(&self, limit: Duration, wish: fn(&Course) -> bool) -> Result<Option<Course>> {
+    async fn course(&self, limit: Duration, wish: fn(&RecoveryProgress) -> bool) -> Result<Option<RecoveryProgress>> {
         let (cluster, deadline) = (self.ctx.cluster, self.ctx.cluster.deadline(limit));
         loop {
             // A request that no member has accepted causes no failure.
@@ -210,7 +212,7 @@ impl Run<'_> {
         }
         self.record.report.detected_ms = course.detected_ms;
         self.record.report.services = course.services;
-        self.ctx.keep(Note::Drill, &self.record).await
+        self.ctx.keep(NoteKey::Drill, &self.record).await
     }
 
     async fn await_node(self) -> Result<()> {
@@ -244,7 +246,7 @@ impl Run<'_> {
         }
         let is_as_predicted = self.record.report.services.iter().all(DrillService::is_as_predicted);
         self.record.result = if is_as_predicted { DrillResult::AsPredicted } else { DrillResult::Different };
-        self.ctx.keep(Note::Drill, &self.record).await
+        self.ctx.keep(NoteKey::Drill, &self.record).await
     }
 
     /// The status as soon as no service starts or stops.

@@ -5,7 +5,7 @@ use shared::sentence::Text;
 use shared::status::{ClientCheckState, ClientCheckStatus, ClusterStatus, Reason, ServiceStatus};
 use shared::text::ServiceState;
 
-use super::report::{DrillClients, DrillEffect, DrillService, DrillTarget, Record, unobserved};
+use super::report::{DrillClients, DrillEffect, DrillRecord, DrillService, DrillTarget, unobserved};
 use crate::cluster::{Event, is_changing};
 
 /// A gap that begins later than this after the start of the service belongs to a later move.
@@ -13,7 +13,7 @@ const GAP_SLACK_MS: i64 = 1_000;
 
 /// The state of the recovery.
 #[derive(Debug)]
-pub(super) struct Course {
+pub(super) struct RecoveryProgress {
     pub(super) detected_ms: Option<i64>,
     pub(super) services: Vec<DrillService>,
     /// The failure is detected, and every service has started again or will not.
@@ -23,7 +23,7 @@ pub(super) struct Course {
 }
 
 /// `events`: since the drill began, oldest first.
-pub(super) fn course(drill: &Record, status: &ClusterStatus, events: &[Event]) -> Course {
+pub(super) fn course(drill: &DrillRecord, status: &ClusterStatus, events: &[Event]) -> RecoveryProgress {
     let caused_at = drill.caused_at.unwrap_or_default();
     let (kind, subject, victim) = match &drill.report.target {
         DrillTarget::Node(node) => ("fenced", node.as_str(), Some(node)),
@@ -69,7 +69,12 @@ pub(super) fn course(drill: &Record, status: &ClusterStatus, events: &[Event]) -
     let is_served = is_recovered
         && !is_measuring
         && !services.iter().any(|it| matches!(it.clients, DrillClients::NotServed { .. }));
-    Course { detected_ms: detected.map(|event| (event.at - caused_at).max(0)), services, is_recovered, is_served }
+    RecoveryProgress {
+        detected_ms: detected.map(|event| (event.at - caused_at).max(0)),
+        services,
+        is_recovered,
+        is_served,
+    }
 }
 
 /// Whether a service that has not started again may still do what was predicted.

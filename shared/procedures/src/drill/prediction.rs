@@ -1,10 +1,10 @@
 //! Decides whether a failure may be caused now, and predicts its effect.
 
 use calls::RicciError;
-use management::judgement::health::{Kind, Problem};
+use management::judgement::health::{Problem, ProblemKind};
 use management::wire::api::ProblemCode;
 use shared::conf::model::{Conf, Node};
-use shared::forecast::{Circumstances, FencedAfter, NodeFailure};
+use shared::forecast::{FencingTimes, ForecastContext, NodeFailure};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::status::{ClusterStatus, FactKind, Membership, ServiceStatus, Subject};
@@ -66,15 +66,15 @@ fn running(status: &ClusterStatus) -> impl Iterator<Item = (&ServiceStatus, &Nod
 /// The part of the forecast for a hanging node that a drill measures: from the decision until the node is fenced.
 fn fencing_ms(conf: &Conf, node: &Node, status: &ClusterStatus) -> Option<i64> {
     let watchdog_wait_ms = status.node(&node.name)?.watchdog.as_ref().map(|watchdog| watchdog.wait_ms);
-    let given = Circumstances { remaining: conf.nodes.len() - 1, delay_ms: 0, watchdog_wait_ms };
-    let estimate = FencedAfter::estimate(conf, node, NodeFailure::Hang, given)?;
+    let given = ForecastContext { remaining: conf.nodes.len() - 1, delay_ms: 0, watchdog_wait_ms };
+    let estimate = FencingTimes::estimate(conf, node, NodeFailure::Hang, given)?;
     i64::try_from(estimate.fenced_ms - estimate.detected_ms).ok()
 }
 
 /// The first problem that forbids a drill on each of these nodes. A drill fences no other node than its own.
 pub fn obstacle<'a>(problems: &'a [Problem], nodes: &[NodeName]) -> Option<&'a Problem> {
     let is_elsewhere = |problem: &Problem| {
-        problem.kind == Kind::FencingUntested && nodes.iter().any(|node| !problem.nodes.contains(node))
+        problem.kind == ProblemKind::FencingUntested && nodes.iter().any(|node| !problem.nodes.contains(node))
     };
     problems.iter().find(|problem| !problem.kind.is_forecast() && !is_elsewhere(problem))
 }

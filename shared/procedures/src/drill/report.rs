@@ -42,7 +42,7 @@ named! {
 
 /// What a drill saves while it runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub struct DrillRecord {
     /// Saved just before the failure is caused.
     pub caused_at: Option<i64>,
     pub result: DrillResult,

@@ -1,7 +1,7 @@
 //! The checks of a fence device that switch nothing.
 
 use management::judgement::health::{telling_line, with_login_advice};
-use management::wire::api::{FenceTest, FenceTestAction, FenceTested};
+use management::wire::api::{FenceTest, FenceTestAction, FenceTestResponse};
 use serde::{Deserialize, Serialize};
 use shared::agents::metadata::AgentClass;
 use shared::conf::model::{FenceInstance, Node};
@@ -13,7 +13,7 @@ use shared::sentence::Text;
 use crate::cluster::{Cluster, View, model};
 use crate::context::Context;
 use crate::failure::{Failure, Result, refuse};
-use crate::task::Note;
+use crate::task::NoteKey;
 
 /// A plug that no device has.
 const WRONG_PLUG: &str = "no-such-plug-7f3a";
@@ -108,7 +108,7 @@ pub(super) async fn run(ctx: &Context<'_>, names: &[NodeName]) -> Result<Text> {
                         failures.push(sentence!("{node}: {text}", node = name, text = failure(&result)).into());
                     }
                 }
-                ctx.keep(Note::FenceCheck, &result).await?;
+                ctx.keep(NoteKey::FenceCheck, &result).await?;
             }
         }
     }
@@ -193,7 +193,7 @@ async fn climb(ctx: &Context<'_>, target: &Node, device: &FenceInstance) -> Resu
             Ok(tested) => tested,
             // A hanging device or a missing secret is a test result; an unresponsive node is not.
             Err(Failure::Ricci(error)) if error.problem().is_some() => {
-                FenceTested { succeeded: false, code: None, output: error.to_string(), duration_ms: 0 }
+                FenceTestResponse { succeeded: false, code: None, output: error.to_string(), duration_ms: 0 }
             }
             Err(error) => return Err(error),
         };
@@ -209,9 +209,9 @@ async fn climb(ctx: &Context<'_>, target: &Node, device: &FenceInstance) -> Resu
 }
 
 /// The watchdog has no agent: its status is what the node has reported to the members.
-fn watchdog_state(view: &View, name: &NodeName) -> FenceTested {
+fn watchdog_state(view: &View, name: &NodeName) -> FenceTestResponse {
     let armed = view.node(name).and_then(|own| own.watchdog.as_ref());
-    FenceTested {
+    FenceTestResponse {
         succeeded: armed.is_some(),
         code: Some(i32::from(armed.is_none())),
         output: armed.map_or_else(|| "not armed".into(), |armed| format!("armed: {} ({})", armed.device, armed.driver)),
@@ -220,7 +220,7 @@ fn watchdog_state(view: &View, name: &NodeName) -> FenceTested {
 }
 
 /// Fence agent exit codes: 0 means success or on, 2 means off, and anything else is a failure.
-pub fn rung_verdict(rung: Rung, tested: &FenceTested, plug: Option<&str>) -> RungVerdict {
+pub fn rung_verdict(rung: Rung, tested: &FenceTestResponse, plug: Option<&str>) -> RungVerdict {
     let passed = |fine: bool| if fine { RungVerdict::Passed } else { RungVerdict::Failed };
     match rung {
         Rung::Validate => passed(tested.code == Some(0)),
@@ -249,8 +249,8 @@ pub fn rung_verdict(rung: Rung, tested: &FenceTested, plug: Option<&str>) -> Run
 mod tests {
     use super::*;
 
-    fn tested(code: Option<i32>, output: &str) -> FenceTested {
-        FenceTested { succeeded: code == Some(0), code, output: output.into(), duration_ms: 1 }
+    fn tested(code: Option<i32>, output: &str) -> FenceTestResponse {
+        FenceTestResponse { succeeded: code == Some(0), code, output: output.into(), duration_ms: 1 }
     }
 
     #[test]

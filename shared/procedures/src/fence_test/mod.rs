@@ -19,7 +19,7 @@ use crate::cluster::{Cluster, model};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Risk, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Risk, Stage, called};
 
 pub use checks::{Check, Rung, RungVerdict, fingerprint, rung_verdict};
 pub use power_cycle::{PowerCycle, ProofVerdict};
@@ -107,12 +107,12 @@ impl Procedure for FenceTest {
         stages
     }
 
-    fn terms(&self, step: Step, node: Option<&NodeName>) -> Terms {
+    fn terms(&self, step: Step, node: Option<&NodeName>) -> Preconditions {
         let node = if step == Step::Check { self.nodes.first() } else { node };
         match node.filter(|_| self.power) {
-            None => Terms::of(Claim::Nothing),
-            Some(node) if step == Step::ComeBack => Terms::node(node, Risk::None),
-            Some(node) => Terms::node(node, Risk::Planned),
+            None => Preconditions::of(Claim::Nothing),
+            Some(node) if step == Step::ComeBack => Preconditions::node(node, Risk::None),
+            Some(node) => Preconditions::node(node, Risk::Planned),
         }
     }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{Command, FencedHow, NodeStatus};
+use shared::status::{Command, FenceConfirmationKind, NodeStatus};
 
 use super::Step;
 use super::checks::{fingerprint, target};
@@ -16,7 +16,7 @@ use crate::cluster::{View, unsolved};
 use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
 use crate::handover::{self, MOVE_WAIT};
-use crate::task::{Note, RequestState};
+use crate::task::{NoteKey, RequestState};
 
 /// Longer than the timeout of methods whose devices hang.
 const FENCE_WAIT: Duration = Duration::from_secs(900);
@@ -92,7 +92,7 @@ pub(super) async fn drain(ctx: &Context<'_>) -> Result<Text> {
     require_members(&view, name)?;
     let unknown = || Failure::refused(sentence!("the boot ID of {name} is unknown; cannot verify a reboot", name));
     let own = view.node(name).ok_or_else(unknown)?;
-    if ctx.recall::<PowerCycle>(Note::PowerCycle(name)).await?.is_none() {
+    if ctx.recall::<PowerCycle>(NoteKey::PowerCycle(name)).await?.is_none() {
         let card = PowerCycle {
             node: name.to_string(),
             methods: fingerprint(&target),
@@ -109,7 +109,7 @@ pub(super) async fn drain(ctx: &Context<'_>) -> Result<Text> {
             back_at: None,
             verdict: ProofVerdict::UnderWay,
         };
-        ctx.keep(Note::PowerCycle(name), &card).await?;
+        ctx.keep(NoteKey::PowerCycle(name), &card).await?;
     }
     handover::drain(ctx, Step::Drain.name()).await?;
     Ok("in standby, no services running".into())
@@ -134,14 +134,14 @@ fn answer(card: &PowerCycle) -> Text {
 
 async fn card(ctx: &Context<'_>) -> Result<PowerCycle> {
     let name = ctx.node()?;
-    ctx.recall(Note::PowerCycle(name)).await?.ok_or_else(|| Failure::refused("the power cycle has no record"))
+    ctx.recall(NoteKey::PowerCycle(name)).await?.ok_or_else(|| Failure::refused("the power cycle has no record"))
 }
 
 /// The node has rebooted since its drain, which must not count for the power cycle.
 pub(super) async fn begin_again(ctx: &Context<'_>, own: &NodeStatus) -> Result<()> {
     let boot_before = own.boot_id.as_ref().map(ToString::to_string).unwrap_or_default();
     let card = PowerCycle { boot_before, fenced_before: fenced_mark(own), ..card(ctx).await? };
-    ctx.keep(Note::PowerCycle(&own.name), &card).await
+    ctx.keep(NoteKey::PowerCycle(&own.name), &card).await
 }
 
 /// Has the cluster fence the node with its configured methods. `word` names the request.
@@ -159,7 +159,7 @@ pub(super) async fn fence(ctx: &Context<'_>, word: &str) -> Result<Text> {
             // A retry can come long after the drain.
             drain(ctx).await?;
             card.asked_at = ctx.cluster.now_ms();
-            ctx.keep(Note::PowerCycle(name), &card).await?;
+            ctx.keep(NoteKey::PowerCycle(name), &card).await?;
         }
         ctx.request_once(word, Command::Fence { node: name.clone() }).await?;
     }
@@ -174,7 +174,7 @@ pub(super) async fn fence(ctx: &Context<'_>, word: &str) -> Result<Text> {
     let mut now = ctx.until(FENCE_WAIT, &|view| has_result(view) || is_gone(view)).await?;
     if now.as_ref().is_some_and(is_gone) {
         card.lost_at.get_or_insert(ctx.cluster.now_ms());
-        ctx.keep(Note::PowerCycle(name), &card).await?;
+        ctx.keep(NoteKey::PowerCycle(name), &card).await?;
         now = ctx.until(FENCE_WAIT, &has_result).await?;
     }
     let own = now.as_ref().and_then(|now| now.node(name));
@@ -186,7 +186,7 @@ pub(super) async fn fence(ctx: &Context<'_>, word: &str) -> Result<Text> {
         if outcome.witnessed_gone {
             card.lost_at.get_or_insert(ctx.cluster.now_ms());
         }
-        if let FencedHow::Agent { by, method } = &outcome.how {
+        if let FenceConfirmationKind::Agent { by, method } = &outcome.how {
             card.fencer = Some(by.to_string());
             card.method = Some(method.clone());
             card.answer = success(method, by.as_str()).into();
@@ -194,13 +194,13 @@ pub(super) async fn fence(ctx: &Context<'_>, word: &str) -> Result<Text> {
             card.verdict = ProofVerdict::Failed;
             card.answer = "the node was marked as fenced without a fence agent".into();
         }
-        ctx.keep(Note::PowerCycle(name), &card).await?;
+        ctx.keep(NoteKey::PowerCycle(name), &card).await?;
         return Ok(answer(&card));
     }
     let said = failed(own).unwrap_or_default().join("; ");
     card.verdict = ProofVerdict::Failed;
     card.answer = sentence!("failed: {said}", said).text();
-    ctx.keep(Note::PowerCycle(name), &card).await?;
+    ctx.keep(NoteKey::PowerCycle(name), &card).await?;
     Err(Failure::refused(sentence!(
         "the agent failed: {said}. The cluster keeps retrying; correct the fence device, or confirm that the node is off",
         said
@@ -251,7 +251,7 @@ pub(super) async fn come_back(ctx: &Context<'_>) -> Result<Text> {
     };
     let back_at = *card.back_at.get_or_insert(ctx.cluster.now_ms());
     (card.verdict, card.boot_after) = (verdict, Some(boot));
-    ctx.keep(Note::PowerCycle(name), &card).await?;
+    ctx.keep(NoteKey::PowerCycle(name), &card).await?;
     end_standby(ctx, name).await?;
     if verdict != ProofVerdict::Proven {
         let text =
@@ -267,7 +267,7 @@ pub(super) async fn come_back(ctx: &Context<'_>) -> Result<Text> {
 
 /// Ends the node's standby if the test has started it.
 pub(super) async fn end_standby(ctx: &Context<'_>, name: &NodeName) -> Result<()> {
-    let is_ours = ctx.recall::<PowerCycle>(Note::PowerCycle(name)).await?.is_some_and(|card| card.standby);
+    let is_ours = ctx.recall::<PowerCycle>(NoteKey::PowerCycle(name)).await?.is_some_and(|card| card.standby);
     if is_ours && ctx.cluster.view().await.node(name).is_none_or(|own| own.standby) {
         ctx.request(Command::Unstandby { node: name.clone() }).await?;
     }

@@ -3,7 +3,7 @@
 use imports::take_over::silent_device;
 use management::judgement::health::{telling_line, with_login_advice};
 use management::setup::guests::GuestList;
-use management::wire::api::{FenceTest, FenceTestAction, FenceTested};
+use management::wire::api::{FenceTest, FenceTestAction, FenceTestResponse};
 use shared::agents::fence_targets::{FenceTarget, fence_target};
 use shared::conf::model::FenceInstance;
 use shared::ids::NodeName;
@@ -17,13 +17,13 @@ use crate::failure::Result;
 pub const STATUS_OFF: i32 = 2;
 
 /// Runs `status` on the node `from`.
-pub async fn query_power(cluster: &dyn Cluster, from: &NodeName, device: &FenceInstance) -> Result<FenceTested> {
+pub async fn query_power(cluster: &dyn Cluster, from: &NodeName, device: &FenceInstance) -> Result<FenceTestResponse> {
     let (agent, arguments) = (device.agent.clone(), device.query_arguments());
     cluster.call(from, calls::TEST_FENCE, &FenceTest { agent, arguments, action: FenceTestAction::Status }).await
 }
 
 /// What is wrong with the answer about a running node.
-pub fn power_problem(instance: &FenceInstance, node: &NodeName, tested: &FenceTested) -> Option<Text> {
+pub fn power_problem(instance: &FenceInstance, node: &NodeName, tested: &FenceTestResponse) -> Option<Text> {
     let (device, said) = (&instance.device, telling_line(&tested.output));
     // A management board has no plug that could be missing.
     let is_board = fence_target(&instance.agent) == Some(FenceTarget::Board);

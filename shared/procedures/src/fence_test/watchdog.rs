@@ -13,7 +13,7 @@ use super::power_cycle::{RETURN_WAIT, begin_again, drain, not_back};
 use crate::cluster::View;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::task::Note;
+use crate::task::NoteKey;
 
 /// A node arms its watchdog just after it has joined or the configuration has changed, and may first load softdog.
 const ARM_WAIT: Duration = Duration::from_secs(8);
@@ -34,7 +34,7 @@ fn boot_of(view: &View, name: &NodeName) -> Option<BootId> {
 /// Lets the watchdog of the drained node expire, and waits until the node has joined again.
 pub(super) async fn reset(ctx: &Context<'_>, testers: &[NodeName]) -> Result<Text> {
     let name = ctx.node()?;
-    let note = Note::OfStep(Step::Watchdog.name(), Some(name));
+    let note = NoteKey::OfStep(Step::Watchdog.name(), Some(name));
     let asked = ctx.recall::<BootId>(note).await?;
     if asked.is_some() {
         // The earlier attempt may have reset the node a moment ago.

@@ -2,7 +2,7 @@
 //! its service is attached with the files that it has.
 
 use calls::claims::Claim;
-use management::setup::folders::{self, Existing, FolderQuery, Layout, NewFolder, edits, words};
+use management::setup::folders::{self, ExistingFolder, FolderQuery, Layout, NewFolder, edits, words};
 use management::setup::review::Review;
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, Edit};
@@ -16,7 +16,7 @@ use crate::database::{digest, require_in_service, require_same};
 use crate::failure::{Failure, Result, outdated};
 use crate::guard;
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 
 steps! {
     Key = "service-passwords": "Store the passwords",
@@ -30,7 +30,7 @@ steps! {
 #[serde(untagged)]
 enum Folder {
     New(Box<Layout>),
-    Existing(Existing),
+    Existing(ExistingFolder),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,7 +94,7 @@ impl AddFolder {
         let Some(layout) = layout.filter(|_| !review.has_errors()) else { return Ok((review, None)) };
         let mut plan = Self { service: service.clone(), layout, last_node, accepted: (entries.clone(), String::new()) };
         check_edits(&text, &plan.edits(&text)?)?;
-        let Existing { mountpoint, mut nodes, kept, .. } = plan.folder();
+        let ExistingFolder { mountpoint, mut nodes, kept, .. } = plan.folder();
         let outside = plan.last_node.as_ref().filter(|node| !nodes.contains(node));
         if let Some(node) = outside.filter(|_| kept.is_none() && wanted.source.is_none()) {
             require_none_left(cluster, node, &query, name).await?;
@@ -114,9 +114,9 @@ impl AddFolder {
         Ok((review, Some(plan)))
     }
 
-    fn folder(&self) -> Existing {
+    fn folder(&self) -> ExistingFolder {
         match &self.layout {
-            Folder::New(layout) => Existing::after(layout),
+            Folder::New(layout) => ExistingFolder::after(layout),
             Folder::Existing(existing) => existing.clone(),
         }
     }
@@ -134,7 +134,7 @@ impl AddFolder {
 
     /// Without a folder, a service writes to whichever node it runs on.
     async fn require_no_newer_files(&self, ctx: &Context<'_>) -> Result<()> {
-        let (Existing { name, mountpoint, kept, .. }, last) =
+        let (ExistingFolder { name, mountpoint, kept, .. }, last) =
             (self.folder(), last_node(ctx.cluster, &self.service).await);
         let is_expected = kept.is_none() && (last == ctx.step.node || last == self.last_node);
         let Some(node) = last.filter(|_| !is_expected) else { return Ok(()) };
@@ -151,7 +151,7 @@ impl AddFolder {
     }
 
     async fn move_files(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (service, Existing { name, kept, .. }) = (&self.service, &self.folder());
+        let (service, ExistingFolder { name, kept, .. }) = (&self.service, &self.folder());
         if self.is_saved(&ctx.cluster.conf().await?)? {
             return Ok(saved(None));
         }
@@ -186,8 +186,8 @@ impl Procedure for AddFolder {
         create.into_iter().filter(|_| matches!(self.layout, Folder::New(_))).chain(on_first).collect()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

@@ -10,7 +10,7 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::run;
-use crate::cluster::Boxed;
+use crate::cluster::BoxFuture;
 use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
 use crate::guard::{self, folder_data};
@@ -21,7 +21,7 @@ pub(crate) async fn with_progress<T>(
     name: &str,
     work: impl Future<Output = Result<T>>,
 ) -> Result<T> {
-    let follow: Boxed<'_, Result<std::convert::Infallible>> = Box::pin(async {
+    let follow: BoxFuture<'_, Result<std::convert::Infallible>> = Box::pin(async {
         let mut shown = None;
         loop {
             ctx.wait(LOOK_EVERY, None).await?;

@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::storage::refuse_errors;
 
 steps! {
@@ -62,8 +62,8 @@ impl Procedure for GrowFolder {
         vec![Stage::on(Step::Enlarge, &self.nodes), Stage::once(Step::Resize)]
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

@@ -21,7 +21,7 @@ use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
 use crate::service::{Start, generate_secrets};
 use crate::storage;
-use crate::task::Note;
+use crate::task::NoteKey;
 
 pub(crate) use files::*;
 
@@ -67,8 +67,8 @@ pub(crate) async fn with_protection(start: &Start<'_>, answer: Text) -> Result<T
 }
 
 /// Whether the task has stopped the service, and owes it a start. It starts on the node that moves the files.
-fn was_enabled<'a>(ctx: &'a Context<'_>) -> Note<'a> {
-    Note::OfStep("folder-move", ctx.step.node.as_ref())
+fn was_enabled<'a>(ctx: &'a Context<'_>) -> NoteKey<'a> {
+    NoteKey::OfStep("folder-move", ctx.step.node.as_ref())
 }
 
 /// Disables a service, so that its files are at rest.

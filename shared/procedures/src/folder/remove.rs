@@ -15,7 +15,7 @@ use crate::database::{digest, require_same};
 use crate::failure::{Failure, Result, outdated};
 use crate::guard;
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 
 steps! {
     /// Copies, stops the service, copies the rest, and saves.
@@ -122,8 +122,8 @@ impl Procedure for RemoveFolder {
             .collect()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

@@ -20,10 +20,10 @@ use crate::cluster::model;
 use crate::context::{Context, saved};
 use crate::failure::Result;
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 
 pub use review::{FileChoice, NONE, PROPOSED, proposed};
-pub use versions::{FileVersions, KeptVersion, versions};
+pub use versions::{FileVersions, StoredFileVersion, versions};
 
 steps! {
     Declare = "files-declare": "Save the paths",
@@ -100,8 +100,8 @@ impl Procedure for SyncFiles {
         stages
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {

@@ -13,7 +13,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 
 use super::SyncFiles;
-use super::versions::{KeptVersion, number, versions};
+use super::versions::{StoredFileVersion, number, versions};
 use crate::cluster::{Cluster, model};
 use crate::entries::nodes_of;
 use crate::failure::{Failure, Result};
@@ -78,13 +78,18 @@ impl FileChoice {
     }
 
     /// By its ID, or by its number if only one version has that.
-    async fn version(&self, cluster: &dyn Cluster, conf: &Conf, service: &ServiceName) -> Result<Option<KeptVersion>> {
+    async fn version(
+        &self,
+        cluster: &dyn Cluster,
+        conf: &Conf,
+        service: &ServiceName,
+    ) -> Result<Option<StoredFileVersion>> {
         let id = self.version.trim().to_lowercase();
         if id.is_empty() {
             return Ok(None);
         }
         let mut found = versions(cluster, conf, service).await.versions;
-        found.retain(|KeptVersion { version, .. }| {
+        found.retain(|StoredFileVersion { version, .. }| {
             version.id == id || (!version.was_replaced && number(version) == id.parse().ok())
         });
         match found.len() {

@@ -15,7 +15,8 @@ use crate::entries::nodes_of;
 use crate::failure::Failure;
 
 #[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct KeptVersion {
+#[schemars(rename = "KeptVersion")]
+pub struct StoredFileVersion {
     #[serde(flatten)]
     pub version: FileVersion,
     pub kept_on: Vec<NodeName>,
@@ -23,7 +24,7 @@ pub struct KeptVersion {
     pub current_on: Vec<NodeName>,
 }
 
-impl KeptVersion {
+impl StoredFileVersion {
     pub fn changed(&self) -> Text {
         file_names(&self.version.changed, self.version.changed_count)
     }
@@ -34,7 +35,7 @@ pub struct FileVersions {
     /// No paths: nothing follows the service.
     pub files: FileSet,
     /// Newest first.
-    pub versions: Vec<KeptVersion>,
+    pub versions: Vec<StoredFileVersion>,
     /// Why nodes are missing.
     pub gaps: Vec<Text>,
 }
@@ -44,7 +45,7 @@ impl FileVersions {
         for version in history.versions {
             let is_current = history.current.as_ref() == Some(&version.id);
             let place = self.versions.iter().position(|kept| kept.version.id == version.id).unwrap_or_else(|| {
-                self.versions.push(KeptVersion { version, kept_on: Vec::new(), current_on: Vec::new() });
+                self.versions.push(StoredFileVersion { version, kept_on: Vec::new(), current_on: Vec::new() });
                 self.versions.len() - 1
             });
             self.versions[place].kept_on.push(node.clone());

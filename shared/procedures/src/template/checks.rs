@@ -12,28 +12,28 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
-use super::wanted::{ServiceTemplate, Wanted, resource};
+use super::wanted::{ServiceFromTemplate, ServiceTemplate, resource};
 use crate::cluster::model;
 use crate::context::Context;
 use crate::entries::FieldError;
 use crate::failure::{Failure, Result};
 
-fn is_web(wanted: &Wanted) -> bool {
+fn is_web(wanted: &ServiceFromTemplate) -> bool {
     matches!(wanted.template, ServiceTemplate::Apache | ServiceTemplate::Nginx)
 }
 
 /// The other servers have one protocol, which their first check speaks.
-fn has_further_checks(wanted: &Wanted) -> bool {
+fn has_further_checks(wanted: &ServiceFromTemplate) -> bool {
     is_web(wanted) || matches!(wanted.template, ServiceTemplate::Systemd | ServiceTemplate::Script)
 }
 
 /// For the review.
-pub fn announcement(wanted: &Wanted) -> Option<Sentence> {
+pub fn announcement(wanted: &ServiceFromTemplate) -> Option<Sentence> {
     (has_further_checks(wanted) && wanted.ip().is_some())
         .then(|| sentence!("After the start, each other port that answers gets a client check that only reports."))
 }
 
-pub(super) fn fault(wanted: &Wanted) -> Option<FieldError> {
+pub(super) fn fault(wanted: &ServiceFromTemplate) -> Option<FieldError> {
     let text = match Page::parse(wanted.page.as_deref()?) {
         _ if !has_further_checks(wanted) => sentence!("this template has no web pages"),
         _ if wanted.listen().is_none() => sentence!("{parameter} is required", parameter = "address"),
@@ -42,14 +42,14 @@ pub(super) fn fault(wanted: &Wanted) -> Option<FieldError> {
     Some(FieldError::new("page", text))
 }
 
-fn reporting(wanted: &Wanted, (kind, port): (CheckKind, u16), more: &[(&str, &str)]) -> ResourceSpec {
+fn reporting(wanted: &ServiceFromTemplate, (kind, port): (CheckKind, u16), more: &[(&str, &str)]) -> ResourceSpec {
     let (address, port) = (wanted.checked_address(), port.to_string());
     let common = [("type", kind.name()), ("address", &address), ("port", &port), ("on_failure", "report")];
     resource(ELEMENT, &[&common, more].concat(), Vec::new())
 }
 
 /// `first`: the type and the port of the service's first check, which a mere path shares.
-pub(super) fn of_page(wanted: &Wanted, first: Option<(CheckKind, u16)>) -> Option<ResourceSpec> {
+pub(super) fn of_page(wanted: &ServiceFromTemplate, first: Option<(CheckKind, u16)>) -> Option<ResourceSpec> {
     let Page { has_tls, host, port, path } = Page::parse(wanted.page.as_deref()?).ok()?;
     let first = first.filter(|_| has_tls.is_none());
     let has_tls = has_tls.unwrap_or(matches!(first, Some((CheckKind::Https, _) | (_, 443))));
@@ -63,7 +63,7 @@ pub(super) fn of_page(wanted: &Wanted, first: Option<(CheckKind, u16)>) -> Optio
 /// Another node sends the requests, so that a port behind a firewall gets no check.
 async fn answers(
     ctx: &Context<'_>,
-    wanted: &Wanted,
+    wanted: &ServiceFromTemplate,
     units: &[String],
     owner: &NodeName,
 ) -> Result<(Vec<Port>, Vec<PortAnswer>)> {
@@ -97,7 +97,11 @@ fn beyond<'a>(answers: &'a [PortAnswer], checks: &[ClientCheck]) -> Vec<&'a Port
 }
 
 /// Adds the checks to the running service. Returns what an administrator should know of them.
-pub(super) async fn add_for_ports(ctx: &Context<'_>, wanted: &Wanted, name: &ServiceName) -> Result<Vec<Text>> {
+pub(super) async fn add_for_ports(
+    ctx: &Context<'_>,
+    wanted: &ServiceFromTemplate,
+    name: &ServiceName,
+) -> Result<Vec<Text>> {
     if announcement(wanted).is_none() {
         return Ok(Vec::new());
     }
@@ -136,7 +140,7 @@ pub(super) async fn add_for_ports(ctx: &Context<'_>, wanted: &Wanted, name: &Ser
     Ok(said.into_iter().map(Text::from).collect())
 }
 
-fn edit(text: &str, wanted: &Wanted, name: &ServiceName, added: &[&PortAnswer]) -> Option<Edit> {
+fn edit(text: &str, wanted: &ServiceFromTemplate, name: &ServiceName, added: &[&PortAnswer]) -> Option<Edit> {
     let mut resources = ServiceSpec::read(&Document::parse(text).0, name)?.resources;
     for answer in added {
         // A site that is installed later turns a 404 into a page.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use shared::conf::edit::ResourceSpec;
 use shared::sentence;
 
-use super::wanted::{ServiceTemplate, Wanted, resource};
+use super::wanted::{ServiceFromTemplate, ServiceTemplate, resource};
 use crate::entries::FieldError;
 
 /// How a cloud finds the node that has an address.
@@ -35,7 +35,7 @@ impl Cloud {
 }
 
 /// The entries that are missing for the cloud, or that it would ignore.
-pub(super) fn faults(wanted: &Wanted) -> Vec<FieldError> {
+pub(super) fn faults(wanted: &ServiceFromTemplate) -> Vec<FieldError> {
     let (is_cloud, is_aws) = (wanted.cloud.is_some(), wanted.cloud.is_some_and(Cloud::is_aws));
     let entries = [
         ("address", wanted.address.is_some(), is_cloud || wanted.interface.is_some(), true),
@@ -63,7 +63,7 @@ pub(super) fn faults(wanted: &Wanted) -> Vec<FieldError> {
 }
 
 /// The resources for the address, with the programs that start after it.
-pub(super) fn with_address(wanted: &Wanted, programs: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
+pub(super) fn with_address(wanted: &ServiceFromTemplate, programs: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
     let (name, interface) = (("name", wanted.name.as_str()), wanted.interface.as_deref().unwrap_or_default());
     if wanted.cloud.is_some_and(Cloud::is_aws) {
         // This agent also adds the address to the interface.

@@ -4,7 +4,7 @@ use shared::conf::model::Conf;
 use shared::conf::service_files::{FILES, write_paths};
 use shared::ids::NodeName;
 
-use super::{Review, Step, Wanted};
+use super::{Review, ServiceFromTemplate, Step};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result};
 use crate::procedure::Stage;
@@ -13,7 +13,7 @@ use crate::service_files::{FileChoice, NONE, PROPOSED, SyncFiles, proposed};
 /// `conf` has the new service.
 pub(super) async fn add(
     cluster: &dyn Cluster,
-    wanted: &Wanted,
+    wanted: &ServiceFromTemplate,
     (conf, hosts): (&Conf, &[NodeName]),
     review: &mut Review,
 ) -> Result<()> {

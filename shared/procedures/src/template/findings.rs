@@ -7,7 +7,7 @@ use management::setup::probe_port;
 use management::setup::review::{self, Finding, error, unchecked, warning};
 use management::wire::servers::{Login, Profile, ServerFacts, Settings};
 use schemars::JsonSchema;
-use shared::agents::footprint::{Thing, is_on_device, things};
+use shared::agents::footprint::{FootprintItem, is_on_device, things};
 use shared::agents::servers::outsiders_warning;
 use shared::conf::client_check::{self, CheckKind};
 use shared::conf::model::{Conf, Service};
@@ -18,7 +18,7 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::tree::start_order;
 
-use super::wanted::{Resolved, ServiceTemplate, Wanted, distinct};
+use super::wanted::{ResolvedValues, ServiceFromTemplate, ServiceTemplate, distinct};
 
 /// An error prevents the service from being created. A warning must be accepted.
 // Only a name in the schemas of the API.
@@ -35,20 +35,23 @@ pub struct Report {
 }
 
 /// A node that responded.
-pub type Known<'a> = (&'a NodeName, &'a ServerFacts);
+pub type RespondingNode<'a> = (&'a NodeName, &'a ServerFacts);
 
 /// The nodes that can run the service and responded.
-pub fn hosts(reports: &[Report]) -> Vec<Known<'_>> {
+pub fn hosts(reports: &[Report]) -> Vec<RespondingNode<'_>> {
     reports.iter().filter(|it| it.may_run).filter_map(|it| Some((&it.node, it.facts.as_ref().ok()?))).collect()
 }
 
 /// The names of the nodes for each value that they report.
-pub(super) fn grouped<'a, K: Ord>(nodes: &[Known<'a>], key: impl Fn(&'a ServerFacts) -> Option<K>) -> Vec<(K, String)> {
+pub(super) fn grouped<'a, K: Ord>(
+    nodes: &[RespondingNode<'a>],
+    key: impl Fn(&'a ServerFacts) -> Option<K>,
+) -> Vec<(K, String)> {
     review::grouped(nodes.iter().filter_map(|&(node, facts)| Some((node, key(facts)?))))
 }
 
 /// The names of the nodes for which this is true, if there are any.
-pub fn those<'a>(nodes: &[Known<'a>], test: impl Fn(&'a ServerFacts) -> bool) -> Option<String> {
+pub fn those<'a>(nodes: &[RespondingNode<'a>], test: impl Fn(&'a ServerFacts) -> bool) -> Option<String> {
     grouped(nodes, |facts| test(facts).then_some(())).pop().map(|((), names)| names)
 }
 
@@ -60,7 +63,7 @@ pub(super) fn listens_on(settings: &Settings, address: IpAddr) -> bool {
     settings.addresses.iter().any(|own| overlaps(*own, address))
 }
 
-pub(super) fn of_nodes(wanted: &Wanted, found: &Resolved, reports: &[Report]) -> Vec<Finding> {
+pub(super) fn of_nodes(wanted: &ServiceFromTemplate, found: &ResolvedValues, reports: &[Report]) -> Vec<Finding> {
     let mut findings: Vec<Finding> = reports.iter().filter_map(|report| unanswered(wanted, report)).collect();
     let hosts = hosts(reports);
     findings.extend(missing_program(wanted, found, &hosts));
@@ -76,7 +79,7 @@ pub(super) fn of_nodes(wanted: &Wanted, found: &Resolved, reports: &[Report]) ->
     findings
 }
 
-fn unanswered(wanted: &Wanted, report: &Report) -> Option<Finding> {
+fn unanswered(wanted: &ServiceFromTemplate, report: &Report) -> Option<Finding> {
     let (node, why) = (&report.node, report.facts.as_ref().err()?);
     let text = sentence!("Cannot check {node}: {why}", node, why);
     let remedy = sentence!("Correct this and try again, or choose a restricted failover domain without {node}.", node);
@@ -88,7 +91,7 @@ fn unanswered(wanted: &Wanted, report: &Report) -> Option<Finding> {
     }
 }
 
-fn missing_program(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+fn missing_program(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     let script = wanted.file.as_ref().filter(|_| wanted.template == ServiceTemplate::Script);
     if script.is_some_and(|file| wanted.device.is_some() && is_below(file, &found.mountpoint)) {
         return Vec::new();
@@ -115,7 +118,7 @@ fn missing_program(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Ve
 }
 
 /// The further units that a node lacks, and the units that would stay behind at a move.
-fn other_units(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+fn other_units(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     let is_old = |facts: &ServerFacts| wanted.units.is_some() && facts.program.is_some() && facts.profile.is_none();
     if let Some(nodes) = those(hosts, is_old) {
         let text = sentence!("ricci on {nodes} is too old for further units", nodes);
@@ -136,7 +139,7 @@ fn other_units(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Fi
 }
 
 /// What must be the same on all nodes, because cluster.conf or the disk has it only once.
-fn differences(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+fn differences(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     let differing = |groups: Vec<(String, String)>| {
         let values: Vec<String> = groups.iter().map(|(value, nodes)| format!("{value} ({nodes})")).collect();
         (values.len() > 1).then(|| values.join(", "))
@@ -168,7 +171,7 @@ fn differences(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Fi
     texts.into_iter().flatten().map(same).chain(users).collect()
 }
 
-fn network(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+fn network(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     let Some(address) = wanted.listen() else {
         let text = sentence!("The service has no IP address, so clients cannot follow it to another node");
         let remedy = sentence!(
@@ -215,7 +218,7 @@ fn network(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Findin
     findings
 }
 
-fn logins(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+fn logins(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     if wanted.template == ServiceTemplate::Nfs && wanted.target.is_none() && !found.target.is_empty() {
         return vec![warning(
             sentence!("NFS has no passwords: every machine in {network} can read and write", network = found.target),
@@ -239,7 +242,7 @@ fn is_below(path: &str, directory: &str) -> bool {
     std::path::Path::new(path).starts_with(directory)
 }
 
-fn local_data(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+fn local_data(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     let local = hosts.iter().flat_map(|(_, facts)| facts.folders()).filter(|data| !data.is_shared);
     let share = (wanted.template == ServiceTemplate::Samba).then(|| found.mountpoint.clone());
     let all = distinct(share.into_iter().chain(local.map(|data| data.directory.clone())));
@@ -249,7 +252,7 @@ fn local_data(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Fin
 }
 
 /// `holds_other`: the disk, if there is one, is meant for another folder.
-fn local_folder(wanted: &Wanted, directory: &str, holds_other: bool) -> Finding {
+fn local_folder(wanted: &ServiceFromTemplate, directory: &str, holds_other: bool) -> Finding {
     let text = sentence!(
         "The data in {directory} stays on the local disk of each node. After a move, clients lose what they wrote",
         directory
@@ -278,7 +281,7 @@ fn local_folder(wanted: &Wanted, directory: &str, holds_other: bool) -> Finding 
     }
 }
 
-fn disk(device: &str, mountpoint: &str, hosts: &[Known<'_>]) -> Vec<Finding> {
+fn disk(device: &str, mountpoint: &str, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     let shared = || sentence!("Enter a disk that all nodes reach, by its name in /dev/disk/by-id.");
     let mut findings = Vec::new();
     if let Some(nodes) = those(hosts, |facts| facts.disk.is_none()) {
@@ -315,7 +318,8 @@ pub(super) fn unshared_disk(device: &str, reports: &[Report]) -> Vec<Finding> {
 
 /// On any node of the cluster.
 pub(super) fn disk_in_use(device: &str, reports: &[Report]) -> Option<Finding> {
-    let all: Vec<Known<'_>> = reports.iter().filter_map(|it| Some((&it.node, it.facts.as_ref().ok()?))).collect();
+    let all: Vec<RespondingNode<'_>> =
+        reports.iter().filter_map(|it| Some((&it.node, it.facts.as_ref().ok()?))).collect();
     let nodes = those(&all, |facts| facts.disk.as_ref().is_some_and(|disk| !disk.users.is_empty()))?;
     Some(error(
         sentence!("The disk {device} is in use on {nodes}", device, nodes),
@@ -326,7 +330,7 @@ pub(super) fn disk_in_use(device: &str, reports: &[Report]) -> Option<Finding> {
 /// Conflicts with the other services of a configuration that contains the new one.
 pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
     let Some(own) = conf.service(name) else { return Vec::new() };
-    let used = |service: &Service| start_order(service).into_iter().flat_map(things).collect::<Vec<Thing>>();
+    let used = |service: &Service| start_order(service).into_iter().flat_map(things).collect::<Vec<FootprintItem>>();
     let port_of = |service: &Service| {
         service.checks.iter().find_map(|check| check.port).or(client_check::defaults(CheckKind::Tcp, &service.tree).1)
     };
@@ -334,13 +338,13 @@ pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
     let conflict = |other: &Service| {
         let meets = conf.nodes.iter().any(|node| is_allowed(conf, own, node.id) && is_allowed(conf, other, node.id));
         let (theirs, service) = (used(other), other.name.bare());
-        let is_taken = |thing: &&Thing| theirs.iter().any(|their| their == *thing || their.collides(thing));
+        let is_taken = |thing: &&FootprintItem| theirs.iter().any(|their| their == *thing || their.collides(thing));
         let thing = ours.iter().filter(is_taken).find_map(|thing| match thing {
-            Thing::Disk(device) => Some(device.clone()),
-            Thing::Address(address) => Some(address.to_string()),
-            Thing::MountPoint { path, .. } if meets => Some(path.clone()),
-            Thing::Server { agent, own, .. } if meets && agent == "systemd" => own.first().cloned(),
-            Thing::Server { agent, .. } if meets => Some(agent.clone()),
+            FootprintItem::Disk(device) => Some(device.clone()),
+            FootprintItem::Address(address) => Some(address.to_string()),
+            FootprintItem::MountPoint { path, .. } if meets => Some(path.clone()),
+            FootprintItem::Server { agent, own, .. } if meets && agent == "systemd" => own.first().cloned(),
+            FootprintItem::Server { agent, .. } if meets => Some(agent.clone()),
             _ => None,
         });
         let apart = sentence!("Give the services restricted failover domains without a common node.");

@@ -26,10 +26,10 @@ use shared::status::{ClientCheckState, ClientCheckStatus};
 use self::findings::Report;
 use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, saved};
-use crate::entries::{FieldError, Sketch, nodes_of};
+use crate::entries::{FieldError, ResourceInput, nodes_of};
 use crate::failure::{Failure, Result, outdated};
 use crate::preview::Preview;
-use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::procedure::{Preconditions, Procedure, Stage, called};
 use crate::service::{Start, generate_secrets, is_saved, is_settled};
 use crate::{folder, guard, service_files};
 
@@ -38,7 +38,7 @@ pub use cloud::Cloud;
 pub use management::setup::review::Finding;
 pub use review::{Creation, Review, Step};
 pub use running::{RunningServers, running_servers};
-pub use wanted::{ServiceTemplate, Wanted};
+pub use wanted::{ServiceFromTemplate, ServiceTemplate};
 
 /// For the first answer of an application server, before the usual wait.
 const WARM_UP: std::time::Duration = std::time::Duration::from_secs(90);
@@ -50,11 +50,12 @@ pub fn with_service(text: &str, service: &ServiceSpec) -> Result<Conf> {
     check_edits(text, &[Edit::AddService { service: service.clone() }])
 }
 
-/// The errors in the resources of a service, by the field of `Wanted` that caused them.
+/// The errors in the resources of a service, by the field of `ServiceFromTemplate` that caused them.
 fn faults(resources: &[ResourceSpec]) -> Vec<FieldError> {
     let mut all = Vec::new();
     for spec in resources.iter().filter(|spec| spec.kind != client_check::ELEMENT) {
-        let sketch = Sketch { kind: &spec.kind, attributes: &spec.attributes, actions: &[], is_reference: false };
+        let sketch =
+            ResourceInput { kind: &spec.kind, attributes: &spec.attributes, actions: &[], is_reference: false };
         let own = sketch.faults(None).into_iter();
         all.extend(own.map(|fault| FieldError::new(fault.field.trim_start_matches("a-"), fault.text)));
         all.extend(faults(&spec.children));
@@ -62,7 +63,7 @@ fn faults(resources: &[ResourceSpec]) -> Vec<FieldError> {
     all
 }
 
-fn check_entries(wanted: &Wanted, service: &ServiceSpec) -> Result<()> {
+fn check_entries(wanted: &ServiceFromTemplate, service: &ServiceSpec) -> Result<()> {
     let mut fields = faults(&service.resources);
     fields.extend(cloud::faults(wanted));
     fields.extend(checks::fault(wanted));
@@ -103,7 +104,7 @@ pub async fn inspect(cluster: &dyn Cluster, subject: &InspectServer, hosts: &[No
     Ok(join_all(asked).await)
 }
 
-fn subject(wanted: &Wanted) -> InspectServer {
+fn subject(wanted: &ServiceFromTemplate) -> InspectServer {
     InspectServer {
         server: wanted.template.server(),
         unit: wanted.unit.clone().filter(|_| wanted.template != ServiceTemplate::Script),
@@ -122,7 +123,7 @@ fn subject(wanted: &Wanted) -> InspectServer {
 }
 
 /// Checks a new service against the nodes and the configuration `text`. Changes nothing.
-pub async fn review(cluster: &dyn Cluster, wanted: &Wanted, text: &str) -> Result<Review> {
+pub async fn review(cluster: &dyn Cluster, wanted: &ServiceFromTemplate, text: &str) -> Result<Review> {
     let (entered, wanted) = (wanted, &replicated::with_device(wanted)?);
     let assumed = wanted.service(&wanted.assumed());
     check_entries(wanted, &assumed)?;
@@ -281,8 +282,8 @@ impl Procedure for Creation {
         self.stages.clone()
     }
 
-    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
-        Terms::of(Claim::Configuration)
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
+        Preconditions::of(Claim::Configuration)
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {

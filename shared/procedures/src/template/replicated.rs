@@ -6,7 +6,7 @@ use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
 
-use super::{Review, ServiceTemplate, Step, Wanted};
+use super::{Review, ServiceFromTemplate, ServiceTemplate, Step};
 use crate::cluster::Cluster;
 use crate::database::require_in_service;
 use crate::failure::{Failure, Result};
@@ -14,15 +14,16 @@ use crate::folder;
 use crate::procedure::Stage;
 
 /// The entries with the device of the folder, if they ask for one.
-pub(super) fn with_device(wanted: &Wanted) -> Result<Wanted> {
+pub(super) fn with_device(wanted: &ServiceFromTemplate) -> Result<ServiceFromTemplate> {
     match (&wanted.size, &wanted.device) {
         (None, _) if wanted.space.is_some() => {
             Err(Failure::field("size", sentence!("{parameter} is required", parameter = "size")))
         }
         (None, _) => Ok(wanted.clone()),
-        (Some(_), None) if wanted.template != ServiceTemplate::Vm => {
-            Ok(Wanted { device: Some(drbd::device(&folders::resource_name(&wanted.name))), ..wanted.clone() })
-        }
+        (Some(_), None) if wanted.template != ServiceTemplate::Vm => Ok(ServiceFromTemplate {
+            device: Some(drbd::device(&folders::resource_name(&wanted.name))),
+            ..wanted.clone()
+        }),
         (Some(_), _) => {
             Err(Failure::field("size", sentence!("enter either the size of a replicated folder or a shared disk")))
         }
@@ -32,7 +33,7 @@ pub(super) fn with_device(wanted: &Wanted) -> Result<Wanted> {
 /// Adds the checks and the steps of the folder. `hosts`: the nodes that can run the service.
 pub(super) async fn add_folder(
     cluster: &dyn Cluster,
-    wanted: &Wanted,
+    wanted: &ServiceFromTemplate,
     (conf, hosts): (&Conf, &[NodeName]),
     review: &mut Review,
 ) -> Result<()> {

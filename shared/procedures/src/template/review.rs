@@ -12,8 +12,8 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
-use super::findings::{self, Known, Report, hosts, listens_on, those};
-use super::wanted::{Resolved, ServiceTemplate, Wanted, distinct};
+use super::findings::{self, Report, RespondingNode, hosts, listens_on, those};
+use super::wanted::{ResolvedValues, ServiceFromTemplate, ServiceTemplate, distinct};
 use crate::procedure::Stage;
 
 steps! {
@@ -44,7 +44,7 @@ pub struct Creation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<crate::service_files::SyncFiles>,
     /// The entries, and the corrections of their review. Earlier releases did not store them.
-    pub accepted: Option<(Wanted, Vec<Text>)>,
+    pub accepted: Option<(ServiceFromTemplate, Vec<Text>)>,
 }
 
 /// The result of the checks.
@@ -113,7 +113,7 @@ impl Review {
     }
 }
 
-fn resolve(wanted: &Wanted, hosts: &[Known<'_>], unique: u32) -> Resolved {
+fn resolve(wanted: &ServiceFromTemplate, hosts: &[RespondingNode<'_>], unique: u32) -> ResolvedValues {
     let mut found = wanted.assumed();
     let facts = || hosts.iter().map(|(_, facts)| *facts);
     let settings = facts().find_map(|facts| facts.settings.as_ref());
@@ -147,7 +147,7 @@ fn resolve(wanted: &Wanted, hosts: &[Known<'_>], unique: u32) -> Resolved {
     found
 }
 
-fn setup(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Setup {
+fn setup(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Setup {
     let is_samba = wanted.template == ServiceTemplate::Samba;
     let has_disk = wanted.device.is_some();
     let unit = match wanted.template {
@@ -156,7 +156,7 @@ fn setup(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Setup {
         _ => Some(found.unit.clone()),
     };
     let is_active =
-        |(_, facts): &Known<'_>| facts.program.as_ref().is_some_and(|it| it.is_running || it.starts_at_boot);
+        |(_, facts): &RespondingNode<'_>| facts.program.as_ref().is_some_and(|it| it.is_running || it.starts_at_boot);
     let is_redis = wanted.template == ServiceTemplate::Redis;
     Setup {
         server: wanted.template.server(),
@@ -174,7 +174,12 @@ fn setup(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Setup {
     }
 }
 
-fn corrections(wanted: &Wanted, setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>) -> Vec<Sentence> {
+fn corrections(
+    wanted: &ServiceFromTemplate,
+    setup: &Setup,
+    hosts: &[RespondingNode<'_>],
+    source: Option<&NodeName>,
+) -> Vec<Sentence> {
     let mut all = Vec::new();
     for unit in setup.unit.iter().chain(&setup.units) {
         let is = |facts: &ServerFacts, test: fn(&Program) -> bool| match setup.unit.as_ref() == Some(unit) {
@@ -217,8 +222,8 @@ fn corrections(wanted: &Wanted, setup: &Setup, hosts: &[Known<'_>], source: Opti
     all
 }
 
-fn stages(setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>, corrects: bool) -> Vec<Stage<Step>> {
-    let nodes = |test: &dyn Fn(&Known<'_>) -> bool| -> Vec<NodeName> {
+fn stages(setup: &Setup, hosts: &[RespondingNode<'_>], source: Option<&NodeName>, corrects: bool) -> Vec<Stage<Step>> {
+    let nodes = |test: &dyn Fn(&RespondingNode<'_>) -> bool| -> Vec<NodeName> {
         hosts.iter().filter(|host| test(host)).map(|(node, _)| (*node).clone()).collect()
     };
     let mut stages = Vec::from_iter(setup.account.as_ref().map(|_| Stage::once(Step::Passwords)));
@@ -232,7 +237,7 @@ fn stages(setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>, correct
             // One after the other: the directory can be on a network file system.
             stages.extend(hosts.iter().map(|(node, _)| Stage::at(Step::Data, node)));
         }
-        let has_login = |(_, facts): &Known<'_>| facts.settings.iter().any(|it| it.login != Login::None);
+        let has_login = |(_, facts): &RespondingNode<'_>| facts.settings.iter().any(|it| it.login != Login::None);
         stages.push(Stage::on(Step::Configure, &nodes(&has_login)));
     }
     // Only that node has the local data that clients know.
@@ -246,8 +251,8 @@ fn stages(setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>, correct
 
 /// The node with the most data. If the server runs elsewhere, that may be an old copy.
 fn proposed_source<'a>(
-    wanted: &Wanted,
-    hosts: &[Known<'_>],
+    wanted: &ServiceFromTemplate,
+    hosts: &[RespondingNode<'_>],
     sources: &'a [(NodeName, u64)],
 ) -> (Option<&'a NodeName>, Option<Finding>) {
     let runs = |node: &NodeName| {
@@ -266,11 +271,11 @@ fn proposed_source<'a>(
 }
 
 /// `unique` becomes a part of the name of a generated password.
-pub(super) fn review(wanted: &Wanted, reports: &[Report], unique: u32) -> Review {
+pub(super) fn review(wanted: &ServiceFromTemplate, reports: &[Report], unique: u32) -> Review {
     let hosts = hosts(reports);
     let found = resolve(wanted, &hosts, unique);
     let setup = setup(wanted, &found, &hosts);
-    let size = |(node, facts): &Known<'_>| Some(((*node).clone(), facts.data_at(&found.mountpoint)?.bytes));
+    let size = |(node, facts): &RespondingNode<'_>| Some(((*node).clone(), facts.data_at(&found.mountpoint)?.bytes));
     let sources: Vec<(NodeName, u64)> = hosts.iter().filter(|_| wanted.device.is_some()).filter_map(size).collect();
     let (proposed, doubt) = proposed_source(wanted, &hosts, &sources);
     let source = wanted.source.as_ref().or(proposed).or(hosts.first().map(|(node, _)| *node));

@@ -9,7 +9,7 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::findings::{Report, hosts};
-use super::{Wanted, inspect};
+use super::{ServiceFromTemplate, inspect};
 use crate::cluster::{Cluster, model};
 use crate::failure::Result;
 
@@ -44,7 +44,7 @@ pub async fn running_servers(cluster: &dyn Cluster, text: &str) -> Result<Runnin
 }
 
 /// The entries for a unit or script, with the port and the mount point that were left out.
-pub(super) fn with_proposals(wanted: &Wanted, reports: &[Report]) -> Wanted {
+pub(super) fn with_proposals(wanted: &ServiceFromTemplate, reports: &[Report]) -> ServiceFromTemplate {
     let all: Vec<&ServerFacts> = hosts(reports).into_iter().map(|(_, facts)| facts).collect();
     let running = all.iter().filter(|facts| facts.program.as_ref().is_some_and(|program| program.is_running));
     let profiles = running.filter_map(|facts| facts.profile.as_ref()).filter(|_| wanted.template.server().is_none());
@@ -54,7 +54,7 @@ pub(super) fn with_proposals(wanted: &Wanted, reports: &[Report]) -> Wanted {
     let is_prepared = all.iter().any(|facts| facts.data_at(&wanted.assumed().mountpoint).is_some());
     let is_open = wanted.device.is_some() && is_blank && !is_prepared;
     let mut folders = folders.filter(|data| is_open && !data.is_shared).map(|data| data.mountpoint.clone());
-    Wanted {
+    ServiceFromTemplate {
         port: wanted.port.or(profiles.filter(|_| wanted.listen().is_some()).find_map(Profile::checked_port)),
         mountpoint: wanted.mountpoint.clone().or(folders.next()),
         ..wanted.clone()

@@ -96,8 +96,7 @@ impl ServiceTemplate {
 /// A service to create from a template. The nodes supply what is left out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "ServiceFromTemplate")]
-pub struct Wanted {
+pub struct ServiceFromTemplate {
     pub template: ServiceTemplate,
     pub name: String,
     /// The failover domain.
@@ -153,7 +152,7 @@ pub struct Wanted {
 
 /// The values that depend on the nodes.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Resolved {
+pub(super) struct ResolvedValues {
     pub(super) unit: String,
     pub(super) mountpoint: String,
     pub(super) fstype: String,
@@ -187,7 +186,7 @@ pub(super) fn resource(kind: &str, pairs: &[(&str, &str)], children: Vec<Resourc
     }
 }
 
-impl Wanted {
+impl ServiceFromTemplate {
     /// Without blanks around the values, and without empty ones.
     pub fn trimmed(mut self) -> Self {
         self.name = self.name.trim().to_owned();
@@ -232,20 +231,20 @@ impl Wanted {
     }
 
     /// Stand-ins for the answers of the nodes, to validate the entries first.
-    pub(super) fn assumed(&self) -> Resolved {
+    pub(super) fn assumed(&self) -> ResolvedValues {
         let unit = self.template.server().map(|_| format!("{}.service", self.template.id()));
-        Resolved {
+        ResolvedValues {
             unit: self.unit.clone().or(unit).unwrap_or_default(),
             mountpoint: self.mountpoint.clone().unwrap_or_else(|| format!("/srv/{}", self.plain_name())),
             fstype: "ext4".into(),
             target: self.target.clone().unwrap_or_else(|| "localhost".into()),
             port: self.port,
             further_units: self.further_units(),
-            ..Resolved::default()
+            ..ResolvedValues::default()
         }
     }
 
-    pub(super) fn service(&self, found: &Resolved) -> ServiceSpec {
+    pub(super) fn service(&self, found: &ResolvedValues) -> ServiceSpec {
         let given = |value: &Option<String>| value.clone().unwrap_or_default();
         let (name, domain) = (self.name.as_str(), given(&self.domain));
         let mut own = attributes(&[("domain", &domain), ("recovery", "relocate")]);
@@ -284,7 +283,7 @@ impl Wanted {
         ServiceSpec { name: ServiceName::from(format!("service:{name}")), attributes: own, resources }
     }
 
-    fn export(&self, found: &Resolved) -> Vec<ResourceSpec> {
+    fn export(&self, found: &ResolvedValues) -> Vec<ResourceSpec> {
         if self.template != ServiceTemplate::Nfs {
             return Vec::new();
         }
@@ -299,7 +298,7 @@ impl Wanted {
         self.ip().filter(|_| self.cloud.is_some_and(Cloud::is_aws)).map(|ip| ip.to_string()).unwrap_or_default()
     }
 
-    fn client_check(&self, found: &Resolved) -> Option<ResourceSpec> {
+    fn client_check(&self, found: &ResolvedValues) -> Option<ResourceSpec> {
         let port = self.listen().and(found.port)?;
         let kind = found.check.unwrap_or(self.template.check(port));
         let port = if kind.port() == Some(port) { String::new() } else { port.to_string() };

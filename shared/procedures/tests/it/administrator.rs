@@ -1,7 +1,7 @@
 //! What an administrator does between the failure of a task and its retry.
 
 use management::setup::folders;
-use procedures::{Kind, Plan};
+use procedures::{Plan, TaskKind};
 use shared::conf::check::data::check_data;
 use shared::conf::{Document, Edit, Severity, apply, load};
 use shared::ids::{ConfVersion, ServiceName};
@@ -78,7 +78,7 @@ pub(crate) fn shop() -> ServiceName {
 pub(crate) fn interfere(fake: &Fake, job: &Job<'_>, actions: &[Action], case: &str) {
     let runs = |world: &World| world.data.runs_by_hand || world.owners.contains_key(&shop());
     let is_owed_a_start =
-        job.plan.kind() == Kind::Folder || matches!(job.plan, Plan::RemoveApplication(_) | Plan::MoveVolumes(_));
+        job.plan.kind() == TaskKind::Folder || matches!(job.plan, Plan::RemoveApplication(_) | Plan::MoveVolumes(_));
     for action in actions {
         action.on(&mut fake.world());
         if *action == Cancel {

@@ -1,7 +1,7 @@
 //! Compose applications: the answers of the nodes, and the procedures under faults. `n1` has the project.
 
 use management::setup::applications::project::Project;
-use management::setup::applications::{Found, ImageSource, ProjectFacts};
+use management::setup::applications::{ImageSource, InspectedProject, ProjectFacts};
 use procedures::Plan;
 use procedures::application::adopt::AddApplication;
 use procedures::application::move_volumes::MoveVolumes;
@@ -26,12 +26,12 @@ pub(crate) const NEW_IMAGE: &str = "ba9876543210";
 
 pub(crate) fn project(node: &NodeName) -> ProjectFacts {
     let given = json!({ "directory": DIRECTORY, "images": format!("web={OLD_IMAGE}") });
-    let found = (node.as_str() == "n1").then(|| Found {
+    let found = (node.as_str() == "n1").then(|| InspectedProject {
         application: Application::read(|name| given[name].as_str().map(Into::into)).expect("valid"),
         project: Project::read(
             &json!({ "name": "shop", "services": { "web": { "image": "shop", "ports": [{ "published": "80" }] } } }),
         ),
-        ..Found::default()
+        ..InspectedProject::default()
     });
     ProjectFacts { architecture: Some("x86_64".into()), runs: found.is_some(), found, ..ProjectFacts::default() }
 }

@@ -4,7 +4,7 @@ use management::formats::period::Clock;
 use management::setup::databases::backups::{BackupEntries, RestoreEntries, RestoreReview, WorkKind};
 use procedures::backup::BackUp;
 use procedures::restore::Restore;
-use procedures::{Cluster as _, End, Plan};
+use procedures::{Cluster as _, Plan, RunOutcome};
 use serde_json::json;
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::StoredBackup;
@@ -87,7 +87,7 @@ fn failed_restore_leaves_the_database_running_with_its_data() {
         let fake = Fake::new(with_backups());
         fake.world().backups.fails = Some(fails);
         let job = Job::new(&fake, "task", restore(&fake));
-        assert!(matches!(fake.block_on(job.run()), Some(Ok(End::Failed(_)))));
+        assert!(matches!(fake.block_on(job.run()), Some(Ok(RunOutcome::Failed(_)))));
         let world = fake.world();
         assert_eq!((world.restored(), owner(&world, "db")), (0, "n1".to_owned()));
     }
@@ -128,7 +128,7 @@ fn earlier_task_cannot_undo_a_later_restore() {
     let (earlier, later) = (Job::new(&fake, "earlier", restore(&fake)), Job::new(&fake, "later", restore(&fake)));
     assert!(carry_through(&fake, &later));
     let restored = fake.world().restored();
-    assert!(matches!(fake.block_on(earlier.run()), Some(Ok(End::Failed(_)))));
+    assert!(matches!(fake.block_on(earlier.run()), Some(Ok(RunOutcome::Failed(_)))));
     assert_eq!(fake.world().restored(), restored);
 }
 
@@ -147,7 +147,9 @@ fn retry_accepts_no_loss_once_the_restored_database_has_run() {
     // It has started without the task, and now waits for the node with its new commits.
     fake.world().backups.promotions += 1;
     fake.world().changed();
-    let Some(Ok(End::Failed(steps))) = fake.block_on(job.run()) else { panic!("the retry has accepted the loss") };
+    let Some(Ok(RunOutcome::Failed(steps))) = fake.block_on(job.run()) else {
+        panic!("the retry has accepted the loss")
+    };
     assert!(fake.world().backups.awaits_loss && steps[0].1.text().contains("--accept-loss"), "{steps:?}");
 }
 

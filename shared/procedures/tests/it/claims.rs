@@ -7,7 +7,7 @@ use procedures::drill::DrillTarget;
 use procedures::fence_test::FenceTest;
 use procedures::leave::DeleteNode;
 use procedures::maintenance::Maintenance;
-use procedures::{Cluster, End, Plan, Result, keepalived, take_over};
+use procedures::{Cluster, Plan, Result, RunOutcome, keepalived, take_over};
 
 use crate::fake::{Fake, Fault, Job};
 use crate::faults::{beside_keepalived, names, three, under_pacemaker};
@@ -21,15 +21,15 @@ fn fence_test(node: &str, power: bool) -> FenceTest {
     FenceTest { nodes: vec![node.into()], testers: vec!["n3".into()], power, watchdogs: Vec::new() }
 }
 
-fn failure(end: Option<Result<End>>) -> String {
+fn failure(end: Option<Result<RunOutcome>>) -> String {
     match end {
-        Some(Ok(End::Failed(steps))) => steps[0].1.to_string(),
+        Some(Ok(RunOutcome::Failed(steps))) => steps[0].1.to_string(),
         other => panic!("{other:?}"),
     }
 }
 
-fn is_done(end: &Result<End>) -> bool {
-    matches!(end, Ok(End::Done))
+fn is_done(end: &Result<RunOutcome>) -> bool {
+    matches!(end, Ok(RunOutcome::Done))
 }
 
 fn take_down(fake: &Fake, node: &str) {

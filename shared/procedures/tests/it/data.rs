@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use management::setup::folders::{Backing, Contents, DataState, FolderData, FolderFacts, FolderStep};
+use management::setup::folders::{BackingSpace, Contents, DataState, FolderData, FolderFacts, FolderStep};
 use management::setup::storage::drbd::{Condition, Resource};
 use management::wire::api::ProblemCode;
 use shared::ids::NodeName;
@@ -94,7 +94,7 @@ impl Data {
     }
 
     pub(crate) fn facts(&self, node: &NodeName) -> FolderFacts {
-        let backing = |size_mb: &u64| Backing {
+        let backing = |size_mb: &u64| BackingSpace {
             mountpoint: DIRECTORY.into(),
             path: "/var/lib/cluster-folders/shop.img".into(),
             size_bytes: size_mb << 20,

@@ -12,8 +12,8 @@ use calls::{Exchange, RicciError};
 use management::wire::api::{Problem, ProblemCode};
 use procedures::drill::DrillTarget;
 use procedures::{
-    Boxed, Cluster, EditConf, End, Event, Failure, Note, Plan, Registration, RequestState, Result, StepRecord,
-    StepState, Task, View, Wish,
+    BoxFuture, Cluster, EditConf, Event, Failure, NoteKey, Plan, Registration, RequestState, Result, RunOutcome,
+    StepRecord, StepState, Task, TaskControl, View,
 };
 use serde_json::Value;
 use shared::ids::{ConfVersion, NodeName, Time};
@@ -51,7 +51,7 @@ pub(crate) struct Fake {
     script: Mutex<Script>,
 }
 
-fn ready<'a, T: Send + 'a>(value: T) -> Boxed<'a, T> {
+fn ready<'a, T: Send + 'a>(value: T) -> BoxFuture<'a, T> {
     Box::pin(std::future::ready(value))
 }
 
@@ -127,11 +127,11 @@ impl Fake {
 }
 
 impl Cluster for Fake {
-    fn nodes(&self) -> Boxed<'_, Result<Vec<NodeName>>> {
+    fn nodes(&self) -> BoxFuture<'_, Result<Vec<NodeName>>> {
         ready(Ok(self.world().nodes.keys().cloned().collect()))
     }
 
-    fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> Boxed<'a, Result<Vec<u8>>> {
+    fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> BoxFuture<'a, Result<Vec<u8>>> {
         Box::pin(async move {
             self.wait(Duration::from_millis(10), None).await;
             let silent = Failure::from(RicciError::silent(node, "no response"));
@@ -150,13 +150,13 @@ impl Cluster for Fake {
         })
     }
 
-    fn view(&self) -> Boxed<'_, View> {
+    fn view(&self) -> BoxFuture<'_, View> {
         let mut world = self.world();
         let status = world.status();
         ready(View { is_stopped: status.is_none(), status, problems: Vec::new(), revision: world.revision })
     }
 
-    fn wait(&self, limit: Duration, seen: Option<u64>) -> Boxed<'_, ()> {
+    fn wait(&self, limit: Duration, seen: Option<u64>) -> BoxFuture<'_, ()> {
         let until = self.now().0 + u64::try_from(limit.as_millis()).expect("a limit");
         Box::pin(poll_fn(move |_| {
             let (world, mut script) = (self.world(), self.script());
@@ -168,15 +168,15 @@ impl Cluster for Fake {
         }))
     }
 
-    fn conf(&self) -> Boxed<'_, Result<String>> {
+    fn conf(&self) -> BoxFuture<'_, Result<String>> {
         ready(Ok(self.world().text.clone()))
     }
 
-    fn last_event(&self) -> Boxed<'_, Result<i64>> {
+    fn last_event(&self) -> BoxFuture<'_, Result<i64>> {
         ready(Ok(self.world().events.len().try_into().expect("few")))
     }
 
-    fn events(&self, after: i64) -> Boxed<'_, Result<Vec<Event>>> {
+    fn events(&self, after: i64) -> BoxFuture<'_, Result<Vec<Event>>> {
         ready(Ok(self.world().events[usize::try_from(after).expect("a mark")..].to_vec()))
     }
 
@@ -223,7 +223,7 @@ impl<'a> Job<'a> {
         self.saved.lock().expect("lock")
     }
 
-    pub(crate) async fn run(&self) -> Result<End> {
+    pub(crate) async fn run(&self) -> Result<RunOutcome> {
         procedures::run(self.plan.procedure(), self.fake, self).await
     }
 
@@ -231,7 +231,7 @@ impl<'a> Job<'a> {
         &'s self,
         name: String,
         work: impl FnOnce() -> Result<T> + Send + 's,
-    ) -> Boxed<'s, Result<T>> {
+    ) -> BoxFuture<'s, Result<T>> {
         Box::pin(async move { self.fake.operate(&name, Failure::Store("disk full".into()), work).await })
     }
 }
@@ -249,11 +249,11 @@ impl Task for Job<'_> {
         self.started
     }
 
-    fn steps(&self) -> Boxed<'_, Result<Vec<StepRecord>>> {
+    fn steps(&self) -> BoxFuture<'_, Result<Vec<StepRecord>>> {
         ready(Ok(self.saved().steps.clone()))
     }
 
-    fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, _: &'a Text) -> Boxed<'a, Result<()>> {
+    fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, _: &'a Text) -> BoxFuture<'a, Result<()>> {
         self.fake.script().stage = step.stage;
         self.store(format!("{} {}", state.name(), step.id), move || {
             for own in self.saved().steps.iter_mut().filter(|own| (own.stage, own.id) == (step.stage, step.id)) {
@@ -263,24 +263,24 @@ impl Task for Job<'_> {
         })
     }
 
-    fn say<'a>(&'a self, _: &'a StepRecord, text: &'a Text) -> Boxed<'a, Result<()>> {
+    fn say<'a>(&'a self, _: &'a StepRecord, text: &'a Text) -> BoxFuture<'a, Result<()>> {
         self.saved().said.push(text.to_string());
         ready(Ok(()))
     }
 
-    fn wish(&self) -> Boxed<'_, Result<Wish>> {
-        ready(Ok(Wish::Continue))
+    fn wish(&self) -> BoxFuture<'_, Result<TaskControl>> {
+        ready(Ok(TaskControl::Continue))
     }
 
-    fn is_confirmed<'a>(&'a self, _: &'a StepRecord) -> Boxed<'a, Result<bool>> {
+    fn is_confirmed<'a>(&'a self, _: &'a StepRecord) -> BoxFuture<'a, Result<bool>> {
         ready(Ok(true))
     }
 
-    fn note<'a>(&'a self, note: Note<'a>) -> Boxed<'a, Result<Option<Value>>> {
+    fn note<'a>(&'a self, note: NoteKey<'a>) -> BoxFuture<'a, Result<Option<Value>>> {
         ready(Ok(self.saved().notes.get(&note.to_string()).cloned()))
     }
 
-    fn set_note<'a>(&'a self, note: Note<'a>, value: Value) -> Boxed<'a, Result<()>> {
+    fn set_note<'a>(&'a self, note: NoteKey<'a>, value: Value) -> BoxFuture<'a, Result<()>> {
         self.store(format!("note {note}"), move || {
             self.saved().notes.insert(note.to_string(), value);
             Ok(())
@@ -291,7 +291,7 @@ impl Task for Job<'_> {
         Some("secret".into())
     }
 
-    fn save<'a>(&'a self, _: Text, edit: EditConf<'a>) -> Boxed<'a, Result<ConfVersion>> {
+    fn save<'a>(&'a self, _: Text, edit: EditConf<'a>) -> BoxFuture<'a, Result<ConfVersion>> {
         self.store("save".into(), move || {
             let mut world = self.fake.world();
             let text = edit(&world.text)?;
@@ -301,7 +301,7 @@ impl Task for Job<'_> {
         })
     }
 
-    fn send<'a>(&'a self, word: &'a str, command: Command) -> Boxed<'a, Result<()>> {
+    fn send<'a>(&'a self, word: &'a str, command: Command) -> BoxFuture<'a, Result<()>> {
         self.store(format!("send {}", command.verb()), move || {
             let mut saved = self.saved();
             if !saved.sent.iter().any(|sent| sent == word) {
@@ -312,12 +312,12 @@ impl Task for Job<'_> {
         })
     }
 
-    fn request<'a>(&'a self, word: &'a str) -> Boxed<'a, Result<RequestState>> {
+    fn request<'a>(&'a self, word: &'a str) -> BoxFuture<'a, Result<RequestState>> {
         let is_sent = self.saved().sent.iter().any(|sent| sent == word);
         ready(Ok(if is_sent { RequestState::Done(Text::default()) } else { RequestState::NotSent }))
     }
 
-    fn register<'a>(&'a self, step: &'a StepRecord, _: Registration) -> Boxed<'a, Result<Text>> {
+    fn register<'a>(&'a self, step: &'a StepRecord, _: Registration) -> BoxFuture<'a, Result<Text>> {
         self.store(format!("register {}", step.id), || Ok(Text::default()))
     }
 }

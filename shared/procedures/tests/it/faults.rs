@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use management::setup::databases::NewDatabase;
 use procedures::drill::DrillTarget;
-use procedures::take_over::{Source, TakeOver};
+use procedures::take_over::{ConfSource, TakeOver};
 use procedures::{
-    End, Plan, copy, database, fence_test, hand_back, join, keepalived, leave, maintenance, rehearsal, rolling_restart,
-    storage, template, witness,
+    Plan, RunOutcome, copy, database, fence_test, hand_back, join, keepalived, leave, maintenance, rehearsal,
+    rolling_restart, storage, template, witness,
 };
 use serde_json::{Value, json};
 use shared::ids::{NodeName, ServiceName};
@@ -48,8 +48,8 @@ pub(crate) fn carry_through(fake: &Fake, job: &Job<'_>) -> bool {
     let (fault, mut last) = (fake.script().fault.clone(), Vec::new());
     for _ in 0..2 {
         match fake.block_on(job.run()) {
-            Some(Ok(End::Done)) => return true,
-            Some(Ok(End::Failed(steps))) if steps.iter().all(|(_, error)| !error.text().is_empty()) => {
+            Some(Ok(RunOutcome::Done)) => return true,
+            Some(Ok(RunOutcome::Failed(steps))) if steps.iter().all(|(_, error)| !error.text().is_empty()) => {
                 if !job.plan.procedure().can_retry() {
                     return false;
                 }
@@ -369,7 +369,7 @@ pub(crate) fn under_pacemaker() -> World {
 }
 
 pub(crate) fn take_over() -> Plan {
-    TakeOver { nodes: names(3), source: Source::File(conf(3, WEB)) }.into()
+    TakeOver { nodes: names(3), source: ConfSource::File(conf(3, WEB)) }.into()
 }
 
 #[test]

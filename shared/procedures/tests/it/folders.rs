@@ -5,7 +5,7 @@ use management::setup::review::Review;
 use procedures::folder::add::AddFolder;
 use procedures::folder::grow::GrowFolder;
 use procedures::folder::remove::RemoveFolder;
-use procedures::{End, Plan, template};
+use procedures::{Plan, RunOutcome, template};
 use serde_json::json;
 use shared::conf::check::data::check_data;
 use shared::conf::{Document, apply, load};
@@ -73,7 +73,7 @@ fn remove(fake: &Fake) -> Plan {
 
 fn failure(fake: &Fake, job: &Job<'_>) -> String {
     match fake.block_on(job.run()) {
-        Some(Ok(End::Failed(steps))) => steps[0].1.to_string(),
+        Some(Ok(RunOutcome::Failed(steps))) => steps[0].1.to_string(),
         other => panic!("{other:?}"),
     }
 }

@@ -4,7 +4,7 @@ use procedures::fence_test::FenceTest;
 use procedures::leave::DeleteNode;
 use procedures::maintenance::Maintenance;
 use procedures::rehearsal::Rehearsal;
-use procedures::{End, Plan};
+use procedures::{Plan, RunOutcome};
 
 use crate::fake::{Fake, Fault, Job};
 use crate::faults::{carry_through, owner};
@@ -36,7 +36,7 @@ fn moving_plans() -> [Plan; 4] {
 
 fn failure(fake: &Fake, job: &Job<'_>) -> String {
     match fake.block_on(job.run()) {
-        Some(Ok(End::Failed(steps))) => steps[0].1.to_string(),
+        Some(Ok(RunOutcome::Failed(steps))) => steps[0].1.to_string(),
         other => panic!("{:?}: {other:?}", job.plan),
     }
 }

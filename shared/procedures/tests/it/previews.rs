@@ -11,7 +11,7 @@ use procedures::leave::{DeleteNode, lost_copies};
 use procedures::network_work::NetworkWork;
 use procedures::storage::Storage;
 use procedures::witness::Witness;
-use procedures::{End, Plan, template};
+use procedures::{Plan, RunOutcome, template};
 use serde_json::{Value, json};
 use shared::conf::check::data::check_data;
 use shared::conf::{Severity, load};
@@ -51,7 +51,7 @@ fn changes(world: World, plan: impl Fn(&Fake) -> Plan) -> String {
 }
 
 fn failure(fake: &Fake, job: &Job<'_>) -> String {
-    let Some(Ok(End::Failed(steps))) = fake.block_on(job.run()) else { panic!("the task has not failed") };
+    let Some(Ok(RunOutcome::Failed(steps))) = fake.block_on(job.run()) else { panic!("the task has not failed") };
     steps[0].1.to_string()
 }
 

@@ -2,7 +2,7 @@
 
 use management::wire::api::ProblemCode;
 use management::wire::service_files::{CompareFiles, FilesAction, FilesStep};
-use procedures::End;
+use procedures::RunOutcome;
 use procedures::service_files::{FileChoice, SyncFiles};
 use serde_json::{Value, json};
 use shared::ids::{NodeName, ServiceName};
@@ -71,9 +71,9 @@ fn retry(fake: &Fake, version: Option<&str>, place: usize, meanwhile: impl Fn(&m
     let job = Job::new(fake, "task", serde_json::from_value::<SyncFiles>(saved).expect("a plan"));
     let stage = job.saved().steps[place].stage;
     fake.script().fault = Some((format!("{stage} post {}", calls::FILES_STEP.spec.path), Fault::Failure));
-    assert!(matches!(fake.block_on(job.run()), Some(Ok(End::Failed(_)))));
+    assert!(matches!(fake.block_on(job.run()), Some(Ok(RunOutcome::Failed(_)))));
     meanwhile(&mut fake.world());
-    matches!(fake.block_on(job.run()), Some(Ok(End::Done)))
+    matches!(fake.block_on(job.run()), Some(Ok(RunOutcome::Done)))
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use calls::Exchange;
 use calls::claims::Leases;
 use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverStep};
-use management::setup::databases::backups::{Catalog, RepositoryFacts, Work, WorkKind, WorkState};
-use management::setup::databases::{Contents, CopyFacts, Installed};
+use management::setup::databases::backups::{BackupWorkRequest, Catalog, RepositoryFacts, WorkKind, WorkState};
+use management::setup::databases::{Contents, CopyFacts, InstalledServer};
 use management::setup::folders::{self, DataState};
 use management::setup::storage::{Disk, NodeStorage, Session};
 use management::wire::api::{CheckConf, FenceTest, ProblemCode, Secret, WatchdogTest};
@@ -21,8 +21,8 @@ use shared::conf::{digest, load};
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{
     BackupStatus, ClientCheckState, ClientCheckStatus, ClusterStatus, Command, CopyRole, CopyStatus, DatabaseStatus,
-    Fact, FactKind, FactSeverity, FenceOutcome, FencedHow, Protection, Reason, Refusal, RestorablePeriod, StoredBackup,
-    Subject,
+    Fact, FactKind, FactSeverity, FenceConfirmationKind, FenceOutcome, Protection, Reason, Refusal, RestorablePeriod,
+    StoredBackup, Subject,
 };
 use shared::text::{ResultCode, ServiceState};
 use shared::why::{Assumption, PredictedChange, Prediction};
@@ -341,7 +341,8 @@ impl World {
                 }
             }
             Command::Fence { node } => {
-                let (at, how) = (Time(self.now), FencedHow::Agent { by: "n3".into(), method: "power".into() });
+                let (at, how) =
+                    (Time(self.now), FenceConfirmationKind::Agent { by: "n3".into(), method: "power".into() });
                 let outcome = FenceOutcome { at, how, witnessed_gone: true, witnessed_reboot: None };
                 self.node(node.as_str()).fenced = Some(outcome);
                 self.event("fenced", node.as_str(), None);
@@ -510,7 +511,7 @@ impl World {
         }
     }
 
-    fn work(&mut self, name: &NodeName, work: &Work) -> WorkState {
+    fn work(&mut self, name: &NodeName, work: &BackupWorkRequest) -> WorkState {
         if self.backups.fails.is_some_and(|fails| fails(work.kind)) {
             return WorkState::Failed { text: "the disk is full".into() };
         }
@@ -633,6 +634,7 @@ fn server() -> ServerFacts {
 
 fn copy(contents: Contents) -> CopyFacts {
     let (version, directory) = ("15".into(), "/var/lib/postgresql/15/main".into());
-    let installed = Installed { version, directory, contents, free_bytes: 90 << 30, port: 5432, ..Default::default() };
+    let installed =
+        InstalledServer { version, directory, contents, free_bytes: 90 << 30, port: 5432, ..Default::default() };
     CopyFacts { installed: Some(installed), network: Some("10.0.0.0/24".into()), ..Default::default() }
 }

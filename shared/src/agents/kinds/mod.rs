@@ -16,7 +16,7 @@ const YES_OR_NO: Values = Values::OnOff("1", "0");
 
 /// One type of resource.
 #[derive(Debug, Clone, Copy)]
-pub struct Kind {
+pub struct ResourceKind {
     /// Element name.
     pub name: &'static str,
     /// Display name in the console.
@@ -41,7 +41,7 @@ pub struct Kind {
     pub note: Option<&'static str>,
 }
 
-impl Kind {
+impl ResourceKind {
     /// Looks up an attribute.
     pub fn attribute(&self, name: &str) -> Option<&'static Attribute> {
         self.attributes.iter().find(|attribute| attribute.name == name)
@@ -81,8 +81,8 @@ pub struct Attribute {
     pub required: bool,
     /// No two resources of the type may have the same value.
     pub unique: bool,
-    pub inherits: Option<Inherits>,
-    pub becomes: Becomes,
+    pub inherits: Option<Inheritance>,
+    pub becomes: AttributeMapping,
     pub values: Values,
     /// Full sentences; empty if the name and values are self-explanatory.
     pub effect: &'static str,
@@ -94,7 +94,7 @@ pub struct Attribute {
 
 /// Where an unset attribute is inherited from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Inherits {
+pub struct Inheritance {
     /// The nearest ancestor of this type; `None`: the nearest ancestor that has the attribute.
     pub kind: Option<&'static str>,
     pub attribute: &'static str,
@@ -102,7 +102,7 @@ pub struct Inherits {
 
 /// How an attribute maps to agent parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Becomes {
+pub enum AttributeMapping {
     /// Passed unchanged as this parameter.
     Parameter(&'static str),
     /// Passed as this parameter, normalized to `true` or `false`.
@@ -144,9 +144,9 @@ pub enum Compose {
     NameAs(&'static str),
 }
 
-const fn attribute(name: &'static str, becomes: Becomes) -> Attribute {
+const fn attribute(name: &'static str, becomes: AttributeMapping) -> Attribute {
     let values = match becomes {
-        Becomes::Truth(_) => YES_OR_NO,
+        AttributeMapping::Truth(_) => YES_OR_NO,
         _ => Values::Text,
     };
     Attribute {
@@ -206,10 +206,10 @@ impl Attribute {
     }
 
     const fn inherits(self, attribute: &'static str) -> Self {
-        Self { inherits: Some(Inherits { kind: None, attribute }), ..self }
+        Self { inherits: Some(Inheritance { kind: None, attribute }), ..self }
     }
 
     const fn inherits_from(self, kind: &'static str, attribute: &'static str) -> Self {
-        Self { inherits: Some(Inherits { kind: Some(kind), attribute }), ..self }
+        Self { inherits: Some(Inheritance { kind: Some(kind), attribute }), ..self }
     }
 }

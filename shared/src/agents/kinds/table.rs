@@ -1,26 +1,26 @@
 //! One row for each resource type.
 
-use super::{Attribute, Becomes, Compose, Kind, Runs, attribute};
+use super::{Attribute, AttributeMapping, Compose, ResourceKind, Runs, attribute};
 use crate::conf::elements::{COUNT, PORT, Values};
 
 const fn same(name: &'static str) -> Attribute {
-    attribute(name, Becomes::Parameter(name))
+    attribute(name, AttributeMapping::Parameter(name))
 }
 
 const fn to(name: &'static str, parameter: &'static str) -> Attribute {
-    attribute(name, Becomes::Parameter(parameter))
+    attribute(name, AttributeMapping::Parameter(parameter))
 }
 
 const fn known(name: &'static str) -> Attribute {
-    attribute(name, Becomes::Known)
+    attribute(name, AttributeMapping::Known)
 }
 
 const fn composed(name: &'static str) -> Attribute {
-    attribute(name, Becomes::Composed)
+    attribute(name, AttributeMapping::Composed)
 }
 
 const fn ignored(name: &'static str, reason: &'static str) -> Attribute {
-    attribute(name, Becomes::Ignored(reason))
+    attribute(name, AttributeMapping::Ignored(reason))
 }
 
 const NAME: Attribute = known("name");
@@ -49,8 +49,8 @@ const USER: Attribute = same("user").required().effect("The owner of the install
 const HOME: Attribute = same("home").required().path();
 /// The agent kills processes by default; RHEL 6 did not.
 const DO_NOT_KILL: &[(&str, &str)] = &[("force_unmount", "false")];
-const FORCE_UNMOUNT: Attribute =
-    attribute("force_unmount", Becomes::Truth("force_unmount")).effect("Kill processes that use the file system.");
+const FORCE_UNMOUNT: Attribute = attribute("force_unmount", AttributeMapping::Truth("force_unmount"))
+    .effect("Kill processes that use the file system.");
 
 /// The read test and the write test of RHEL 6. The runner performs them.
 const READ_AND_WRITE_TESTS: &[(u32, u64)] = &[(10, 30_000), (20, 60_000)];
@@ -59,7 +59,7 @@ const fn ocf(agent: &'static str) -> Runs {
     Runs::Ocf { provider: "heartbeat", agent }
 }
 
-const BASE: Kind = Kind {
+const BASE: ResourceKind = ResourceKind {
     name: "",
     title: "",
     runs: Runs::Grouping,
@@ -75,8 +75,8 @@ const BASE: Kind = Kind {
 };
 
 /// All types, in the order in which a form offers them.
-pub const KINDS: &[Kind] = &[
-    Kind {
+pub const KINDS: &[ResourceKind] = &[
+    ResourceKind {
         name: "ip",
         title: "IP address",
         runs: ocf("IPaddr2"),
@@ -100,7 +100,7 @@ pub const KINDS: &[Kind] = &[
         max_instances: 1,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "fs",
         title: "File system",
         runs: ocf("Filesystem"),
@@ -125,7 +125,7 @@ pub const KINDS: &[Kind] = &[
         max_instances: 1,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "script",
         title: "Script",
         runs: Runs::LsbByFile,
@@ -141,7 +141,7 @@ pub const KINDS: &[Kind] = &[
         ],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "systemd",
         title: "Systemd unit",
         runs: Runs::SystemdByUnit,
@@ -149,7 +149,7 @@ pub const KINDS: &[Kind] = &[
         attributes: &[NAME, composed("unit").required().unique().example("nginx.service")],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "ocf",
         title: "OCF agent",
         runs: Runs::OcfByAttributes,
@@ -161,7 +161,7 @@ pub const KINDS: &[Kind] = &[
         free_attributes: true,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "replicated",
         title: "Promotable OCF agent",
         runs: Runs::OcfByName,
@@ -179,7 +179,7 @@ pub const KINDS: &[Kind] = &[
         max_instances: 1,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "lvs",
         title: "Load balancer (LVS)",
         runs: Runs::Ocf { provider: "ricci", agent: "lvs" },
@@ -203,7 +203,7 @@ pub const KINDS: &[Kind] = &[
         max_instances: 1,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "apache",
         title: "Apache",
         runs: ocf("apache"),
@@ -219,7 +219,7 @@ pub const KINDS: &[Kind] = &[
         compose: &[Compose::ConfigBelowServerRoot],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "bind-mount",
         title: "Bind mount",
         runs: ocf("Filesystem"),
@@ -232,7 +232,7 @@ pub const KINDS: &[Kind] = &[
         fixed: &[("force_unmount", "false"), ("fstype", "none"), ("options", "bind")],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "clusterfs",
         title: "GFS2",
         // Starts the lock managers first.
@@ -255,7 +255,7 @@ pub const KINDS: &[Kind] = &[
         note: Some("GFS2 needs the package dlm-controld on every node, and lvm2-lockd for a shared volume group"),
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "netfs",
         title: "NFS/CIFS mount",
         runs: ocf("Filesystem"),
@@ -276,7 +276,7 @@ pub const KINDS: &[Kind] = &[
         deep_checks: READ_AND_WRITE_TESTS,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "lvm",
         title: "HA LVM",
         runs: ocf("LVM-activate"),
@@ -299,7 +299,7 @@ pub const KINDS: &[Kind] = &[
         max_instances: 1,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "mysql",
         title: "MySQL",
         runs: ocf("mysql"),
@@ -308,9 +308,9 @@ pub const KINDS: &[Kind] = &[
             to("config_file", "config").path().example("/etc/mysql/my.cnf"),
             attribute(
                 "listen_address",
-                Becomes::OptionOf { parameter: "additional_parameters", prefix: "--bind-address=" },
+                AttributeMapping::OptionOf { parameter: "additional_parameters", prefix: "--bind-address=" },
             ),
-            attribute("mysqld_options", Becomes::OptionOf { parameter: "additional_parameters", prefix: "" }),
+            attribute("mysqld_options", AttributeMapping::OptionOf { parameter: "additional_parameters", prefix: "" }),
             // The paths that the current server uses; the agent's defaults are for another distribution.
             same("binary").path(),
             same("datadir").path().example("/var/lib/mysql"),
@@ -325,7 +325,7 @@ pub const KINDS: &[Kind] = &[
         ],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "postgres-8",
         title: "PostgreSQL 8",
         runs: ocf("pgsql"),
@@ -346,7 +346,7 @@ pub const KINDS: &[Kind] = &[
         compose: &[Compose::PostgresOptions],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "named",
         title: "BIND (named)",
         runs: ocf("named"),
@@ -362,7 +362,7 @@ pub const KINDS: &[Kind] = &[
         ],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "openldap",
         title: "OpenLDAP",
         runs: ocf("slapd"),
@@ -376,7 +376,7 @@ pub const KINDS: &[Kind] = &[
         ],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "samba",
         title: "Samba server",
         runs: Runs::Systemd { unit: "smb.service" },
@@ -394,7 +394,7 @@ pub const KINDS: &[Kind] = &[
         ),
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "smb",
         title: "Samba (generated configuration)",
         runs: Runs::Systemd { unit: "smb.service" },
@@ -402,7 +402,7 @@ pub const KINDS: &[Kind] = &[
         note: Some("smb.conf is no longer generated automatically; create it yourself"),
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "tomcat-6",
         title: "Tomcat 6",
         runs: ocf("tomcat"),
@@ -422,7 +422,7 @@ pub const KINDS: &[Kind] = &[
         ),
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "tomcat-5",
         title: "Tomcat 5",
         runs: ocf("tomcat"),
@@ -444,7 +444,7 @@ pub const KINDS: &[Kind] = &[
         ),
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "nfsserver",
         title: "NFS server",
         runs: Runs::Ocf { provider: "ricci", agent: "nfsserver" },
@@ -458,7 +458,7 @@ pub const KINDS: &[Kind] = &[
         compose: &[Compose::SharedNfsState],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "nfsexport",
         title: "NFS v3 export",
         runs: Runs::Grouping,
@@ -470,7 +470,7 @@ pub const KINDS: &[Kind] = &[
         ],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "nfsclient",
         title: "NFS client",
         runs: ocf("exportfs"),
@@ -491,7 +491,7 @@ pub const KINDS: &[Kind] = &[
         compose: &[Compose::ExportId],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "oracledb",
         title: "Oracle 10g/11g",
         runs: ocf("oracle"),
@@ -508,7 +508,7 @@ pub const KINDS: &[Kind] = &[
         note: Some("only the database is started; add <oralistener> for the listener"),
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "orainstance",
         title: "Oracle instance",
         runs: ocf("oracle"),
@@ -523,7 +523,7 @@ pub const KINDS: &[Kind] = &[
         compose: &[Compose::NameAs("sid")],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "oralistener",
         title: "Oracle listener",
         runs: ocf("oralsnr"),
@@ -538,7 +538,7 @@ pub const KINDS: &[Kind] = &[
         note: Some("set sid to the SID of the listener's database"),
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "oradg",
         title: "Oracle Data Guard",
         runs: Runs::Not {
@@ -548,7 +548,7 @@ pub const KINDS: &[Kind] = &[
         free_attributes: true,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "SAPDatabase",
         title: "SAP database",
         runs: ocf("SAPDatabase"),
@@ -572,7 +572,7 @@ pub const KINDS: &[Kind] = &[
         ],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "SAPInstance",
         title: "SAP instance",
         runs: ocf("SAPInstance"),
@@ -591,7 +591,7 @@ pub const KINDS: &[Kind] = &[
         ],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "ASEHAagent",
         title: "Sybase ASE",
         runs: ocf("sybaseASE"),
@@ -613,7 +613,7 @@ pub const KINDS: &[Kind] = &[
         note: Some("the agent requires db_user and db_passwd"),
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "db2",
         title: "DB2",
         runs: ocf("db2"),
@@ -626,7 +626,7 @@ pub const KINDS: &[Kind] = &[
         ],
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "probe",
         title: "Probe port",
         runs: Runs::Ocf { provider: "ricci", agent: "probe" },
@@ -639,7 +639,7 @@ pub const KINDS: &[Kind] = &[
         max_instances: 1,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "drbd",
         title: "DRBD",
         runs: Runs::Ocf { provider: "ricci", agent: "drbd" },
@@ -648,7 +648,7 @@ pub const KINDS: &[Kind] = &[
         note: Some("DRBD needs the package drbd-utils, and settings for fencing; see Storage in the manual"),
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "compose",
         title: "Compose application",
         runs: Runs::Ocf { provider: "ricci", agent: "compose" },
@@ -694,7 +694,7 @@ pub const KINDS: &[Kind] = &[
         max_instances: 1,
         ..BASE
     },
-    Kind {
+    ResourceKind {
         name: "vm",
         title: "Virtual machine",
         runs: ocf("VirtualDomain"),

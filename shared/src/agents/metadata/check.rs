@@ -3,13 +3,14 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AgentClass, AgentSchema, Given, Parameter, ParameterType};
+use super::{AgentClass, AgentSchema, Parameter, ParameterScope, ParameterType};
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
 
 /// A problem with one parameter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Complaint {
+#[schemars(rename = "Complaint")]
+pub struct ParameterProblem {
     pub parameter: String,
     /// The agent would fail with it; otherwise it is a hint.
     pub is_fault: bool,
@@ -19,13 +20,16 @@ pub struct Complaint {
 }
 
 /// All problems with these parameters, in schema order, then in input order. An empty value counts as unset.
-pub fn check(schema: &AgentSchema, given: &[(String, String)]) -> Vec<Complaint> {
+pub fn check(schema: &AgentSchema, given: &[(String, String)]) -> Vec<ParameterProblem> {
     let value =
         |name: &str| given.iter().find(|(known, value)| known == name && !value.is_empty()).map(|(_, value)| value);
     let mut complaints = Vec::new();
-    for parameter in schema.parameters.iter().filter(|parameter| parameter.given != Given::PerRun) {
-        let complaint =
-            |is_fault, text: Sentence| Complaint { parameter: parameter.name.clone(), is_fault, text: text.into() };
+    for parameter in schema.parameters.iter().filter(|parameter| parameter.given != ParameterScope::PerRun) {
+        let complaint = |is_fault, text: Sentence| ParameterProblem {
+            parameter: parameter.name.clone(),
+            is_fault,
+            text: text.into(),
+        };
         match value(&parameter.name) {
             None if parameter.required && !older_names(schema, parameter).any(|older| value(&older.name).is_some()) => {
                 complaints.push(complaint(true, sentence!("{parameter} is required", parameter = parameter.name)));
@@ -51,7 +55,7 @@ pub fn check(schema: &AgentSchema, given: &[(String, String)]) -> Vec<Complaint>
         }
     }
     let unknown = given.iter().filter(|(name, _)| schema.parameter(name).is_none());
-    complaints.extend(unknown.map(|(name, _)| Complaint {
+    complaints.extend(unknown.map(|(name, _)| ParameterProblem {
         parameter: name.clone(),
         is_fault: false,
         text: format!("{} does not know the parameter {name}", schema.name).into(),

@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub use check::{Complaint, check};
+pub use check::{ParameterProblem, check};
 pub use parse::parse;
 
 /// The two classes of agents.
@@ -83,7 +83,7 @@ pub struct Parameter {
     /// The replacement of a deprecated parameter, if any.
     pub replaced_by: Option<String>,
     /// Where the parameter is set.
-    pub given: Given,
+    pub given: ParameterScope,
     pub short: Texts,
     pub long: Texts,
 }
@@ -110,7 +110,8 @@ pub enum ParameterType {
 /// Where the parameter is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Given {
+#[schemars(rename = "Given")]
+pub enum ParameterScope {
     /// Once per resource or fence device.
     Once,
     /// For each node, such as the node's plug on the device.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::check::value_fault;
 use super::{
-    AgentAction, AgentClass, AgentSchema, Alias, Given, MetadataError, Parameter, ParameterType, Remark, Texts,
+    AgentAction, AgentClass, AgentSchema, Alias, MetadataError, Parameter, ParameterScope, ParameterType, Remark, Texts,
 };
 use crate::conf::secret::is_secret;
 use crate::conf::{Document, ElementId};
@@ -127,13 +127,13 @@ impl Reader<'_> {
         let deprecation = document.child(id, "deprecated");
         let replaced_by = deprecation.and_then(|id| self.attribute(document.child(id, "replaced-with")?, "name"));
         let given = match (self.class, name.as_str()) {
-            (AgentClass::Fence, name) if PER_RUN.contains(&name) => Given::PerRun,
-            (AgentClass::Fence, name) if PER_NODE.contains(&name) => Given::PerNode,
-            _ => Given::Once,
+            (AgentClass::Fence, name) if PER_RUN.contains(&name) => ParameterScope::PerRun,
+            (AgentClass::Fence, name) if PER_NODE.contains(&name) => ParameterScope::PerNode,
+            _ => ParameterScope::Once,
         };
         let unique = self.truth(id, "unique").then(|| name.clone());
         Parameter {
-            required: self.truth(id, "required") && default.is_none() && given != Given::PerRun,
+            required: self.truth(id, "required") && default.is_none() && given != ParameterScope::PerRun,
             // Fence agents set `unique` arbitrarily, so it is ignored for them.
             unique_group: match self.class {
                 AgentClass::Resource => self.attribute(id, "unique-group").or(unique),

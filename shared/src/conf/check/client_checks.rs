@@ -161,9 +161,9 @@ fn is_host(text: &str, may_have_port: bool) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::conf::{Loaded, Severity, load};
+    use crate::conf::{LoadedConf, Severity, load};
 
-    fn loaded(inside: &str) -> Loaded {
+    fn loaded(inside: &str) -> LoadedConf {
         load(&format!(
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='n1' nodeid='1'/></clusternodes>\
              <rm><service name='s'>{inside}</service></rm></cluster>"

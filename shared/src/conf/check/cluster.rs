@@ -7,7 +7,7 @@ use crate::agents::footprint::parse_address;
 use crate::conf::corosync::VALUE_BYTES_MAX;
 use crate::conf::document::ElementId;
 use crate::conf::duration::parse_duration_ms;
-use crate::conf::elements::{ELEMENTS, NODE_ID_MAX, Unused};
+use crate::conf::elements::{ELEMENTS, NODE_ID_MAX, NoEffectReason};
 use crate::conf::model::Conf;
 use crate::sentence;
 
@@ -336,7 +336,7 @@ fn check_single_elements(ctx: &mut Context<'_>) {
 /// Reports RHEL 6 elements that are now ignored.
 fn check_elements_without_effect(ctx: &mut Context<'_>) {
     for row in ELEMENTS {
-        let Some(Unused { reason, matters }) = row.unused else { continue };
+        let Some(NoEffectReason { reason, matters }) = row.unused else { continue };
         let Some(element) = ctx.document.select(row.path).first().copied() else { continue };
         let text = sentence!("<{element}> has no effect", element = ctx.document.name(element));
         let place = ctx.document.place(element);

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::agents::footprint::{Thing, things};
-use crate::conf::Loaded;
+use crate::agents::footprint::{FootprintItem, things};
+use crate::conf::LoadedConf;
 use crate::conf::compose::Application;
 use crate::conf::document::ElementId;
 use crate::conf::finding::{Finding, Severity};
@@ -33,7 +33,7 @@ impl Mount {
         let is_folder = |device: &str, name: &str| device == format!("/dev/drbd/by-res/{name}/0");
         let (name, device) = (resource.attributes.get("name")?, resource.attributes.get("device")?);
         things(resource).into_iter().find_map(|thing| match thing {
-            Thing::MountPoint { path, device: disk } => {
+            FootprintItem::MountPoint { path, device: disk } => {
                 Some(Self { path, device: disk, folder: is_folder(device, name).then(|| name.clone()) })
             }
             _ => None,
@@ -68,7 +68,7 @@ pub fn left_behind(service: &Service) -> Vec<Sentence> {
     mounts(service).iter().map(|mount| mount.describe_unused(service)).collect()
 }
 
-fn generations(loaded: &Loaded) -> BTreeMap<ServiceName, (ElementId, u64)> {
+fn generations(loaded: &LoadedConf) -> BTreeMap<ServiceName, (ElementId, u64)> {
     let read = |element| loaded.document.attribute(element, GENERATION).and_then(|text| text.trim().parse().ok());
     service_elements(&loaded.document)
         .into_iter()
@@ -84,7 +84,7 @@ fn leaves_store(service: &Service, successor: &Service) -> Option<Application> {
 }
 
 /// Errors for a service that would run on older files, and warnings for data that loses its service.
-pub fn check_data(old: &Loaded, new: &Loaded) -> Vec<Finding> {
+pub fn check_data(old: &LoadedConf, new: &LoadedConf) -> Vec<Finding> {
     let (Some(before), Some(after), Some(root)) = (&old.conf, &new.conf, new.document.root()) else {
         return Vec::new();
     };

@@ -14,7 +14,7 @@ use crate::conf::database::{Database, DatabaseKind, ELEMENT, ReplicationMode, SE
 use crate::conf::document::ElementId;
 use crate::conf::elements::DATABASE;
 use crate::conf::model::{Conf, Service};
-use crate::conf::{Finding, Loaded, Severity};
+use crate::conf::{Finding, LoadedConf, Severity};
 use crate::ids::ServiceName;
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -160,7 +160,7 @@ fn check_backup(ctx: &mut Context<'_>, database: ElementId) {
 }
 
 /// With a lower number, a node that was off during the restore would count its former data as a copy.
-pub(in crate::conf) fn check_restores(old: &Conf, new: &Loaded) -> Vec<Finding> {
+pub(in crate::conf) fn check_restores(old: &Conf, new: &LoadedConf) -> Vec<Finding> {
     let (Some(conf), Some(root)) = (&new.conf, new.document.root()) else { return Vec::new() };
     let undone = |earlier: &Database| {
         let (name, number) = (&earlier.name, earlier.restored());
@@ -211,9 +211,9 @@ fn conflict(conf: &Conf, service: &Service) -> Option<(Sentence, Sentence)> {
 mod tests {
     use crate::conf::database::{DatabaseKind, ReplicationMode};
     use crate::conf::finding::Severity;
-    use crate::conf::{Loaded, load};
+    use crate::conf::{LoadedConf, load};
 
-    fn loaded(inside: &str) -> Loaded {
+    fn loaded(inside: &str) -> LoadedConf {
         load(&format!(
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='n1' nodeid='1'/></clusternodes>\
              <rm><service name='db'><ip address='10.0.0.9'/>{inside}</service></rm></cluster>"

@@ -23,14 +23,14 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 /// A node's `<device>` with the arguments for its agent, under their current names.
-struct Use<'a> {
+struct DeviceUse<'a> {
     element: ElementId,
     device: &'a str,
     agent: &'a str,
     arguments: BTreeMap<String, &'a str>,
 }
 
-impl Use<'_> {
+impl DeviceUse<'_> {
     fn target(&self) -> Option<FenceTarget> {
         fence_target(self.agent)
     }
@@ -82,7 +82,7 @@ fn devices<'a>(ctx: &Context<'a>) -> Devices<'a> {
 }
 
 /// The `<device>` elements of a method or of `<unfence>`. Unknown devices are reported by other rules.
-fn uses<'a>(ctx: &Context<'a>, devices: &Devices<'a>, parent: ElementId) -> Vec<Use<'a>> {
+fn uses<'a>(ctx: &Context<'a>, devices: &Devices<'a>, parent: ElementId) -> Vec<DeviceUse<'a>> {
     let document = ctx.document;
     let found = document.children_named(parent, "device").filter_map(|element| {
         let name = ctx.text(element, "name")?;
@@ -93,7 +93,7 @@ fn uses<'a>(ctx: &Context<'a>, devices: &Devices<'a>, parent: ElementId) -> Vec<
             let given = document.attributes(of).iter().filter(|(_, value)| !value.trim().is_empty());
             arguments.extend(given.map(|(name, value)| (name_of_today(name), value.trim())));
         }
-        Some(Use { element, device: name, agent: ctx.text(*device, "agent")?, arguments })
+        Some(DeviceUse { element, device: name, agent: ctx.text(*device, "agent")?, arguments })
     });
     found.collect()
 }
@@ -119,7 +119,7 @@ fn check_methods_switch_off(ctx: &mut Context<'_>) {
     for (node, method) in methods(ctx) {
         let uses = uses(ctx, &devices, method);
         if let Some(first) = uses.first()
-            && !uses.iter().any(Use::switches_off)
+            && !uses.iter().any(DeviceUse::switches_off)
         {
             let (device, action) = (first.device, first.action().unwrap_or_default());
             let text = sentence!(
@@ -139,9 +139,10 @@ fn check_power_supplies(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     for (node, method) in methods(ctx) {
         let uses = uses(ctx, &devices, method);
-        let outlets: Vec<&Use<'_>> = uses.iter().filter(|one| one.target() == Some(FenceTarget::Outlet)).collect();
+        let outlets: Vec<&DeviceUse<'_>> =
+            uses.iter().filter(|one| one.target() == Some(FenceTarget::Outlet)).collect();
         let is_reboot =
-            |one: &&&Use<'_>| one.action().is_none_or(|action| matches!(action.as_str(), "reboot" | "cycle"));
+            |one: &&&DeviceUse<'_>| one.action().is_none_or(|action| matches!(action.as_str(), "reboot" | "cycle"));
         if let Some(reboot) = outlets.iter().find(is_reboot).filter(|_| outlets.len() > 1) {
             let text = sentence!("{node} never loses power: its outlets are rebooted one after the other", node);
             let hint = "list every outlet with action=\"off\", then every outlet with action=\"on\"";
@@ -243,7 +244,7 @@ fn check_nodes_have_own_targets(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     let mut known: BTreeMap<String, &str> = BTreeMap::new();
     for (node, method) in methods(ctx) {
-        for one in uses(ctx, &devices, method).into_iter().filter(Use::switches_off) {
+        for one in uses(ctx, &devices, method).into_iter().filter(DeviceUse::switches_off) {
             let Some(machine) = one.machine() else { continue };
             let first = *known.entry(machine).or_insert(node);
             if first == node {
@@ -285,7 +286,7 @@ fn check_registrations(ctx: &mut Context<'_>) {
         let registered: BTreeSet<&str> = unfence.into_iter().flatten().map(|one| one.device).collect();
         let methods =
             document.child(element, "fence").into_iter().flat_map(|fence| document.children_named(fence, "method"));
-        let used: Vec<Use<'_>> = methods.flat_map(|method| uses(ctx, &devices, method)).collect();
+        let used: Vec<DeviceUse<'_>> = methods.flat_map(|method| uses(ctx, &devices, method)).collect();
         let missing =
             used.iter().find(|one| one.target() == Some(FenceTarget::Registration) && !registered.contains(one.device));
         if let Some(one) = missing {
@@ -348,7 +349,8 @@ fn check_sbd(ctx: &mut Context<'_>) {
     let document = ctx.document;
     let hint = "remove one of them; sbd also resets a node that hangs";
     let text = || sentence!("sbd and rgmanager cannot use the same watchdog");
-    let used: Vec<Use<'_>> = methods(ctx).into_iter().flat_map(|(_, method)| uses(ctx, &devices, method)).collect();
+    let used: Vec<DeviceUse<'_>> =
+        methods(ctx).into_iter().flat_map(|(_, method)| uses(ctx, &devices, method)).collect();
     let of_rm = document.select("/cluster/rm").into_iter().find_map(|rm| ctx.text(rm, "watchdog"));
     // Both are names of the first watchdog, which sbd uses by default.
     let is_first = of_rm.is_some_and(|path| matches!(path.trim(), "/dev/watchdog" | "/dev/watchdog0"));

@@ -34,11 +34,11 @@ pub use mounts::hides_system_folder;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::document::{Document, ElementId};
-use super::finding::{Finding, Place, Severity};
+use super::finding::{ConfLocation, Finding, Severity};
 use super::model::Conf;
 use super::placement::service_elements;
-use super::view::Reading;
-use super::{Loaded, tags};
+use super::view::LocatedConf;
+use super::{LoadedConf, tags};
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
 
@@ -55,7 +55,7 @@ const COMPARISONS_MAX: usize = 50_000;
 const BEGINNING_LENGTH_MIN: usize = 5;
 
 /// Runs all rules that apply to a single configuration.
-pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
+pub(super) fn check(document: &Document, reading: &LocatedConf) -> Vec<Finding> {
     let mut ctx = Context { document, reading, findings: Vec::new(), comparisons_left: COMPARISONS_MAX };
     let rooms = [
         cluster::RULES,
@@ -89,7 +89,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
 }
 
 /// Checks a new version against the active one: the version must increase and the cluster name must not change.
-pub fn check_successor(old: &Conf, new: &Loaded) -> Vec<Finding> {
+pub fn check_successor(old: &Conf, new: &LoadedConf) -> Vec<Finding> {
     let mut findings = Vec::new();
     let (Some(conf), Some(root)) = (&new.conf, new.document.root()) else { return findings };
     let mut refuse = |rule: &str, attribute: &str, text: Sentence, hint: Sentence| {
@@ -119,7 +119,7 @@ pub fn check_successor(old: &Conf, new: &Loaded) -> Vec<Finding> {
 }
 
 /// Refuses tags beyond the limits, unless `old` has them. This is no rule of `load`, so that a stored file stays valid.
-pub fn check_new_tags(old: Option<&Conf>, new: &Loaded) -> Vec<Finding> {
+pub fn check_new_tags(old: Option<&Conf>, new: &LoadedConf) -> Vec<Finding> {
     let (Some(conf), none) = (&new.conf, BTreeSet::new()) else { return Vec::new() };
     let refusal = |(element, name)| {
         let own = &conf.service(&name)?.tags;
@@ -181,25 +181,32 @@ type Rule = fn(&mut Context<'_>);
 
 struct Context<'a> {
     document: &'a Document,
-    reading: &'a Reading,
+    reading: &'a LocatedConf,
     findings: Vec<Finding>,
     comparisons_left: usize,
 }
 
 impl<'a> Context<'a> {
-    fn error(&mut self, rule: &str, place: Place, text: impl Into<Text>, hint: impl Into<Text>) {
+    fn error(&mut self, rule: &str, place: ConfLocation, text: impl Into<Text>, hint: impl Into<Text>) {
         self.report(rule, Severity::Error, place, text, hint);
     }
 
-    fn warning(&mut self, rule: &str, place: Place, text: impl Into<Text>, hint: impl Into<Text>) {
+    fn warning(&mut self, rule: &str, place: ConfLocation, text: impl Into<Text>, hint: impl Into<Text>) {
         self.report(rule, Severity::Warning, place, text, hint);
     }
 
-    fn info(&mut self, rule: &str, place: Place, text: impl Into<Text>, hint: impl Into<Text>) {
+    fn info(&mut self, rule: &str, place: ConfLocation, text: impl Into<Text>, hint: impl Into<Text>) {
         self.report(rule, Severity::Info, place, text, hint);
     }
 
-    fn report(&mut self, rule: &str, severity: Severity, place: Place, text: impl Into<Text>, hint: impl Into<Text>) {
+    fn report(
+        &mut self,
+        rule: &str,
+        severity: Severity,
+        place: ConfLocation,
+        text: impl Into<Text>,
+        hint: impl Into<Text>,
+    ) {
         self.findings.push(Finding::new(rule, severity, place, text, hint));
     }
 

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Context, Rule, as_written};
 use crate::agents::mapping;
 use crate::conf::document::ElementId;
-use crate::conf::finding::{Place, short};
+use crate::conf::finding::{ConfLocation, short};
 use crate::conf::model::{Conf, Node, Recovery, Service};
 use crate::conf::placement::{
-    APART, ATTRIBUTE, Apart, CONDITIONS_MAX, Condition, Dimension, PREFER, REQUIRE, SERVICES_MAX, TOGETHER, lists,
+    APART, ATTRIBUTE, ApartRule, CONDITIONS_MAX, Condition, Dimension, PREFER, REQUIRE, SERVICES_MAX, TOGETHER, lists,
     service_elements, write_names,
 };
 use crate::conf::ties::{Edge, sort};
@@ -28,7 +28,7 @@ fn located<'a>(ctx: &Context<'a>) -> Vec<(ElementId, &'a Service)> {
     elements.filter_map(|(element, name)| Some((element, conf.service(&name)?))).collect()
 }
 
-fn rules(ctx: &Context<'_>, conf: &Conf, kind: &str) -> Vec<(ElementId, Apart)> {
+fn rules(ctx: &Context<'_>, conf: &Conf, kind: &str) -> Vec<(ElementId, ApartRule)> {
     if conf.apart.is_empty() && conf.together.is_empty() {
         return Vec::new();
     }
@@ -79,7 +79,7 @@ fn check_conditions(ctx: &mut Context<'_>) {
     }
 }
 
-fn report_unknown(ctx: &mut Context<'_>, conf: &Conf, names: &[ServiceName], place: impl Fn() -> Place) {
+fn report_unknown(ctx: &mut Context<'_>, conf: &Conf, names: &[ServiceName], place: impl Fn() -> ConfLocation) {
     for name in names.iter().take(SERVICES_MAX).filter(|name| conf.service(name).is_none()) {
         let known = conf.services.iter().map(|service| service.name.as_str());
         let guest = ServiceName::from(format!("vm:{}", name.bare()));
@@ -165,7 +165,7 @@ fn check_lists(ctx: &mut Context<'_>) {
     }
 }
 
-fn check_apart(ctx: &mut Context<'_>, conf: &Conf, element: ElementId, rule: &Apart) {
+fn check_apart(ctx: &mut Context<'_>, conf: &Conf, element: ElementId, rule: &ApartRule) {
     let document = ctx.document;
     let place = || document.attribute_place(element, "services");
     let names: BTreeSet<&ServiceName> = rule.services.iter().collect();
@@ -207,7 +207,7 @@ fn check_together(ctx: &mut Context<'_>) {
 }
 
 /// The nodes that could run services if they ran nothing else.
-struct Homes<'a> {
+struct EligibleNodes<'a> {
     conf: &'a Conf,
     /// The nodes of each restricted failover domain.
     domains: BTreeMap<&'a str, BTreeSet<&'a NodeName>>,
@@ -215,7 +215,7 @@ struct Homes<'a> {
     has_setters: bool,
 }
 
-impl<'a> Homes<'a> {
+impl<'a> EligibleNodes<'a> {
     fn of(conf: &'a Conf) -> Self {
         let restricted = conf.domains.iter().filter(|domain| domain.restricted);
         let domains = restricted.map(|it| (it.name.as_str(), it.nodes.iter().map(|(name, _)| name).collect()));
@@ -251,7 +251,7 @@ fn check_nodes_suffice(ctx: &mut Context<'_>) {
     let Some(conf) = ctx.reading.conf.as_ref().filter(|conf| (1..=NODES_MAX).contains(&conf.nodes.len())) else {
         return;
     };
-    let (document, homes) = (ctx.document, Homes::of(conf));
+    let (document, homes) = (ctx.document, EligibleNodes::of(conf));
     let hint = || sentence!("compare the failover domain, require, memory and cpus with the nodes");
     for (element, service) in located(ctx).into_iter().filter(|(_, service)| !service.rules.is_empty()) {
         let name = &service.name;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Context, Rule};
 use crate::agents::mapping::INSTANCE;
-use crate::attributes::{Change, Scope, ban_name};
+use crate::attributes::{AttributeChange, Scope, ban_name};
 use crate::conf::replicated::{ELEMENT, instance, promotes_all};
 use crate::sentence;
 
@@ -35,7 +35,7 @@ fn check_replicated(ctx: &mut Context<'_>) {
             ctx.error("replicated-invalid", place("name"), text, "move one of them to another service");
         }
         let instance = instance(resource);
-        let longest = Change { scope: Scope::Cluster, name: ban_name(instance), value: None };
+        let longest = AttributeChange { scope: Scope::Cluster, name: ban_name(instance), value: None };
         let named_by = if resource.attributes.contains_key(INSTANCE) { INSTANCE } else { "name" };
         if longest.check().is_err() || instance.contains(':') {
             let text = sentence!("the agent cannot name its attributes after {name}", name);

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::services::services;
-use super::spelling::{Told, hint_of};
+use super::spelling::{ReportedPositions, hint_of};
 use super::{Context, Rule};
-use crate::agents::footprint::{Thing, collisions, is_known_file_system, is_on_device, parse_address, things};
-use crate::agents::kinds::{Becomes, Kind, Runs};
+use crate::agents::footprint::{FootprintItem, collisions, is_known_file_system, is_on_device, parse_address, things};
+use crate::agents::kinds::{AttributeMapping, ResourceKind, Runs};
 use crate::agents::mapping::{self, MappingError};
 use crate::conf::client_check;
 use crate::conf::database;
@@ -335,7 +335,7 @@ fn check_maps(ctx: &mut Context<'_>, element: ElementId, resource: &Resource) {
 }
 
 fn check_attributes(ctx: &mut Context<'_>) {
-    let told = Told::new(ctx);
+    let told = ReportedPositions::new(ctx);
     for element in defining(ctx) {
         let Some(row) = mapping::kind(ctx.document.name(element)) else { continue };
         for (name, value) in ctx.document.attributes(element) {
@@ -353,12 +353,12 @@ fn check_attributes(ctx: &mut Context<'_>) {
 
 /// A virtual machine is both a service and a resource; the service rules check its service attributes.
 fn check_attributes_of_machines(ctx: &mut Context<'_>) {
-    let told = Told::new(ctx);
+    let told = ReportedPositions::new(ctx);
     for element in services(ctx) {
         let Some(row) = mapping::kind(ctx.document.name(element)) else { continue };
         for (name, value) in ctx.document.attributes(element) {
             let Some(attribute) = row.attribute(name) else { continue };
-            let is_ignored = matches!(attribute.becomes, Becomes::Ignored(_));
+            let is_ignored = matches!(attribute.becomes, AttributeMapping::Ignored(_));
             let says_something = !matches!(value.trim(), "" | "0" | "no" | "off" | "false");
             if (is_ignored && says_something) || !attribute.fits(value) {
                 check_attribute(ctx, element, row, (name, value), &told);
@@ -367,12 +367,18 @@ fn check_attributes_of_machines(ctx: &mut Context<'_>) {
     }
 }
 
-fn check_attribute(ctx: &mut Context<'_>, element: ElementId, row: &Kind, (name, value): (&str, &str), told: &Told) {
+fn check_attribute(
+    ctx: &mut Context<'_>,
+    element: ElementId,
+    row: &ResourceKind,
+    (name, value): (&str, &str),
+    told: &ReportedPositions,
+) {
     let document = ctx.document;
     let place = || document.attribute_place(element, name);
     let attribute = row.attribute(name);
     match attribute.map(|attribute| attribute.becomes) {
-        Some(Becomes::Ignored(reason)) => {
+        Some(AttributeMapping::Ignored(reason)) => {
             ctx.info(
                 "attribute-ignored",
                 place(),
@@ -506,26 +512,28 @@ fn check_shared_use(ctx: &mut Context<'_>) {
     }
 }
 
-fn report_shared_use(ctx: &mut Context<'_>, thing: &Thing, first: &LocatedResource, second: &LocatedResource) {
+fn report_shared_use(ctx: &mut Context<'_>, thing: &FootprintItem, first: &LocatedResource, second: &LocatedResource) {
     let (service, other) = (&first.service, &second.service);
     if service == other {
         return report_used_twice(ctx, thing, first, second);
     }
     let text = match thing {
-        Thing::Address(address) => {
+        FootprintItem::Address(address) => {
             sentence!("{service} and {other} use the same address {address}", service, other, address)
         }
-        Thing::Disk(device) => sentence!("{service} and {other} use the same disk {device}", service, other, device),
-        Thing::Volume { group, .. } => {
+        FootprintItem::Disk(device) => {
+            sentence!("{service} and {other} use the same disk {device}", service, other, device)
+        }
+        FootprintItem::Volume { group, .. } => {
             sentence!("{service} and {other} use the same volume group {group}", service, other, group)
         }
-        Thing::MountPoint { path, .. } => {
+        FootprintItem::MountPoint { path, .. } => {
             sentence!("{service} and {other} mount different file systems at {path}", service, other, path)
         }
-        Thing::Server { agent, .. } => {
+        FootprintItem::Server { agent, .. } => {
             sentence!("the {agent} servers of {service} and {other} use the same files", agent, service, other)
         }
-        Thing::Export { .. } => return,
+        FootprintItem::Export { .. } => return,
     };
     let place = ctx.document.place(second.element);
     if thing.is_for_one_node() {
@@ -538,18 +546,18 @@ fn report_shared_use(ctx: &mut Context<'_>, thing: &Thing, first: &LocatedResour
     }
 }
 
-fn report_used_twice(ctx: &mut Context<'_>, thing: &Thing, first: &LocatedResource, second: &LocatedResource) {
+fn report_used_twice(ctx: &mut Context<'_>, thing: &FootprintItem, first: &LocatedResource, second: &LocatedResource) {
     let service = &first.service;
     let place = ctx.document.place(second.element);
     let is_reference = ctx.document.attribute(second.element, "ref").is_some();
     match thing {
-        Thing::Server { agent, .. } => {
+        FootprintItem::Server { agent, .. } => {
             let text = sentence!("two {agent} servers of {service} use the same files", agent, service);
             ctx.warning("same-files", place, text, "use separate configuration files, PID files and directories");
         }
         // Duplicate definitions are reported by the uniqueness rule, except for different notations of an address.
-        Thing::Address(_) | Thing::Disk(_) | Thing::Volume { .. }
-            if is_reference || matches!(thing, Thing::Address(_)) =>
+        FootprintItem::Address(_) | FootprintItem::Disk(_) | FootprintItem::Volume { .. }
+            if is_reference || matches!(thing, FootprintItem::Address(_)) =>
         {
             let (kind, name) = first.resource.name.0.split_once(':').unwrap_or_default();
             let text = sentence!("{kind} {name} is used more than once in {service}", kind, name, service);
@@ -577,7 +585,7 @@ fn check_foreign_addresses(ctx: &mut Context<'_>) {
     let reading = ctx.reading;
     for located in &reading.resources {
         for thing in things(&located.resource) {
-            let Thing::Address(address) = thing else { continue };
+            let FootprintItem::Address(address) = thing else { continue };
             if let Some((_, owner)) = known.iter().find(|(other, _)| *other == address) {
                 let line = ctx.document.place(*owner).line;
                 let text =

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use super::{Context, Rule};
 use crate::agents::mapping;
 use crate::conf::document::ElementId;
-use crate::conf::elements::{ACTION, Attribute, ELEMENTS, Element, OF_RESOURCES, Others, Values, find};
-use crate::conf::finding::{Place, Severity};
+use crate::conf::elements::{ACTION, Attribute, ELEMENTS, Element, OF_RESOURCES, OtherAttributes, Values, find};
+use crate::conf::finding::{ConfLocation, Severity};
 use crate::conf::placement::is_condition;
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -20,12 +20,12 @@ pub(super) const RULES: &[Rule] = &[check_elements, check_actions, check_text];
 const WITH_RESOURCES: &[&str] = &["/cluster/rm/resources", "/cluster/rm/service", "/cluster/rm/vm"];
 
 /// Positions that other rules have already reported.
-pub(super) struct Told {
+pub(super) struct ReportedPositions {
     places: BTreeSet<(u32, u32)>,
     errors: BTreeSet<(u32, u32)>,
 }
 
-impl Told {
+impl ReportedPositions {
     pub(super) fn new(ctx: &Context<'_>) -> Self {
         let mut told = Self { places: BTreeSet::new(), errors: BTreeSet::new() };
         for finding in ctx.reading.findings.iter().chain(&ctx.findings) {
@@ -38,18 +38,18 @@ impl Told {
         told
     }
 
-    pub(super) fn knows(&self, place: &Place) -> bool {
+    pub(super) fn knows(&self, place: &ConfLocation) -> bool {
         self.places.contains(&(place.line, place.column))
     }
 
-    fn refuses(&self, place: &Place) -> bool {
+    fn refuses(&self, place: &ConfLocation) -> bool {
         self.errors.contains(&(place.line, place.column))
     }
 }
 
 fn check_elements(ctx: &mut Context<'_>) {
     let Some(root) = ctx.document.root() else { return };
-    let told = Told::new(ctx);
+    let told = ReportedPositions::new(ctx);
     let mut waiting: Vec<(ElementId, &Element)> = find("/cluster").map(|row| (root, row)).into_iter().collect();
     while let Some((element, row)) = waiting.pop() {
         check_attributes(ctx, element, row, &told);
@@ -84,7 +84,7 @@ fn report_element(ctx: &mut Context<'_>, element: ElementId, parent: &Element) {
     ctx.warning("unknown-element", place, text, hint);
 }
 
-fn check_attributes(ctx: &mut Context<'_>, element: ElementId, row: &Element, told: &Told) {
+fn check_attributes(ctx: &mut Context<'_>, element: ElementId, row: &Element, told: &ReportedPositions) {
     for (name, value) in ctx.document.attributes(element) {
         match row.attribute(name) {
             Some(attribute) => check_value(ctx, element, attribute, value, told),
@@ -108,9 +108,9 @@ fn check_attributes(ctx: &mut Context<'_>, element: ElementId, row: &Element, to
 /// Checks an attribute that is not in the table.
 fn check_other(ctx: &mut Context<'_>, element: ElementId, row: &Element, name: &str) {
     let of_type = match row.others {
-        Others::Arguments => return,
-        Others::OfMachine => mapping::kind("vm").map_or(&[][..], |kind| kind.attributes),
-        Others::None => &[],
+        OtherAttributes::Arguments => return,
+        OtherAttributes::OfMachine => mapping::kind("vm").map_or(&[][..], |kind| kind.attributes),
+        OtherAttributes::None => &[],
     };
     let has_resources = matches!(row.path, "/cluster/rm/service" | "/cluster/rm/vm");
     let of_resources = OF_RESOURCES.iter().filter(|_| has_resources);
@@ -133,7 +133,7 @@ fn check_other(ctx: &mut Context<'_>, element: ElementId, row: &Element, name: &
     ctx.warning("attribute-unknown", place, text, hint);
 }
 
-fn check_value(ctx: &mut Context<'_>, element: ElementId, row: &Attribute, value: &str, told: &Told) {
+fn check_value(ctx: &mut Context<'_>, element: ElementId, row: &Attribute, value: &str, told: &ReportedPositions) {
     // An empty value is equivalent to a missing attribute, but RHEL 6 rejected it for numbers and keywords.
     let counts = !value.trim().is_empty() || matches!(row.values, Values::Number { .. } | Values::Words(_));
     // With central_processing, this switch is a priority.
@@ -180,7 +180,7 @@ pub(super) fn hint_of(values: Values) -> Sentence {
 
 /// `<action>` occurs inside resources, whose types have their own table.
 fn check_actions(ctx: &mut Context<'_>) {
-    let told = Told::new(ctx);
+    let told = ReportedPositions::new(ctx);
     for rm in ctx.document.select("/cluster/rm") {
         for element in ctx.document.descendants(rm) {
             if ctx.document.name(element) == "action" {

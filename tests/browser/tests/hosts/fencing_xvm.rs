@@ -14,7 +14,7 @@ use browser::console::{Console, text_of, unescape};
 use browser::person::until;
 use browser::suite::{RICCI_PASSWORD, Suite};
 use lab::{Lab, Place, Running, host_name, wait_for};
-use shared::status::{ClusterStatus, FencedHow};
+use shared::status::{ClusterStatus, FenceConfirmationKind};
 
 const CLUSTER: &str = "virtual";
 const ROOT: &str = "/clusters/virtual";
@@ -138,7 +138,7 @@ fn fenced_with(suite: &Suite, wanted: &str) -> bool {
     let said = suite.lab.sh(Place::Host(1), "clustat -o json").ok();
     let status: Option<ClusterStatus> = said.and_then(|said| serde_json::from_str(&said.stdout).ok());
     let fenced = status.and_then(|status| status.node(&host_name(2).as_str().into())?.last_fenced.clone());
-    fenced.is_some_and(|fenced| matches!(fenced.how, FencedHow::Agent { method, .. } if method == wanted))
+    fenced.is_some_and(|fenced| matches!(fenced.how, FenceConfirmationKind::Agent { method, .. } if method == wanted))
 }
 
 /// The machine on which the virtual machines run.

@@ -1,7 +1,7 @@
 //! The faults, weighted by their number of entries.
 
 use anyhow::{Context, Result, ensure};
-use shared::socket::Ask;
+use shared::socket::SocketRequest;
 
 use super::Chance;
 use super::surroundings::{FILL, MAKE_READ_ONLY, Surroundings};
@@ -216,6 +216,6 @@ fn change(cluster: &Cluster, host: usize) -> Result<u64> {
     let version = status.conf.context("it has no configuration")?.version.0 + 1;
     let extra = "<service name=\"extra\"><ip address=\"10.77.0.102/24\"/></service></rm>";
     let text = cluster.options.conf(version).replace("</rm>", if version % 2 == 0 { extra } else { "</rm>" });
-    cluster.ask(host, &Ask::PutConf { text, origin: "chaos".into(), despite_agents: false })?;
+    cluster.ask(host, &SocketRequest::PutConf { text, origin: "chaos".into(), despite_agents: false })?;
     Ok(version)
 }

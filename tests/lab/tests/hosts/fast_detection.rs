@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Place, epoch_s, host_name, wait_for};
 use shared::ids::RequestId;
-use shared::socket::Ask;
+use shared::socket::SocketRequest;
 use shared::status::{Command, Request};
 
 use crate::token::LOAD;
@@ -139,7 +139,7 @@ fn node_that_is_switched_off_on_order_is_not_waited_for() {
         if is_drill {
             let command = Command::Fence { node: name.as_str().into() };
             let request = Request { id: RequestId("drill".into()), command, origin: "the lab".into() };
-            cluster.ask(by, &Ask::Request { request }).unwrap();
+            cluster.ask(by, &SocketRequest::Request { request }).unwrap();
         } else {
             cluster.lab.sh_ok(Place::Host(by), &format!("fence_node {name}")).unwrap();
         }

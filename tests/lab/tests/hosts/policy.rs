@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
 use lab::{BMC_PASSWORD, Cut, Nic, Place, wait_for};
-use shared::socket::Ask;
+use shared::socket::SocketRequest;
 use shared::text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(120);
@@ -213,7 +213,7 @@ fn changed_votes_are_shown_while_the_members_stay_the_same() {
     let votes = || cluster.status(1).map(|status| (status.quorum.votes, status.quorum.votes_expected));
     assert_eq!(votes(), Some((Some(3), Some(3))));
     let text = cluster.options.conf(2).replace("nodeid=\"1\"", "nodeid=\"1\" votes=\"3\"");
-    let ask = Ask::PutConf { text, origin: "the lab".into(), despite_agents: false };
+    let ask = SocketRequest::PutConf { text, origin: "the lab".into(), despite_agents: false };
     cluster.ask(1, &ask).unwrap();
     let counted = wait_for("the new votes", SOON, || (votes()? == (Some(5), Some(5))).then_some(()));
     assert!(counted.is_ok(), "{:?}\n{}", votes(), cluster.log(1));

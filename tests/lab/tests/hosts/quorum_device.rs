@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::{Place, wait_for};
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 
 use crate::advice::{cause, follow};
 
@@ -21,8 +21,9 @@ fn setting_that_changes_while_a_node_is_away_applies_when_it_returns() {
 
     let before = sh(1, "pidof corosync-qdevice").unwrap();
     let text = cluster.options.conf(2).replace("<qdevice ", "<qdevice tie_breaker=\"highest\" ");
-    let reply = cluster.ask(1, &Ask::PutConf { text, origin: "the lab".into(), despite_agents: false }).unwrap();
-    assert!(matches!(reply, Reply::PutConf { result: PutConf::Accepted { .. } }), "{reply:?}");
+    let reply =
+        cluster.ask(1, &SocketRequest::PutConf { text, origin: "the lab".into(), despite_agents: false }).unwrap();
+    assert!(matches!(reply, Reply::PutConf { result: PutConfResult::Accepted { .. } }), "{reply:?}");
     wait_for("the warning", SOON, || cluster.log(1).contains("keeps its old settings").then_some(())).unwrap();
     assert_eq!(sh(1, "pidof corosync-qdevice").unwrap(), before);
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Cut, Nic, Place};
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::{PutConfResult, Reply, SocketRequest};
 use shared::text::ServiceState;
 
 const FORMING: Duration = Duration::from_secs(120);
@@ -104,13 +104,13 @@ fn address_of_another_machine_is_reported_even_if_it_ignores_pings() {
     let offer = |attributes: &str| {
         let service = format!(r#"<service name="db" {attributes}><ip address="10.77.0.200/24"/></service></rm>"#);
         let text = cluster.options.conf(2).replace("</rm>", &service);
-        cluster.ask(1, &Ask::PutConf { text, origin: "test".into(), despite_agents: false }).unwrap()
+        cluster.ask(1, &SocketRequest::PutConf { text, origin: "test".into(), despite_agents: false }).unwrap()
     };
-    let Reply::PutConf { result: PutConf::Refused { findings } } = offer("") else { panic!("accepted") };
+    let Reply::PutConf { result: PutConfResult::Refused { findings } } = offer("") else { panic!("accepted") };
     assert!(findings.iter().any(|it| it.text == "another machine already uses the address 10.77.0.200"));
 
     cluster.lab.sh_ok(Place::Client, "sysctl net.ipv4.icmp_echo_ignore_all=1").unwrap();
-    let Reply::PutConf { result: PutConf::Accepted { findings, .. } } = offer(r#"autostart="0""#) else {
+    let Reply::PutConf { result: PutConfResult::Accepted { findings, .. } } = offer(r#"autostart="0""#) else {
         panic!("refused")
     };
     assert!(findings.iter().any(|it| it.text.starts_with("the address 10.77.0.200 may be in use")), "{findings:?}");

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::database::{Condition, FirstData, Job, JobId, Link, Observation, Position, Repair, Role, Stray, Timeline};
+use engine::database::{
+    Condition, FirstData, Job, JobId, Link, Observation, Position, Repair, Role, StrayCopy, Timeline,
+};
 use shared::conf::database::ReplicationMode;
 use shared::ids::{NodeId, NodeName};
 use shared::status::CopyFigures;
@@ -496,7 +498,7 @@ impl Model {
                 _ => Condition::Empty,
             },
             (_, Process::Standby { .. }) if server.is_stray => {
-                stray = Some(Stray { position: server.position(habits), is_complete: !server.is_incomplete });
+                stray = Some(StrayCopy { position: server.position(habits), is_complete: !server.is_incomplete });
                 Condition::Diverged
             }
             _ if server.is_diverged => Condition::Diverged,

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use engine::Replicated;
+use engine::ReplicatedState;
 use shared::conf::model::{Conf, Service};
 use shared::feature::Feature;
 use shared::ids::{NodeId, NodeName, ServiceName, Time};
@@ -374,7 +374,7 @@ impl Sim {
     }
 
     /// In the end, a started database has all its copies, and every commit is on two nodes. A disabled one runs nowhere.
-    pub(crate) fn unmet_by_database(&self, state: &Replicated, conf: &Conf, service: &Service) -> Option<String> {
+    pub(crate) fn unmet_by_database(&self, state: &ReplicatedState, conf: &Conf, service: &Service) -> Option<String> {
         let (database, record) = (service.database.as_ref()?, state.services.get(&service.name)?);
         let model = self.databases.models.get(&database.name)?;
         if record.state != ServiceState::Started {

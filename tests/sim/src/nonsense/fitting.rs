@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use engine::{
-    AfterStop, Claim, ConfText, Decision, Hello, Incarnation, Intent, Lost, Message, Offer, Record, Replicated,
-    ReportOutcome, StateTag, ViewTag,
+    AfterStop, Claim, ConfText, Decision, Hello, Incarnation, Intent, LostNode, Message, Offer, ReplicatedState,
+    ReportOutcome, ServiceRecord, StateTag, ViewTag,
 };
 use shared::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, NodeName, RequestId, ServiceName};
-use shared::status::{Command, FencedHow};
+use shared::status::{Command, FenceConfirmationKind};
 use shared::text::ServiceState;
 
 use crate::rng::Rng;
@@ -26,7 +26,7 @@ pub(super) struct Fitting<'a> {
     pub(super) incarnation: Incarnation,
     pub(super) nonce: u64,
     pub(super) view: ViewTag,
-    pub(super) state: &'a Replicated,
+    pub(super) state: &'a ReplicatedState,
 }
 
 impl Fitting<'_> {
@@ -201,11 +201,11 @@ impl Fitting<'_> {
         known.or(own).filter(|_| !self.rng.chance(120)).unwrap_or(Incarnation(9))
     }
 
-    fn service(&mut self) -> (ServiceName, Record) {
+    fn service(&mut self) -> (ServiceName, ServiceRecord) {
         self.service_that(|_| true)
     }
 
-    fn service_that(&mut self, wanted: impl Fn(&Record) -> bool) -> (ServiceName, Record) {
+    fn service_that(&mut self, wanted: impl Fn(&ServiceRecord) -> bool) -> (ServiceName, ServiceRecord) {
         let known: Vec<_> = self.state.services.iter().filter(|(_, record)| wanted(record)).collect();
         let known = self.rng.pick(&known).filter(|_| !self.rng.chance(60));
         known.map_or_else(nobodys_service, |(name, record)| ((*name).clone(), (*record).clone()))
@@ -306,7 +306,7 @@ impl Fitting<'_> {
     }
 
     /// A snapshot for a joiner, sometimes corrupted.
-    fn snapshot(&mut self) -> Replicated {
+    fn snapshot(&mut self) -> ReplicatedState {
         let mut state = self.state.clone();
         match self.rng.below(9) {
             0 => state.conf.text.truncate(40),
@@ -322,7 +322,7 @@ impl Fitting<'_> {
             }
             // Fencing of a node that is not in cluster.conf.
             4 => {
-                let lost = Lost {
+                let lost = LostNode {
                     guest: engine::GuestAnswers::default(),
                     boot: None,
                     victim: true,
@@ -439,7 +439,7 @@ impl Fitting<'_> {
                 Decision::Fence { victim, by, method, attempt }
             }
             8 => Decision::Unfenceable { victim },
-            9 => Decision::Assume { node: victim, how: FencedHow::Assumed },
+            9 => Decision::Assume { node: victim, how: FenceConfirmationKind::Assumed },
             10 => Decision::Prepare { service, epoch, on: self.rng.chance(800).then(|| self.node()) },
             _ => self.switch(),
         }
@@ -468,6 +468,6 @@ impl Fitting<'_> {
     }
 }
 
-fn nobodys_service() -> (ServiceName, Record) {
-    (ServiceName::from("service:nobody"), Record::default())
+fn nobodys_service() -> (ServiceName, ServiceRecord) {
+    (ServiceName::from("service:nobody"), ServiceRecord::default())
 }

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use engine::{Action, Branch, Engine, Event, Incarnation, Message, PROTOCOL, Replicated, ViewTag, law};
+use engine::{Action, Branch, Engine, Event, Incarnation, Message, PROTOCOL, ReplicatedState, ViewTag, law};
 use shared::ids::{NodeId, Time};
-use shared::status::{Command, FencedHow};
+use shared::status::{Command, FenceConfirmationKind};
 use shared::text::ServiceState;
 
 use crate::conf::Spec;
@@ -130,7 +130,7 @@ pub struct Listener {
     pub nonce: u64,
     pub view: ViewTag,
     /// The state of its group: its own, or the one that it would be given.
-    pub group: Option<Replicated>,
+    pub group: Option<ReplicatedState>,
 }
 
 /// A simulation run and the messages sent in it.
@@ -328,13 +328,13 @@ fn holds_state(daemon: Option<&Daemon>) -> bool {
     daemon.is_some_and(|daemon| daemon.engine.replicated().is_some())
 }
 
-fn is_in(situation: Situation, state: &Replicated, me: NodeId) -> bool {
+fn is_in(situation: Situation, state: &ReplicatedState, me: NodeId) -> bool {
     let services = || state.services.iter();
     let any = |wanted: ServiceState| services().any(|(_, record)| record.state == wanted);
     let ordered = |wanted: fn(&Command) -> bool| {
         services().any(|(_, record)| record.order.as_ref().is_some_and(|order| wanted(&order.request.command)))
     };
-    let here = |wanted: &dyn Fn(&engine::Record) -> bool| {
+    let here = |wanted: &dyn Fn(&engine::ServiceRecord) -> bool| {
         services().any(|(_, record)| record.owner == Some(me) && wanted(record))
     };
     let runner = |wanted: &dyn Fn(NodeId) -> bool| {
@@ -347,13 +347,13 @@ fn is_in(situation: Situation, state: &Replicated, me: NodeId) -> bool {
         Is::Fences => runner(&|by| by == me),
         Is::OtherFences => runner(&|by| by != me),
         Is::FencedUnseen => state.last_fenced.iter().any(|(node, fenced)| {
-            let agent = matches!(fenced.how, FencedHow::Agent { .. });
+            let agent = matches!(fenced.how, FenceConfirmationKind::Agent { .. });
             agent && fenced.witnessed_reboot.is_none() && !state.members.contains_key(node)
         }),
         Is::Offer => state.offer.is_some(),
         Is::Failed => any(ServiceState::Failed),
         Is::FailedDisabled => services().any(|(_, record)| {
-            record.state == ServiceState::Failed && record.order.as_ref().is_some_and(engine::Order::wants_down)
+            record.state == ServiceState::Failed && record.order.as_ref().is_some_and(engine::ActiveRequest::wants_down)
         }),
         Is::Recovers => any(ServiceState::Recovering),
         Is::Stops => here(&|record| record.state == ServiceState::Stopping),
@@ -367,7 +367,7 @@ fn is_in(situation: Situation, state: &Replicated, me: NodeId) -> bool {
             here(&|record| record.state == ServiceState::Migrating && record.migration.arriving.is_none())
         }
         Is::OlderMember => {
-            let guest = |(name, record): (&shared::ids::ServiceName, &engine::Record)| {
+            let guest = |(name, record): (&shared::ids::ServiceName, &engine::ServiceRecord)| {
                 name.as_str().starts_with("vm:") && record.state == ServiceState::Started
             };
             !state.supports(shared::feature::Feature::Migration) && services().any(guest)

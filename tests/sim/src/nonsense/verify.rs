@@ -1,13 +1,18 @@
 //! Detects state changes that no message may cause, regardless of its sender. Independent of the engine's law, so that
 //! gaps in the law are found.
 
-use engine::{AfterStop, Decide, Decision, Message, Record, Replicated, ReportOutcome};
+use engine::{AfterStop, Decision, DecisionMessage, Message, ReplicatedState, ReportOutcome, ServiceRecord};
 use shared::ids::{NodeId, ServiceName};
 use shared::status::Command;
 use shared::text::ServiceState;
 
 /// Checks the state after a message against the state before it. `Err` describes the violation.
-pub(super) fn verify(before: &Replicated, after: &Replicated, from: NodeId, message: &Message) -> Result<(), String> {
+pub(super) fn verify(
+    before: &ReplicatedState,
+    after: &ReplicatedState,
+    from: NodeId,
+    message: &Message,
+) -> Result<(), String> {
     check_whole(after)?;
     if (after.branch, after.history, after.inherited) != (before.branch, before.history, before.inherited) {
         return Err("a message has changed the history".into());
@@ -40,7 +45,7 @@ pub(super) fn verify(before: &Replicated, after: &Replicated, from: NodeId, mess
 }
 
 /// Invariants of a single state.
-fn check_whole(state: &Replicated) -> Result<(), String> {
+fn check_whole(state: &ReplicatedState) -> Result<(), String> {
     if let Some(node) = state.members.keys().find(|node| state.lost.contains_key(node)) {
         return Err(format!("n{node} is a member and lost"));
     }
@@ -66,7 +71,7 @@ fn check_whole(state: &Replicated) -> Result<(), String> {
 }
 
 /// An offered configuration must be valid, and a joiner must be a node of the cluster.
-fn check_admitted(before: &Replicated, after: &Replicated) -> Result<(), String> {
+fn check_admitted(before: &ReplicatedState, after: &ReplicatedState) -> Result<(), String> {
     if let Some(offer) = after.offer.as_ref().filter(|_| after.offer != before.offer) {
         let readable = shared::conf::load_view(&offer.conf.text).is_some();
         if !readable || shared::conf::digest(&offer.conf.text) != offer.conf.digest {
@@ -85,7 +90,7 @@ fn check_admitted(before: &Replicated, after: &Replicated) -> Result<(), String>
 }
 
 /// Law 7.
-fn check_conf(before: &Replicated, after: &Replicated, message: &Message) -> Result<(), String> {
+fn check_conf(before: &ReplicatedState, after: &ReplicatedState, message: &Message) -> Result<(), String> {
     if after.conf == before.conf {
         return Ok(());
     }
@@ -101,7 +106,12 @@ fn check_conf(before: &Replicated, after: &Replicated, message: &Message) -> Res
 }
 
 /// Law 6.
-fn check_decided(before: &Replicated, after: &Replicated, from: NodeId, message: &Message) -> Result<(), String> {
+fn check_decided(
+    before: &ReplicatedState,
+    after: &ReplicatedState,
+    from: NodeId,
+    message: &Message,
+) -> Result<(), String> {
     if after.decided == before.decided {
         return Ok(());
     }
@@ -113,7 +123,7 @@ fn check_decided(before: &Replicated, after: &Replicated, from: NodeId, message:
 }
 
 /// The services of a lost node are released only once the node's state is known.
-fn check_accounted(before: &Replicated, node: NodeId, from: NodeId, message: &Message) -> Result<(), String> {
+fn check_accounted(before: &ReplicatedState, node: NodeId, from: NodeId, message: &Message) -> Result<(), String> {
     let known = match message {
         Message::FenceReport(report) => {
             let running = before.lost.get(&node).and_then(|lost| lost.running);
@@ -133,9 +143,9 @@ fn check_accounted(before: &Replicated, node: NodeId, from: NodeId, message: &Me
 }
 
 fn check_service(
-    before: &Replicated,
-    after: &Replicated,
-    (name, was, is): (&ServiceName, &Record, &Record),
+    before: &ReplicatedState,
+    after: &ReplicatedState,
+    (name, was, is): (&ServiceName, &ServiceRecord, &ServiceRecord),
     (from, message): (NodeId, &Message),
 ) -> Result<(), String> {
     if is.epoch < was.epoch {
@@ -161,9 +171,9 @@ fn check_service(
 }
 
 /// Laws 1, 2 and 5: a service is assigned only if it has no owner, no node is lost, and the target is eligible.
-fn check_started(before: &Replicated, name: &ServiceName, on: NodeId, message: &Message) -> Result<(), String> {
+fn check_started(before: &ReplicatedState, name: &ServiceName, on: NodeId, message: &Message) -> Result<(), String> {
     let Message::Decide(decide) = message else { return Err(format!("law 1: {name} was given to n{on} undecided")) };
-    let Decide { decision: Decision::Start { service, .. }, .. } = &**decide else {
+    let DecisionMessage { decision: Decision::Start { service, .. }, .. } = &**decide else {
         return Err(format!("law 1: {name} was given to n{on} by {:?}", decide.decision));
     };
     if let Some(lost) = before.lost.keys().next() {
@@ -179,8 +189,8 @@ fn check_started(before: &Replicated, name: &ServiceName, on: NodeId, message: &
 
 /// Whether this message may release the service: it comes from the owner, or it establishes the owner's state.
 fn may_free(
-    before: &Replicated,
-    after: &Replicated,
+    before: &ReplicatedState,
+    after: &ReplicatedState,
     name: &ServiceName,
     owner: NodeId,
     from: NodeId,

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use engine::{Action, Event, ExitReason, Incarnation, MESSAGE_MAX_BYTES, Message};
 use shared::ids::{NodeId, RequestId, Time};
-use shared::socket::PutConf;
+use shared::socket::PutConfResult;
 use shared::status::{Command, Request};
 use sim::nonsense::{Listener, Situation, Talk, collect, deliver, kind_of, listeners, talk};
 use sim::rng::Rng;
@@ -139,7 +139,7 @@ fn unexpected_event_sends_no_fence_or_configuration_message() {
             };
             assert!(!actions.iter().any(told), "{about}");
             let answered =
-                |action: &Action| matches!(action, Action::AnswerConf { result: PutConf::Refused { .. }, .. });
+                |action: &Action| matches!(action, Action::AnswerConf { result: PutConfResult::Refused { .. }, .. });
             let ended = |action: &Action| {
                 let Action::Exit { reason: ExitReason::ConfUnusable { findings } } = action else { return false };
                 !findings.is_empty()

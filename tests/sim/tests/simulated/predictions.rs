@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use engine::law;
-use engine::{ConfText, Event, Replicated};
+use engine::{ConfText, Event, ReplicatedState};
 use shared::ids::{NodeId, NodeName, ServiceName, Time};
 use shared::status::{Command, FactKind};
 use shared::text::ServiceState;
-use shared::why::{Assumption, Prediction, Verdict};
+use shared::why::{Assumption, NodeEligibility, Prediction};
 use sim::conf::Spec;
 use sim::params::Params;
 use sim::rng::Rng;
@@ -41,11 +41,11 @@ fn go_on(sim: &mut Sim) {
     assert_eq!(sim.violation, None);
 }
 
-fn state(sim: &Sim, on: NodeId) -> &Replicated {
+fn state(sim: &Sim, on: NodeId) -> &ReplicatedState {
     sim.daemon(on).and_then(|daemon| daemon.engine.replicated()).expect("the member holds the state")
 }
 
-fn places(state: &Replicated) -> Places {
+fn places(state: &ReplicatedState) -> Places {
     state.services.iter().map(|(name, record)| (name.clone(), (record.state, record.owner))).collect()
 }
 
@@ -117,7 +117,7 @@ fn check_explanations(sim: &Sim, at: NodeId) {
                 record.state.name()
             ),
             Some(owner) => {
-                let shown = explanation.nodes.iter().find(|node| node.verdict == Verdict::Owner);
+                let shown = explanation.nodes.iter().find(|node| node.verdict == NodeEligibility::Owner);
                 assert_eq!(shown.map(|node| node.node.0.clone()), Some(format!("n{owner}")));
             }
         }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::{handover, load};
 use shared::ids::{NodeId, ResourceName, ServiceName};
 use shared::tree;
@@ -101,7 +101,7 @@ fn resource(name: &str, rng: &mut Rng) -> (String, String) {
 
 /// The started resources on each node, and what they occupy.
 #[derive(Default)]
-struct Held(BTreeMap<(NodeId, ServiceName, ResourceName), Vec<Thing>>);
+struct Held(BTreeMap<(NodeId, ServiceName, ResourceName), Vec<FootprintItem>>);
 
 impl Held {
     /// Updates from the simulation; returns anything that is now in use on two nodes.
@@ -118,8 +118,8 @@ impl Held {
                 // The most recently started tree is last.
                 let trees = node.started.get(service).into_iter().flatten().rev();
                 let found = trees.flat_map(tree::start_order).find(|known| known.name == *resource);
-                let taken: Vec<Thing> =
-                    found.map(things).unwrap_or_default().into_iter().filter(Thing::is_for_one_node).collect();
+                let taken: Vec<FootprintItem> =
+                    found.map(things).unwrap_or_default().into_iter().filter(FootprintItem::is_for_one_node).collect();
                 let elsewhere = self.0.iter().find(|((other, _, _), held)| {
                     other != id && taken.iter().any(|thing| held.iter().any(|held| thing.collides(held)))
                 });

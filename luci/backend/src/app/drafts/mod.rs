@@ -12,7 +12,7 @@ use shared::conf::delta::{Delta, ServiceChange};
 use shared::conf::diff::diff;
 use shared::conf::edit::{self, Edit};
 use shared::conf::placement::PlacementRule;
-use shared::conf::{self, Document, Finding, Loaded};
+use shared::conf::{self, Document, Finding, LoadedConf};
 use shared::ids::{ConfVersion, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
@@ -117,7 +117,7 @@ fn after_steps(base: &str, steps: &[Step]) -> Result<String, AppError> {
 }
 
 /// Errors of `after` that `before` does not have.
-pub(super) fn new_errors(before: &Loaded, after: &Loaded) -> Vec<Finding> {
+pub(super) fn new_errors(before: &LoadedConf, after: &LoadedConf) -> Vec<Finding> {
     let mut findings = after.findings.clone();
     conf::drop_known_errors(&before.findings, &mut findings);
     errors_of(&findings).cloned().collect()

@@ -6,9 +6,9 @@ pub mod tree;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::wire::api::{AgentSaid, ProblemCode, Validated};
+use management::wire::api::{AgentOutput, ProblemCode, ValidateAgentResponse};
 use shared::agents::kinds::Runs;
-use shared::agents::mapping::{self, Mapped, Runner};
+use shared::agents::mapping::{self, MappedResource, Runner};
 use shared::agents::metadata::{AgentClass, AgentSchema};
 use shared::conf::Document;
 use shared::conf::edit::Attributes;
@@ -20,7 +20,7 @@ use shared::sentence;
 use super::{App, AppError};
 use crate::repo::clusters::Cluster;
 
-pub use procedures::entries::{Sketch, nodes_of};
+pub use procedures::entries::{ResourceInput, nodes_of};
 
 /// How long to wait for the agent; ricci stops it earlier.
 const ASK_DEADLINE: Duration = Duration::from_secs(45);
@@ -73,16 +73,16 @@ pub struct AgentWord {
     pub node: NodeName,
     pub verdict: Verdict,
     /// `None` if the agent was not run.
-    pub said: Option<AgentSaid>,
+    pub said: Option<AgentOutput>,
 }
 
 impl AgentWord {
-    fn new(node: NodeName, said: Option<AgentSaid>) -> Self {
+    fn new(node: NodeName, said: Option<AgentOutput>) -> Self {
         let verdict = match &said {
             None => Verdict::NotOffered,
-            Some(AgentSaid { code: None, .. }) => Verdict::Silent,
-            Some(AgentSaid { code: Some(0), output, .. }) if output.lines().all(is_harmless) => Verdict::Fine,
-            Some(AgentSaid { code: Some(0), .. }) => Verdict::Doubtful,
+            Some(AgentOutput { code: None, .. }) => Verdict::Silent,
+            Some(AgentOutput { code: Some(0), output, .. }) if output.lines().all(is_harmless) => Verdict::Fine,
+            Some(AgentOutput { code: Some(0), .. }) => Verdict::Doubtful,
             Some(_) => Verdict::Refused,
         };
         Self { node, verdict, said }
@@ -128,7 +128,7 @@ impl App {
     }
 
     /// Rejects an invalid resource with errors for its fields.
-    pub async fn check_resource(&self, cluster: &Cluster, sketch: Sketch<'_>) -> Result<(), AppError> {
+    pub async fn check_resource(&self, cluster: &Cluster, sketch: ResourceInput<'_>) -> Result<(), AppError> {
         let schema = self.resource_schema(cluster, sketch.kind, sketch.attributes).await?;
         let fields = sketch.faults(schema.as_ref());
         if !fields.is_empty() {
@@ -144,11 +144,11 @@ impl App {
     pub async fn ask_agent(
         &self,
         cluster: &Cluster,
-        sketch: Sketch<'_>,
+        sketch: ResourceInput<'_>,
         nodes: &[NodeName],
     ) -> Result<AgentWords, AppError> {
         let mapped = sketch.mapped().map_err(|error| AppError::field("form", error.sentence()))?;
-        let Some(Mapped { runner: Runner::Ocf { provider, agent }, parameters }) = mapped else {
+        let Some(MappedResource { runner: Runner::Ocf { provider, agent }, parameters }) = mapped else {
             let text = "this resource cannot be validated on its own; it is checked when you review the draft";
             return Err(AppError::Conflict(text.into()));
         };
@@ -162,7 +162,7 @@ impl App {
             let Some(Ok(ricci)) = paired else { return Ok(AgentWord::without_agent(node.clone(), Verdict::Silent)) };
             let asked = management::wire::api::ValidateAgent { parameters: given.to_vec() };
             match tokio::time::timeout(ASK_DEADLINE, ricci.call(calls::VALIDATE_AGENT.of(name), &asked)).await {
-                Ok(Ok(Validated { said, .. })) => {
+                Ok(Ok(ValidateAgentResponse { said, .. })) => {
                     let said = said.map(|said| masked(said, schema, given));
                     Ok(AgentWord::new(node.clone(), said))
                 }
@@ -187,7 +187,7 @@ fn no_member(cluster: &Cluster) -> AppError {
 }
 
 /// ricci masks parameters with typical names of secrets; this also masks parameters that the agent declares as secret.
-fn masked(mut said: AgentSaid, schema: Option<&AgentSchema>, given: &[(String, String)]) -> AgentSaid {
+fn masked(mut said: AgentOutput, schema: Option<&AgentSchema>, given: &[(String, String)]) -> AgentOutput {
     let secret = |name: &str| schema.and_then(|schema| schema.parameter(name)).is_some_and(|known| known.secret);
     for (_, value) in given.iter().filter(|(name, value)| secret(name) && !value.is_empty()) {
         said.output = said.output.replace(value.as_str(), MASK);
@@ -208,7 +208,7 @@ mod tests {
 
     fn faults(kind: &str, given: &[(&str, &str)], schema: Option<&AgentSchema>) -> Vec<(String, String)> {
         let attributes = attributes(given);
-        let sketch = Sketch { kind, attributes: &attributes, actions: &[], is_reference: false };
+        let sketch = ResourceInput { kind, attributes: &attributes, actions: &[], is_reference: false };
         sketch.faults(schema).into_iter().map(|fault| (fault.field, fault.text.into())).collect()
     }
 
@@ -249,7 +249,7 @@ mod tests {
     #[test]
     fn an_agent_that_accepts_settings_and_reports_a_problem_is_not_fine() {
         let verdict = |code, output: &str| {
-            AgentWord::new("n".into(), Some(AgentSaid { code, output: output.into(), duration_ms: 1 })).verdict
+            AgentWord::new("n".into(), Some(AgentOutput { code, output: output.into(), duration_ms: 1 })).verdict
         };
         assert_eq!(verdict(Some(0), ""), Verdict::Fine);
         assert_eq!(verdict(Some(0), "Filesystem(d)[7]: INFO: Running validate-all"), Verdict::Fine);
@@ -286,7 +286,7 @@ mod tests {
             [("name".to_owned(), "stop".to_owned()), ("timeout".to_owned(), "soon".to_owned())].into(),
             [("timeout".to_owned(), "5".to_owned()), ("depth".to_owned(), "*".to_owned())].into(),
         ];
-        let sketch = Sketch { kind: "ip", attributes: &attributes, actions: &actions, is_reference: true };
+        let sketch = ResourceInput { kind: "ip", attributes: &attributes, actions: &actions, is_reference: true };
         let fields: Vec<String> = sketch.faults(None).into_iter().map(|fault| fault.field).collect();
         assert_eq!(fields, ["a-__max_restarts", "action-0-timeout", "action-1-name"]);
     }

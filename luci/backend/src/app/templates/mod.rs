@@ -22,7 +22,7 @@ use super::tasks::Start;
 use super::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 
-pub use procedures::template::{Cloud, Finding, Review, RunningServers, ServiceTemplate, Wanted};
+pub use procedures::template::{Cloud, Finding, Review, RunningServers, ServiceFromTemplate, ServiceTemplate};
 pub use programs::Presence;
 
 /// A user waits for the form.
@@ -77,7 +77,7 @@ impl App {
     }
 
     /// Checks a new service on all nodes. Changes nothing.
-    pub async fn review_service(&self, cluster: &Cluster, wanted: Wanted) -> Result<Review, AppError> {
+    pub async fn review_service(&self, cluster: &Cluster, wanted: ServiceFromTemplate) -> Result<Review, AppError> {
         let current = self.current_conf(cluster).await?;
         Ok(Box::pin(review(&self.reach(cluster), &wanted.trimmed(), &current.stored.text)).await?)
     }
@@ -88,7 +88,7 @@ impl App {
         &self,
         who: &Who,
         cluster: &Cluster,
-        wanted: Wanted,
+        wanted: ServiceFromTemplate,
         form: Option<Submitted<'_>>,
     ) -> Result<Created, AppError> {
         let wanted = wanted.trimmed();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use management::wire::servers::{InspectServer, Inventory, ServerFacts};
 use shared::agents::mapping::{self, Runner};
-use shared::conf::Loaded;
+use shared::conf::LoadedConf;
 use shared::conf::model::Conf;
 use shared::conf::validation::{scripts, units};
 use shared::ids::{NodeName, ServiceName};
@@ -111,12 +111,12 @@ impl App {
     pub(crate) async fn missing_programs(
         &self,
         cluster: &Cluster,
-        before: &Loaded,
-        after: &Loaded,
+        before: &LoadedConf,
+        after: &LoadedConf,
     ) -> Result<Vec<Text>, AppError> {
         let Some(conf) = &after.conf else { return Ok(Vec::new()) };
         let programs =
-            |loaded: &Loaded| units(loaded).into_keys().chain(scripts(loaded).into_keys()).collect::<Vec<_>>();
+            |loaded: &LoadedConf| units(loaded).into_keys().chain(scripts(loaded).into_keys()).collect::<Vec<_>>();
         let (mut new, known) = (programs(after), programs(before).into_iter().collect::<BTreeSet<_>>());
         new.retain(|program| !known.contains(program));
         new.truncate(PROGRAMS_MAX);

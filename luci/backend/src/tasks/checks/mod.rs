@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::judgement::checks::{ClockSeen, Facts, NodeFacts, evaluate};
+use management::judgement::checks::{ClockOffset, Facts, NodeFacts, evaluate};
 use shared::agents::metadata::AgentClass;
 use shared::conf;
 use shared::conf::finding::Finding;
@@ -152,7 +152,7 @@ async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
         let on_the_way = (clock::now_ms() - asked).saturating_sub(took_ms).max(0);
         let there = i64::try_from(health.at_ms).unwrap_or(i64::MAX);
         let here = asked.saturating_add(took_ms).saturating_add(on_the_way / 2);
-        Ok((health, ClockSeen { ahead_ms: there.saturating_sub(here), within_ms: on_the_way / 2 }))
+        Ok((health, ClockOffset { ahead_ms: there.saturating_sub(here), within_ms: on_the_way / 2 }))
     };
     let configured = conf.map(|conf| conf.node(&node.name));
     NodeFacts {

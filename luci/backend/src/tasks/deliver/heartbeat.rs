@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::judgement::health::{Kind, Problem};
+use management::judgement::health::{Problem, ProblemKind};
 
 use super::record_result;
 use crate::app::{App, AppError};
@@ -29,7 +29,7 @@ pub async fn beat(app: &App) -> Result<(), AppError> {
     let (channels, clusters) = (app.repo.channels().await?, app.repo.clusters().await?);
     let is_well = |heartbeat: &Channel| {
         let counts = |one: &Problem| {
-            one.kind != Kind::Channel && !one.kind.is_forecast() && severity_of(one) >= heartbeat.severity
+            one.kind != ProblemKind::Channel && !one.kind.is_forecast() && severity_of(one) >= heartbeat.severity
         };
         let is_mute = |other: &Channel| other.heartbeat().is_none() && other.failing_since.is_some();
         let mut own = clusters.iter().filter(|one| one.state == ClusterState::Managed && heartbeat.covers(one.id));

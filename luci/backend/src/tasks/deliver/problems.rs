@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use management::judgement::health::{Health, Kind, Problem};
+use management::judgement::health::{Health, Problem, ProblemKind};
 use shared::ids::ServiceName;
 
 use crate::app::{App, AppError, notifications};
@@ -22,34 +22,42 @@ const EVERY: Duration = Duration::from_secs(3);
 pub const HOLD_MS: i64 = 15_000;
 
 /// Whether a problem of this kind causes a message here.
-fn is_reported(kind: Kind) -> bool {
+fn is_reported(kind: ProblemKind) -> bool {
     match kind {
-        Kind::Unknown
-        | Kind::Stopped
-        | Kind::ClientCheck
-        | Kind::NotServed
-        | Kind::Failover
-        | Kind::Upkeep
-        | Kind::Task
-        | Kind::Replication
-        | Kind::ServiceDegraded
-        | Kind::NodeAbsent
-        | Kind::Connectivity
-        | Kind::QuorumDevice
-        | Kind::Backup
-        | Kind::Alarm
-        | Kind::Ricci
-        | Kind::FenceMethodFailed => true,
+        ProblemKind::Unknown
+        | ProblemKind::Stopped
+        | ProblemKind::ClientCheck
+        | ProblemKind::NotServed
+        | ProblemKind::Failover
+        | ProblemKind::Upkeep
+        | ProblemKind::Task
+        | ProblemKind::Replication
+        | ProblemKind::ServiceDegraded
+        | ProblemKind::NodeAbsent
+        | ProblemKind::Connectivity
+        | ProblemKind::QuorumDevice
+        | ProblemKind::Backup
+        | ProblemKind::Alarm
+        | ProblemKind::Ricci
+        | ProblemKind::FenceMethodFailed => true,
         // Incidents, checks and deliveries have their own messages.
-        Kind::NoQuorum | Kind::NodeFailed | Kind::ServiceDown | Kind::Check | Kind::Channel => false,
+        ProblemKind::NoQuorum
+        | ProblemKind::NodeFailed
+        | ProblemKind::ServiceDown
+        | ProblemKind::Check
+        | ProblemKind::Channel => false,
         // An operator has caused these, and sees them in the console.
-        Kind::Locked | Kind::NoFenceMethod | Kind::FencingUntested | Kind::WeakPoint | Kind::NoEvidence => false,
+        ProblemKind::Locked
+        | ProblemKind::NoFenceMethod
+        | ProblemKind::FencingUntested
+        | ProblemKind::WeakPoint
+        | ProblemKind::NoEvidence => false,
     }
 }
 
 /// The service, if this is the key of a failing client check.
 fn checked_service(key: &str) -> Option<&str> {
-    key.strip_prefix(Kind::ClientCheck.key())?.strip_prefix('/')
+    key.strip_prefix(ProblemKind::ClientCheck.key())?.strip_prefix('/')
 }
 
 /// The outages with messages of their own that last until the client checks of this problem pass.
@@ -124,11 +132,15 @@ impl Seen {
         let snapshot = app.watchers.snapshot_or_unknown(cluster);
         let Health { mut problems, work, .. } = snapshot.health();
         // These hide other problems, which therefore cannot count as solved.
-        let hides =
-            |one: &Problem| matches!(one.kind, Kind::Unknown | Kind::Stopped | Kind::NoQuorum | Kind::NodeFailed);
+        let hides = |one: &Problem| {
+            matches!(
+                one.kind,
+                ProblemKind::Unknown | ProblemKind::Stopped | ProblemKind::NoQuorum | ProblemKind::NodeFailed
+            )
+        };
         let is_obscured = work.is_some() || problems.iter().any(hides);
         // No incident tells of a deleted service that has failed to stop.
-        let is_down = |one: &Problem| one.kind == Kind::ServiceDown;
+        let is_down = |one: &Problem| one.kind == ProblemKind::ServiceDown;
         let conf = if problems.iter().any(is_down) { app.known_conf(cluster.id).await? } else { None };
         let is_left_over = |one: &Problem| {
             is_down(one) && conf.as_ref().is_some_and(|conf| one.services.iter().any(|it| conf.service(it).is_none()))

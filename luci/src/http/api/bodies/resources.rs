@@ -5,10 +5,10 @@ use backend::repo::clusters::Cluster;
 use backend::repo::versions::StoredConf;
 use management::formats::secret_marks::{MASK, holds_secret};
 use shared::conf::edit::Attributes;
-use shared::conf::{Loaded, sealed};
+use shared::conf::{LoadedConf, sealed};
 
 /// The latest version, without any draft.
-pub(in crate::http::api) async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, Loaded), AppError> {
+pub(in crate::http::api) async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, LoadedConf), AppError> {
     let stored = app.repo.newest_conf(cluster.id).await?;
     let stored =
         stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;

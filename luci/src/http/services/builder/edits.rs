@@ -1,6 +1,6 @@
 //! Checks the form of a new service, and turns it into the edits of one configuration version.
 
-use backend::app::resources::{Sketch, tree};
+use backend::app::resources::{ResourceInput, tree};
 use backend::app::{App, AppError, FieldError};
 use shared::agents::mapping;
 use shared::agents::servers::guard_for;
@@ -61,7 +61,7 @@ fn new_domain(known: &WorkingConf, form: &Fields) -> Result<DomainSpec, AppError
 
 async fn check(app: &App, known: &WorkingConf, row: &Row) -> Result<(), AppError> {
     let ResourceSpec { kind, attributes, reference, .. } = &row.spec;
-    let sketch = Sketch { kind, attributes, actions: &[], is_reference: reference.is_some() };
+    let sketch = ResourceInput { kind, attributes, actions: &[], is_reference: reference.is_some() };
     app.check_resource(&known.cluster, sketch).await?;
     let name = tree::name(&row.spec).unwrap_or_default();
     if reference.is_none() && known.conf.resources.iter().any(|it| it.kind == *kind && it.name == name) {

@@ -1,7 +1,7 @@
 //! `ccs --sync`: gives every node the key, the secrets and the cluster.conf of a host or a file, whatever the node has
 //! now. The ricci of each node decides whether that is safe.
 
-use management::judgement::diagnosis::repair::{RepairNode, Repaired};
+use management::judgement::diagnosis::repair::{RepairNode, RepairResult};
 use management::wire::api::{CorosyncKey, HostOperationKind, NodeReport, ProblemCode};
 use shared::conf::{Document, digest, sealed};
 use shared::ids::ConfVersion;
@@ -106,7 +106,7 @@ impl Hosts<'_> {
             origin: format!("{} with ccs --sync", crate::operator()),
             active: source.active,
         };
-        let repaired: Repaired = match to.call(calls::REPAIR_NODE, &repair) {
+        let repaired: RepairResult = match to.call(calls::REPAIR_NODE, &repair) {
             Err(error) if error.code() == Some(ProblemCode::NotFound) => return self.sync_older_node(source, to),
             result => result.map_err(|error| to.fault(&error))?,
         };

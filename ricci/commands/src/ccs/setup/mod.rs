@@ -5,7 +5,7 @@ mod guests;
 mod review;
 mod wanted;
 
-use management::judgement::health::Kind;
+use management::judgement::health::ProblemKind;
 use procedures::join::CreateCluster;
 use procedures::{Cluster as _, check_edits};
 use shared::conf::{Document, Edit, apply};
@@ -109,9 +109,9 @@ fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, Fault> {
         let failure = if has_guests { "the host of a guest fails" } else { "the device fails with its node" };
         missing.push(format!("A second fence method, in case {failure}. Repeat this command with watchdog=1{witness}"));
     }
-    let problems = view.problems.iter().filter(|problem| problem.kind != Kind::NoFenceMethod);
+    let problems = view.problems.iter().filter(|problem| problem.kind != ProblemKind::NoFenceMethod);
     missing.extend(problems.map(|problem| match (problem.kind, &problem.advice) {
-        (Kind::FencingUntested, _) => {
+        (ProblemKind::FencingUntested, _) => {
             format!("{}. This reboots each node in turn: {}", problem.summary, fence_tests(&ccs, &view, &problem.nodes))
         }
         (_, Some(advice)) => format!("{}. {advice}", problem.summary),

@@ -10,7 +10,7 @@ use management::formats::period::{Period, time_text};
 use management::wire::bundle::{BundleFile, BundlePart};
 use management::wire::logs::{LINES_MAX, LogQuery, Selection};
 use node::corosync::{Value, query};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{Fact, StreamItem};
 
 use crate::client::Client;
@@ -89,7 +89,8 @@ async fn limited<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + S
 
 /// The events of the period that rgmanager still has in memory. The journal has older ones.
 fn events(socket: &Path, period: Period) -> Collected {
-    let watch = Client::connect(socket, LIMIT).and_then(|mut client| client.ask(&Ask::Watch { since: None }, LIMIT));
+    let watch =
+        Client::connect(socket, LIMIT).and_then(|mut client| client.ask(&SocketRequest::Watch { since: None }, LIMIT));
     let Reply::Stream { stream: StreamItem::Whole { facts, .. } } = watch.map_err(|error| error.to_string())? else {
         return Err("rgmanager sent no events".to_owned());
     };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
 
-use management::judgement::diagnosis::facts::{Lack, LackFault};
+use management::judgement::diagnosis::facts::{ProgramFault, ProgramProblem};
 use rgmanager::fence::FenceAgents;
 use rgmanager::systemd;
 use shared::agents::mapping::{self, Runner};
@@ -19,7 +19,7 @@ const INIT_SCRIPTS: &str = "/etc/init.d/";
 /// By name, each with the first service that uses it.
 type Needs = BTreeMap<String, (Runner, ServiceName)>;
 
-pub(super) async fn find(conf: &Conf, node: &Node) -> Vec<Lack> {
+pub(super) async fn find(conf: &Conf, node: &Node) -> Vec<ProgramProblem> {
     let mut needs = Needs::new();
     for service in conf.services.iter().filter(|service| shared::placement::is_allowed(conf, service, node.id)) {
         for mapped in shared::tree::start_order(service).into_iter().filter_map(|it| mapping::map(it).ok()) {
@@ -34,7 +34,7 @@ pub(super) async fn find(conf: &Conf, node: &Node) -> Vec<Lack> {
     lacks
 }
 
-async fn units(needs: &Needs) -> Vec<Lack> {
+async fn units(needs: &Needs) -> Vec<ProgramProblem> {
     let mut units = vec![("corosync.service", None), ("rgmanager.service", None)];
     units.extend(needs.values().filter_map(|(runner, service)| match runner {
         Runner::Systemd { unit } => Some((unit.as_str(), Some(service))),
@@ -45,17 +45,17 @@ async fn units(needs: &Needs) -> Vec<Lack> {
     let lacks = units.into_iter().filter_map(|(unit, service)| {
         let is_in = |list: &[String]| list.iter().any(|name| name == unit);
         let fault = match service {
-            _ if is_in(&found.masked) => LackFault::Masked,
-            Some(_) if is_in(&found.missing) => LackFault::Missing { command: None },
+            _ if is_in(&found.masked) => ProgramFault::Masked,
+            Some(_) if is_in(&found.missing) => ProgramFault::Missing { command: None },
             _ => return None,
         };
-        Some(Lack { name: unit.to_owned(), service: service.cloned(), fault })
+        Some(ProgramProblem { name: unit.to_owned(), service: service.cloned(), fault })
     });
     lacks.collect()
 }
 
-fn programs(needs: &Needs, mut fence_agents: Vec<String>) -> Vec<Lack> {
-    let missing = |name: &str| LackFault::Missing { command: node::distribution::here().install_command(name) };
+fn programs(needs: &Needs, mut fence_agents: Vec<String>) -> Vec<ProgramProblem> {
+    let missing = |name: &str| ProgramFault::Missing { command: node::distribution::here().install_command(name) };
     let of_services = needs.iter().filter_map(|(name, (runner, service))| {
         let path = match runner {
             Runner::Ocf { provider, agent } => format!("{OCF_AGENTS}/{provider}/{agent}"),
@@ -64,14 +64,14 @@ fn programs(needs: &Needs, mut fence_agents: Vec<String>) -> Vec<Lack> {
         };
         let fault = match std::fs::metadata(&path) {
             Ok(file) if file.permissions().mode() & 0o111 != 0 => return None,
-            Ok(_) => LackFault::NotExecutable { path },
+            Ok(_) => ProgramFault::NotExecutable { path },
             Err(_) => missing(name),
         };
-        Some(Lack { name: name.clone(), service: Some(service.clone()), fault })
+        Some(ProgramProblem { name: name.clone(), service: Some(service.clone()), fault })
     });
     fence_agents.sort();
     fence_agents.dedup();
     fence_agents.retain(|agent| !FenceAgents::default().is_installed(agent));
-    let of_fencing = fence_agents.into_iter().map(|name| Lack { fault: missing(&name), name, service: None });
+    let of_fencing = fence_agents.into_iter().map(|name| ProgramProblem { fault: missing(&name), name, service: None });
     of_fencing.chain(of_services).collect()
 }

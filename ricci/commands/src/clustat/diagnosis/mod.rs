@@ -16,7 +16,7 @@ use management::judgement::diagnosis::facts::{ConfFile, Facts, KeyFile, NodeFact
 use management::wire::api::PORT;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::ClusterStatus;
 use shared::text::ServiceState;
 use shared::why::Explanation;
@@ -135,7 +135,7 @@ pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
 }
 
 fn ask_status(socket: &std::path::Path) -> Result<Option<ClusterStatus>, AskError> {
-    Ok(match Client::connect(socket, LIMIT)?.ask(&Ask::Status, LIMIT)? {
+    Ok(match Client::connect(socket, LIMIT)?.ask(&SocketRequest::Status, LIMIT)? {
         Reply::Status { status } => Some(*status),
         _ => None,
     })
@@ -143,7 +143,7 @@ fn ask_status(socket: &std::path::Path) -> Result<Option<ClusterStatus>, AskErro
 
 fn explain(socket: &std::path::Path, services: Vec<ServiceName>) -> Vec<Explanation> {
     let Ok(mut client) = Client::connect(socket, LIMIT) else { return Vec::new() };
-    let replies = services.into_iter().map_while(|service| client.ask(&Ask::Explain { service }, LIMIT).ok());
+    let replies = services.into_iter().map_while(|service| client.ask(&SocketRequest::Explain { service }, LIMIT).ok());
     let explained = replies.filter_map(|reply| match reply {
         Reply::Explanation { explanation } => Some(*explanation),
         _ => None,

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use management::judgement::diagnosis::facts::{Firewall, OtherManager, Unit, Units, Unwritable};
+use management::judgement::diagnosis::facts::{Firewall, OtherManager, Unit, Units, UnwritableFolder};
 use rgmanager::hazards::output;
 use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
@@ -116,7 +116,7 @@ fn dropping_chains(ruleset: &Value) -> Vec<Vec<String>> {
     all("chain").filter(|chain| chain["hook"] == "input" && drops(chain)).map(name).collect()
 }
 
-pub(super) async fn unwritable(places: &Places) -> Option<Unwritable> {
+pub(super) async fn unwritable(places: &Places) -> Option<UnwritableFolder> {
     let mut folders = vec![places.state_dir.clone(), places.corosync_dir.clone()];
     folders.extend(places.conf.parent().map(Path::to_owned));
     folders.splice(0..0, places.systemd.then(|| PathBuf::from(COROSYNC_STATE)));
@@ -131,7 +131,7 @@ pub(super) async fn unwritable(places: &Places) -> Option<Unwritable> {
     let folder = folder.display().to_string();
     let mounts = output("findmnt", &["--noheadings", "--output=TARGET", "--target", &folder]).await;
     let mount_point = mounts.lines().last().unwrap_or(&folder).to_owned();
-    Some(Unwritable { folder, mount_point, full })
+    Some(UnwritableFolder { folder, mount_point, full })
 }
 
 /// The file has no name and leaves no trace.

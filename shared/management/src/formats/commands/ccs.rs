@@ -160,7 +160,7 @@ impl Steps<'_> {
         if changes.is_empty() || self.work.replace_attributes(element, &wanted).is_err() {
             return;
         }
-        let (place, changes) = (Place::of(&self.work, element), self.with_setting_masked(to, changes));
+        let (place, changes) = (ElementPath::of(&self.work, element), self.with_setting_masked(to, changes));
         match place.tags()[..] {
             [tag] if let Some(option) = section(tag) => self.push(&[option], &wanted),
             ["rm", kind @ ("service" | "vm")] if !place.name(1).is_empty() => {
@@ -185,7 +185,7 @@ impl Steps<'_> {
     fn add(&mut self, parent: ElementId, like: ElementId) -> Option<ElementId> {
         let (tag, all) = (self.new.name(like), given(self.new, like));
         let element = self.work.add_element(parent, tag, &all).ok()?;
-        let place = Place::of(&self.work, element);
+        let place = ElementPath::of(&self.work, element);
         let (tags, name) = (place.tags(), self.new.attribute(like, "name").unwrap_or_default());
         let (named, rest): (Pairs, Pairs) = all.iter().cloned().partition(|(key, _)| key == "name");
         let mut written = all.clone();
@@ -231,7 +231,7 @@ impl Steps<'_> {
         self.work.replace_attributes(element, &written).ok().map(|()| element)
     }
 
-    fn add_any(&mut self, place: &Place, tag: &str, attributes: &Pairs) {
+    fn add_any(&mut self, place: &ElementPath, tag: &str, attributes: &Pairs) {
         match place.path(0, 1).as_str() {
             "" => self.push(&["--exp", tag], attributes),
             parent => self.push(&["--exp", tag, parent], attributes),
@@ -249,7 +249,7 @@ impl Steps<'_> {
     }
 
     fn remove(&mut self, element: ElementId) {
-        let place = Place::of(&self.work, element);
+        let place = ElementPath::of(&self.work, element);
         let own = key(&self.work, element);
         let siblings = self.work.parent(element).into_iter().flat_map(|parent| self.work.children(parent));
         let is_unique = siblings.filter(|other| key(&self.work, *other) == own).count() == 1;
@@ -297,9 +297,9 @@ fn key(document: &Document, element: ElementId) -> (String, String) {
 }
 
 /// The way from `<cluster>` to an element: the tag, the index among siblings with that tag, and the name of each step.
-struct Place(Vec<(String, usize, String)>);
+struct ElementPath(Vec<(String, usize, String)>);
 
-impl Place {
+impl ElementPath {
     fn of(document: &Document, mut element: ElementId) -> Self {
         let mut steps = Vec::new();
         while let Some(parent) = document.parent(element) {

@@ -81,14 +81,14 @@ pub struct NodeFacts {
     pub certificate: Option<String>,
     /// Of every node in cluster.conf, or in corosync.conf if cluster.conf is unusable.
     pub addresses: Vec<NodeAddress>,
-    pub unwritable: Option<Unwritable>,
+    pub unwritable: Option<UnwritableFolder>,
     pub firewall: Option<Firewall>,
     /// A rule of the firewall accepts the port of the first link.
     pub port_accepted: bool,
     /// The one with the address of the first link.
     pub interface: Option<Interface>,
     /// What the node would need for its next boot, to take over a service, or to fence.
-    pub lacks: Vec<Lack>,
+    pub lacks: Vec<ProgramProblem>,
     pub silent_devices: Vec<SilentDevice>,
     /// The members that answer small echo requests, but none that fill the MTU.
     pub lose_large_packets: Vec<NodeName>,
@@ -297,7 +297,8 @@ impl NodeAddress {
 
 /// A folder that corosync or rgmanager must write to and cannot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Unwritable {
+#[schemars(rename = "Unwritable")]
+pub struct UnwritableFolder {
     pub folder: String,
     pub mount_point: String,
     /// Otherwise it is read-only.
@@ -328,16 +329,18 @@ pub struct Interface {
 
 /// An agent or a unit that cannot run, or something that would start at boot without the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Lack {
+#[schemars(rename = "Lack")]
+pub struct ProgramProblem {
     pub name: String,
     /// The first service that needs it; `None` for a fence agent or a unit of the cluster.
     pub service: Option<ServiceName>,
-    pub fault: LackFault,
+    pub fault: ProgramFault,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "is", rename_all = "kebab-case")]
-pub enum LackFault {
+#[schemars(rename = "LackFault")]
+pub enum ProgramFault {
     /// With the command that installs it, if that is known.
     Missing {
         command: Option<String>,

@@ -9,7 +9,7 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{CheckCode, FenceState, Hazard};
 
-use super::facts::{Interface, Lack, LackFault, NodeFacts, Peer, SilentDevice};
+use super::facts::{Interface, NodeFacts, Peer, ProgramFault, ProgramProblem, SilentDevice};
 use super::{Cause, Cluster, word};
 
 const NO_HEARTBEATS: &str = CheckCode::NoHeartbeats.row().name;
@@ -76,24 +76,24 @@ fn packet_sizes(known: &[(NodeName, &NodeFacts)]) -> Vec<Cause> {
     causes
 }
 
-fn of_lack(node: &NodeName, Lack { name, service, fault }: &Lack) -> Option<Cause> {
+fn of_lack(node: &NodeName, ProgramProblem { name, service, fault }: &ProgramProblem) -> Option<Cause> {
     let (code, problem, command) = match fault {
-        LackFault::Missing { command } => {
+        ProgramFault::Missing { command } => {
             ("not-installed", sentence!("{name} is not installed on {node}.", name, node), command.clone())
         }
-        LackFault::NotExecutable { path } => (
+        ProgramFault::NotExecutable { path } => (
             "agent-not-executable",
             sentence!("{name} is not executable on {node}.", name, node),
             Some(format!("chmod 755 {}", word(path))),
         ),
-        LackFault::Masked => (
+        ProgramFault::Masked => (
             "unit-masked",
             sentence!("The unit {unit} is masked on {node}.", unit = name, node),
             Some(format!("systemctl unmask {}", word(name))),
         ),
-        LackFault::Enabled { quadlet } => return Some(enabled(node, name, quadlet.as_deref(), service.as_ref())),
-        LackFault::InFstab { field } => return Some(in_fstab(node, name, field)),
-        LackFault::Unknown => return None,
+        ProgramFault::Enabled { quadlet } => return Some(enabled(node, name, quadlet.as_deref(), service.as_ref())),
+        ProgramFault::InFstab { field } => return Some(in_fstab(node, name, field)),
+        ProgramFault::Unknown => return None,
     };
     let problem = match service {
         Some(service) => sentence!("{service} cannot start on {node}. {cause}", service, node, cause = problem),

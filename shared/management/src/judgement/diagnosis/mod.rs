@@ -21,8 +21,8 @@ use shared::sentence::{Sentence, Text};
 use shared::status::{Alarm, AlarmKind, ClusterStatus};
 use shared::text::shell_word as word;
 
-use crate::judgement::health::{Kind, Observation, Problem, Records, health};
-use crate::judgement::prerequisites::{Lack, lacks};
+use crate::judgement::health::{Observation, Problem, ProblemKind, Records, health};
+use crate::judgement::prerequisites::{PrerequisiteProblem, lacks};
 pub use facts::Facts;
 use facts::{NodeFacts, Peer};
 pub use latent::{hazards, no_heartbeats};
@@ -100,7 +100,10 @@ impl Cause {
         Self { service: alarm.service.clone(), ..cause }
     }
 
-    fn of_lack(service: &ServiceName, Lack { code, node, summary, advice, command, .. }: Lack<'_>) -> Self {
+    fn of_lack(
+        service: &ServiceName,
+        PrerequisiteProblem { code, node, summary, advice, command, .. }: PrerequisiteProblem<'_>,
+    ) -> Self {
         let cause =
             Self { service: Some(service.clone()), ..Self::of_node(code, node, sentence!("{^text}.", text = summary)) };
         command.into_iter().fold(cause, |cause, command| cause.run_on(node, command)).advise(advice)
@@ -203,7 +206,7 @@ fn add_unexplained(status: &ClusterStatus, causes: &mut Vec<Cause>) {
     let mut current = status.clone();
     current.evidence.iter_mut().for_each(|evidence| evidence.hazards.clear());
     let problems = health(&Observation::Live(&current), &[], &Records::default(), status.at).problems.into_iter();
-    let problems = problems.filter(|it| it.kind != Kind::NoFenceMethod || it.nodes.iter().any(is_owner));
+    let problems = problems.filter(|it| it.kind != ProblemKind::NoFenceMethod || it.nodes.iter().any(is_owner));
     causes.extend(problems.map(|Problem { kind, summary, nodes, services, cause, advice, .. }| {
         let plain = Cause::new(kind.key(), sentence!("{^text}.", text = summary));
         Cause {

@@ -21,7 +21,8 @@ pub struct RepairNode {
 
 /// What the repair did.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Repaired {
+#[schemars(rename = "Repaired")]
+pub struct RepairResult {
     /// Copies of replaced files that were not simply an earlier version.
     pub backups: Vec<String>,
     /// The cluster was stopped on the node and is starting again; the node report shows the result.

@@ -5,7 +5,7 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{ClusterStatus, Failure, FencingStep, NodeStatus, Reason, ServiceStatus};
 use shared::text::ServiceState;
-use shared::why::{Explanation, NodeExplanation, Outcome, Test, Verdict};
+use shared::why::{Explanation, NodeEligibility, NodeExplanation, Test, TestOutcome};
 
 use super::facts::Peer;
 use super::{Cause, Cluster, last_line, word};
@@ -186,9 +186,10 @@ impl Services<'_> {
         if let Some(cause) = explanation.tests.iter().find_map(rival) {
             return Some(cause);
         }
-        let blocks = |test: &&Test| test.outcome() == Outcome::Blocks && !matches!(test, Test::Tried);
-        let is_possible =
-            |node: &NodeExplanation| node.verdict != Verdict::MayNot || !node.tests.iter().any(|it| blocks(&it));
+        let blocks = |test: &&Test| test.outcome() == TestOutcome::Blocks && !matches!(test, Test::Tried);
+        let is_possible = |node: &NodeExplanation| {
+            node.verdict != NodeEligibility::MayNot || !node.tests.iter().any(|it| blocks(&it))
+        };
         if explanation.nodes.iter().any(is_possible) {
             return None;
         }

@@ -138,7 +138,7 @@ fn node_that_cannot_join_gets_the_same_cause_and_command_on_itself_and_on_the_ot
         (
             |it| {
                 it.unwritable =
-                    Some(Unwritable { folder: "/var/lib/a".into(), mount_point: "/v r".into(), full: false })
+                    Some(UnwritableFolder { folder: "/var/lib/a".into(), mount_point: "/v r".into(), full: false })
             },
             "disk-unwritable",
             "mount -o remount,rw '/v r'",

@@ -5,11 +5,11 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{BackupStatus, CopyRole, CopyStatus, DatabaseStatus, ServiceStatus};
 
-use super::problem::{Kind, Problem};
+use super::problem::{Problem, ProblemKind};
 use crate::setup::databases::backups::words;
 
 fn problem(service: &ServiceStatus, topic: &str, summary: Sentence) -> Problem {
-    let problem = Problem::new(Kind::Backup, &format!("{}/{topic}", service.name), summary);
+    let problem = Problem::new(ProblemKind::Backup, &format!("{}/{topic}", service.name), summary);
     Problem { services: vec![service.name.clone()], ..problem }
 }
 
@@ -115,7 +115,7 @@ fn damaged_pages(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName
 fn expiry(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
     let (name, failure) = (service.name.bare(), backup.expiry_failure.as_ref()?);
     let summary = sentence!("Old backups of {name} cannot be deleted", name);
-    let problem = Problem::new(Kind::Upkeep, &format!("{}/expiry", service.name), summary)
+    let problem = Problem::new(ProblemKind::Upkeep, &format!("{}/expiry", service.name), summary)
         .cause(&failure.why)
         .since(failure.at)
         .next(sentence!("Backups continue until the repository is full."))

@@ -5,7 +5,7 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{ClientCheckState, ClientCheckStatus, ClusterStatus, Reaction, ServiceStatus};
 
-use super::problem::{Kind, Problem, Severity};
+use super::problem::{Problem, ProblemKind, Severity};
 
 pub(super) fn problems(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
     status.services.iter().flat_map(|service| problem(service).into_iter().chain(unsent(service)))
@@ -21,7 +21,7 @@ fn unsent(service: &ServiceStatus) -> Option<Problem> {
         services: vec![service.name.clone()],
         cause: Some(cause),
         advice: Some(advice.into()),
-        ..Problem::new(Kind::Upkeep, &format!("{}/client-check", service.name), summary)
+        ..Problem::new(ProblemKind::Upkeep, &format!("{}/client-check", service.name), summary)
     })
 }
 
@@ -40,7 +40,7 @@ fn problem(service: &ServiceStatus) -> Option<Problem> {
         since: check.since,
         next: check.reaction.map(|reaction| reaction.sentence().into()),
         advice: (check.reaction != Some(Reaction::Recover)).then(|| advice.into()),
-        ..Problem::new(Kind::ClientCheck, service.name.as_str(), summary)
+        ..Problem::new(ProblemKind::ClientCheck, service.name.as_str(), summary)
     })
 }
 

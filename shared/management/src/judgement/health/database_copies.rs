@@ -7,11 +7,11 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{CopyStatus, DatabaseStatus, LocalSetting, ServiceStatus};
 
-use super::problem::{Kind, Problem};
+use super::problem::{Problem, ProblemKind};
 use crate::setup::databases::words::bytes_text;
 
 #[derive(Clone, Copy)]
-struct Subject<'a> {
+struct CopyContext<'a> {
     service: &'a ServiceStatus,
     database: &'a DatabaseStatus,
     copy: &'a CopyStatus,
@@ -19,7 +19,7 @@ struct Subject<'a> {
 
 pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
     for copy in &database.copies {
-        let subject = Subject { service, database, copy };
+        let subject = CopyContext { service, database, copy };
         problems.extend([subject.stray(), subject.disk(), subject.lacks(), subject.settings()].into_iter().flatten());
     }
 }
@@ -30,10 +30,10 @@ fn quoted(word: &str) -> String {
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }
 
-impl Subject<'_> {
+impl CopyContext<'_> {
     fn problem(self, topic: &str, summary: Sentence) -> Problem {
         let (service, node) = (&self.service.name, &self.copy.node);
-        let problem = Problem::new(Kind::ServiceDegraded, &format!("{service}/{node}/{topic}"), summary);
+        let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{service}/{node}/{topic}"), summary);
         Problem { nodes: vec![node.clone()], services: vec![service.clone()], ..problem }
     }
 

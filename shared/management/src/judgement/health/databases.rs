@@ -8,7 +8,7 @@ use shared::status::{
     ClusterStatus, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Membership, Protection, ServiceStatus,
 };
 
-use super::problem::{Kind, Problem, Remedy};
+use super::problem::{Problem, ProblemKind, Remedy};
 use crate::setup::databases::words;
 
 /// Runs after the problems of services: a database that is down has one already.
@@ -31,7 +31,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
 }
 
 fn is_outage(service: &ServiceStatus, problem: &Problem) -> bool {
-    problem.kind == Kind::ServiceDown && problem.services.contains(&service.name)
+    problem.kind == ProblemKind::ServiceDown && problem.services.contains(&service.name)
 }
 
 fn is_away(status: &ClusterStatus, node: &NodeName) -> bool {
@@ -77,7 +77,8 @@ fn advise_on_source(
 fn offer_loss(status: &ClusterStatus, service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
     let name = service.name.bare();
     let place = problems.iter().position(|problem| is_outage(service, problem)).unwrap_or_else(|| {
-        let problem = Problem::new(Kind::Replication, service.name.as_str(), sentence!("{name} has no primary", name));
+        let problem =
+            Problem::new(ProblemKind::Replication, service.name.as_str(), sentence!("{name} has no primary", name));
         let cause = database.waits_for.as_ref().map(|why| Text::from(why.sentence())).unwrap_or_default();
         problems.push(Problem { services: vec![service.name.clone()], ..problem.error().cause(cause) });
         problems.len() - 1
@@ -163,7 +164,7 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
 
 fn unprotected(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
     let (name, node) = (service.name.bare(), database.primary.as_ref()?);
-    let problem = |summary| Problem::new(Kind::Replication, service.name.as_str(), summary);
+    let problem = |summary| Problem::new(ProblemKind::Replication, service.name.as_str(), summary);
     let problem = match database.protection {
         Protection::Alone => problem(sentence!("New commits of {name} are only on {node}", name, node))
             .next(sentence!("If {node} fails before a standby has caught up, {name} waits for it.", node, name)),
@@ -192,7 +193,7 @@ fn warning(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem
     let (node, text) = database.copies.iter().find_map(|copy| Some((&copy.node, copy.figures.warning.as_ref()?)))?;
     let name = service.name.bare();
     let summary = sentence!("The database {name} has a warning on {node}", name, node);
-    let problem = Problem::new(Kind::ServiceDegraded, &format!("{}/warning", service.name), summary)
+    let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/warning", service.name), summary)
         .cause(text)
         .advice(sentence!("Check the database settings of {name}, and the log of its server.", name));
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
@@ -202,7 +203,7 @@ fn refused_rules(service: &ServiceStatus, database: &DatabaseStatus) -> Option<P
     let copy = database.copies.iter().find(|copy| !copy.figures.refused_rules.is_empty())?;
     let (name, node) = (service.name.bare(), &copy.node);
     let summary = sentence!("An access rule of {name} is ignored, because the server on {node} refuses it", name, node);
-    let problem = Problem::new(Kind::ServiceDegraded, &format!("{}/access", service.name), summary)
+    let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/access", service.name), summary)
         .cause(copy.figures.refused_rules.join("; "))
         .advice(sentence!("Correct the rule in the database settings, or with: ccs --setaccess {name}", name));
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
@@ -215,7 +216,7 @@ fn replaced_program(service: &ServiceStatus, database: &DatabaseStatus) -> Optio
     let all: Vec<_> = outdated().map(|(node, _)| node.clone()).collect();
     let nodes = super::problem::list(&all);
     let summary = sentence!("{name} still runs the previous program on {nodes}", name, nodes);
-    let problem = Problem::new(Kind::ServiceDegraded, &format!("{}/program", service.name), summary)
+    let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/program", service.name), summary)
         .cause(sentence!("{program} was replaced after the server started", program))
         .advice(sentence!(
             "Upgrade all nodes, then restart the copies one by one: ccs -h {first} --restartdatabase {name}",
@@ -227,7 +228,7 @@ fn replaced_program(service: &ServiceStatus, database: &DatabaseStatus) -> Optio
 
 fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatus) -> Option<Problem> {
     let (name, node, full_name) = (service.name.bare(), &copy.node, service.name.clone());
-    let problem = |summary| Problem::new(Kind::ServiceDegraded, &format!("{}/{node}", service.name), summary);
+    let problem = |summary| Problem::new(ProblemKind::ServiceDegraded, &format!("{}/{node}", service.name), summary);
     let primary = database.primary.as_ref().and_then(|primary| database.copy(primary));
     let is_in_service = !matches!(copy.role, CopyRole::Stopped | CopyRole::Offline | CopyRole::Starting);
     let problem = match copy.role {

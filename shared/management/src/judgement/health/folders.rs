@@ -5,21 +5,22 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{Alarm, ClusterStatus, FolderProtection, FolderState, FolderStatus, ServiceStatus};
 
-use super::problem::{Kind, Problem};
-use crate::judgement::prerequisites::{Lack, lacks};
+use super::problem::{Problem, ProblemKind};
+use crate::judgement::prerequisites::{PrerequisiteProblem, lacks};
 use crate::setup::folders::words;
 
 /// Runs after the problems of services, so that one that is down gets the right advice.
 pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) {
     for service in &status.services {
-        for Lack { name, node, summary, advice, command, .. } in lacks(service) {
+        for PrerequisiteProblem { name, node, summary, advice, command, .. } in lacks(service) {
             let advice = command.map_or(advice.clone(), |command| Alarm::remedy_with(advice, command));
-            let is_own = |it: &&mut Problem| it.kind == Kind::ServiceDown && it.services.contains(&service.name);
+            let is_own = |it: &&mut Problem| it.kind == ProblemKind::ServiceDown && it.services.contains(&service.name);
             if let Some(down) = problems.iter_mut().find(is_own).filter(|_| service.failure.is_none()) {
                 down.advice = Some(advice.clone().into());
             }
             let problem =
-                Problem::new(Kind::ServiceDegraded, &format!("{}/{name}/{node}", service.name), summary).advice(advice);
+                Problem::new(ProblemKind::ServiceDegraded, &format!("{}/{name}/{node}", service.name), summary)
+                    .advice(advice);
             problems.push(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem });
         }
         problems.extend(service.folders.iter().filter_map(|folder| unprotected(service, folder)));
@@ -36,7 +37,7 @@ fn unprotected(service: &ServiceStatus, folder: &FolderStatus) -> Option<Problem
         false => sentence!("Bring the other copy back into service. It catches up by itself."),
     };
     let summary = sentence!("New writes to the folder {name} are only on {node}", name, node);
-    let problem = Problem::new(Kind::Replication, &format!("{}/{name}", service.name), summary)
+    let problem = Problem::new(ProblemKind::Replication, &format!("{}/{name}", service.name), summary)
         .cause(Text::clauses(states.map(Text::from)))
         .next(sentence!(
             "If {node} fails before a standby has caught up, {name} waits for it.",

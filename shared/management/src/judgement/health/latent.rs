@@ -9,8 +9,8 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict, Membership};
 
-use super::problem::{Acceptance, Kind, Problem, Remedy, list};
-use super::work::Work;
+use super::problem::{Acceptance, Problem, ProblemKind, Remedy, list};
+use super::work::TaskActivity;
 use crate::judgement::checks::{self, Check, Finding};
 
 /// What the console has stored about a cluster.
@@ -33,7 +33,7 @@ pub struct Records {
     /// The addresses of the fence devices, by name.
     pub device_addresses: BTreeMap<String, String>,
     /// For `Health::during`.
-    pub work: Option<Work>,
+    pub work: Option<TaskActivity>,
 }
 
 impl Records {
@@ -87,16 +87,16 @@ pub(super) fn problems(
     now: Time,
 ) -> Vec<Problem> {
     let is_of_fencing = |problem: &&Problem| {
-        problem.kind == Kind::NodeFailed || matches!(problem.remedies[..], [Remedy::TestFencing { .. }])
+        problem.kind == ProblemKind::NodeFailed || matches!(problem.remedies[..], [Remedy::TestFencing { .. }])
     };
     let has_failed = |node: &NodeName| present.iter().filter(is_of_fencing).any(|one| one.nodes.contains(node));
     let mut problems = findings(&records.findings, &has_failed);
     // The nodes report a dead link themselves.
     problems.retain(|found| present.iter().all(|one| one.summary != found.summary));
     let unprotected: Vec<NodeName> = records.unprotected.iter().filter(|node| !has_failed(node)).cloned().collect();
-    for unprotected in by_acceptance(Kind::NoFenceMethod, unprotected, records, now) {
+    for unprotected in by_acceptance(ProblemKind::NoFenceMethod, unprotected, records, now) {
         let (first, nodes) = (&unprotected[0], list(&unprotected));
-        let problem = Problem::new(Kind::NoFenceMethod, &nodes, sentence!("No fence method for {nodes}", nodes))
+        let problem = Problem::new(ProblemKind::NoFenceMethod, &nodes, sentence!("No fence method for {nodes}", nodes))
             .next(sentence!("If such a node fails, its services stay down."))
             .advice(sentence!("Add a fence device, then give each node a fence method."))
             .remedies([Remedy::AddFenceMethod { node: first.clone() }]);
@@ -111,7 +111,7 @@ pub(super) fn problems(
             None => untested.push(node.clone()),
         }
     }
-    for untested in by_acceptance(Kind::FencingUntested, untested, records, now) {
+    for untested in by_acceptance(ProblemKind::FencingUntested, untested, records, now) {
         let open = Vec::from_iter(unproven().filter(|one| untested.contains(&one.node)));
         problems.push(untested_methods(status, untested, &open));
     }
@@ -156,7 +156,7 @@ fn untested_methods(status: Option<&ClusterStatus>, untested: Vec<NodeName>, ope
         (!nodes.is_empty())
             .then(|| Text::from(sentence!("Fence method {method} is untested on {nodes}", method, nodes)))
     });
-    let problem = Problem::new(Kind::FencingUntested, &nodes, summary)
+    let problem = Problem::new(ProblemKind::FencingUntested, &nodes, summary)
         .cause(Text::sentences(unused.chain(recovered)))
         .advice(sentence!("Test fencing with a power cycle. Services move to other nodes first."))
         .remedies([Remedy::TestFencing { node: untested[0].clone() }]);
@@ -174,13 +174,13 @@ fn has_recovered(status: &ClusterStatus, node: &NodeName, method: &str, failed_a
 }
 
 /// Whether the key of a risk of several nodes names this node.
-pub(super) fn names(key: &str, kind: Kind, node: &NodeName) -> bool {
+pub(super) fn names(key: &str, kind: ProblemKind, node: &NodeName) -> bool {
     let nodes = key.split_once('/').filter(|(of, _)| *of == kind.key());
     nodes.is_some_and(|(_, nodes)| nodes.split(", ").any(|one| one == node.as_str()))
 }
 
 /// Groups nodes by the acceptance of their risk, so that a further node does not reopen it for all. No group is empty.
-fn by_acceptance(kind: Kind, nodes: Vec<NodeName>, records: &Records, now: Time) -> Vec<Vec<NodeName>> {
+fn by_acceptance(kind: ProblemKind, nodes: Vec<NodeName>, records: &Records, now: Time) -> Vec<Vec<NodeName>> {
     let mut groups: BTreeMap<Option<&String>, Vec<NodeName>> = BTreeMap::new();
     for node in nodes {
         let acceptance = records.acceptances.iter().find(|(key, one)| one.until > now && names(key, kind, &node));
@@ -208,7 +208,7 @@ fn findings(findings: &[(Finding, Time)], has_failed: &impl Fn(&NodeName) -> boo
         }
         // Accepting a warning does not accept the error that it becomes.
         let level = if finding.severity == checks::Severity::Error { "error" } else { "warning" };
-        let problem = Problem::new(Kind::Check, &format!("{}/{level}", finding.key()), finding.text.clone())
+        let problem = Problem::new(ProblemKind::Check, &format!("{}/{level}", finding.key()), finding.text.clone())
             .since(*since)
             .advice(finding.remedy.clone())
             .remedies([Remedy::ShowChecks]);
@@ -219,7 +219,7 @@ fn findings(findings: &[(Finding, Time)], has_failed: &impl Fn(&NodeName) -> boo
 
 fn unpaired(all: &[NodeName]) -> Option<Problem> {
     let (first, nodes) = (all.first()?, list(all));
-    let problem = Problem::new(Kind::Ricci, "unpaired", sentence!("luci is not paired with {nodes}", nodes))
+    let problem = Problem::new(ProblemKind::Ricci, "unpaired", sentence!("luci is not paired with {nodes}", nodes))
         .next(sentence!("If the paired nodes fail, luci loses the cluster until one of them is back."))
         .advice(sentence!("Pair each node on its page."))
         .remedies([Remedy::Pair { node: first.clone() }]);
@@ -228,7 +228,7 @@ fn unpaired(all: &[NodeName]) -> Option<Problem> {
 
 fn method_failed(node: &NodeName, method: &str, at: Time) -> Problem {
     let summary = sentence!("Fence method {method} of {node} failed when it was last used or tested", method, node);
-    let problem = Problem::new(Kind::FenceMethodFailed, &format!("{node}/{method}"), summary)
+    let problem = Problem::new(ProblemKind::FenceMethodFailed, &format!("{node}/{method}"), summary)
         .since(at)
         .advice(sentence!("Test the fence method, and correct it if the test fails."))
         .remedies([Remedy::TestFencing { node: node.clone() }]);
@@ -236,7 +236,7 @@ fn method_failed(node: &NodeName, method: &str, at: Time) -> Problem {
 }
 
 fn channel(FailingChannel { name, error, since }: &FailingChannel) -> Problem {
-    Problem::new(Kind::Channel, name, sentence!("Notifications do not reach {name}", name))
+    Problem::new(ProblemKind::Channel, name, sentence!("Notifications do not reach {name}", name))
         .cause(error.as_str())
         .since(*since)
         .advice(sentence!("Correct the channel, then send a test message."))

@@ -30,12 +30,12 @@ pub use databases::advice_on_loss;
 pub use fence_failures::with_login_advice;
 pub use latent::{FailingChannel, Records, UnprovenMethod, awaits_reboot};
 pub use nodes::telling_line;
-pub use problem::{Acceptance, AgentFailure, Kind, Problem, Remedy, Severity};
-pub use questions::{Answer, LastRun, Readiness, Verdict, unless};
+pub use problem::{Acceptance, AgentFailure, Problem, ProblemKind, Remedy, Severity};
+pub use questions::{LastRun, Readiness, ReadinessAnswer, ReadinessStatus, unless};
 pub use services::{is_down, why};
 pub use survives::take_over_fault;
 pub use unanswered::{failed_trials, file_warnings, risks_of_checks};
-pub use work::{Work, WorkKind};
+pub use work::{TaskActivity, WorkKind};
 
 /// Two members record the same event within this time.
 const CLOCKS_APART_MS: u64 = 10_000;
@@ -58,11 +58,11 @@ pub struct Ricci<'a> {
     /// Since when and why it does not respond.
     pub failure: Option<(Time, Text)>,
     /// The kind of that failure.
-    pub silence: Silence,
+    pub silence: UnreachableCause,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Silence {
+pub enum UnreachableCause {
     /// The machine runs, but its ricci does not work.
     Refused,
     /// Nothing comes back. The node may have failed, although the cluster has not noticed yet.
@@ -80,7 +80,7 @@ pub struct Health {
     pub accepted: Vec<Problem>,
     /// The leading problem; without one, the work in progress, or what is running.
     pub headline: Text,
-    pub work: Option<Work>,
+    pub work: Option<TaskActivity>,
 }
 
 impl Health {
@@ -90,7 +90,7 @@ impl Health {
     }
 
     /// The health while luci itself works on the cluster.
-    pub fn during(mut self, work: &Work) -> Self {
+    pub fn during(mut self, work: &TaskActivity) -> Self {
         for problem in self.problems.iter_mut().filter(|problem| work.causes(problem)) {
             (problem.planned, problem.advice, problem.remedies) = (true, None, Vec::new());
         }
@@ -107,7 +107,8 @@ impl Health {
     /// The problem of the headline. During planned work, only a failure takes that place.
     pub fn leading(&self) -> Option<&Problem> {
         let is_failure = |problem: &&Problem| {
-            let is_of_membership = matches!(problem.kind, Kind::Stopped | Kind::NodeFailed | Kind::NodeAbsent);
+            let is_of_membership =
+                matches!(problem.kind, ProblemKind::Stopped | ProblemKind::NodeFailed | ProblemKind::NodeAbsent);
             problem.severity == Severity::Error || (is_of_membership && !problem.planned)
         };
         self.problems.iter().find(|problem| self.work.is_none() || is_failure(problem))
@@ -117,7 +118,7 @@ impl Health {
     pub fn is_disturbed(&self) -> bool {
         let disturbs = |problem: &Problem| {
             problem.severity == Severity::Error
-                || matches!(problem.kind, Kind::Stopped | Kind::NodeFailed | Kind::NodeAbsent)
+                || matches!(problem.kind, ProblemKind::Stopped | ProblemKind::NodeFailed | ProblemKind::NodeAbsent)
         };
         self.work.is_some() || self.problems.iter().any(disturbs)
     }
@@ -134,7 +135,7 @@ impl Health {
         // The headline of work on a node does not tell that writes have lost their second copy.
         let is_on_node = self.work.as_ref().is_some_and(|work| work.node.is_some());
         self.problems.iter().filter(move |problem| {
-            let is_implied = problem.planned && !(is_on_node && problem.kind == Kind::Replication);
+            let is_implied = problem.planned && !(is_on_node && problem.kind == ProblemKind::Replication);
             let waits = is_disturbed && problem.kind.can_be_accepted();
             Some(*problem) != leading && !is_implied && !waits
         })
@@ -150,18 +151,18 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
     let mut problems = match observation {
         Observation::Live(status) => of_status(status, riccis, records),
         Observation::Stopped { since } => vec![
-            Problem::new(Kind::Stopped, "", sentence!("The cluster is stopped on all nodes"))
+            Problem::new(ProblemKind::Stopped, "", sentence!("The cluster is stopped on all nodes"))
                 .since(*since)
                 .advice(sentence!("Start the cluster software on its nodes.")),
         ],
         Observation::Unknown { since, why } => vec![
-            Problem::new(Kind::Unknown, "", sentence!("No connection to the cluster"))
+            Problem::new(ProblemKind::Unknown, "", sentence!("No connection to the cluster"))
                 .error()
                 .cause(why.clone())
                 .since(*since)
                 .next(sentence!("luci keeps trying, and shows the last known state."))
                 .advice(sentence!("Check the nodes and the network. To start ricci, run: systemctl start ricci"))
-                .remedies(silent(Silence::Unpaired).map(|ricci| Remedy::Pair { node: ricci.node.clone() })),
+                .remedies(silent(UnreachableCause::Unpaired).map(|ricci| Remedy::Pair { node: ricci.node.clone() })),
         ],
     };
     let latent = latent::problems(status, records, &problems, now);
@@ -187,7 +188,7 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
 
 /// Whether the acceptance with this key applies. A risk of several nodes stays accepted when fewer of them have it.
 fn covers(key: &str, problem: &Problem) -> bool {
-    let is_of_nodes = matches!(problem.kind, Kind::NoFenceMethod | Kind::FencingUntested);
+    let is_of_nodes = matches!(problem.kind, ProblemKind::NoFenceMethod | ProblemKind::FencingUntested);
     let trial = problem.services.first().zip(problem.nodes.first()).map(|(service, node)| trial_key(service, node));
     let is_of_trial = trial.is_some_and(|trial| trial == key) && problem.key.starts_with(key);
     key == problem.key
@@ -200,9 +201,9 @@ fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) ->
     services::add_problems(status, &mut problems);
     // The failure of its node explains why a service does not answer.
     let is_explained = |check: &Problem| {
-        problems
-            .iter()
-            .any(|it| it.kind == Kind::NodeFailed && check.services.iter().all(|name| it.services.contains(name)))
+        problems.iter().any(|it| {
+            it.kind == ProblemKind::NodeFailed && check.services.iter().all(|name| it.services.contains(name))
+        })
     };
     let checks = Vec::from_iter(client_checks::problems(status).filter(|check| !is_explained(check)));
     problems.extend(checks);
@@ -219,13 +220,15 @@ fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) ->
 fn recorded_begin(problem: &Problem, records: &Records) -> Option<Time> {
     let begin = |subject: &str| records.failures.get(subject).copied();
     match problem.kind {
-        Kind::NoQuorum => problem.services.iter().map(|one| one.as_str()).chain([""]).filter_map(begin).min(),
-        Kind::NodeAbsent => {
+        ProblemKind::NoQuorum => problem.services.iter().map(|one| one.as_str()).chain([""]).filter_map(begin).min(),
+        ProblemKind::NodeAbsent => {
             let (from, fenced) = records.losses.get(problem.nodes.first()?.as_str())?;
             (problem.since?.0.abs_diff(fenced.0) < CLOCKS_APART_MS).then_some(*from)
         }
-        Kind::NodeFailed => begin(problem.nodes.first()?.as_str()),
-        Kind::ServiceDown | Kind::ClientCheck => problem.services.iter().filter_map(|one| begin(one.as_str())).min(),
+        ProblemKind::NodeFailed => begin(problem.nodes.first()?.as_str()),
+        ProblemKind::ServiceDown | ProblemKind::ClientCheck => {
+            problem.services.iter().filter_map(|one| begin(one.as_str())).min()
+        }
         _ => None,
     }
 }

@@ -4,12 +4,12 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{
-    Alarm, AlarmKind, CheckCode, CheckResult, ClusterStatus, FenceVerdict, FencedHow, FencingStatus, FencingStep,
-    Membership, NodeStatus, Reason, ServiceStatus, fencing_advice,
+    Alarm, AlarmKind, CheckCode, CheckResult, ClusterStatus, FenceConfirmationKind, FenceVerdict, FencingStatus,
+    FencingStep, Membership, NodeStatus, Reason, ServiceStatus, fencing_advice,
 };
 
-use super::problem::{Kind, Problem, Remedy, list};
-use super::{Records, Ricci, Silence, fence_failures};
+use super::problem::{Problem, ProblemKind, Remedy, list};
+use super::{Records, Ricci, UnreachableCause, fence_failures};
 
 pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -25,7 +25,8 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &R
     }
     problems.extend(status.nodes.iter().flat_map(|node| node.alarms.iter().map(|one| alarm(&node.name, one))));
     if status.locked {
-        let locked = Problem::new(Kind::Locked, "", sentence!("Services are locked: none of them starts or moves"));
+        let locked =
+            Problem::new(ProblemKind::Locked, "", sentence!("Services are locked: none of them starts or moves"));
         problems.push(locked.advice(sentence!("When the maintenance is over, unlock them: clusvcadm -u")));
     }
     problems
@@ -35,7 +36,7 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &R
 fn no_quorum(status: &ClusterStatus, riccis: &[Ricci<'_>]) -> Problem {
     let missing = || status.nodes.iter().filter(|node| node.configured && !node.online);
     let nodes: Vec<NodeName> = missing().map(|node| node.name.clone()).collect();
-    let mut problem = Problem::new(Kind::NoQuorum, "", sentence!("The cluster has no quorum"))
+    let mut problem = Problem::new(ProblemKind::NoQuorum, "", sentence!("The cluster has no quorum"))
         .error()
         .next(sentence!("Services stay stopped and fencing is blocked until more nodes join."))
         .advice(sentence!("Power on more nodes and start their cluster software, or repair the network between them."))
@@ -71,15 +72,15 @@ fn membership(node: &NodeStatus, status: &ClusterStatus, riccis: &[Ricci<'_>], r
                     ),
                     false => sentence!("Join {name}, or run there: systemctl start rgmanager", name),
                 };
-                Problem::of_node(Kind::NodeAbsent, name, summary).advice(advice).remedies(join)
+                Problem::of_node(ProblemKind::NodeAbsent, name, summary).advice(advice).remedies(join)
             }
         }),
         Membership::Joining => Some(
-            Problem::of_node(Kind::NodeAbsent, name, sentence!("{name} is joining", name))
+            Problem::of_node(ProblemKind::NodeAbsent, name, sentence!("{name} is joining", name))
                 .next(sentence!("{name} can run services once it has joined.", name)),
         ),
         Membership::Grace | Membership::Lost | Membership::Victim => Some(
-            Problem::of_node(Kind::NodeFailed, name, sentence!("{name} stopped responding", name))
+            Problem::of_node(ProblemKind::NodeFailed, name, sentence!("{name} stopped responding", name))
                 .next(fencing_advice(name, node.member, FencingStep::Waiting, None)),
         ),
     }
@@ -89,7 +90,7 @@ fn membership(node: &NodeStatus, status: &ClusterStatus, riccis: &[Ricci<'_>], r
 fn offline(node: &NodeStatus, status: &ClusterStatus) -> Problem {
     let name = &node.name;
     let Some(fenced) = node.last_fenced.as_ref().filter(|fenced| fenced.witnessed_reboot.is_none()) else {
-        return Problem::of_node(Kind::NodeAbsent, name, sentence!("{name} is not in the cluster", name))
+        return Problem::of_node(ProblemKind::NodeAbsent, name, sentence!("{name} is not in the cluster", name))
             .advice(sentence!("Power on {name} and start its cluster software.", name));
     };
     let moved: Vec<&ServiceStatus> = status
@@ -106,8 +107,8 @@ fn offline(node: &NodeStatus, status: &ClusterStatus) -> Problem {
         [only] => sentence!("{name} is offline; {service} moved to {nodes}", name, service = only.name.bare(), nodes),
         all => sentence!("{name} is offline; {count} services moved to {nodes}", name, count = all.len(), nodes),
     };
-    Problem::of_node(Kind::NodeAbsent, name, summary).since(fenced.at).advice(match &fenced.how {
-        FencedHow::Acknowledged { origin } => {
+    Problem::of_node(ProblemKind::NodeAbsent, name, summary).since(fenced.at).advice(match &fenced.how {
+        FenceConfirmationKind::Acknowledged { origin } => {
             sentence!("{origin} confirmed that {name} is off. Power it on when it is repaired.", origin, name)
         }
         _ => sentence!("{name} was fenced. If it does not return by itself, power it on.", name),
@@ -125,7 +126,7 @@ fn is_taken_from(reason: &Reason, failed: &NodeName) -> bool {
 /// A node that waits to be fenced. It has advice only if the cluster cannot fence it by itself.
 fn failed(node: &NodeStatus, fencing: &FencingStatus, records: &Records) -> Problem {
     let name = &node.name;
-    let problem = |summary| Problem::of_node(Kind::NodeFailed, name, summary).since(fencing.since);
+    let problem = |summary| Problem::of_node(ProblemKind::NodeFailed, name, summary).since(fencing.since);
     let silent = || match node.member {
         Membership::Grace => {
             problem(sentence!("rgmanager on {name} is not running; its services are not checked", name))
@@ -186,7 +187,7 @@ fn quorum_device(status: &ClusterStatus) -> Option<Problem> {
     let all_online = status.nodes.iter().all(|node| node.online || !node.configured);
     (all_online && votes < expected).then(|| {
         let summary = sentence!("Only {votes} of {expected} votes although all nodes are online", votes, expected);
-        Problem::new(Kind::QuorumDevice, "", summary)
+        Problem::new(ProblemKind::QuorumDevice, "", summary)
             .next(sentence!("The cluster may lose quorum if a node fails."))
             .advice(sentence!("Check the quorum device: corosync-qdevice on the nodes, and the host of qnetd."))
     })
@@ -197,7 +198,8 @@ fn connectivity(node: &NodeStatus) -> Option<Problem> {
     let since = lost().map(|target| target.since).min()?;
     let target = lost().map(|target| target.name.as_str()).collect::<Vec<_>>().join(", ");
     let node = &node.name;
-    let problem = Problem::of_node(Kind::Connectivity, node, sentence!("{node} does not reach {target}", node, target));
+    let problem =
+        Problem::of_node(ProblemKind::Connectivity, node, sentence!("{node} does not reach {target}", node, target));
     Some(problem.since(since).advice(sentence!("Check the network of {node}.", node)))
 }
 
@@ -206,7 +208,7 @@ fn weighted_checks(node: &NodeStatus) -> Option<Problem> {
     let weighted = || node.targets.iter().filter(|target| target.weight.is_some());
     let since = weighted().map(|target| target.since).max().filter(|_| weighted().all(|target| !target.reached))?;
     let (check, node) = (weighted().map(|target| target.name.as_str()).collect::<Vec<_>>().join(", "), &node.name);
-    let problem = Problem::of_node(Kind::Connectivity, node, sentence!("{check} fails on {node}", check, node));
+    let problem = Problem::of_node(ProblemKind::Connectivity, node, sentence!("{check} fails on {node}", check, node));
     Some(problem.since(since).advice(sentence!("Run its command on {node}, and repair what it checks.", node)))
 }
 
@@ -219,10 +221,10 @@ pub(super) fn difference_key(node: &NodeName, alarm: &Alarm) -> Option<String> {
 fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
     // The node itself is healthy, so a maintenance need not wait.
     let kind = match alarm.kind {
-        AlarmKind::Folder => Kind::Replication,
-        AlarmKind::Files => Kind::Failover,
-        AlarmKind::Job | AlarmKind::Certificate => Kind::Upkeep,
-        _ => Kind::Alarm,
+        AlarmKind::Folder => ProblemKind::Replication,
+        AlarmKind::Files => ProblemKind::Failover,
+        AlarmKind::Job | AlarmKind::Certificate => ProblemKind::Upkeep,
+        _ => ProblemKind::Alarm,
     };
     // The key of a risk is typed, and must not cover another cause.
     let subject = match alarm.service.as_ref().filter(|_| kind.can_be_accepted()) {
@@ -243,17 +245,17 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
 fn ricci(node: &NodeName, riccis: &[Ricci<'_>]) -> Option<Problem> {
     let ricci = riccis.iter().find(|ricci| ricci.node == node)?;
     let (since, why) = ricci.failure.clone()?;
-    let problem = |summary: Sentence| Problem::of_node(Kind::Ricci, node, summary).cause(why).since(since);
+    let problem = |summary: Sentence| Problem::of_node(ProblemKind::Ricci, node, summary).cause(why).since(since);
     let next =
         sentence!("luci cannot manage {node}. If the node has failed, the cluster will recover its services.", node);
     Some(match ricci.silence {
-        Silence::Refused => problem(sentence!("ricci on {node} is not responding", node))
+        UnreachableCause::Refused => problem(sentence!("ricci on {node} is not responding", node))
             .next(next)
             .advice(sentence!("If {node} is up, run there: systemctl restart ricci", node)),
-        Silence::Unreachable => problem(sentence!("luci cannot reach {node}", node))
+        UnreachableCause::Unreachable => problem(sentence!("luci cannot reach {node}", node))
             .next(next)
             .advice(sentence!("If {node} stays in the cluster, check the network between luci and its ricci.", node)),
-        Silence::Unpaired => problem(sentence!("{node} is no longer paired with luci", node))
+        UnreachableCause::Unpaired => problem(sentence!("{node} is no longer paired with luci", node))
             .advice(sentence!("Compare the fingerprint when you pair {node}. Its services keep running.", node))
             .remedies([Remedy::Pair { node: node.clone() }]),
     })

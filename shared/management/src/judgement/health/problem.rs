@@ -12,7 +12,7 @@ use shared::sentence::{Sentence, Text};
 pub struct Problem {
     /// Identifies the problem for as long as it lasts.
     pub key: String,
-    pub kind: Kind,
+    pub kind: ProblemKind,
     pub severity: Severity,
     /// What is wrong, as a heading.
     pub summary: Text,
@@ -52,7 +52,7 @@ pub struct AgentFailure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[schemars(rename = "ClusterProblemKind")]
 #[serde(rename_all = "kebab-case")]
-pub enum Kind {
+pub enum ProblemKind {
     /// No member reports the status.
     Unknown,
     Stopped,
@@ -99,7 +99,7 @@ pub enum Kind {
     Channel,
 }
 
-impl Kind {
+impl ProblemKind {
     /// Every kind.
     pub const ALL: [Self; 26] = [
         Self::Unknown,
@@ -242,7 +242,7 @@ impl Remedy {
 
 impl Problem {
     /// A warning. `subject` distinguishes it from other problems of its kind.
-    pub(super) fn new(kind: Kind, subject: &str, summary: impl Into<Text>) -> Self {
+    pub(super) fn new(kind: ProblemKind, subject: &str, summary: impl Into<Text>) -> Self {
         Self {
             key: if subject.is_empty() { kind.key().to_owned() } else { format!("{}/{subject}", kind.key()) },
             kind,
@@ -263,7 +263,7 @@ impl Problem {
     }
 
     /// A warning about one node.
-    pub(super) fn of_node(kind: Kind, node: &NodeName, summary: impl Into<Text>) -> Self {
+    pub(super) fn of_node(kind: ProblemKind, node: &NodeName, summary: impl Into<Text>) -> Self {
         Self { nodes: vec![node.clone()], ..Self::new(kind, node.as_str(), summary) }
     }
 

@@ -7,10 +7,10 @@ use shared::ids::{ServiceName, Time};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{CheckResult, CheckState, ClusterStatus, ServiceStatus, trial_key};
-use shared::survival::Weakness;
+use shared::survival::WeakPointCause;
 use shared::text::ServiceState;
 
-use super::problem::{Kind, Problem};
+use super::problem::{Problem, ProblemKind};
 use super::survives::survives;
 use super::{Health, why};
 
@@ -21,16 +21,15 @@ const EXCEPTIONS_MAX: usize = 3;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Readiness {
     pub service: ServiceName,
-    pub served: Answer,
-    pub survives: Answer,
+    pub served: ReadinessAnswer,
+    pub survives: ReadinessAnswer,
     /// Absent without backups.
-    pub restorable: Option<Answer>,
+    pub restorable: Option<ReadinessAnswer>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
-#[schemars(rename = "ReadinessAnswer")]
-pub struct Answer {
-    pub verdict: Verdict,
+pub struct ReadinessAnswer {
+    pub verdict: ReadinessStatus,
     pub evidence: Text,
     /// The time of the oldest part of the evidence. Absent if it is the present state.
     pub at: Option<Time>,
@@ -57,14 +56,15 @@ pub struct LastRun {
     pub command: String,
 }
 
-impl Answer {
+impl ReadinessAnswer {
     /// What follows "Yes,".
     pub fn exception(&self) -> Option<Text> {
         unless(&self.unless)
     }
 
     pub fn not_checked(&self) -> Vec<&Text> {
-        let open = self.checks.iter().filter(|it| it.state == CheckState::NotChecked && self.verdict == Verdict::Yes);
+        let open =
+            self.checks.iter().filter(|it| it.state == CheckState::NotChecked && self.verdict == ReadinessStatus::Yes);
         open.map(|check| &check.text).collect()
     }
 }
@@ -78,15 +78,16 @@ pub fn unless(cases: &[Text]) -> Option<Text> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(inline)]
-pub enum Verdict {
+#[schemars(rename = "Verdict")]
+pub enum ReadinessStatus {
     Yes,
     No,
     Unknown,
 }
 
-impl Verdict {
-    pub(super) fn because(self, evidence: impl Into<Text>, at: Option<Time>) -> Answer {
-        Answer {
+impl ReadinessStatus {
+    pub(super) fn because(self, evidence: impl Into<Text>, at: Option<Time>) -> ReadinessAnswer {
+        ReadinessAnswer {
             verdict: self,
             evidence: evidence.into(),
             at,
@@ -119,8 +120,8 @@ impl Health {
     }
 
     /// The answer to "Is it ready?", from the answers of `readiness`.
-    pub fn overall(&self, status: &ClusterStatus, services: &[Readiness]) -> Answer {
-        let has_no = !self.accepted.is_empty() && services.iter().any(|it| it.survives.verdict == Verdict::No);
+    pub fn overall(&self, status: &ClusterStatus, services: &[Readiness]) -> ReadinessAnswer {
+        let has_no = !self.accepted.is_empty() && services.iter().any(|it| it.survives.verdict == ReadinessStatus::No);
         let mut unless: Vec<Text> = has_no.then(|| sentence!("an accepted risk occurs").into()).into_iter().collect();
         for case in services.iter().flat_map(|service| &service.survives.unless) {
             if !unless.contains(case) {
@@ -131,23 +132,25 @@ impl Health {
             let count = unless.split_off(EXCEPTIONS_MAX - 1).len();
             unless.push(sentence!("one of {count} other exceptions applies", count).into());
         }
-        let is_exception = |it: &Problem| !unless.is_empty() && (it.is_difference || it.kind == Kind::FencingUntested);
-        let is_open = status.evidence.is_none() || services.iter().any(|it| it.survives.verdict == Verdict::Unknown);
+        let is_exception =
+            |it: &Problem| !unless.is_empty() && (it.is_difference || it.kind == ProblemKind::FencingUntested);
+        let is_open =
+            status.evidence.is_none() || services.iter().any(|it| it.survives.verdict == ReadinessStatus::Unknown);
         match self.problems.iter().all(is_exception) {
-            false => Verdict::No.because(&self.headline, None),
-            true if is_open => Verdict::Unknown.because(&self.headline, None),
-            true => Answer { unless, ..Verdict::Yes.because(&self.headline, None) },
+            false => ReadinessStatus::No.because(&self.headline, None),
+            true if is_open => ReadinessStatus::Unknown.because(&self.headline, None),
+            true => ReadinessAnswer { unless, ..ReadinessStatus::Yes.because(&self.headline, None) },
         }
     }
 
-    fn survives(&self, status: &ClusterStatus, service: &ServiceStatus) -> Answer {
+    fn survives(&self, status: &ClusterStatus, service: &ServiceStatus) -> ReadinessAnswer {
         let mut answer = survives(status, service);
-        let untested = self.problems.iter().chain(&self.accepted).filter(|it| it.kind == Kind::FencingUntested);
+        let untested = self.problems.iter().chain(&self.accepted).filter(|it| it.kind == ProblemKind::FencingUntested);
         let is_untested = untested.flat_map(|it| &it.nodes).any(|node| service.owner.as_ref() == Some(node));
-        if is_untested && answer.verdict == Verdict::Yes {
+        if is_untested && answer.verdict == ReadinessStatus::Yes {
             answer.unless.push(sentence!("the untested fencing fails").into());
         }
-        answer.accepted = answer.verdict == Verdict::No && self.has_accepted(service, &answer.checks);
+        answer.accepted = answer.verdict == ReadinessStatus::No && self.has_accepted(service, &answer.checks);
         answer
     }
 
@@ -157,11 +160,13 @@ impl Health {
         let is_accepted = |check: &CheckResult| {
             let keys = [check.key(&service.name), trial_key(&service.name, &check.node)];
             let is_of_device = |it: &Problem| it.services.is_empty() && it.cause.as_ref() == Some(&check.text);
-            of_kind(Kind::Failover).any(|it| keys.contains(&it.key) || is_of_device(it))
+            of_kind(ProblemKind::Failover).any(|it| keys.contains(&it.key) || is_of_device(it))
         };
         match service.evidence.as_ref().and_then(|it| it.weak_point.as_ref()).map(|point| &point.cause) {
-            Some(Weakness::NoFenceMethod { node }) => of_kind(Kind::NoFenceMethod).any(|it| it.nodes.contains(node)),
-            Some(_) => of_kind(Kind::WeakPoint).any(|it| it.services.contains(&service.name)),
+            Some(WeakPointCause::NoFenceMethod { node }) => {
+                of_kind(ProblemKind::NoFenceMethod).any(|it| it.nodes.contains(node))
+            }
+            Some(_) => of_kind(ProblemKind::WeakPoint).any(|it| it.services.contains(&service.name)),
             None => {
                 let mut failed = checks.iter().filter(|check| check.state == CheckState::Failed).peekable();
                 failed.peek().is_some() && failed.all(is_accepted)
@@ -169,32 +174,33 @@ impl Health {
         }
     }
 
-    fn restorable(&self, service: &ServiceStatus) -> Option<Answer> {
+    fn restorable(&self, service: &ServiceStatus) -> Option<ReadinessAnswer> {
         let tested = service.database.as_ref().filter(|it| it.backup().is_some())?.tested();
-        let problem = self.problems.iter().find(|it| it.kind == Kind::Backup && it.services.contains(&service.name));
+        let problem =
+            self.problems.iter().find(|it| it.kind == ProblemKind::Backup && it.services.contains(&service.name));
         Some(match (problem, tested) {
-            (Some(problem), _) => Verdict::No.because(problem.summary.clone(), problem.since),
-            (None, None) => Verdict::Unknown.because(sentence!("no restore has been tested"), None),
-            (None, Some(_)) => Verdict::Yes.because(sentence!("a test restore has passed"), tested),
+            (Some(problem), _) => ReadinessStatus::No.because(problem.summary.clone(), problem.since),
+            (None, None) => ReadinessStatus::Unknown.because(sentence!("no restore has been tested"), None),
+            (None, Some(_)) => ReadinessStatus::Yes.because(sentence!("a test restore has passed"), tested),
         })
     }
 }
 
-pub(super) fn served(service: &ServiceStatus) -> Answer {
+pub(super) fn served(service: &ServiceStatus) -> ReadinessAnswer {
     let nodes = Text::list(service.running_on().into_iter().map(|node| node.as_str().into()));
     let checked = service.checks.iter().flat_map(|check| &check.probes).map(|probe| probe.at).min();
     match service.checks.iter().find(|check| check.state.is_failed()) {
-        Some(check) => Verdict::No.because(sentence!("client check {name} failed", name = check.name), checked),
+        Some(check) => ReadinessStatus::No.because(sentence!("client check {name} failed", name = check.name), checked),
         None if service.is_served() && checked.is_some() => {
-            Verdict::Yes.because(sentence!("it runs on {nodes}, and its client checks pass", nodes), checked)
+            ReadinessStatus::Yes.because(sentence!("it runs on {nodes}, and its client checks pass", nodes), checked)
         }
         None if service.is_served() => {
-            Verdict::Yes.because(sentence!("it runs on {nodes}, without a client check", nodes), None)
+            ReadinessStatus::Yes.because(sentence!("it runs on {nodes}, without a client check", nodes), None)
         }
         None if service.state == ServiceState::Started => {
-            Verdict::Unknown.because(sentence!("its client checks have no result"), None)
+            ReadinessStatus::Unknown.because(sentence!("its client checks have no result"), None)
         }
-        None => Verdict::No
+        None => ReadinessStatus::No
             .because(sentence!("it is {state}: {why}", state = service.state.name(), why = why(service)), None),
     }
 }

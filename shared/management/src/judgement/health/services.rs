@@ -9,7 +9,7 @@ use shared::status::{ClusterStatus, Failure, Membership, Reason, ServiceStatus};
 use shared::text::ServiceState;
 
 use super::nodes::telling_line;
-use super::problem::{AgentFailure, Kind, Problem, Remedy, Severity};
+use super::problem::{AgentFailure, Problem, ProblemKind, Remedy, Severity};
 
 /// Whether a service is down although it should run. Moves and restarts that somebody requested do not count.
 pub fn is_down(status: &ServiceStatus) -> bool {
@@ -127,7 +127,7 @@ fn root_cause<'a>(service: &'a ServiceStatus, all: &BTreeMap<&ServiceName, &'a S
 }
 
 fn failure_of(node: &NodeName, problems: &[Problem]) -> Option<usize> {
-    problems.iter().position(|problem| problem.kind == Kind::NodeFailed && problem.nodes.contains(node))
+    problems.iter().position(|problem| problem.kind == ProblemKind::NodeFailed && problem.nodes.contains(node))
 }
 
 /// The problem of quorum or of a node that keeps this service down.
@@ -136,7 +136,7 @@ fn explained_by(service: &ServiceStatus, problems: &[Problem]) -> Option<usize> 
     if service.state == ServiceState::Failed {
         return None;
     }
-    let no_quorum = problems.iter().position(|problem| problem.kind == Kind::NoQuorum);
+    let no_quorum = problems.iter().position(|problem| problem.kind == ProblemKind::NoQuorum);
     no_quorum.or_else(|| match (&service.waits_for, &service.reason) {
         (Some(Reason::FencingPending { nodes }), reason) => {
             let own = if let Reason::NodeLost { node } = reason { failure_of(node, problems) } else { None };
@@ -169,7 +169,7 @@ fn down(service: &ServiceStatus) -> Problem {
     };
     let problem = |subject: &str, summary: Sentence| Problem {
         nodes: service.failure.iter().map(|failure| failure.node.clone()).collect(),
-        ..Problem::new(Kind::ServiceDown, subject, summary).cause(cause.clone()).since(service.last_transition)
+        ..Problem::new(ProblemKind::ServiceDown, subject, summary).cause(cause.clone()).since(service.last_transition)
     };
     let agent = service.failure.as_ref().and_then(|failure| {
         agent_failure(failure, sentence!("{why} ({failure})", why = why(service), failure = failure.sentence()))
@@ -207,7 +207,7 @@ fn down(service: &ServiceStatus) -> Problem {
 fn keeps_failing(service: &ServiceStatus) -> Problem {
     let name = service.name.bare();
     let summary = sentence!("{name} keeps failing right after it starts", name);
-    let mut problem = Problem::new(Kind::ServiceDown, service.name.as_str(), summary)
+    let mut problem = Problem::new(ProblemKind::ServiceDown, service.name.as_str(), summary)
         .since(service.last_transition)
         .next(sentence!("The cluster keeps trying to start {name}, with growing pauses.", name))
         .advice(sentence!("Remove the cause, then start {name}.", name))
@@ -223,7 +223,7 @@ fn degraded(service: &ServiceStatus) -> Option<Problem> {
     let name = service.name.bare();
     let problem = |summary: Sentence| Problem {
         services: vec![service.name.clone()],
-        ..Problem::new(Kind::ServiceDegraded, service.name.as_str(), summary)
+        ..Problem::new(ProblemKind::ServiceDegraded, service.name.as_str(), summary)
     };
     if let Some(node) = &service.unstopped_on {
         let problem = problem(sentence!("{name} failed to stop on {node} and may still run there", name, node));

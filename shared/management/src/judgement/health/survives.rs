@@ -8,11 +8,11 @@ use shared::sentence::{Sentence, Text};
 use shared::status::{CheckCode, CheckResult, CheckState, ClusterStatus, Failure, Fault, NodeTrial, ServiceStatus};
 use shared::text::shell_word;
 
-use super::questions::{Answer, LastRun, Verdict};
+use super::questions::{LastRun, ReadinessAnswer, ReadinessStatus};
 use crate::judgement::prerequisites::lacks;
 
-pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answer {
-    let unknown = |why: Sentence| Verdict::Unknown.because(why, None);
+pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> ReadinessAnswer {
+    let unknown = |why: Sentence| ReadinessStatus::Unknown.because(why, None);
     let (Some(cluster), Some(evidence)) = (&status.evidence, &service.evidence) else {
         return unknown(sentence!("the release on the reporting node does not check standbys"));
     };
@@ -20,19 +20,25 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answe
         return unknown(sentence!("there is no prediction yet"));
     }
     if let Some(point) = &evidence.weak_point {
-        return Verdict::No.because(point.why(), None);
+        return ReadinessStatus::No.because(point.why(), None);
     }
     let mut unless: Vec<Text> = evidence.exceptions.iter().map(Fault::sentence).map(Text::from).collect();
     let Some(node) = &service.owner else {
-        return Answer { unless, ..Verdict::Yes.because(sentence!("another copy keeps running"), None) };
+        return ReadinessAnswer {
+            unless,
+            ..ReadinessStatus::Yes.because(sentence!("another copy keeps running"), None)
+        };
     };
     if let Some(method) = cluster.fails_to_fence(node) {
         let check = method.check();
-        return Answer { checks: vec![check.clone()], ..Verdict::No.because(check.text, method.at) };
+        return ReadinessAnswer { checks: vec![check.clone()], ..ReadinessStatus::No.because(check.text, method.at) };
     }
     if let Some(why) = evidence.failed_everywhere() {
         let checks = evidence.standbys.iter().flat_map(NodeTrial::results).chain(evidence.moving_fault()).collect();
-        return Answer { checks, ..Verdict::No.because(why, evidence.standbys.first().and_then(|trial| trial.at)) };
+        return ReadinessAnswer {
+            checks,
+            ..ReadinessStatus::No.because(why, evidence.standbys.first().and_then(|trial| trial.at))
+        };
     }
     let Some(trial) = evidence.successor() else {
         return unknown(match evidence.unfinished() {
@@ -50,8 +56,8 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Answe
     let passed = checks.iter().filter(|check| check.state == CheckState::Passed).map(|check| check.text.clone());
     let first = Text::from(sentence!("the checks on {node} passed", node = trial.node));
     let at = trial.at.into_iter().chain(method.at).min();
-    let answer = Verdict::Yes.because(Text::clauses([first].into_iter().chain(passed)), at);
-    Answer { unless, checks, last_run: Some(last_run(service, trial)), ..answer }
+    let answer = ReadinessStatus::Yes.because(Text::clauses([first].into_iter().chain(passed)), at);
+    ReadinessAnswer { unless, checks, last_run: Some(last_run(service, trial)), ..answer }
 }
 
 /// Why a node may be unable to take over a service, and whether that is certain. An accepted risk counts, too.

@@ -51,7 +51,7 @@ fn failed_stop_advises_a_second_disable_unless_other_copies_run() {
         let stuck =
             json!({ "state": state, "copies": copies, "owner": null, "unstopped_on": "node1", "reason": reason });
         let health = evaluate(&status(|all| set(&mut all["services"][0], &stuck)), &[], &Records::default());
-        let problem = health.problems.iter().find(|it| it.kind == Kind::ServiceDegraded).unwrap();
+        let problem = health.problems.iter().find(|it| it.kind == ProblemKind::ServiceDegraded).unwrap();
         assert_eq!(problem.advice.as_ref().unwrap().contains("disable it again"), !copies);
         assert_eq!(problem.remedies == [Remedy::Disable { service: "service:db".into() }], !copies);
     }
@@ -83,7 +83,8 @@ fn node_that_cannot_be_fenced_is_one_problem_with_its_services_its_ricci_and_its
         set(&mut all["services"][2], &json!({ "state": "stopped", "owner": null, "waits_for": depends }));
     });
     let node = NodeName::from("node3");
-    let riccis = [Ricci { node: &node, failure: Some((Time(6), "timed out".into())), silence: Silence::Unreachable }];
+    let riccis =
+        [Ricci { node: &node, failure: Some((Time(6), "timed out".into())), silence: UnreachableCause::Unreachable }];
     let health = evaluate(&status, &riccis, &Records { findings: vec![device_finding("node3")], ..Records::default() });
     assert_eq!(summaries(&health), [(Severity::Error, "2 services are down: node3 cannot be fenced")]);
     let problem = &health.problems[0];
@@ -130,7 +131,7 @@ fn messages_of_fence_agents_are_explained() {
 
 #[test]
 fn planned_work_explains_its_own_node_and_no_other() {
-    let work = Work {
+    let work = TaskActivity {
         task: "1".into(),
         kind: WorkKind::Maintenance,
         activity: "node3 is rebooting".into(),
@@ -244,7 +245,7 @@ fn faults_beside_running_services_are_warnings() {
     };
     let health = evaluate(
         &status,
-        &[Ricci { node: &node, failure: Some((Time(6), "refused".into())), silence: Silence::Refused }],
+        &[Ricci { node: &node, failure: Some((Time(6), "refused".into())), silence: UnreachableCause::Refused }],
         &records,
     );
     let expected = [
@@ -358,11 +359,11 @@ fn missing_evidence_is_one_warning_once_it_is_overdue() {
         let health = evaluate(&status, &[], &Records::default());
         (health.readiness(&status)[0].survives.verdict, Vec::from_iter(health.problems.iter().map(|it| it.kind)))
     };
-    assert_eq!(judged(Some(5), "answered", true), (Verdict::Yes, vec![]));
-    assert_eq!(judged(None, "answered", false), (Verdict::Unknown, vec![]));
-    assert_eq!(judged(None, "answered", true), (Verdict::Unknown, vec![Kind::NoEvidence]));
-    assert_eq!(judged(Some(5), "of-a-later-release", true), (Verdict::Unknown, vec![Kind::NoEvidence]));
-    assert_eq!(judged(Some(5), "silent", false), (Verdict::No, vec![Kind::Failover]));
+    assert_eq!(judged(Some(5), "answered", true), (ReadinessStatus::Yes, vec![]));
+    assert_eq!(judged(None, "answered", false), (ReadinessStatus::Unknown, vec![]));
+    assert_eq!(judged(None, "answered", true), (ReadinessStatus::Unknown, vec![ProblemKind::NoEvidence]));
+    assert_eq!(judged(Some(5), "of-a-later-release", true), (ReadinessStatus::Unknown, vec![ProblemKind::NoEvidence]));
+    assert_eq!(judged(Some(5), "silent", false), (ReadinessStatus::No, vec![ProblemKind::Failover]));
 }
 
 #[test]
@@ -379,12 +380,15 @@ fn backups_are_a_warning_until_a_restore_has_passed_or_tests_are_declined() {
         let answer = health.readiness(&status).remove(0).restorable.unwrap();
         (answer.verdict, Vec::from_iter(health.problems.iter().map(|it| it.kind)))
     };
-    assert_eq!(judged(json!({ "checked": 5 })), (Verdict::Unknown, vec![Kind::NoEvidence]));
-    assert_eq!(judged(json!({ "checked": 5, "tests_weekly": false })), (Verdict::Unknown, vec![]));
-    assert_eq!(judged(json!({ "checked": 5, "tested": 4 })), (Verdict::Yes, vec![]));
-    assert_eq!(judged(json!({ "checked": 5, "tested": 4, "has_hole": true })), (Verdict::No, vec![Kind::Backup]));
+    assert_eq!(judged(json!({ "checked": 5 })), (ReadinessStatus::Unknown, vec![ProblemKind::NoEvidence]));
+    assert_eq!(judged(json!({ "checked": 5, "tests_weekly": false })), (ReadinessStatus::Unknown, vec![]));
+    assert_eq!(judged(json!({ "checked": 5, "tested": 4 })), (ReadinessStatus::Yes, vec![]));
+    assert_eq!(
+        judged(json!({ "checked": 5, "tested": 4, "has_hole": true })),
+        (ReadinessStatus::No, vec![ProblemKind::Backup])
+    );
     let growing = json!({ "checked": 5, "tested": 4, "expiry_failure": { "at": 5, "why": "Permission denied" } });
-    assert_eq!(judged(growing), (Verdict::Yes, vec![Kind::Upkeep]));
+    assert_eq!(judged(growing), (ReadinessStatus::Yes, vec![ProblemKind::Upkeep]));
 }
 
 #[test]
@@ -426,7 +430,7 @@ fn confirmed_node_keeps_the_time_of_its_failure_and_its_board_is_untested_once_i
     let off =
         status(|all| set(&mut all["nodes"][2], &json!({ "online": false, "member": "absent", "last_fenced": fenced })));
     let problems = evaluate(&off, &[], &records).problems;
-    assert_eq!((problems[0].since, problems[1].kind), (Some(Time(100)), Kind::FenceMethodFailed));
+    assert_eq!((problems[0].since, problems[1].kind), (Some(Time(100)), ProblemKind::FenceMethodFailed));
     assert!(problems[0].advice.as_ref().unwrap().starts_with("anna confirmed that node3 is off"));
     let back = status(|all| {
         let proofs = ["power", "watchdog"].map(|method| json!({ "method": method, "verdict": "failed" }));
@@ -490,7 +494,8 @@ fn mark_of_a_task_explains_only_what_that_task_causes() {
                 "primary": "node1", "protection": "alone", "can_accept_loss": false, "copies": [] });
             set(&mut all["nodes"][2], &json!({ "online": false, "member": "absent" }));
         });
-        let health = Work::of_marks(&status).iter().fold(evaluate(&status, &[], &Records::default()), Health::during);
+        let health =
+            TaskActivity::of_marks(&status).iter().fold(evaluate(&status, &[], &Records::default()), Health::during);
         let found = health.problems.iter().filter(|it| it.planned).map(|it| it.summary.as_str());
         assert_eq!((Vec::from_iter(found).as_slice(), health.problems.len()), (planned, 2), "{title}");
         assert_eq!(health.headline == "Drill: testing a failure of node3", node.is_some());
@@ -504,21 +509,26 @@ fn silence_of_ricci_has_the_advice_of_its_kind() {
     let hazard = crate::judgement::diagnosis::no_heartbeats(&"node2".into(), &node, 5404);
     let status = status(|all| all["evidence"] = json!({ "hazards": [hazard] }));
     for (silence, headline) in [
-        (Silence::Refused, "ricci on node1 is not responding"),
-        (Silence::Unreachable, "luci cannot reach node1"),
-        (Silence::Unpaired, "node1 is no longer paired with luci"),
+        (UnreachableCause::Refused, "ricci on node1 is not responding"),
+        (UnreachableCause::Unreachable, "luci cannot reach node1"),
+        (UnreachableCause::Unpaired, "node1 is no longer paired with luci"),
     ] {
         let riccis = [Ricci { node: &node, failure: Some((Time(6), "why".into())), silence }];
         let problems = evaluate(&status, &riccis, &Records::default()).problems;
         assert_eq!((problems[0].summary.as_str(), problems.len()), (headline, 2), "the hazard stays");
-        assert_eq!(problems[0].advice.as_ref().unwrap().contains("restart"), silence == Silence::Refused);
-        assert_eq!(problems[0].remedies == [Remedy::Pair { node: node.clone() }], silence == Silence::Unpaired);
+        assert_eq!(problems[0].advice.as_ref().unwrap().contains("restart"), silence == UnreachableCause::Refused);
+        assert_eq!(
+            problems[0].remedies == [Remedy::Pair { node: node.clone() }],
+            silence == UnreachableCause::Unpaired
+        );
     }
 }
 
 #[test]
 fn method_that_has_just_fenced_its_node_is_not_untested_before_the_node_returns() {
-    for (online, member, kind) in [(false, "absent", Kind::NodeAbsent), (true, "member", Kind::FencingUntested)] {
+    for (online, member, kind) in
+        [(false, "absent", ProblemKind::NodeAbsent), (true, "member", ProblemKind::FencingUntested)]
+    {
         let node =
             json!({ "online": online, "member": member, "fence_proofs": [{ "method": "m", "verdict": "claimed" }] });
         let status = status(|all| set(&mut all["nodes"][2], &node));

@@ -9,11 +9,11 @@ use shared::status::{
     AlarmKind, CheckCode, CheckResult, CheckState, ClientCheckState, ClusterStatus, Command, FenceEvidence, FenceState,
     Hazard, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS,
 };
-use shared::survival::{WeakPoint, Weakness};
+use shared::survival::{WeakPoint, WeakPointCause};
 use shared::text::{ServiceState, shell_word};
 
-use super::problem::{Kind, Problem, Remedy, Severity};
-use super::questions::{Verdict, served};
+use super::problem::{Problem, ProblemKind, Remedy, Severity};
+use super::questions::{ReadinessStatus, served};
 use super::survives::survives;
 use super::{Records, is_down};
 use crate::formats::commands;
@@ -21,13 +21,13 @@ use crate::judgement::checks::Check;
 
 /// `known`: all other problems.
 pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Problem], now: Time) -> Vec<Problem> {
-    let has = |kinds: &[Kind]| known.iter().any(|problem| kinds.contains(&problem.kind));
+    let has = |kinds: &[ProblemKind]| known.iter().any(|problem| kinds.contains(&problem.kind));
     let mut found = Vec::from_iter(status.services.iter().filter_map(|service| unserved(service, now)));
-    if has(&[Kind::NoQuorum, Kind::NodeFailed]) {
+    if has(&[ProblemKind::NoQuorum, ProblemKind::NodeFailed]) {
         return found;
     }
     let is_found_by_luci = |node: &NodeName| {
-        let is_shown = known.iter().any(|it| it.kind == Kind::Check && it.nodes.contains(node));
+        let is_shown = known.iter().any(|it| it.kind == ProblemKind::Check && it.nodes.contains(node));
         is_shown && records.findings.iter().any(|(it, _)| it.check == Check::Fencing && it.node.as_ref() == Some(node))
     };
     let methods = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
@@ -36,8 +36,14 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     let hazards = status.evidence.iter().flat_map(|evidence| &evidence.hazards).map(Hazard::check);
     found.extend(hazards.map(|check| of_check(&check, &check.text).remedies([Remedy::CheckAgain])));
     found.dedup_by(|one, other| one.key == other.key);
-    let lacks_reserve = has(&[Kind::NodeAbsent, Kind::QuorumDevice, Kind::Locked, Kind::Connectivity, Kind::Task]);
-    let degraded = known.iter().filter(|it| matches!(it.kind, Kind::Replication | Kind::ServiceDegraded));
+    let lacks_reserve = has(&[
+        ProblemKind::NodeAbsent,
+        ProblemKind::QuorumDevice,
+        ProblemKind::Locked,
+        ProblemKind::Connectivity,
+        ProblemKind::Task,
+    ]);
+    let degraded = known.iter().filter(|it| matches!(it.kind, ProblemKind::Replication | ProblemKind::ServiceDegraded));
     let degraded: BTreeSet<&ServiceName> = degraded.flat_map(|problem| &problem.services).collect();
     let (mut weak, mut unknown) = (BTreeMap::<String, WeakPoint>::new(), BTreeMap::<String, Problem>::new());
     for service in status.services.iter().filter(|service| !has_failed(service) || passes_a_check(service)) {
@@ -49,7 +55,7 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
         }
         found.extend(untested_backups(service, known));
         match &evidence.weak_point {
-            Some(WeakPoint { cause: Weakness::NoFenceMethod { .. }, .. }) => {}
+            Some(WeakPoint { cause: WeakPointCause::NoFenceMethod { .. }, .. }) => {}
             Some(_) if lacks_reserve || degraded.contains(&service.name) => {}
             Some(point) => {
                 let empty = || WeakPoint { services: Vec::new(), ..point.clone() };
@@ -91,8 +97,11 @@ fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
         return None;
     }
     let (name, word) = (service.name.bare(), shell_word(&service.name));
-    let problem =
-        Problem::new(Kind::NotServed, service.name.as_str(), sentence!("{name} is enabled but not available", name));
+    let problem = Problem::new(
+        ProblemKind::NotServed,
+        service.name.as_str(),
+        sentence!("{name} is enabled but not available", name),
+    );
     let advice = match &service.owner {
         Some(node) => sentence!("To see what it waits for, run on {node}: clustat -l; systemctl list-jobs", node),
         None => sentence!("Start it, or disable it if it is meant to stay down. See: clustat --diagnose {word}", word),
@@ -108,7 +117,7 @@ fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
 }
 
 fn of_check(check: &CheckResult, summary: impl Into<Text>) -> Problem {
-    let kind = if check.code.row().notifies { Kind::Failover } else { Kind::WeakPoint };
+    let kind = if check.code.row().notifies { ProblemKind::Failover } else { ProblemKind::WeakPoint };
     let problem = Problem::new(kind, &check.subject, summary);
     Problem { nodes: vec![check.node.clone()], advice: check.advice.clone(), ..problem }
 }
@@ -220,12 +229,12 @@ fn of_trial(service: &ServiceStatus, trial: &NodeTrial, is_accepted: impl Fn(&st
 /// Services with the same subject share a problem, and its acceptance.
 fn subject(point: &WeakPoint, service: &ServiceName) -> String {
     match &point.cause {
-        Weakness::NoQuorum { .. } => "quorum".to_owned(),
-        Weakness::NoOtherNode { domain: None } => "no-other-node".to_owned(),
-        Weakness::NoOtherNode { domain: Some(domain) } => format!("domain/{domain}"),
-        Weakness::NoFenceMethod { node } | Weakness::FencingFails { node } => format!("fencing/{node}"),
-        Weakness::RebootRequired { .. } => "require-witness".to_owned(),
-        Weakness::OnlySbdDisk | Weakness::Blocked { .. } => service.to_string(),
+        WeakPointCause::NoQuorum { .. } => "quorum".to_owned(),
+        WeakPointCause::NoOtherNode { domain: None } => "no-other-node".to_owned(),
+        WeakPointCause::NoOtherNode { domain: Some(domain) } => format!("domain/{domain}"),
+        WeakPointCause::NoFenceMethod { node } | WeakPointCause::FencingFails { node } => format!("fencing/{node}"),
+        WeakPointCause::RebootRequired { .. } => "require-witness".to_owned(),
+        WeakPointCause::OnlySbdDisk | WeakPointCause::Blocked { .. } => service.to_string(),
     }
 }
 
@@ -235,17 +244,17 @@ fn weak_point(status: &ClusterStatus, subject: &str, point: WeakPoint) -> Proble
         count => sentence!("{count} services would not survive the loss of their node", count),
     };
     let advice = match (&point.cause, status.nodes.iter().find(|node| node.standby)) {
-        (Weakness::NoOtherNode { .. }, Some(idle)) => {
+        (WeakPointCause::NoOtherNode { .. }, Some(idle)) => {
             sentence!("{node} is in standby. To end that, run: clusvcadm --unstandby {node}", node = idle.name)
         }
         _ => point.remedy(),
     };
-    let problem = Problem::new(Kind::WeakPoint, subject, summary).cause(point.why()).advice(advice);
+    let problem = Problem::new(ProblemKind::WeakPoint, subject, summary).cause(point.why()).advice(advice);
     Problem { services: point.services, ..problem }
 }
 
 fn missing(status: &ClusterStatus, service: &ServiceStatus) -> Option<Problem> {
-    let answer = Some(survives(status, service)).filter(|answer| answer.verdict == Verdict::Unknown)?;
+    let answer = Some(survives(status, service)).filter(|answer| answer.verdict == ReadinessStatus::Unknown)?;
     let node = *service.running_on().first()?;
     let summary = sentence!("It is unknown whether services would survive the loss of {node}", node);
     let advice = match service.evidence.as_ref()?.unfinished() {
@@ -253,7 +262,7 @@ fn missing(status: &ClusterStatus, service: &ServiceStatus) -> Option<Problem> {
         None => sentence!("Upgrade nodes with an older release, and test fencing. Then run: clustat --ready --try"),
     };
     Some(
-        Problem::of_node(Kind::NoEvidence, node, summary)
+        Problem::of_node(ProblemKind::NoEvidence, node, summary)
             .cause(answer.evidence)
             .advice(advice)
             .remedies([Remedy::CheckAgain]),
@@ -264,12 +273,12 @@ fn missing(status: &ClusterStatus, service: &ServiceStatus) -> Option<Problem> {
 fn untested_backups(service: &ServiceStatus, known: &[Problem]) -> Option<Problem> {
     let database = service.database.as_ref().filter(|database| database.tested().is_none())?;
     let backup = database.backup().filter(|backup| backup.checked.is_some() && backup.tests_weekly != Some(false))?;
-    if known.iter().any(|it| it.kind == Kind::Backup && it.services.contains(&service.name)) {
+    if known.iter().any(|it| it.kind == ProblemKind::Backup && it.services.contains(&service.name)) {
         return None;
     }
     let (name, node) = (service.name.bare(), service.owner.as_ref()?);
     let summary = sentence!("No restore of {name} has been tested", name);
-    let problem = Problem::new(Kind::NoEvidence, &format!("{}/restore", service.name), summary);
+    let problem = Problem::new(ProblemKind::NoEvidence, &format!("{}/restore", service.name), summary);
     let problem = match backup.tests_weekly {
         Some(_) => problem.next(sentence!("A standby tests a restore after the first backup.")),
         None => problem.advice(sentence!(

@@ -9,12 +9,12 @@ use shared::status::{ClusterStatus, Membership};
 use shared::task_marks::TaskMark;
 use shared::text::shell_word;
 
-use super::problem::{Kind, Problem, Severity};
+use super::problem::{Problem, ProblemKind, Severity};
 use super::titles;
 
 /// What a running task does at the moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Work {
+pub struct TaskActivity {
     /// The ID of the task.
     pub task: String,
     pub kind: WorkKind,
@@ -45,7 +45,7 @@ pub enum WorkKind {
     Other,
 }
 
-impl Work {
+impl TaskActivity {
     /// The running task of luci or `ccs`, as far as its mark in the cluster describes it.
     pub fn of_marks(status: &ClusterStatus) -> Option<Self> {
         let tasks = status.evidence.as_ref()?.tasks.iter().filter(|task| task.is_running);
@@ -107,15 +107,19 @@ impl Work {
         let is_of_service = self.service.as_ref().is_some_and(|service| problem.services.contains(service));
         let (is_recovering, is_warning) = (problem.advice.is_none(), problem.severity == Severity::Warning);
         match problem.kind {
-            kind if self.kind == WorkKind::Creation => kind == Kind::Replication && is_of_service,
-            kind if self.kind == WorkKind::Copies => kind == Kind::Replication && is_of_service && is_warning,
-            kind if self.kind == WorkKind::NewNode => matches!(kind, Kind::NodeAbsent | Kind::Ricci) && is_of_node,
-            Kind::NodeAbsent | Kind::Ricci | Kind::ServiceDegraded => is_of_node && is_warning,
-            Kind::Replication | Kind::WeakPoint | Kind::NoEvidence => self.node.is_some() && is_warning,
+            kind if self.kind == WorkKind::Creation => kind == ProblemKind::Replication && is_of_service,
+            kind if self.kind == WorkKind::Copies => kind == ProblemKind::Replication && is_of_service && is_warning,
+            kind if self.kind == WorkKind::NewNode => {
+                matches!(kind, ProblemKind::NodeAbsent | ProblemKind::Ricci) && is_of_node
+            }
+            ProblemKind::NodeAbsent | ProblemKind::Ricci | ProblemKind::ServiceDegraded => is_of_node && is_warning,
+            ProblemKind::Replication | ProblemKind::WeakPoint | ProblemKind::NoEvidence => {
+                self.node.is_some() && is_warning
+            }
             // A maintenance stops its node cleanly.
-            Kind::NodeFailed => is_of_node && is_recovering && self.kind != WorkKind::Maintenance,
-            Kind::ServiceDown => is_recovering && self.kind == WorkKind::Drill,
-            Kind::ClientCheck => is_recovering && is_of_service,
+            ProblemKind::NodeFailed => is_of_node && is_recovering && self.kind != WorkKind::Maintenance,
+            ProblemKind::ServiceDown => is_recovering && self.kind == WorkKind::Drill,
+            ProblemKind::ClientCheck => is_recovering && is_of_service,
             _ => false,
         }
     }
@@ -134,7 +138,7 @@ pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem>
     tasks.filter(|task| !task.is_running).filter_map(|task| {
         let (host, id) = (&status.nodes.iter().find(|node| node.local)?.name, shell_word(&task.id));
         let problem = if let Some(node) = task.left_in_standby(status) {
-            Problem::of_node(Kind::Task, node, sentence!("An interrupted task has left {node} in standby", node))
+            Problem::of_node(ProblemKind::Task, node, sentence!("An interrupted task has left {node} in standby", node))
                 .advice(sentence!("To undo it, run on any node: clusvcadm --unstandby {node}", node))
         } else {
             let service = task.left_disabled(status)?;
@@ -143,7 +147,7 @@ pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem>
                 true => sentence!("To undo it, run on any node: ccs -h {host} --canceltask {id}", host, id),
                 false => sentence!("Start luci, or run on any node: clusvcadm -e {word}", word = shell_word(service)),
             };
-            let problem = Problem::new(Kind::Task, service.as_str(), summary).error().advice(advice);
+            let problem = Problem::new(ProblemKind::Task, service.as_str(), summary).error().advice(advice);
             Problem { services: vec![service.clone()], ..problem }
         };
         let next = match task.is_of_ccs() {

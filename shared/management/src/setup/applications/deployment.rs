@@ -14,9 +14,9 @@ use crate::setup::folders::clean_path;
 
 /// What follows a service, or may stay on each node.
 #[derive(Debug, Clone, Default)]
-pub struct Allowed(Vec<String>);
+pub struct AllowedAdditions(Vec<String>);
 
-impl Allowed {
+impl AllowedAdditions {
     pub fn of(service: &Service) -> Self {
         let local = values(service, "local").flat_map(|list| list.split(','));
         let own = values(service, "mountpoint").chain(values(service, "directory")).map(String::as_str);

@@ -12,7 +12,7 @@ use shared::conf::{Document, EditError};
 use shared::ids::{ResourceName, ServiceName};
 use shared::tree::start_order;
 
-use super::{Found, Wanted};
+use super::{ApplicationSpec, InspectedProject};
 use crate::setup::storage::{attributes, resource};
 
 const FORMER: &str = "former_images";
@@ -35,7 +35,12 @@ fn further(service: &str, application: &Application) -> ResourceSpec {
 /// The service, or what joins it. The address comes first, because a port can be bound to it. The project with the port
 /// comes last, because a proxy may not start without its servers. The agent repairs containers itself, so a service that
 /// fails moves.
-pub fn service(wanted: &Wanted, others: &[Application], found: &Found, port: Option<u16>) -> ServiceSpec {
+pub fn service(
+    wanted: &ApplicationSpec,
+    others: &[Application],
+    found: &InspectedProject,
+    port: Option<u16>,
+) -> ServiceSpec {
     let mut own = found.application.attributes();
     own.insert("name".into(), wanted.name.clone());
     let check = port.map(|port| {
@@ -98,7 +103,7 @@ pub fn addresses(service: &Service) -> Vec<IpAddr> {
 }
 
 /// A project in cluster.conf.
-pub struct Configured {
+pub struct ConfiguredProject {
     pub resource: ResourceName,
     pub application: Application,
     /// Its images before the last update.
@@ -106,13 +111,13 @@ pub struct Configured {
 }
 
 /// A project of a service. Without a name: the one with which the service was created, or else the first.
-pub fn find(conf: &Conf, service: &ServiceName, project: &str) -> Option<Configured> {
+pub fn find(conf: &Conf, service: &ServiceName, project: &str) -> Option<ConfiguredProject> {
     let all = start_order(conf.service(service)?).into_iter().filter_map(|it| Some((it, Application::of(it)?)));
     let (resource, application) = all
         .filter(|(_, application)| project.is_empty() || application.project == project_name(project))
         .min_by_key(|(it, _)| it.attributes.get("name").is_none_or(|name| name != service.bare()))?;
     let former = resource.attributes.get(FORMER).and_then(|text| read_images(text)).unwrap_or_default();
-    Some(Configured { resource: resource.name.clone(), application, former })
+    Some(ConfiguredProject { resource: resource.name.clone(), application, former })
 }
 
 fn is_named(resource: &ResourceSpec, name: &ResourceName) -> bool {

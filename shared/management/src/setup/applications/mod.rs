@@ -15,8 +15,8 @@ mod wanted;
 mod wire;
 
 pub use review::{Hosts, bound_to_node, holder_texts, needs, not_ready_text, review_project, review_service};
-pub use wanted::{Data, ImageSource, NewApplication, Wanted};
+pub use wanted::{ApplicationSpec, DataSharing, ImageSource, NewApplication};
 pub use wire::{
-    ApplicationDone, ApplicationStep, ContainerStatus, Found, HostFacts, HostNeeds, ImagesQuestion, ProjectFacts,
-    ProjectQuery, StoreFacts, Tags,
+    ApplicationStep, ApplicationStepResult, ContainerStatus, HostFacts, HostNeeds, ImagesQuestion, InspectedProject,
+    ProjectFacts, ProjectQuery, StoreFacts, Tags,
 };

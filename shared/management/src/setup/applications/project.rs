@@ -17,7 +17,7 @@ pub const MANAGED: &str = "cluster.managed";
 pub struct Project {
     pub name: String,
     /// What Compose calls services.
-    pub parts: Vec<Part>,
+    pub parts: Vec<ComposeService>,
     pub volumes: Vec<Volume>,
     pub external_networks: Vec<String>,
     /// The files of secrets, configs and environments.
@@ -26,7 +26,8 @@ pub struct Project {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
-pub struct Part {
+#[schemars(rename = "Part")]
+pub struct ComposeService {
     pub name: String,
     pub image: String,
     /// It does a job and ends. Exit code 0 is then no failure.
@@ -110,14 +111,15 @@ pub struct Volume {
     pub key: String,
     /// In Docker.
     pub name: String,
-    pub place: Place,
+    pub place: VolumeLocation,
 }
 
 /// Where the data of a volume is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(inline)]
-pub enum Place {
+#[schemars(rename = "Place")]
+pub enum VolumeLocation {
     /// In Docker's own folder.
     Local,
     External,
@@ -133,7 +135,7 @@ pub enum Place {
 
 /// A volume that the cluster stores in the data folder of the application.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Kept {
+pub struct ManagedVolume {
     pub key: String,
     pub name: String,
     /// Service and path of a volume without a name.
@@ -170,18 +172,18 @@ fn read_port(port: &Value) -> Port {
     }
 }
 
-fn read_place(volume: &Value) -> Place {
+fn read_place(volume: &Value) -> VolumeLocation {
     let [driver, kind, device] =
         [&volume["driver"], &volume["driver_opts"]["type"], &volume["driver_opts"]["device"]].map(text);
     match driver.as_str() {
-        _ if is_external(volume) => Place::External,
-        "" | "local" if device.is_empty() && kind.is_empty() => Place::Local,
+        _ if is_external(volume) => VolumeLocation::External,
+        "" | "local" if device.is_empty() && kind.is_empty() => VolumeLocation::Local,
         "" | "local" if text(&volume["driver_opts"]["o"]).split(',').any(|it| it.trim().ends_with("bind")) => {
-            Place::Bind(device)
+            VolumeLocation::Bind(device)
         }
-        "" | "local" if device.starts_with("/dev/") => Place::Device(device),
-        "" | "local" => Place::Anywhere,
-        _ => Place::Driver(driver),
+        "" | "local" if device.starts_with("/dev/") => VolumeLocation::Device(device),
+        "" | "local" => VolumeLocation::Anywhere,
+        _ => VolumeLocation::Driver(driver),
     }
 }
 
@@ -237,7 +239,12 @@ fn image_of(project: &str, name: &str, service: &Value) -> String {
     Some(text(&service["image"])).filter(|it| !it.is_empty()).unwrap_or_else(|| format!("{project}-{name}"))
 }
 
-fn read_part(config: &Value, (name, service): (&String, &Value), is_awaited: bool, peers: &Peers<'_>) -> Part {
+fn read_part(
+    config: &Value,
+    (name, service): (&String, &Value),
+    is_awaited: bool,
+    peers: &Peers<'_>,
+) -> ComposeService {
     let mount = |it: &Value| Mount {
         kind: text(&it["type"]),
         source: text(&it["source"]),
@@ -250,7 +257,7 @@ fn read_part(config: &Value, (name, service): (&String, &Value), is_awaited: boo
     let further = list(&service["pre_start"]).map(|hook| text(&hook["image"])).chain(mounted);
     let required = entries(&service["depends_on"]).filter(|(_, it)| it["required"] != false);
     let ports: Vec<Port> = list(&service["ports"]).map(read_port).collect();
-    Part {
+    ComposeService {
         name: name.clone(),
         further_images: further.filter(|it| !it.is_empty() && *it != image).collect(),
         image,
@@ -300,7 +307,7 @@ impl Project {
         }
     }
 
-    pub fn part(&self, name: &str) -> Option<&Part> {
+    pub fn part(&self, name: &str) -> Option<&ComposeService> {
         self.parts.iter().find(|part| part.name == name)
     }
 
@@ -316,8 +323,10 @@ impl Project {
     /// The paths of the node that it mounts or reads.
     pub fn paths(&self) -> Vec<&String> {
         let binds = self.parts.iter().flat_map(|part| &part.mounts).filter(|it| it.kind == "bind").map(|it| &it.source);
-        let bound =
-            self.volumes.iter().filter_map(|it| if let Place::Bind(path) = &it.place { Some(path) } else { None });
+        let bound = self
+            .volumes
+            .iter()
+            .filter_map(|it| if let VolumeLocation::Bind(path) = &it.place { Some(path) } else { None });
         binds.chain(bound).chain(&self.files).collect()
     }
 
@@ -341,9 +350,10 @@ impl Project {
     }
 
     /// The paths at which Docker would give a part a volume without a name.
-    pub fn anonymous_paths<'a>(&'a self, part: &'a Part) -> BTreeSet<&'a str> {
-        let is_lender = |other: &&Part| part.volumes_from.iter().any(|it| it.split(':').next() == Some(&other.name));
-        let lenders: Vec<&Part> =
+    pub fn anonymous_paths<'a>(&'a self, part: &'a ComposeService) -> BTreeSet<&'a str> {
+        let is_lender =
+            |other: &&ComposeService| part.volumes_from.iter().any(|it| it.split(':').next() == Some(&other.name));
+        let lenders: Vec<&ComposeService> =
             if part.volumes_from.is_empty() { Vec::new() } else { self.parts.iter().filter(is_lender).collect() };
         let lent = lenders.into_iter().flat_map(|it| it.mounts.iter().map(|it| &it.target).chain(&it.image_volumes));
         let taken: BTreeSet<&str> =
@@ -354,10 +364,10 @@ impl Project {
     }
 
     /// The volumes that would otherwise stay on one node. Several containers of one service keep their anonymous ones.
-    pub fn kept(&self) -> Vec<Kept> {
-        let local = self.volumes.iter().filter(|volume| volume.place == Place::Local);
-        let mut all: Vec<Kept> =
-            local.map(|it| Kept { key: it.key.clone(), name: it.name.clone(), anonymous: None }).collect();
+    pub fn kept(&self) -> Vec<ManagedVolume> {
+        let local = self.volumes.iter().filter(|volume| volume.place == VolumeLocation::Local);
+        let mut all: Vec<ManagedVolume> =
+            local.map(|it| ManagedVolume { key: it.key.clone(), name: it.name.clone(), anonymous: None }).collect();
         for part in self.parts.iter().filter(|part| part.replicas == 1) {
             for path in self.anonymous_paths(part) {
                 // The digest keeps /a-b and /a/b apart.
@@ -368,7 +378,7 @@ impl Project {
                     part.name,
                     shared::conf::digest(path).0.chars().take(6).collect::<String>()
                 );
-                all.push(Kept {
+                all.push(ManagedVolume {
                     name: format!("{}_{key}", self.name),
                     key,
                     anonymous: Some((part.name.clone(), path.to_owned())),
@@ -428,7 +438,7 @@ fn pin_further_images(project: &str, (name, service): (&str, &mut Value), images
 
 /// The project as the cluster runs it: Docker restarts nothing, and nothing is pulled or built. `images`: by service.
 /// `volumes` exist already, under their `name`.
-pub fn managed(mut config: Value, images: &BTreeMap<String, String>, volumes: &[Kept]) -> Value {
+pub fn managed(mut config: Value, images: &BTreeMap<String, String>, volumes: &[ManagedVolume]) -> Value {
     let (project, names) = (text(&config["name"]), entries(&config["services"]).map(|it| it.0.clone()).collect());
     for (name, service) in object(&mut config, "services").into_iter().flatten() {
         make_readable(service, &names);
@@ -441,7 +451,7 @@ pub fn managed(mut config: Value, images: &BTreeMap<String, String>, volumes: &[
         service.insert("restart".into(), "no".into());
         service.extend(images.get(name).map(|image| ("image".into(), image.as_str().into())));
     }
-    for Kept { key, name, anonymous } in volumes {
+    for ManagedVolume { key, name, anonymous } in volumes {
         object(&mut config, "volumes")
             .into_iter()
             .for_each(|all| drop(all.insert(key.clone(), json!({"name": name, "external": true}))));

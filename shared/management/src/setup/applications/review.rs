@@ -10,8 +10,8 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
-use super::project::{Part, Place, Port};
-use super::{Data, Found, HostFacts, HostNeeds, ProjectFacts, Wanted};
+use super::project::{ComposeService, Port, VolumeLocation};
+use super::{ApplicationSpec, DataSharing, HostFacts, HostNeeds, InspectedProject, ProjectFacts};
 use crate::setup::review::{Finding, Review, error, sorted, unchecked, warning};
 use crate::setup::storage::size_text;
 
@@ -45,13 +45,13 @@ impl Hosts {
     }
 
     /// The node that runs projects below the directory, with their directories.
-    pub fn below(&self, wanted: &Wanted) -> Option<(&NodeName, &[String])> {
+    pub fn below(&self, wanted: &ApplicationSpec) -> Option<(&NodeName, &[String])> {
         let named = self.answers().filter(|(node, _)| wanted.source.as_ref().is_none_or(|source| source == *node));
         named.map(|(node, facts)| (node, facts.below.as_slice())).find(|(_, below)| !below.is_empty())
     }
 
     /// The node to adopt the project from. `Err`: a review with errors.
-    pub fn source(&self, wanted: &Wanted) -> Result<(&NodeName, &Found), Review> {
+    pub fn source(&self, wanted: &ApplicationSpec) -> Result<(&NodeName, &InspectedProject), Review> {
         let mut findings: Vec<Finding> = self.0.iter().filter_map(|(node, facts)| of_docker(node, facts)).collect();
         let mut kinds: Vec<&str> = self.answers().filter_map(|(_, facts)| facts.architecture.as_deref()).collect();
         kinds.dedup();
@@ -105,7 +105,7 @@ fn of_docker(node: &NodeName, facts: &Result<ProjectFacts, Text>) -> Option<Find
 }
 
 /// A path of the node that the project uses.
-struct Use<'a> {
+struct PathUse<'a> {
     path: &'a str,
     by: &'a str,
     is_written: bool,
@@ -113,11 +113,11 @@ struct Use<'a> {
 }
 
 /// Those outside of the directory, each once.
-fn outside<'a>(directory: &str, found: &'a Found) -> Vec<Use<'a>> {
+fn outside<'a>(directory: &str, found: &'a InspectedProject) -> Vec<PathUse<'a>> {
     let project = &found.project;
     let mut all = Vec::new();
-    for Part { name: by, mounts, devices, .. } in &project.parts {
-        all.extend(devices.iter().filter(|it| it.starts_with('/')).map(|path| Use {
+    for ComposeService { name: by, mounts, devices, .. } in &project.parts {
+        all.extend(devices.iter().filter(|it| it.starts_with('/')).map(|path| PathUse {
             path,
             by,
             is_written: false,
@@ -127,15 +127,15 @@ fn outside<'a>(directory: &str, found: &'a Found) -> Vec<Use<'a>> {
             let place =
                 project.volumes.iter().find(|it| mount.kind == "volume" && it.key == mount.source).map(|it| &it.place);
             let path = match place {
-                Some(Place::Bind(path) | Place::Device(path)) => path,
+                Some(VolumeLocation::Bind(path) | VolumeLocation::Device(path)) => path,
                 _ if mount.kind == "bind" => &mount.source,
                 _ => continue,
             };
-            all.push(Use { path, by, is_written: !mount.read_only, is_device: false });
+            all.push(PathUse { path, by, is_written: !mount.read_only, is_device: false });
         }
     }
     let files = project.files.iter().chain(&found.application.files).chain(&found.application.env_files);
-    all.extend(files.filter(|it| it.starts_with('/')).map(|path| Use {
+    all.extend(files.filter(|it| it.starts_with('/')).map(|path| PathUse {
         path,
         by: &project.name,
         is_written: false,
@@ -150,15 +150,17 @@ fn outside<'a>(directory: &str, found: &'a Found) -> Vec<Use<'a>> {
     all
 }
 
-fn ports(found: &Found) -> impl Iterator<Item = (&Part, &Port)> {
+fn ports(found: &InspectedProject) -> impl Iterator<Item = (&ComposeService, &Port)> {
     found.project.parts.iter().flat_map(|part| part.ports.iter().map(move |port| (part, port)))
 }
 
 /// The paths, devices, external volumes, containers and addresses of a project that may exist on its node only.
-pub fn bound_to_node(found: &Found) -> BTreeSet<String> {
-    let is_data = |it: &Use<'_>| it.is_device || !OF_THE_NODE.iter().any(|tree| Path::new(it.path).starts_with(tree));
+pub fn bound_to_node(found: &InspectedProject) -> BTreeSet<String> {
+    let is_data =
+        |it: &PathUse<'_>| it.is_device || !OF_THE_NODE.iter().any(|tree| Path::new(it.path).starts_with(tree));
     let paths = outside(&found.application.directory, found).into_iter().filter(is_data).map(|it| it.path);
-    let volumes = found.project.volumes.iter().filter(|it| it.place == Place::External).map(|it| it.name.as_str());
+    let volumes =
+        found.project.volumes.iter().filter(|it| it.place == VolumeLocation::External).map(|it| it.name.as_str());
     let lenders =
         found.project.parts.iter().flat_map(|it| &it.volumes_from).filter_map(|it| it.strip_prefix("container:"));
     let addresses = ports(found).filter_map(|(_, port)| port.address).filter(|it| !it.is_loopback());
@@ -166,7 +168,7 @@ pub fn bound_to_node(found: &Found) -> BTreeSet<String> {
 }
 
 /// What to ask every node.
-pub fn needs(wanted: &Wanted, found: &Found) -> HostNeeds {
+pub fn needs(wanted: &ApplicationSpec, found: &InspectedProject) -> HostNeeds {
     let published = ports(found).filter(|(_, port)| port.is_tcp).filter_map(|(_, port)| port.number);
     let paths = outside(wanted.folder(), found).into_iter().map(|it| it.path).chain([wanted.query.directory.as_str()]);
     HostNeeds {
@@ -181,9 +183,9 @@ pub fn needs(wanted: &Wanted, found: &Found) -> HostNeeds {
 
 /// The findings, and the port of the client check.
 pub fn review_project(
-    wanted: &Wanted,
+    wanted: &ApplicationSpec,
     conf: &Conf,
-    (source, found): (&NodeName, &Found),
+    (source, found): (&NodeName, &InspectedProject),
     hosts: &BTreeMap<NodeName, HostFacts>,
 ) -> (Vec<Finding>, Option<u16>) {
     let mut findings = of_project(wanted, found, source);
@@ -214,7 +216,7 @@ pub fn review_project(
 }
 
 /// What concerns all projects together. `port`: that of the client check.
-pub fn review_service(wanted: &Wanted, projects: &[&Found], port: Option<u16>) -> Vec<Finding> {
+pub fn review_service(wanted: &ApplicationSpec, projects: &[&InspectedProject], port: Option<u16>) -> Vec<Finding> {
     let parts = || projects.iter().flat_map(|found| &found.project.parts).map(|part| part.name.as_str());
     let unknown =
         wanted.needed.iter().filter(|it| !it.eq_ignore_ascii_case(NONE_NEEDED) && parts().all(|own| own != *it));
@@ -244,7 +246,7 @@ pub fn not_ready_text(container: &str, name: &str, node: &str) -> Sentence {
     sentence!("The container {container} of {name} is not ready yet on {node}", container, name, node)
 }
 
-fn of_surroundings(wanted: &Wanted, found: &Found) -> Vec<Finding> {
+fn of_surroundings(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding> {
     let mut findings = Vec::from_iter(found.neighbours.iter().filter(|_| !wanted.joins).map(|(name, others)| {
         let names = others.join(", ");
         warning(
@@ -252,7 +254,7 @@ fn of_surroundings(wanted: &Wanted, found: &Found) -> Vec<Finding> {
             sentence!("To move projects together, enter their parent folder, or add each under the same service name."),
         )
     }));
-    if !found.holders.is_empty() && wanted.data != Data::Shared {
+    if !found.holders.is_empty() && wanted.data != DataSharing::Shared {
         let (text, remedy) = holder_texts(&found.holders.join(", "), wanted.folder());
         findings.push(warning(text, remedy));
     }
@@ -280,7 +282,7 @@ fn of_networks(hosts: &BTreeMap<NodeName, HostFacts>, source: &NodeName) -> Vec<
     missing.collect()
 }
 
-fn of_project(wanted: &Wanted, found: &Found, node: &NodeName) -> Vec<Finding> {
+fn of_project(wanted: &ApplicationSpec, found: &InspectedProject, node: &NodeName) -> Vec<Finding> {
     let directory = &wanted.query.directory;
     let imageless = found.project.images().into_iter().filter(|(key, _)| !found.application.images.contains_key(key));
     // With the containerd store, a second build drops the image of a container that keeps running.
@@ -335,8 +337,8 @@ fn of_project(wanted: &Wanted, found: &Found, node: &NodeName) -> Vec<Finding> {
 }
 
 fn of_path(
-    wanted: &Wanted,
-    &Use { path, by, is_written, is_device }: &Use<'_>,
+    wanted: &ApplicationSpec,
+    &PathUse { path, by, is_written, is_device }: &PathUse<'_>,
     hosts: &BTreeMap<NodeName, HostFacts>,
 ) -> Option<Finding> {
     let (directory, has) = (wanted.folder(), |list: &[String]| list.iter().any(|it| it == path));
@@ -376,17 +378,17 @@ fn of_path(
     })
 }
 
-fn of_volumes(wanted: &Wanted, found: &Found) -> Vec<Finding> {
+fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding> {
     let unlisted = found.project.volumes.iter().filter(|volume| !wanted.local.contains(&volume.name));
     let mut findings = Vec::from_iter(unlisted.filter_map(|volume| match &volume.place {
-        Place::External => Some(error(
+        VolumeLocation::External => Some(error(
             sentence!("The external volume {name} stays on its node", name = volume.name),
             sentence!(
                 "Replace “external: true” with “name: {name}” to take it along. If its data may stay on each node, enter local={name}",
                 name = volume.name
             ),
         )),
-        Place::Driver(driver) => Some(warning(
+        VolumeLocation::Driver(driver) => Some(warning(
             sentence!("The volume {name} is left to the driver {driver}", name = volume.name, driver),
             sentence!("Make sure that it does the same on every node."),
         )),
@@ -433,7 +435,7 @@ fn of_volumes(wanted: &Wanted, found: &Found) -> Vec<Finding> {
     findings
 }
 
-fn of_port(wanted: &Wanted, part: &Part, port: &Port) -> Option<Finding> {
+fn of_port(wanted: &ApplicationSpec, part: &ComposeService, port: &Port) -> Option<Finding> {
     let (by, service) = (&part.name, wanted.query.address);
     let address = port.address.filter(|address| *address != service)?;
     if address.is_loopback() {
@@ -458,7 +460,13 @@ fn of_port(wanted: &Wanted, part: &Part, port: &Port) -> Option<Finding> {
     ))
 }
 
-fn of_host(wanted: &Wanted, found: &Found, node: &NodeName, facts: &HostFacts, is_source: bool) -> Vec<Finding> {
+fn of_host(
+    wanted: &ApplicationSpec,
+    found: &InspectedProject,
+    node: &NodeName,
+    facts: &HostFacts,
+    is_source: bool,
+) -> Vec<Finding> {
     let (address, directory) = (wanted.query.address, &wanted.query.directory);
     let mut findings = Vec::new();
     if !facts.is_attached && !wanted.address.is_empty() {
@@ -493,7 +501,7 @@ fn of_host(wanted: &Wanted, found: &Found, node: &NodeName, facts: &HostFacts, i
         let text = sentence!("Port {port} is in use by {program} on {nodes}", port, program, nodes = node);
         error(text, sentence!("Stop and disable that program."))
     }));
-    if wanted.data == Data::Shared && facts.missing_paths.contains(directory) {
+    if wanted.data == DataSharing::Shared && facts.missing_paths.contains(directory) {
         let text = sentence!("{node} does not have {directory}", node, directory);
         findings.push(error(text, sentence!("Mount it on every node, or let the cluster replicate it.")));
     }

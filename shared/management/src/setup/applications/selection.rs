@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use shared::conf::compose::{Application, NONE_NEEDED};
 
-use super::project::{Part, Port, Project};
+use super::project::{ComposeService, Port, Project};
 
 pub type Names = BTreeSet<String>;
 
@@ -20,7 +20,11 @@ pub enum Activity {
 }
 
 /// The parts that pass the test, and all that they reach by `edges`.
-fn reach(project: &Project, is_root: impl Fn(&Part) -> bool, edges: impl Fn(&Part) -> Vec<&String>) -> Names {
+fn reach(
+    project: &Project,
+    is_root: impl Fn(&ComposeService) -> bool,
+    edges: impl Fn(&ComposeService) -> Vec<&String>,
+) -> Names {
     let (mut open, mut found) = (Vec::from_iter(project.parts.iter().filter(|part| is_root(part))), Names::new());
     while let Some(part) = open.pop() {
         if found.insert(part.name.clone()) {
@@ -30,21 +34,23 @@ fn reach(project: &Project, is_root: impl Fn(&Part) -> bool, edges: impl Fn(&Par
     found
 }
 
-pub fn with_dependencies(project: &Project, is_root: impl Fn(&Part) -> bool) -> Names {
+pub fn with_dependencies(project: &Project, is_root: impl Fn(&ComposeService) -> bool) -> Names {
     reach(project, is_root, |part| part.dependencies.iter().collect())
 }
 
 /// Sets `profiles`, `skip` and `jobs` so that the cluster starts what runs now. `all` has the services of every
 /// profile, `usual` those that Compose starts without options. If nothing runs, those count as running.
 pub fn follow(application: &mut Application, all: &Project, usual: &Project, seen: &BTreeMap<String, Activity>) {
-    let is = |part: &Part, activity| seen.get(&part.name) == Some(&activity);
-    let (is_usual, is_up) =
-        (|part: &Part| usual.part(&part.name).is_some(), all.parts.iter().any(|part| is(part, Activity::Runs)));
+    let is = |part: &ComposeService, activity| seen.get(&part.name) == Some(&activity);
+    let (is_usual, is_up) = (
+        |part: &ComposeService| usual.part(&part.name).is_some(),
+        all.parts.iter().any(|part| is(part, Activity::Runs)),
+    );
     let started = with_dependencies(all, |part| match is_up {
         true => is(part, Activity::Runs),
         false => is_usual(part) || (seen.contains_key(&part.name) && !part.may_end),
     });
-    let is_job = |part: &Part| is_usual(part) && part.may_end && is(part, Activity::Ended);
+    let is_job = |part: &ComposeService| is_usual(part) && part.may_end && is(part, Activity::Ended);
     let kept = with_dependencies(all, |part| started.contains(&part.name) || is_job(part));
     // The profile of a tool that was used stays on, so that its volumes follow the service.
     let used = || all.parts.iter().filter(|part| kept.contains(&part.name) || seen.contains_key(&part.name));
@@ -67,7 +73,7 @@ pub fn follow(application: &mut Application, all: &Project, usual: &Project, see
 pub fn remove_skipped(config: &mut Value, application: &Application) {
     let project = Project::read(config);
     let skipped = || application.skip.iter().filter_map(|name| project.part(name));
-    let is_further_tool = |part: &Part| {
+    let is_further_tool = |part: &ComposeService| {
         !application.images.is_empty()
             && !application.images.contains_key(&part.name)
             && part.may_end
@@ -88,7 +94,7 @@ pub fn started(project: &Project, application: &Application) -> Names {
 /// that do not end by themselves.
 pub fn serving(project: &Project, port: Option<u16>) -> Names {
     let is_open = |it: &Port| !it.address.is_some_and(|it| it.is_loopback()) && (port.is_none() || it.number == port);
-    let tests: [&dyn Fn(&Part) -> bool; 4] =
+    let tests: [&dyn Fn(&ComposeService) -> bool; 4] =
         [&|part| part.ports.iter().any(is_open), &|part| part.uses_host_network, &|part| !part.may_end, &|_| true];
     let mut found =
         tests.iter().map(|test| reach(project, test, |part| part.dependencies.iter().chain(&part.mentions).collect()));

@@ -59,8 +59,8 @@ pub struct NewApplication {
 
 /// How the directory reaches the other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Data {
-    Replicated(Box<folders::Wanted>),
+pub enum DataSharing {
+    Replicated(Box<folders::FolderSpec>),
     Shared,
     /// It is on the storage of the service that the project joins.
     OfService,
@@ -68,13 +68,13 @@ pub enum Data {
 
 /// Valid entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub struct ApplicationSpec {
     pub name: String,
     /// As it was entered. Can be empty with a probe port.
     pub address: String,
     pub probe_port: Option<u16>,
     pub query: ProjectQuery,
-    pub data: Data,
+    pub data: DataSharing,
     pub nodes: Vec<NodeName>,
     pub source: Option<NodeName>,
     pub(super) local: Vec<String>,
@@ -84,7 +84,7 @@ pub struct Wanted {
     pub joins: bool,
 }
 
-impl Wanted {
+impl ApplicationSpec {
     /// The folder that follows the service.
     pub fn folder(&self) -> &String {
         self.query.shared_folder.as_ref().unwrap_or(&self.query.directory)
@@ -131,23 +131,23 @@ impl NewApplication {
     }
 
     /// With the mount point that the directory is on.
-    fn data_of_service(&self, service: &Service, directory: &str) -> Result<(Data, Option<String>), Invalid> {
+    fn data_of_service(&self, service: &Service, directory: &str) -> Result<(DataSharing, Option<String>), Invalid> {
         if [&self.size, &self.space, &self.erase].iter().any(|text| !bare(text).is_empty()) {
             return Err(invalid("size", shares_all(service)));
         }
         let mountpoints = || values(service, "mountpoint");
         match (mountpoints().find(|it| Path::new(directory).starts_with(it)), mountpoints().next()) {
-            (Some(folder), _) => Ok((Data::OfService, Some(clean_path(folder)))),
+            (Some(folder), _) => Ok((DataSharing::OfService, Some(clean_path(folder)))),
             (None, Some(folder)) if !bare(&self.data).eq_ignore_ascii_case("shared") => Err(invalid(
                 "directory",
                 sentence!("only {folder} follows the service; move the project into it, and start it there", folder),
             )),
-            _ => Ok((Data::Shared, None)),
+            _ => Ok((DataSharing::Shared, None)),
         }
     }
 
     /// Validates the entries against a configuration.
-    pub fn parse(&self, conf: &Conf) -> Result<Wanted, Invalid> {
+    pub fn parse(&self, conf: &Conf) -> Result<ApplicationSpec, Invalid> {
         let joined = self.joined(conf);
         let name = joined.map_or_else(|| new_service_name(conf, &self.name), |it| Ok(it.name.bare().to_owned()))?;
         let directory = clean_path(&self.directory);
@@ -175,7 +175,7 @@ impl NewApplication {
         let store = super::store::parse(&self.store, &directory)?;
         let ip = parse_address(&address).unwrap_or(IpAddr::from([0; 4]));
         let query = ProjectQuery { directory, address: ip, port: port.transpose()?, shared_folder };
-        Ok(Wanted {
+        Ok(ApplicationSpec {
             name,
             probe_port,
             address,
@@ -190,7 +190,7 @@ impl NewApplication {
         })
     }
 
-    fn data(&self, conf: &Conf, name: &str, directory: &str) -> Result<Data, Invalid> {
+    fn data(&self, conf: &Conf, name: &str, directory: &str) -> Result<DataSharing, Invalid> {
         let Self { size, nodes, space, erase, .. } = self.clone();
         match bare(&self.data).to_lowercase().as_str() {
             "" | "replicated" => {
@@ -203,9 +203,9 @@ impl NewApplication {
                     erase,
                     ..NewFolder::default()
                 };
-                Ok(Data::Replicated(Box::new(folder.parse(conf)?)))
+                Ok(DataSharing::Replicated(Box::new(folder.parse(conf)?)))
             }
-            "shared" if [size, space, erase].iter().all(|text| bare(text).is_empty()) => Ok(Data::Shared),
+            "shared" if [size, space, erase].iter().all(|text| bare(text).is_empty()) => Ok(DataSharing::Shared),
             "shared" => Err(invalid("size", sentence!("only a replicated folder has a size and takes space"))),
             text => Err(invalid(
                 "data",

@@ -39,7 +39,7 @@ pub struct ProjectFacts {
     /// The project has running containers.
     pub runs: bool,
     /// `None` also if there is no Compose file.
-    pub found: Option<Found>,
+    pub found: Option<InspectedProject>,
     /// Without a Compose file: the directories of the projects that run below it.
     pub below: Vec<String>,
 }
@@ -48,7 +48,8 @@ pub struct ProjectFacts {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(inline)]
-pub struct Found {
+#[schemars(rename = "Found")]
+pub struct InspectedProject {
     /// As its containers were started, with their images.
     pub application: Application,
     pub project: Project,
@@ -166,7 +167,8 @@ pub enum ApplicationStep {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
-pub struct ApplicationDone {
+#[schemars(rename = "ApplicationDone")]
+pub struct ApplicationStepResult {
     pub text: Text,
     /// Only for `renew`.
     pub images: Images,

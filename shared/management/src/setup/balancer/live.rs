@@ -14,7 +14,8 @@ const RANGE_MAX: u32 = 256;
 /// What becomes of new connections to a real server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Use {
+#[schemars(rename = "Use")]
+pub enum RealServerState {
     InUse,
     /// Its weight is 0 in the configuration: existing connections continue.
     Draining,
@@ -36,7 +37,7 @@ pub struct LiveServer {
     /// Line in the configuration. Counts from 1.
     pub line: u32,
     #[serde(rename = "use")]
-    pub in_use: Use,
+    pub in_use: RealServerState,
     pub configured_weight: u32,
     /// In the kernel; `null` if the kernel does not have the server.
     pub weight: Option<u32>,
@@ -48,15 +49,16 @@ pub struct LiveServer {
 
 /// The state of a load balancer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Live {
+#[schemars(rename = "Live")]
+pub struct BalancerState {
     pub servers: Vec<LiveServer>,
     /// Virtual services whose connections go to the fallback server.
     pub on_fallback: Vec<String>,
 }
 
 /// The state of all servers in a configuration.
-pub fn live(config: &str, table: &KernelTable) -> Live {
-    let mut live = Live::default();
+pub fn live(config: &str, table: &KernelTable) -> BalancerState {
+    let mut live = BalancerState::default();
     for service in parse(config).services {
         let kernel = table.services.iter().find(|one| is_same(&service, one));
         let found = |address: &str| kernel?.servers.iter().find(|server| server.address == address);
@@ -71,7 +73,7 @@ pub fn live(config: &str, table: &KernelTable) -> Live {
                     service: service.address.clone(),
                     address,
                     line: server.line,
-                    in_use: if is_known { in_use(server, kernel) } else { Use::Unknown },
+                    in_use: if is_known { in_use(server, kernel) } else { RealServerState::Unknown },
                     configured_weight: server.weight,
                     weight: kernel.map(|kernel| kernel.weight),
                     active: kernel.map_or(0, |kernel| kernel.active),
@@ -104,14 +106,14 @@ pub fn without_server(config: &str, table: &KernelTable) -> Vec<String> {
     services.filter(|service| is_numeric(&service.address) && !has_server(service)).map(|it| it.address).collect()
 }
 
-fn in_use(server: &RealServer, kernel: Option<&KernelServer>) -> Use {
+fn in_use(server: &RealServer, kernel: Option<&KernelServer>) -> RealServerState {
     match (server.is_out, server.weight, kernel.map(|kernel| kernel.weight)) {
-        (true, _, None) => Use::OutOfUse,
-        (true, _, Some(_)) => Use::Changing,
-        (false, 0, Some(0)) => Use::Draining,
-        (false, _, None | Some(0)) => Use::NotResponding,
-        (false, wanted, Some(weight)) if wanted == weight => Use::InUse,
-        (false, ..) => Use::Changing,
+        (true, _, None) => RealServerState::OutOfUse,
+        (true, _, Some(_)) => RealServerState::Changing,
+        (false, 0, Some(0)) => RealServerState::Draining,
+        (false, _, None | Some(0)) => RealServerState::NotResponding,
+        (false, wanted, Some(weight)) if wanted == weight => RealServerState::InUse,
+        (false, ..) => RealServerState::Changing,
     }
 }
 

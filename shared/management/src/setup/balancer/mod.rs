@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use checklist::{NetworkFacts, NodeNetwork, Requirement, RequirementState, checklist};
 pub use fallback::page_addresses;
-pub use live::{Live, LiveServer, Use, live, without_server};
+pub use live::{BalancerState, LiveServer, RealServerState, live, without_server};
 pub use table::{TABLE, read_table};
 pub use trial::{TestedServer, trial_config, trial_results};
 

@@ -19,7 +19,7 @@ const RULES_MAX: usize = 500;
 
 /// What to change. `None` and absent names stay as they are.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Change {
+pub struct SettingsChange {
     pub clients: Option<String>,
     pub mode: Option<String>,
     /// `None` as a value removes the setting.
@@ -160,7 +160,7 @@ pub fn write_access(rules: &[String]) -> String {
 }
 
 /// The edit for changed options and settings.
-pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &Change) -> Result<Edit, Invalid> {
+pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &SettingsChange) -> Result<Edit, Invalid> {
     let (_, present, offer) = find(conf, name)?;
     let mut resources = ServiceSpec::read(document, name).map(|service| service.resources).unwrap_or_default();
     let own = resources.iter_mut().find(|child| child.kind == database::ELEMENT).ok_or_else(|| no_database(name))?;

@@ -32,7 +32,7 @@ pub struct CopyFacts {
     /// The package of the server in the node's distribution.
     pub package: Option<String>,
     /// `None`: the server is not installed.
-    pub installed: Option<Installed>,
+    pub installed: Option<InstalledServer>,
     /// The addresses of the query that are in no attached network.
     pub unattached: Vec<IpAddr>,
     /// The attached network that contains the first address: `192.0.2.0/24`.
@@ -43,7 +43,8 @@ pub struct CopyFacts {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(inline)]
-pub struct Installed {
+#[schemars(rename = "Installed")]
+pub struct InstalledServer {
     /// The part of the version that all copies must share: `15`.
     pub version: String,
     /// The oldest version that the cluster can replicate, if the installed one is older.
@@ -81,7 +82,7 @@ pub enum Contents {
     Managed { database: String },
 }
 
-impl Installed {
+impl InstalledServer {
     /// Whether the folder contains anything that a user may need.
     pub fn has_data(&self) -> bool {
         matches!(self.contents, Contents::Data | Contents::Managed { .. })

@@ -1,13 +1,13 @@
 //! The checks of the nodes that are to hold copies of a database. Asks no node.
 
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::model::{Conf, Service};
 use shared::ids::NodeName;
 use shared::placement::is_allowed;
 use shared::sentence;
 use shared::tree::start_order;
 
-use super::{Contents, CopyFacts, Installed, Offer, Report};
+use super::{Contents, CopyFacts, InstalledServer, Offer, Report};
 use crate::setup::review::{Finding, error, grouped, unchecked, warning};
 use crate::setup::storage::size_text;
 
@@ -15,7 +15,7 @@ use crate::setup::storage::size_text;
 pub(super) const RESERVE_BYTES: u64 = 512 << 20;
 
 /// A node with its installed server.
-pub(super) type Host<'a> = (&'a NodeName, &'a Installed);
+pub(super) type Host<'a> = (&'a NodeName, &'a InstalledServer);
 
 fn answers(reports: &[Report]) -> impl Iterator<Item = (&NodeName, &CopyFacts)> {
     reports.iter().filter_map(|report| Some((&report.node, report.facts.as_ref().ok()?)))
@@ -51,7 +51,7 @@ pub(super) fn of_servers(offer: &Offer, reports: &[Report]) -> Vec<Finding> {
         };
         findings.push(error(sentence!("{program} on {nodes} is too old", program, nodes), remedy));
     }
-    let differing = |value: fn(&Installed) -> String| {
+    let differing = |value: fn(&InstalledServer) -> String| {
         let groups = grouped(hosts.iter().map(|(node, installed)| (*node, value(installed))));
         let values: Vec<String> = groups.iter().map(|(value, nodes)| format!("{value} ({nodes})")).collect();
         (values.len() > 1).then(|| values.join(", "))
@@ -106,11 +106,11 @@ fn rival(conf: &Conf, service: &Service, (node, installed): Host<'_>) -> Option<
         conf.copy_nodes(service).any(|one| one.name == *node) && (is_there || database.port == installed.port)
     });
     let stem = |unit: &str| unit.split(['@', '.']).next().unwrap_or_default().to_owned();
-    let is_server = |thing: Thing| match thing {
-        Thing::Server { agent, own, .. } if agent == "systemd" => {
+    let is_server = |thing: FootprintItem| match thing {
+        FootprintItem::Server { agent, own, .. } if agent == "systemd" => {
             own.first().map(|unit| stem(unit)).is_some_and(|own| Some(own) == installed.unit.as_deref().map(stem))
         }
-        Thing::MountPoint { path, .. } => format!("{}/", installed.directory).starts_with(&format!("{path}/")),
+        FootprintItem::MountPoint { path, .. } => format!("{}/", installed.directory).starts_with(&format!("{path}/")),
         _ => false,
     };
     let runs_server = conf.node(node).is_some_and(|node| is_allowed(conf, service, node.id))

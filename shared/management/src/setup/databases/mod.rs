@@ -15,9 +15,9 @@ use shared::conf::database::{DatabaseKind, ReplicationMode};
 
 use crate::wire::servers::Server;
 
-pub use facts::{Contents, CopyFacts, CopyQuery, Installed, Report};
+pub use facts::{Contents, CopyFacts, CopyQuery, InstalledServer, Report};
 pub use review::{CopyPlan, Creation, new_copy_query, review_copy, review_database};
-pub use wanted::{Invalid, NewDatabase, Wanted};
+pub use wanted::{Invalid, NewDatabase, NewDatabaseSpec};
 
 /// What differs between the servers that can be replicated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

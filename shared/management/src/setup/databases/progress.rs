@@ -26,7 +26,7 @@ pub enum Progress {
 
 /// The wait for the copy on one node.
 #[derive(Debug, Clone)]
-pub struct Follower {
+pub struct CopyWait {
     node: NodeName,
     begun: Time,
     shown: Text,
@@ -36,7 +36,7 @@ pub struct Follower {
     reported: Time,
 }
 
-impl Follower {
+impl CopyWait {
     pub fn new(node: NodeName, now: Time) -> Self {
         Self { node, begun: now, shown: Text::default(), changed: now, failing_since: None, reported: now }
     }

@@ -1,7 +1,7 @@
 //! What adding a database or a copy would do with the nodes as they are. Asks no node.
 
 use serde::{Deserialize, Serialize};
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::client_check;
 use shared::conf::database::{self, ReplicationMode};
 use shared::conf::edit::{Edit, ResourceSpec, ServiceSpec};
@@ -15,7 +15,7 @@ use shared::tree::start_order;
 use super::edits::{self, attributes, element};
 use super::findings::{self, Host, hosts};
 use super::wanted::{Invalid, invalid, nodes};
-use super::{Contents, CopyQuery, Offer, Report, Wanted};
+use super::{Contents, CopyQuery, NewDatabaseSpec, Offer, Report};
 use crate::setup::probe_port;
 use crate::setup::review::{Finding, Review, error, grouped, warning};
 use crate::setup::storage::size_text;
@@ -82,7 +82,7 @@ impl Review {
 }
 
 /// The node whose data is used, or the finding if the administrator must choose.
-fn source<'a>(wanted: &Wanted, hosts: &[Host<'a>]) -> Result<Option<Host<'a>>, Finding> {
+fn source<'a>(wanted: &NewDatabaseSpec, hosts: &[Host<'a>]) -> Result<Option<Host<'a>>, Finding> {
     let holders: Vec<Host<'a>> =
         hosts.iter().copied().filter(|(node, it)| it.has_data() && !wanted.replace.contains(node)).collect();
     match (&wanted.source, holders.as_slice()) {
@@ -102,11 +102,11 @@ fn source<'a>(wanted: &Wanted, hosts: &[Host<'a>]) -> Result<Option<Host<'a>>, F
     }
 }
 
-fn of_options(wanted: &Wanted, conf: &Conf) -> Vec<Finding> {
+fn of_options(wanted: &NewDatabaseSpec, conf: &Conf) -> Vec<Finding> {
     let mut findings = Vec::new();
     for address in wanted.query().addresses {
         let mut users = conf.services.iter().filter(|service| {
-            start_order(service).into_iter().flat_map(things).any(|thing| thing == Thing::Address(address))
+            start_order(service).into_iter().flat_map(things).any(|thing| thing == FootprintItem::Address(address))
         });
         findings.extend(users.next().map(|service| {
             error(
@@ -131,7 +131,12 @@ fn of_options(wanted: &Wanted, conf: &Conf) -> Vec<Finding> {
 
 /// Checks a new database against the reports of `wanted.nodes`. `unique` becomes a part of the names of its secrets.
 /// There are no steps if the review has errors.
-pub fn review_database(wanted: &Wanted, conf: &Conf, reports: &[Report], unique: u32) -> (Review, Option<Creation>) {
+pub fn review_database(
+    wanted: &NewDatabaseSpec,
+    conf: &Conf,
+    reports: &[Report],
+    unique: u32,
+) -> (Review, Option<Creation>) {
     let mut findings = findings::of_servers(wanted.offer, reports);
     findings.extend(findings::of_new_nodes(conf, reports));
     findings.extend(of_options(wanted, conf));
@@ -193,7 +198,7 @@ pub fn review_database(wanted: &Wanted, conf: &Conf, reports: &[Report], unique:
 }
 
 /// The service, with the database as its first child.
-fn service(wanted: &Wanted, (source, installed): Host<'_>, account: &Account, clients: &str) -> ServiceSpec {
+fn service(wanted: &NewDatabaseSpec, (source, installed): Host<'_>, account: &Account, clients: &str) -> ServiceSpec {
     let Offer { kind, check, has_user, .. } = *wanted.offer;
     let port = if installed.port == kind.port() { String::new() } else { installed.port.to_string() };
     let (user, password) = (if has_user { account.user.as_str() } else { "" }, sealed::reference(&account.secret));
@@ -234,7 +239,7 @@ pub fn new_copy_query(conf: &Conf, name: &ServiceName, node: &str, replace: &str
         return Err(invalid("node", sentence!("{node} already has a copy of {name}", node, name = name.bare())));
     }
     let addresses = start_order(service).into_iter().flat_map(things).filter_map(|thing| match thing {
-        Thing::Address(address) => Some(address),
+        FootprintItem::Address(address) => Some(address),
         _ => None,
     });
     let query = CopyQuery {

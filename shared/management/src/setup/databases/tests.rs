@@ -8,8 +8,8 @@ use shared::conf::{Edit, load};
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{CopyRole, CopyStatus, DatabaseStatus};
 
-use super::edits::{self, Change};
-use super::progress::{Follower, Progress};
+use super::edits::{self, SettingsChange};
+use super::progress::{CopyWait, Progress};
 use super::*;
 
 const EMPTY: &str = "<cluster name='c' config_version='1'><clusternodes><clusternode name='n1' nodeid='1'/>\
@@ -31,22 +31,22 @@ fn entries() -> NewDatabase {
     NewDatabase { name, kind, address, ..NewDatabase::default() }
 }
 
-fn report(node: &NodeName, change: impl Fn(&str, &mut Installed)) -> Report {
-    let mut installed = Installed {
+fn report(node: &NodeName, change: impl Fn(&str, &mut InstalledServer)) -> Report {
+    let mut installed = InstalledServer {
         version: "15".into(),
         directory: "/data".into(),
         contents: Contents::Fresh,
         bytes: 40 << 20,
         free_bytes: 9 << 30,
         port: 5432,
-        ..Installed::default()
+        ..InstalledServer::default()
     };
     change(node.as_str(), &mut installed);
     let facts = CopyFacts { installed: Some(installed), network: Some("10.0.0.0/24".into()), ..CopyFacts::default() };
     Report { node: node.clone(), facts: Ok(facts) }
 }
 
-fn review(entries: &NewDatabase, change: impl Fn(&str, &mut Installed)) -> (Vec<String>, Option<Creation>) {
+fn review(entries: &NewDatabase, change: impl Fn(&str, &mut InstalledServer)) -> (Vec<String>, Option<Creation>) {
     let wanted = entries.parse(&conf(EMPTY)).unwrap();
     let reports: Vec<Report> = wanted.nodes.iter().map(|node| report(node, &change)).collect();
     let (review, creation) = review_database(&wanted, &conf(EMPTY), &reports, 7);
@@ -93,7 +93,7 @@ fn redis_and_valkey_record_the_accepted_loss_and_get_a_password_but_no_client_ne
 
 #[test]
 fn faults_of_a_node_prevent_the_database() {
-    type Case = (fn(&mut Installed), &'static str);
+    type Case = (fn(&mut InstalledServer), &'static str);
     let cases: [Case; 5] = [
         (|it| it.version = "17".into(), "The nodes have different versions: 15 (n1, n3), 17 (n2)"),
         (|it| it.version_needed = Some("15".into()), "PostgreSQL on n2 is too old"),
@@ -114,7 +114,7 @@ fn faults_of_a_node_prevent_the_database() {
 #[test]
 fn other_data_is_set_aside_only_if_its_node_is_named() {
     let with_data = |nodes: &'static str| {
-        move |node: &str, it: &mut Installed| {
+        move |node: &str, it: &mut InstalledServer| {
             it.contents = if nodes.contains(node) { Contents::Data } else { Contents::Fresh }
         }
     };
@@ -144,7 +144,7 @@ fn database_is_added_changed_and_removed() {
     assert_eq!(conf(&text).service(&ServiceName::parse("db-read")).unwrap().needs, std::slice::from_ref(&name));
 
     let settings = BTreeMap::from([("work_mem".to_owned(), Some("64MB".to_owned()))]);
-    let change = Change { mode: Some("strict".into()), settings, ..Change::default() };
+    let change = SettingsChange { mode: Some("strict".into()), settings, ..SettingsChange::default() };
     text = edited(&text, &[edits::change(&load(&text).document, &conf(&text), &name, &change).unwrap()]);
     assert_eq!((database(&text).mode.name(), &*database(&text).settings["work_mem"]), ("strict", "64MB"));
 
@@ -183,7 +183,7 @@ fn copy_that_keeps_failing_ends_the_wait_with_its_cause() {
         copies: vec![CopyStatus { node: "n2".into(), role, failure: failure.map(Into::into), ..CopyStatus::default() }],
         ..DatabaseStatus::default()
     };
-    let (failed, mut follower) = (status(CopyRole::Failed, Some("disk full")), Follower::new("n2".into(), Time(0)));
+    let (failed, mut follower) = (status(CopyRole::Failed, Some("disk full")), CopyWait::new("n2".into(), Time(0)));
     assert!(matches!(follower.observe(Some(&failed), Time(0)), Progress::Changed(_)));
     assert_eq!(follower.observe(Some(&failed), Time(1000)), Progress::Unchanged);
     assert!(matches!(
@@ -203,7 +203,7 @@ fn short_gap_in_the_status_does_not_end_the_wait() {
         copies: vec![CopyStatus { node: "n2".into(), role: CopyRole::Copying, ..CopyStatus::default() }],
         ..DatabaseStatus::default()
     };
-    let mut follower = Follower::new("n2".into(), Time(0));
+    let mut follower = CopyWait::new("n2".into(), Time(0));
     for (database, at) in [(None, 0), (Some(&copying), 40_000), (None, 41_000)] {
         assert!(matches!(follower.observe(database, Time(at)), Progress::Changed(_)), "{at}");
     }

@@ -62,7 +62,7 @@ pub struct Invalid {
 
 /// The valid entries of a `NewDatabase`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub struct NewDatabaseSpec {
     pub name: String,
     pub offer: &'static Offer,
     /// Can be empty with a probe port.
@@ -145,7 +145,7 @@ pub(crate) fn new_service_name(conf: &Conf, text: &str) -> Result<String, Invali
 
 impl NewDatabase {
     /// Validates the entries against a configuration.
-    pub fn parse(&self, conf: &Conf) -> Result<Wanted, Invalid> {
+    pub fn parse(&self, conf: &Conf) -> Result<NewDatabaseSpec, Invalid> {
         let name = new_service_name(conf, &self.name)?;
         let offer = DatabaseKind::parse(bare(&self.kind)).and_then(Offer::of).ok_or_else(|| {
             let choices = OFFERS.iter().map(|offer| offer.kind.name()).collect::<Vec<_>>().join(", ");
@@ -175,7 +175,7 @@ impl NewDatabase {
             [node] if copies.contains(node) => Some(node.clone()),
             _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
         };
-        Ok(Wanted {
+        Ok(NewDatabaseSpec {
             clients: clients(offer, &self.clients)?,
             mode: mode(offer, &self.mode)?,
             replace: nodes(conf, "replace", &self.replace)?,
@@ -190,7 +190,7 @@ impl NewDatabase {
     }
 }
 
-impl Wanted {
+impl NewDatabaseSpec {
     /// The query for each of `nodes`.
     pub fn query(&self) -> CopyQuery {
         let addresses = std::iter::once(&self.address).chain(&self.read_address);

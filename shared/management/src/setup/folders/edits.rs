@@ -5,7 +5,7 @@ use shared::conf::edit::{AttributeChanges, DomainNodeSpec, DomainSpec, Edit, Res
 use shared::conf::{Document, EditError};
 use shared::ids::{DomainName, NodeName, ServiceName};
 
-use super::{Existing, Layout};
+use super::{ExistingFolder, Layout};
 use crate::setup::storage::{FileSystem, drbd, in_start_order, inside_drbd, mount_of_drbd};
 
 /// A restricted failover domain of these nodes, and the edit that adds it. The present one of the service is kept if it
@@ -82,11 +82,11 @@ fn confine(document: &Document, service: ServiceSpec, nodes: &[NodeName]) -> Vec
 
 /// Adds the folder to a service.
 pub fn add(document: &Document, service: &ServiceName, layout: &Layout) -> Result<Vec<Edit>, EditError> {
-    attach(document, service, &Existing::after(layout))
+    attach(document, service, &ExistingFolder::after(layout))
 }
 
 /// Like `add`, for a folder that the nodes have already.
-pub fn attach(document: &Document, service: &ServiceName, folder: &Existing) -> Result<Vec<Edit>, EditError> {
+pub fn attach(document: &Document, service: &ServiceName, folder: &ExistingFolder) -> Result<Vec<Edit>, EditError> {
     let service = read(document, service)?;
     let resources = mounted_first(&folder.name, &folder.mountpoint, service.resources.clone());
     Ok(confine(document, ServiceSpec { resources, ..service }, &folder.nodes))

@@ -13,12 +13,13 @@ mod wire;
 pub mod words;
 
 pub use contents::{Contents, DataState};
-pub use review::{Existing, Nodes, Survey, review_existing, review_folder, review_growth, review_removal};
+pub use review::{ExistingFolder, Nodes, Survey, review_existing, review_folder, review_growth, review_removal};
 pub use space::{FILES, Space};
-pub use wanted::{NewFolder, Wanted, find, parse_size, resource_name};
+pub use wanted::{FolderSpec, NewFolder, find, parse_size, resource_name};
 pub(super) use wanted::{check_mountpoint, clean_path};
 pub use wire::{
-    Backing, CopyProgress, FolderData, FolderFacts, FolderQuery, FolderStep, Layout, mountpoint_of, render, secret_name,
+    BackingSpace, CopyProgress, FolderData, FolderFacts, FolderQuery, FolderStep, Layout, mountpoint_of, render,
+    secret_name,
 };
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::space::{Chooser, RESERVE_BYTES};
-use super::{Backing, DataState, FolderData, FolderFacts, Layout, Space, Wanted, words};
+use super::{BackingSpace, DataState, FolderData, FolderFacts, FolderSpec, Layout, Space, words};
 use crate::setup::review::{Finding, Review, error, sorted, unchecked, warning};
 use crate::setup::storage::drbd::{Condition, Definition};
 use crate::setup::storage::{
@@ -32,7 +32,7 @@ pub type Nodes = Vec<NodeName>;
 
 /// A folder that its nodes have, on its way into a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Existing {
+pub struct ExistingFolder {
     pub name: String,
     pub mountpoint: String,
     /// The service starts on the first one.
@@ -41,7 +41,7 @@ pub struct Existing {
     pub kept: Option<String>,
 }
 
-impl Existing {
+impl ExistingFolder {
     /// Once the copies are created.
     pub fn after(layout: &Layout) -> Self {
         Self {
@@ -68,7 +68,7 @@ impl Survey {
     }
 
     /// The node whose files are copied.
-    fn source<'a>(&self, wanted: &'a Wanted, owner: Option<&'a NodeName>) -> &'a NodeName {
+    fn source<'a>(&self, wanted: &'a FolderSpec, owner: Option<&'a NodeName>) -> &'a NodeName {
         let [first, second] = &wanted.nodes;
         let largest = if self.bytes(second) > self.bytes(first) { second } else { first };
         // Without any files, the service still needs its directories with their owners and modes.
@@ -88,7 +88,7 @@ impl Survey {
     }
 
     /// The nodes that have the folder, in the order of `Nodes`.
-    fn copies(&self, name: &str) -> Vec<(&NodeName, &Backing, Option<Condition>)> {
+    fn copies(&self, name: &str) -> Vec<(&NodeName, &BackingSpace, Option<Condition>)> {
         let mut copies = Vec::from_iter(self.folders.keys().filter_map(|node| {
             let (storage, facts) = self.of(node).ok()?;
             Some((node, facts.backing.as_ref()?, storage.drbd(name)))
@@ -105,13 +105,13 @@ fn is_current(condition: Option<Condition>) -> bool {
 /// `owner`: of the service. `more_bytes`: what will be put into the directory before it is copied. The changes end
 /// before the copy, which its procedure describes.
 pub fn review_folder(
-    wanted: &Wanted,
+    wanted: &FolderSpec,
     conf: &Conf,
     survey: &Survey,
     owner: Option<&NodeName>,
     more_bytes: u64,
 ) -> (Review, Option<Layout>) {
-    let Wanted { name, mountpoint, size_mb, .. } = wanted;
+    let FolderSpec { name, mountpoint, size_mb, .. } = wanted;
     let known: Vec<_> = survey.storage.iter().filter_map(NodeFacts::known).collect();
     let mut findings = [check_hostnames(&known), check_mount_point(conf, mountpoint, &wanted.service)].concat();
     let source = survey.source(wanted, owner);
@@ -162,12 +162,12 @@ pub fn review_folder(
 
 /// Like `review_folder`, if both nodes have the folder already: it has lost its service, or was never completed.
 pub fn review_existing(
-    wanted: &Wanted,
+    wanted: &FolderSpec,
     conf: &Conf,
     survey: &Survey,
     owner: Option<&NodeName>,
-) -> Option<(Review, Existing)> {
-    let (Wanted { name, mountpoint, .. }, copies) = (wanted, survey.copies(&wanted.name));
+) -> Option<(Review, ExistingFolder)> {
+    let (FolderSpec { name, mountpoint, .. }, copies) = (wanted, survey.copies(&wanted.name));
     let [(best, backing, condition), _] = copies[..] else { return None };
     let contents = &survey.data(best).filter(|_| backing.mountpoint == *mountpoint)?.contents;
     let is_only_copy = contents.state.has_files() && wanted.nodes.iter().all(|node| survey.bytes(node) == 0);
@@ -193,7 +193,10 @@ pub fn review_existing(
     };
     let nodes = [first].into_iter().chain(wanted.nodes.iter().filter(|node| *node != first)).cloned().collect();
     let kept = (!fills).then(|| contents.id.clone());
-    Some((sorted(findings, vec![change]), Existing { name: name.clone(), mountpoint: mountpoint.clone(), nodes, kept }))
+    Some((
+        sorted(findings, vec![change]),
+        ExistingFolder { name: name.clone(), mountpoint: mountpoint.clone(), nodes, kept },
+    ))
 }
 
 /// Why the best copy cannot be mounted.
@@ -207,7 +210,7 @@ fn unusable(name: &str, node: &NodeName, condition: Option<Condition>, survey: &
 }
 
 /// An empty directory can be the newest state, as with a queue.
-fn of_source(wanted: &Wanted, owner: Option<&NodeName>, source: &NodeName) -> Option<Finding> {
+fn of_source(wanted: &FolderSpec, owner: Option<&NodeName>, source: &NodeName) -> Option<Finding> {
     let node = owner.filter(|it| wanted.source.is_none() && *it != source && wanted.nodes.contains(it))?;
     let mountpoint = &wanted.mountpoint;
     Some(warning(
@@ -270,7 +273,7 @@ pub fn review_growth(name: &str, size_mb: u64, survey: &Survey) -> (Review, Node
         let text = sentence!("The folder {name} is not on two nodes at the moment", name);
         findings.push(error(text, sentence!("Try again when both nodes have every write.")));
     }
-    for (node, Backing { path, size_bytes, room_bytes, .. }, _) in &copies {
+    for (node, BackingSpace { path, size_bytes, room_bytes, .. }, _) in &copies {
         let room_bytes = room_bytes.saturating_sub(if path.starts_with(super::FILES) { RESERVE_BYTES } else { 0 });
         // LVM rounds up to its extents.
         if (size_mb + 4) << 20 <= *size_bytes {
@@ -298,7 +301,7 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
     copies.sort_by_key(|(node, _, condition)| {
         (!has_files(node), !is_current(*condition), !may_run(node), copied_to(node).is_none())
     });
-    let Some(&(node, Backing { mountpoint, size_bytes, .. }, condition)) = copies.first() else {
+    let Some(&(node, BackingSpace { mountpoint, size_bytes, .. }, condition)) = copies.first() else {
         return (not_a_folder(name), Vec::new());
     };
     let (service, mut findings, mut changes) = (user.map(|(it, _)| it.name.bare()), Vec::new(), Vec::new());

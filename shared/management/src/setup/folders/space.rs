@@ -2,16 +2,16 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::agents::footprint::{Thing, things};
+use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
 use shared::tree::start_order;
 
-use super::{FolderFacts, Wanted};
+use super::{FolderFacts, FolderSpec};
 use crate::setup::review::{Finding, error};
-use crate::setup::storage::{Disk, Known, NodeStorage, VolumeGroup, size_text};
+use crate::setup::storage::{Disk, NodeStorage, StorageByNode, VolumeGroup, size_text};
 
 /// The files that serve as disks. `packaging/drbd/folder_space` has the same paths.
 pub const FILES: &str = "/var/lib/cluster-folders";
@@ -92,10 +92,10 @@ impl Space {
 
 /// One node's choice.
 pub(super) struct Chooser<'a> {
-    pub(super) wanted: &'a Wanted,
+    pub(super) wanted: &'a FolderSpec,
     pub(super) conf: &'a Conf,
     /// All nodes of the cluster that have responded.
-    pub(super) known: &'a Known<'a>,
+    pub(super) known: &'a StorageByNode<'a>,
     pub(super) node: &'a NodeName,
     pub(super) storage: &'a NodeStorage,
     pub(super) facts: &'a FolderFacts,
@@ -155,7 +155,8 @@ impl Chooser<'_> {
 
     fn in_group(&self, group: &VolumeGroup) -> Result<Space, Sentence> {
         let mut used = self.conf.services.iter().flat_map(start_order).flat_map(things);
-        let is_of_service = used.any(|thing| matches!(thing, Thing::Volume { group: name, .. } if name == group.name));
+        let is_of_service =
+            used.any(|thing| matches!(thing, FootprintItem::Volume { group: name, .. } if name == group.name));
         if group.shared || is_of_service || self.others().flat_map(|it| &it.groups).any(|it| it.uuid == group.uuid) {
             return Err(self.not_local(&group.name));
         }

@@ -63,7 +63,7 @@ pub struct NewFolder {
 
 /// Valid entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub struct FolderSpec {
     /// The name of the DRBD resource.
     pub name: String,
     pub mountpoint: String,
@@ -137,7 +137,7 @@ pub fn parse_size(text: &str) -> Result<u64, Invalid> {
 
 impl NewFolder {
     /// Validates the entries. The service need not be in the configuration yet.
-    pub fn parse(&self, conf: &Conf) -> Result<Wanted, Invalid> {
+    pub fn parse(&self, conf: &Conf) -> Result<FolderSpec, Invalid> {
         let name = resource_name(&self.name);
         if !drbd::is_name(&name) {
             return Err(invalid("name", sentence!("enter a name of at most 48 letters, digits, dots, - and _")));
@@ -163,7 +163,16 @@ impl NewFolder {
             _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
         };
         let (spaces, erase) = (self.spaces(conf, &pair)?, items(&self.erase).map(str::to_owned).collect());
-        Ok(Wanted { name, mountpoint, size_mb: parse_size(&self.size)?, service, nodes: pair, source, spaces, erase })
+        Ok(FolderSpec {
+            name,
+            mountpoint,
+            size_mb: parse_size(&self.size)?,
+            service,
+            nodes: pair,
+            source,
+            spaces,
+            erase,
+        })
     }
 
     fn spaces(&self, conf: &Conf, pair: &[NodeName; 2]) -> Result<BTreeMap<NodeName, String>, Invalid> {

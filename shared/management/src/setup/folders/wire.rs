@@ -63,7 +63,7 @@ pub struct FolderFacts {
     /// Free space for a file as the disk. `None` if the file system is not suitable.
     pub file_room_bytes: Option<u64>,
     /// `None`: the node has no such folder.
-    pub backing: Option<Backing>,
+    pub backing: Option<BackingSpace>,
     /// `None` from a ricci of release 0.4.0.
     pub data: Option<FolderData>,
 }
@@ -91,7 +91,8 @@ pub struct CopyProgress {
 /// The space of an existing folder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
-pub struct Backing {
+#[schemars(rename = "Backing")]
+pub struct BackingSpace {
     pub mountpoint: String,
     /// The volume or the file.
     pub path: String,

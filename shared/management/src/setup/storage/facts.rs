@@ -151,7 +151,7 @@ pub struct NodeFacts {
 }
 
 /// The nodes that have reported their storage.
-pub(crate) type Known<'a> = [(&'a NodeName, &'a NodeStorage)];
+pub(crate) type StorageByNode<'a> = [(&'a NodeName, &'a NodeStorage)];
 
 impl NodeFacts {
     /// Name and storage, if the node has reported it.

@@ -13,7 +13,8 @@ use shared::tree::start_order;
 
 /// The subjects of an inspection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Inspect {
+#[schemars(rename = "Inspect")]
+pub struct InspectionRequest {
     /// The ID of the disk.
     pub disk: String,
     pub mountpoint: String,
@@ -22,7 +23,7 @@ pub struct Inspect {
     pub units: BTreeSet<String>,
 }
 
-impl Inspect {
+impl InspectionRequest {
     /// `None` if the plan creates no file system that this node can mount.
     pub fn of(plan: &Plan, node: &NodeName, conf: &Conf) -> Option<Self> {
         let (disk, mountpoint, service) = match plan {
@@ -89,9 +90,9 @@ pub enum MountPoint {
 
 /// An inspection as luci or `ccs` received it.
 #[derive(Debug, Clone)]
-pub struct Inspected {
+pub struct ReceivedInspection {
     pub node: NodeName,
-    pub subjects: Inspect,
+    pub subjects: InspectionRequest,
     pub result: Result<Inspection, String>,
     /// By the clock of the receiver, in milliseconds since 1970.
     pub received_ms: u64,

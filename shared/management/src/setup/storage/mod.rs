@@ -25,9 +25,9 @@ pub use checks::{check, check_edits, check_inspections, check_sbd, compare};
 pub(super) use checks::{check_drbd_node, check_hostnames, check_mount_point};
 pub(super) use edits::{attributes, in_start_order, inside_drbd, mount_of_drbd, resource};
 pub use edits::{edits, nodes_without_mount};
-pub(super) use facts::Known;
+pub(super) use facts::StorageByNode;
 pub use facts::{Disk, LockManagers, Lockspace, NodeFacts, NodeStorage, Session, Volume, VolumeGroup};
-pub use inspection::{Inspect, Inspected, Inspection, MountPoint};
+pub use inspection::{Inspection, InspectionRequest, MountPoint, ReceivedInspection};
 pub use paths::{multipath_advice, split_portal};
 pub use steps::{Step, StepRequest, stages};
 

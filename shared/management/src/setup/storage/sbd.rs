@@ -6,7 +6,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::facts::Known;
+use super::facts::StorageByNode;
 use shared::agents::sbd::MARGIN_S;
 
 /// The first bytes of an SBD disk. blkid does not know them.
@@ -58,7 +58,7 @@ pub fn msgwait_s(timeout_s: u64) -> u64 {
 
 impl NewSbd {
     /// The lasting names of the disks that a node sees.
-    pub(super) fn paths<'a>(&self, known: &Known<'a>) -> Vec<&'a str> {
+    pub(super) fn paths<'a>(&self, known: &StorageByNode<'a>) -> Vec<&'a str> {
         let path = |id: &String| known.iter().find_map(|&(_, storage)| storage.disk(id)?.link.as_deref());
         self.disks.iter().filter_map(path).collect()
     }

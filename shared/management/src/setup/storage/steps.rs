@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::facts::Known;
+use super::facts::StorageByNode;
 use super::sbd::NewSbd;
 use super::{FileSystem, NewDrbd, NodeFacts, NodeStorage, Plan, Volume, drbd};
 use shared::ids::NodeName;
@@ -181,7 +181,7 @@ pub fn stages(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Stage> {
 }
 
 /// The checks have refused a header of another cluster. Nodes take their slots in turn, so that none is taken twice.
-fn set_up_sbd(new: &NewSbd, known: &Known<'_>) -> Vec<Stage> {
+fn set_up_sbd(new: &NewSbd, known: &StorageByNode<'_>) -> Vec<Stage> {
     let is_new = |id: &&String| new.erase.contains(id) || known.iter().all(|(_, it)| it.sbd_disk(id).is_none());
     let disks: Vec<String> = new.disks.iter().filter(is_new).cloned().collect();
     let nodes = || known.iter().map(|(node, _)| *node);
@@ -196,7 +196,7 @@ fn set_up_sbd(new: &NewSbd, known: &Known<'_>) -> Vec<Stage> {
     stages
 }
 
-fn create_drbd(new: &NewDrbd, known: &Known<'_>) -> Vec<Stage> {
+fn create_drbd(new: &NewDrbd, known: &StorageByNode<'_>) -> Vec<Stage> {
     let Some(definition) = drbd::Definition::new(new, known) else { return Vec::new() };
     let create = new.disks.iter().map(|(node, disk)| {
         let (definition, erase) = (definition.clone(), new.erase.contains(disk));
@@ -207,7 +207,7 @@ fn create_drbd(new: &NewDrbd, known: &Known<'_>) -> Vec<Stage> {
 }
 
 /// The node that discards its changes connects first. Otherwise DRBD detects the split brain again and disconnects.
-fn resolve_split_brain(resource: &str, discard: &NodeName, known: &Known<'_>) -> Vec<Stage> {
+fn resolve_split_brain(resource: &str, discard: &NodeName, known: &StorageByNode<'_>) -> Vec<Stage> {
     let connect = |discard| Step::ConnectDrbd { resource: resource.to_owned(), discard };
     let survivor = known.iter().find(|(node, storage)| *node != discard && storage.drbd(resource).is_some());
     vec![on(Some(discard), connect(true)), on(survivor.map(|(node, _)| *node), connect(false))]

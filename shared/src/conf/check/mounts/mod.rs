@@ -5,8 +5,8 @@ mod gfs2;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Context, Rule};
-use crate::agents::footprint::{Thing, is_local_file_system, things};
-use crate::agents::mapping::{self, Mapped};
+use crate::agents::footprint::{FootprintItem, is_local_file_system, things};
+use crate::agents::mapping::{self, MappedResource};
 use crate::conf::document::ElementId;
 use crate::conf::model::Resource;
 use crate::ids::{ResourceName, ServiceName};
@@ -61,7 +61,7 @@ pub fn hides_system_folder(path: &str) -> bool {
 
 fn mount_point(resource: &Resource) -> Option<String> {
     things(resource).into_iter().find_map(|thing| match thing {
-        Thing::MountPoint { path, .. } => Some(path),
+        FootprintItem::MountPoint { path, .. } => Some(path),
         _ => None,
     })
 }
@@ -141,7 +141,7 @@ fn check_export_ids(ctx: &mut Context<'_>) {
     let reading = ctx.reading;
     let mut known: BTreeMap<(String, String), String> = BTreeMap::new();
     for located in &reading.resources {
-        let Ok(Mapped { mut parameters, .. }) = mapping::map(&located.resource) else { continue };
+        let Ok(MappedResource { mut parameters, .. }) = mapping::map(&located.resource) else { continue };
         let mut take = |name: &str| parameters.remove(name);
         let (Some(id), Some(client), Some(path)) = (take("fsid"), take("clientspec"), take("directory")) else {
             continue;

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ResourceName, ServiceName, Time};
-use shared::socket::{Ask, Reply};
+use shared::socket::{Reply, SocketRequest};
 use shared::status::{
     ClusterStatus, ConfInForce, FencingStatus, FencingStep, Membership, NodeStatus, Phase, Quorum, Reason,
     ResourceState, ResourceStatus, ServiceStatus,
@@ -94,7 +94,7 @@ fn serve(socket: &Path, status: ClusterStatus) -> Result<()> {
 fn answer(stream: &UnixStream, reply: &[u8]) -> Result<()> {
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line)?;
-    if serde_json::from_str::<Ask>(&line)? != Ask::Status {
+    if serde_json::from_str::<SocketRequest>(&line)? != SocketRequest::Status {
         bail!("only the status is served here");
     }
     let mut out = stream;

@@ -8,7 +8,8 @@ mod wire;
 pub mod words;
 
 pub use entries::{BackupEntries, RestoreEntries, Setup, edit, find, removal, restore_edit};
-pub use review::{RepositoryReport, RestoreReview, Restoring, other_writer, review_restore, review_setup};
+pub use review::{RepositoryReport, RestoreContext, RestoreReview, other_writer, review_restore, review_setup};
 pub use wire::{
-    Catalog, Configuration, RepositoryFacts, RepositoryQuery, RestoreOptions, Work, WorkKind, WorkState, Writer,
+    BackupWorkRequest, Catalog, Configuration, RepositoryFacts, RepositoryQuery, RestoreOptions, WorkKind, WorkState,
+    Writer,
 };

@@ -34,7 +34,7 @@ pub struct RestoreReview {
 
 /// A restore and its circumstances.
 #[derive(Debug, Clone, Copy)]
-pub struct Restoring<'a> {
+pub struct RestoreContext<'a> {
     pub database: &'a Database,
     pub setup: &'a Setup,
     pub target_us: Option<u64>,
@@ -50,7 +50,7 @@ pub struct Restoring<'a> {
     pub is_fresh: bool,
 }
 
-impl Restoring<'_> {
+impl RestoreContext<'_> {
     /// What the restore adds to cluster.conf. `None`: the repository has no record of it.
     pub fn configuration(self, reports: &[RepositoryReport]) -> Option<Configuration> {
         if !self.is_fresh || self.is_test {
@@ -211,7 +211,7 @@ pub fn review_setup(
     sorted(findings, changes)
 }
 
-fn of_target(restoring: Restoring<'_>, catalog: &Catalog, now: Time) -> Option<Finding> {
+fn of_target(restoring: RestoreContext<'_>, catalog: &Catalog, now: Time) -> Option<Finding> {
     let (target_us, last) = (restoring.target_us?, catalog.periods.last()?);
     let (at, time) = (Time(target_us / 1000), words::exact_time(target_us));
     let possible = sentence!("Choose one of these times: {periods}.", periods = words::periods(&catalog.periods));
@@ -246,14 +246,14 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
     ))
 }
 
-fn hole_warning(restoring: Restoring<'_>, catalog: &Catalog) -> Finding {
+fn hole_warning(restoring: RestoreContext<'_>, catalog: &Catalog) -> Finding {
     let (name, periods) = (&restoring.database.name, words::periods(&catalog.periods));
     let remedy = sentence!("The commits after the hole are left out. These times can be restored: {periods}.", periods);
     warning(sentence!("The archive of {name} has a hole", name), remedy)
 }
 
 /// What the repository has, but a restore does not reach.
-fn of_gaps(restoring: Restoring<'_>, catalog: &Catalog) -> impl Iterator<Item = Finding> {
+fn of_gaps(restoring: RestoreContext<'_>, catalog: &Catalog) -> impl Iterator<Item = Finding> {
     let ends_early = catalog.periods.is_empty() || (catalog.has_hole && restoring.target_us.is_none());
     let hole = ends_early.then(|| hole_warning(restoring, catalog));
     let foreign = catalog.foreign_timeline.map(|timeline| {
@@ -264,8 +264,8 @@ fn of_gaps(restoring: Restoring<'_>, catalog: &Catalog) -> impl Iterator<Item = 
 }
 
 /// What a restore does to cluster.conf.
-fn of_configuration(restoring: Restoring<'_>, reports: &[RepositoryReport]) -> (Vec<Finding>, Vec<Sentence>) {
-    let Restoring { database, setup, .. } = restoring;
+fn of_configuration(restoring: RestoreContext<'_>, reports: &[RepositoryReport]) -> (Vec<Finding>, Vec<Sentence>) {
+    let RestoreContext { database, setup, .. } = restoring;
     let (mut findings, mut changes): (Vec<_>, Vec<_>) = match restoring.configuration(reports) {
         Some(added) => (added.findings().collect(), added.changes().collect()),
         None if setup.is_repository_of(database) => Default::default(),
@@ -289,7 +289,7 @@ fn of_configuration(restoring: Restoring<'_>, reports: &[RepositoryReport]) -> (
     (findings, changes)
 }
 
-fn of_catalog(restoring: Restoring<'_>, reports: &[RepositoryReport], own: &RepositoryFacts) -> Vec<Finding> {
+fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: &RepositoryFacts) -> Vec<Finding> {
     let (name, repository) = (&restoring.database.name, restoring.setup.repository());
     let Some(catalog) = own.catalog.as_ref().filter(|catalog| !catalog.backups.is_empty()) else {
         let text = sentence!("{repository} has no backup of a database named {name}", repository, name);
@@ -327,8 +327,8 @@ fn of_catalog(restoring: Restoring<'_>, reports: &[RepositoryReport], own: &Repo
 }
 
 /// Checks a restore or its test. `reports` has the node that does the work first, then the others that get its data.
-pub fn review_restore(restoring: Restoring<'_>, reports: &[RepositoryReport]) -> RestoreReview {
-    let Restoring { database, setup, target_us, is_test, absent, options, .. } = restoring;
+pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport]) -> RestoreReview {
+    let RestoreContext { database, setup, target_us, is_test, absent, options, .. } = restoring;
     let (mut findings, mut changes, mut periods) = (check_nodes(setup, reports), Vec::new(), Vec::new());
     findings.extend(too_old(reports).filter(|_| options.is_clone || options.stay_s.is_some()));
     let first = reports.first().and_then(|report| Some((&report.node, report.facts.as_ref().ok()?)));

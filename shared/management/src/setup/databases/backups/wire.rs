@@ -127,7 +127,7 @@ pub struct RestoreOptions {
 /// Starts work on a node, or waits some seconds for the same work. The work continues without its caller.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "BackupWork")]
-pub struct Work {
+pub struct BackupWorkRequest {
     pub repository: RepositoryQuery,
     /// A restore or a test with a higher number ends an earlier one.
     pub number: u64,

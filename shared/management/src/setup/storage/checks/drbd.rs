@@ -5,13 +5,13 @@ use super::file_system::{
 };
 use super::{Finding, check_hostnames, error, missing, missing_module};
 use crate::setup::storage::drbd::{Condition, is_name};
-use crate::setup::storage::facts::Known;
+use crate::setup::storage::facts::StorageByNode;
 use crate::setup::storage::{FileSystem, NewDrbd, NodeStorage};
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 
-pub(super) fn check_new(new: &NewDrbd, known: &Known<'_>, conf: &Conf) -> Vec<Finding> {
+pub(super) fn check_new(new: &NewDrbd, known: &StorageByNode<'_>, conf: &Conf) -> Vec<Finding> {
     let mut findings = check_settings(new, conf);
     findings.extend(check_hostnames(known));
     for &(node, storage) in known {
@@ -127,7 +127,7 @@ pub(super) fn check_split_brain(
     name: &str,
     node: &NodeName,
     confirm: Option<&str>,
-    known: &Known<'_>,
+    known: &StorageByNode<'_>,
 ) -> Option<Finding> {
     let copies: Vec<_> = known.iter().filter_map(|(node, storage)| Some((*node, storage.drbd(name)?))).collect();
     let is_usable = |condition| !matches!(condition, Condition::DiskFailed | Condition::Stopped);
@@ -155,7 +155,7 @@ pub(super) fn check_split_brain(
 }
 
 /// Both nodes must be connected afterwards.
-pub(super) fn compare(name: &str, known: &Known<'_>) -> Option<Finding> {
+pub(super) fn compare(name: &str, known: &StorageByNode<'_>) -> Option<Finding> {
     let copies = known.iter().filter_map(|(_, storage)| storage.drbd(name));
     (copies.filter(|copy| copy.condition <= Condition::Receiving).count() < 2).then(|| {
         error(

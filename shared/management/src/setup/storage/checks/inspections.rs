@@ -1,7 +1,7 @@
 //! Checks of what the nodes found when they inspected the disk and the mount point of a new file system.
 
 use super::{Finding, error, warning};
-use crate::setup::storage::{Inspect, Inspected, Inspection, MountPoint, Plan};
+use crate::setup::storage::{Inspection, InspectionRequest, MountPoint, Plan, ReceivedInspection};
 use crate::wire::api::CLOCK_APART_MS;
 use shared::ids::NodeName;
 use shared::sentence;
@@ -10,21 +10,21 @@ use shared::sentence;
 const STOP_TIMEOUT_S: u64 = 60;
 
 /// A node with its inspection.
-struct Seen<'a> {
+struct NodeInspection<'a> {
     node: &'a NodeName,
-    subjects: &'a Inspect,
+    subjects: &'a InspectionRequest,
     found: &'a Inspection,
     clock_ahead_ms: i64,
 }
 
 /// The second part of the pre-flight checks, for a plan that has passed `check`.
-pub fn check_inspections(plan: &Plan, nodes: &[Inspected]) -> Vec<Finding> {
+pub fn check_inspections(plan: &Plan, nodes: &[ReceivedInspection]) -> Vec<Finding> {
     let (mut findings, mut all) = (Vec::new(), Vec::new());
-    for Inspected { node, subjects, result, received_ms } in nodes {
+    for ReceivedInspection { node, subjects, result, received_ms } in nodes {
         match result {
             Ok(found) => {
                 let clock_ahead_ms = found.clock_ms.wrapping_sub(*received_ms).cast_signed();
-                all.push(Seen { node, subjects, found, clock_ahead_ms });
+                all.push(NodeInspection { node, subjects, found, clock_ahead_ms });
             }
             Err(why) => findings.push(error(
                 Some(node),
@@ -45,7 +45,7 @@ pub fn check_inspections(plan: &Plan, nodes: &[Inspected]) -> Vec<Finding> {
     findings
 }
 
-fn check_mount_point(&Seen { node, subjects, found, .. }: &Seen<'_>) -> Vec<Finding> {
+fn check_mount_point(&NodeInspection { node, subjects, found, .. }: &NodeInspection<'_>) -> Vec<Finding> {
     let mountpoint = &subjects.mountpoint;
     let content = match found.mountpoint {
         MountPoint::Empty => None,
@@ -75,7 +75,7 @@ fn check_mount_point(&Seen { node, subjects, found, .. }: &Seen<'_>) -> Vec<Find
     content.into_iter().chain(unit).collect()
 }
 
-fn check_disk(&Seen { node, subjects, found, .. }: &Seen<'_>) -> Vec<Finding> {
+fn check_disk(&NodeInspection { node, subjects, found, .. }: &NodeInspection<'_>) -> Vec<Finding> {
     let id = &subjects.disk;
     let fstab = found.fstab_source.as_ref().map(|source| {
         error(
@@ -102,7 +102,7 @@ fn check_disk(&Seen { node, subjects, found, .. }: &Seen<'_>) -> Vec<Finding> {
 }
 
 /// Settings that do no harm until a node or a connection fails.
-fn check_failover(&Seen { node, subjects, found, .. }: &Seen<'_>) -> Vec<Finding> {
+fn check_failover(&NodeInspection { node, subjects, found, .. }: &NodeInspection<'_>) -> Vec<Finding> {
     let id = &subjects.disk;
     let fencing = found.fencing_untested.then(|| {
         warning(
@@ -139,7 +139,7 @@ fn check_failover(&Seen { node, subjects, found, .. }: &Seen<'_>) -> Vec<Finding
     fencing.into_iter().chain(iscsi).chain(multipath).chain(units).collect()
 }
 
-fn check_clock(seen: &Seen<'_>, first: &Seen<'_>) -> Option<Finding> {
+fn check_clock(seen: &NodeInspection<'_>, first: &NodeInspection<'_>) -> Option<Finding> {
     let apart_ms = seen.clock_ahead_ms.abs_diff(first.clock_ahead_ms);
     let (node, other, id, seconds) = (seen.node, first.node, &seen.subjects.disk, apart_ms.saturating_add(500) / 1000);
     (apart_ms > CLOCK_APART_MS.unsigned_abs()).then(|| {
@@ -157,7 +157,10 @@ fn check_clock(seen: &Seen<'_>, first: &Seen<'_>) -> Option<Finding> {
     })
 }
 
-fn check_lvm(&Seen { node, subjects, found, .. }: &Seen<'_>, before: &[Seen<'_>]) -> Vec<Finding> {
+fn check_lvm(
+    &NodeInspection { node, subjects, found, .. }: &NodeInspection<'_>,
+    before: &[NodeInspection<'_>],
+) -> Vec<Finding> {
     let id = &subjects.disk;
     let mut findings = Vec::new();
     let mut refuse = |text, remedy| findings.push(error(Some(node), text, remedy));
@@ -201,8 +204,8 @@ mod tests {
     use crate::setup::storage::checks::tests::create;
     use crate::wire::severity::Severity::{self, Error, Warning};
 
-    fn inspected(node: &str) -> Inspected {
-        let subjects = Inspect { disk: "0x6001".into(), mountpoint: "/srv/web".into(), units: [].into() };
+    fn inspected(node: &str) -> ReceivedInspection {
+        let subjects = InspectionRequest { disk: "0x6001".into(), mountpoint: "/srv/web".into(), units: [].into() };
         let found = Inspection {
             sector_bytes: 512,
             system_id: Some(node.into()),
@@ -210,7 +213,7 @@ mod tests {
             clock_ms: 50_000,
             ..Inspection::default()
         };
-        Inspected { node: node.into(), subjects, result: Ok(found), received_ms: 10_000 }
+        ReceivedInspection { node: node.into(), subjects, result: Ok(found), received_ms: 10_000 }
     }
 
     fn findings(damage: fn(&mut Inspection)) -> Vec<(Severity, String)> {

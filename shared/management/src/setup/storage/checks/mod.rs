@@ -8,12 +8,12 @@ mod iscsi;
 mod sbd;
 mod volumes;
 
-use super::facts::Known;
+use super::facts::StorageByNode;
 use super::{NodeFacts, NodeStorage, Plan, edits};
 use crate::setup::review::{self, Finding};
 use crate::wire::severity::Severity;
 use shared::conf::model::Conf;
-use shared::conf::{self, Loaded};
+use shared::conf::{self, LoadedConf};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -73,7 +73,7 @@ pub fn check(plan: &Plan, nodes: &[NodeFacts], conf: &Conf) -> Vec<Finding> {
 }
 
 /// The errors that a plan would add to the configuration. They must be found before a disk is erased.
-pub fn check_edits(plan: &Plan, current: &Loaded, nodes: &[NodeFacts]) -> Vec<Finding> {
+pub fn check_edits(plan: &Plan, current: &LoadedConf, nodes: &[NodeFacts]) -> Vec<Finding> {
     let finding = |text: Text, remedy: Text| Finding { node: None, severity: Severity::Error, text, remedy };
     let mut document = current.document.clone();
     let applied = edits(plan, &current.document, nodes)
@@ -143,7 +143,7 @@ fn missing_module(node: &NodeName, storage: &NodeStorage, module: &str) -> Optio
 }
 
 /// LVM and DRBD identify a node by its host name. Two nodes with one name would both own a volume group.
-pub(crate) fn check_hostnames(known: &Known<'_>) -> Vec<Finding> {
+pub(crate) fn check_hostnames(known: &StorageByNode<'_>) -> Vec<Finding> {
     let is_unique = |name: &str| known.iter().filter(|(_, storage)| storage.hostname == name).count() == 1;
     let named = known.iter().map(|(node, storage)| (*node, &storage.hostname)).filter(|(_, name)| !name.is_empty());
     named
@@ -160,7 +160,7 @@ pub(crate) fn check_hostnames(known: &Known<'_>) -> Vec<Finding> {
 
 /// If two nodes have the same initiator name, the target ends the session of the first when the second logs in. A
 /// duplicate name is replaced unless the node has a session.
-fn check_initiator(node: &NodeName, storage: &NodeStorage, before: &Known<'_>) -> Option<Finding> {
+fn check_initiator(node: &NodeName, storage: &NodeStorage, before: &StorageByNode<'_>) -> Option<Finding> {
     let name = storage.initiator.as_ref()?;
     let (other, _) = before.iter().find(|(_, other)| other.initiator.as_ref() == Some(name))?;
     (!storage.sessions.is_empty()).then(|| {

@@ -4,7 +4,7 @@ use super::file_system::{
     check_content, check_disk, check_fencing, check_fstab, check_nesting, check_service, check_software, check_unused,
 };
 use super::{Finding, check_hostnames, error, missing, warning};
-use crate::setup::storage::facts::Known;
+use crate::setup::storage::facts::StorageByNode;
 use crate::setup::storage::{FileSystem, NodeStorage, Plan, size_text};
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
@@ -13,7 +13,7 @@ use shared::sentence;
 /// The limit of mkfs.gfs2(8).
 const CLUSTER_NAME_BYTES_MAX: usize = 32;
 
-pub(super) fn check_new(plan: &Plan, known: &Known<'_>, conf: &Conf) -> Vec<Finding> {
+pub(super) fn check_new(plan: &Plan, known: &StorageByNode<'_>, conf: &Conf) -> Vec<Finding> {
     let Plan::CreateVolume { disk: id, group, size_mb, file_system, mountpoint, service, erase, mmp, .. } = plan else {
         return Vec::new();
     };
@@ -63,7 +63,7 @@ pub(super) fn check_new(plan: &Plan, known: &Known<'_>, conf: &Conf) -> Vec<Find
     findings
 }
 
-fn check_size(id: &str, wanted_mb: Option<u64>, known: &Known<'_>) -> Option<Finding> {
+fn check_size(id: &str, wanted_mb: Option<u64>, known: &StorageByNode<'_>) -> Option<Finding> {
     let mut sizes = known.iter().filter_map(|(node, storage)| Some((*node, storage.disk(id)?.size_bytes)));
     let (other, bytes) = sizes.next()?;
     let size = size_text(bytes);
@@ -119,7 +119,7 @@ fn inactive(group: &str, volume: &str) -> Finding {
     )
 }
 
-pub(super) fn check_growth(group: &str, volume: &str, add_mb: u64, known: &Known<'_>) -> Vec<Finding> {
+pub(super) fn check_growth(group: &str, volume: &str, add_mb: u64, known: &StorageByNode<'_>) -> Vec<Finding> {
     let owners: Vec<_> = known.iter().filter(|(_, storage)| storage.active(group, volume).is_some()).collect();
     match owners[..] {
         [] => vec![inactive(group, volume)],
@@ -145,7 +145,7 @@ pub(super) fn check_growth(group: &str, volume: &str, add_mb: u64, known: &Known
 }
 
 /// Only a node that has mounted the file system can add journals.
-pub(super) fn check_added_nodes(group: &str, volume: &str, known: &Known<'_>, conf: &Conf) -> Vec<Finding> {
+pub(super) fn check_added_nodes(group: &str, volume: &str, known: &StorageByNode<'_>, conf: &Conf) -> Vec<Finding> {
     if known.iter().all(|(_, storage)| storage.active(group, volume).is_none()) {
         return vec![inactive(group, volume)];
     }
@@ -157,7 +157,12 @@ pub(super) fn check_added_nodes(group: &str, volume: &str, known: &Known<'_>, co
 }
 
 /// Nodes of the old cluster cannot be queried, so the administrator must confirm that they have stopped.
-pub(super) fn check_conversion(group: &str, shared: bool, confirm: Option<&str>, known: &Known<'_>) -> Vec<Finding> {
+pub(super) fn check_conversion(
+    group: &str,
+    shared: bool,
+    confirm: Option<&str>,
+    known: &StorageByNode<'_>,
+) -> Vec<Finding> {
     let mut findings = check_hostnames(known);
     for &(node, storage) in known {
         if storage.clustered_groups.iter().all(|one| one != group) {
@@ -182,7 +187,7 @@ pub(super) fn check_conversion(group: &str, shared: bool, confirm: Option<&str>,
 }
 
 /// All nodes must see the same volume group.
-pub(super) fn compare(group: &str, known: &Known<'_>) -> Vec<Finding> {
+pub(super) fn compare(group: &str, known: &StorageByNode<'_>) -> Vec<Finding> {
     let uuid = |storage: &NodeStorage| storage.group(group).map(|group| group.uuid.clone());
     let first = known.iter().find_map(|(_, storage)| uuid(storage));
     let finding = |node: &NodeName| {

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::setup::storage::facts::Known;
+use crate::setup::storage::facts::StorageByNode;
 use crate::setup::storage::{NewDrbd, NodeStorage};
 use shared::ids::NodeName;
 
@@ -56,7 +56,7 @@ pub fn is_name(name: &str) -> bool {
 impl Definition {
     /// Chooses a device number and a port that no node uses. Replication uses the last cluster link, because the first
     /// one usually carries the clients. `None` if facts are missing, which the checks report.
-    pub(in crate::setup::storage) fn new(new: &NewDrbd, known: &Known<'_>) -> Option<Self> {
+    pub(in crate::setup::storage) fn new(new: &NewDrbd, known: &StorageByNode<'_>) -> Option<Self> {
         let link = |node: &NodeName, storage: &NodeStorage| storage.disk(new.disks.get(node)?)?.link.clone();
         Self::on(&new.resource, new.disks.keys(), known, link)
     }
@@ -65,7 +65,7 @@ impl Definition {
     pub(crate) fn on<'a>(
         resource: &str,
         nodes: impl Iterator<Item = &'a NodeName>,
-        known: &Known<'_>,
+        known: &StorageByNode<'_>,
         disk: impl Fn(&NodeName, &NodeStorage) -> Option<String>,
     ) -> Option<Self> {
         let hosts = nodes.map(|node| {

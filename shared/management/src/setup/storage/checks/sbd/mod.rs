@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::file_system::{check_content, check_disk};
 use super::{Finding, error, missing, missing_module, warning};
-use crate::setup::storage::facts::Known;
+use crate::setup::storage::facts::StorageByNode;
 use crate::setup::storage::sbd::{NAME, NewSbd, NodeSbd, SIZE_BYTES_MIN, SLOT_NAME_MAX, SbdDisk, msgwait_s};
 use crate::setup::storage::{NodeFacts, NodeStorage};
 use shared::agents::sbd::{AGENT, SbdUse};
@@ -17,7 +17,7 @@ use shared::sentence::Sentence;
 /// From the default of sbd to the longest timeout that common watchdogs accept.
 const TIMEOUTS_S: std::ops::RangeInclusive<u64> = 5..=120;
 
-pub(super) fn check_new(new: &NewSbd, known: &Known<'_>, conf: &Conf) -> Vec<Finding> {
+pub(super) fn check_new(new: &NewSbd, known: &StorageByNode<'_>, conf: &Conf) -> Vec<Finding> {
     let mut findings = check_settings(new, conf);
     if !findings.is_empty() {
         return findings;
@@ -123,7 +123,7 @@ fn watches_slot(disk: &SbdDisk, name: &str) -> bool {
 }
 
 /// A header is kept only if this cluster uses it. The nodes of another cluster can have the same names.
-fn check_shared_disk(new: &NewSbd, id: &String, known: &Known<'_>, is_configured: bool) -> Vec<Finding> {
+fn check_shared_disk(new: &NewSbd, id: &String, known: &StorageByNode<'_>, is_configured: bool) -> Vec<Finding> {
     let is_watched = |storage: &NodeStorage| storage.sbd_disk(id).is_some_and(|disk| disk.watched.is_some());
     let others = known.iter().filter(|(_, storage)| !is_watched(storage));
     let mut findings: Vec<Finding> = others.filter_map(|(node, storage)| check_disk(node, storage, id)).collect();
@@ -162,7 +162,7 @@ fn check_shared_disk(new: &NewSbd, id: &String, known: &Known<'_>, is_configured
 }
 
 /// Every node must read its slot before cluster.conf relies on it.
-pub(super) fn compare(new: &NewSbd, known: &Known<'_>) -> Vec<Finding> {
+pub(super) fn compare(new: &NewSbd, known: &StorageByNode<'_>) -> Vec<Finding> {
     let disks = new.paths(known);
     let of_node = |&(node, storage): &(&NodeName, &NodeStorage)| {
         let used = SbdUse { device: NAME, disks: disks.clone(), slot: node.as_str(), power_timeout_s: 0 };
