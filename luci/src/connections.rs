@@ -41,14 +41,14 @@ impl Default for Limits {
 
 /// Allocates connection slots.
 #[derive(Debug, Clone)]
-pub struct Places {
+pub struct ConnectionLimiter {
     limits: Limits,
     proxies: Proxies,
-    taken: Arc<Mutex<Taken>>,
+    taken: Arc<Mutex<SlotCounts>>,
 }
 
 #[derive(Debug, Default)]
-struct Taken {
+struct SlotCounts {
     in_all: usize,
     by_address: HashMap<IpAddr, usize>,
     logged_at: Option<Instant>,
@@ -56,27 +56,27 @@ struct Taken {
 
 /// The slot of one connection; freed when the connection closes or is authenticated.
 #[derive(Debug, Clone)]
-pub struct Place(Arc<Held>);
+pub struct ConnectionSlot(Arc<SlotGuard>);
 
 #[derive(Debug)]
-struct Held {
-    places: Places,
+struct SlotGuard {
+    places: ConnectionLimiter,
     address: IpAddr,
     is_free: AtomicBool,
 }
 
-impl Places {
+impl ConnectionLimiter {
     /// Connections from `proxies` count only towards the total, because a proxy serves many clients.
     pub fn new(limits: Limits, proxies: Proxies) -> Self {
         Self { limits, proxies, taken: Arc::default() }
     }
 
-    fn taken(&self) -> MutexGuard<'_, Taken> {
+    fn taken(&self) -> MutexGuard<'_, SlotCounts> {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A slot for a connection from this address; `None` if none is left.
-    pub fn take(&self, address: IpAddr) -> Option<Place> {
+    pub fn take(&self, address: IpAddr) -> Option<ConnectionSlot> {
         let mut taken = self.taken();
         let from_here = taken.by_address.get(&address).copied().unwrap_or_default();
         let too_many_from_here = from_here >= self.limits.from_one_address && !self.proxies.trusts(address);
@@ -90,11 +90,11 @@ impl Places {
         }
         taken.in_all += 1;
         taken.by_address.insert(address, from_here + 1);
-        Some(Place(Arc::new(Held { places: self.clone(), address, is_free: AtomicBool::new(false) })))
+        Some(ConnectionSlot(Arc::new(SlotGuard { places: self.clone(), address, is_free: AtomicBool::new(false) })))
     }
 }
 
-impl Place {
+impl ConnectionSlot {
     /// Frees the slot after authentication.
     pub fn free(&self) {
         self.0.free();
@@ -105,7 +105,7 @@ impl Place {
     }
 }
 
-impl Held {
+impl SlotGuard {
     fn free(&self) {
         if self.is_free.swap(true, Ordering::Relaxed) {
             return;
@@ -121,15 +121,15 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
         self.free();
     }
 }
 
-impl<S> Accept<TcpStream, S> for Places {
-    type Stream = Guarded<TcpStream>;
-    type Service = AddExtension<S, Place>;
+impl<S> Accept<TcpStream, S> for ConnectionLimiter {
+    type Stream = TimeoutStream<TcpStream>;
+    type Service = AddExtension<S, ConnectionSlot>;
     type Future = std::future::Ready<io::Result<(Self::Stream, Self::Service)>>;
 
     fn accept(&self, stream: TcpStream, service: S) -> Self::Future {
@@ -140,16 +140,16 @@ impl<S> Accept<TcpStream, S> for Places {
         });
         std::future::ready(place.map(|place| {
             let service = Extension(place.clone()).layer(service);
-            (Guarded::new(stream, place, self.limits.idle), service)
+            (TimeoutStream::new(stream, place, self.limits.idle), service)
         }))
     }
 }
 
 /// A connection that times out if an unauthenticated client stops sending or any client stops reading.
 #[derive(Debug)]
-pub struct Guarded<S> {
+pub struct TimeoutStream<S> {
     inner: S,
-    place: Place,
+    place: ConnectionSlot,
     idle: Duration,
     /// Set while there is nothing to read.
     silent: Option<Pin<Box<Sleep>>>,
@@ -157,8 +157,8 @@ pub struct Guarded<S> {
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
-impl<S> Guarded<S> {
-    pub fn new(inner: S, place: Place, idle: Duration) -> Self {
+impl<S> TimeoutStream<S> {
+    pub fn new(inner: S, place: ConnectionSlot, idle: Duration) -> Self {
         Self { inner, place, idle, silent: None, stalled: None }
     }
 
@@ -173,7 +173,7 @@ impl<S> Guarded<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for TimeoutStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, ctx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let outcome = Pin::new(&mut self.inner).poll_read(ctx, buf);
         if outcome.is_ready() || self.place.is_free() {
@@ -187,7 +187,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for TimeoutStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, ctx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let outcome = Pin::new(&mut self.inner).poll_write(ctx, buf);
         self.limit_write(ctx, outcome)

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use backend::app::checks::Checks;
-use backend::app::fence_tests::{MethodStanding, Standing};
+use backend::app::fence_tests::{MethodStanding, MethodTestStatus};
 use backend::incidents::{Incident, Outage, Phase};
 use backend::watcher::Snapshot;
 use management::formats::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
@@ -19,7 +19,7 @@ use shared::status::{
 };
 
 /// The cached data for one cluster.
-pub struct Observed<'a> {
+pub struct MetricsInput<'a> {
     pub name: &'a str,
     pub snapshot: &'a Snapshot,
     pub conf: Option<&'a Conf>,
@@ -29,14 +29,14 @@ pub struct Observed<'a> {
     pub checks: &'a Checks,
 }
 
-const STANDINGS: [Standing; 7] = [
-    Standing::Proven,
-    Standing::Expired,
-    Standing::Changed,
-    Standing::Claimed,
-    Standing::Disproved,
-    Standing::Failed,
-    Standing::Untried,
+const STANDINGS: [MethodTestStatus; 7] = [
+    MethodTestStatus::Proven,
+    MethodTestStatus::Expired,
+    MethodTestStatus::Changed,
+    MethodTestStatus::Claimed,
+    MethodTestStatus::Disproved,
+    MethodTestStatus::Failed,
+    MethodTestStatus::Untried,
 ];
 /// Phases of an outage; `other` covers the remainder, so that the phases add up to the duration.
 const PHASES: [(&str, Option<Phase>); 6] = [
@@ -48,7 +48,7 @@ const PHASES: [(&str, Option<Phase>); 6] = [
     ("other", None),
 ];
 
-impl Observed<'_> {
+impl MetricsInput<'_> {
     fn live(&self) -> Option<&ClusterStatus> {
         self.snapshot.live()
     }
@@ -90,12 +90,12 @@ impl Observed<'_> {
 /// The output buffer and the clusters to report.
 struct Text<'a> {
     out: Metrics,
-    clusters: &'a [Observed<'a>],
+    clusters: &'a [MetricsInput<'a>],
 }
 
 impl<'a> Text<'a> {
     /// A family with one sample for each cluster.
-    fn of_clusters(&mut self, name: &'static str, help: &str, value: impl Fn(&Observed<'a>) -> f64) {
+    fn of_clusters(&mut self, name: &'static str, help: &str, value: impl Fn(&MetricsInput<'a>) -> f64) {
         self.out.family(name, help);
         for cluster in self.clusters {
             self.out.sample(&[("cluster", cluster.name)], value(cluster));
@@ -103,7 +103,7 @@ impl<'a> Text<'a> {
     }
 
     /// A family with one sample for each node.
-    fn of_nodes(&mut self, name: &'static str, help: &str, value: impl Fn(&Observed<'a>, &str) -> f64) {
+    fn of_nodes(&mut self, name: &'static str, help: &str, value: impl Fn(&MetricsInput<'a>, &str) -> f64) {
         self.out.family(name, help);
         for cluster in self.clusters {
             for node in cluster.nodes() {
@@ -117,7 +117,7 @@ impl<'a> Text<'a> {
         &mut self,
         name: &'static str,
         help: &str,
-        value: impl Fn(&Observed<'a>, &str, Option<&ServiceStatus>) -> f64,
+        value: impl Fn(&MetricsInput<'a>, &str, Option<&ServiceStatus>) -> f64,
     ) {
         self.out.family(name, help);
         for cluster in self.clusters {
@@ -129,7 +129,7 @@ impl<'a> Text<'a> {
 }
 
 /// All metrics.
-pub fn render(clusters: &[Observed<'_>], now: i64) -> String {
+pub fn render(clusters: &[MetricsInput<'_>], now: i64) -> String {
     let mut text = Text { out: Metrics::default(), clusters };
     text.out.family("luci_build_info", "Version of luci.");
     text.out.sample(&[("version", release::VERSION)], 1.0);

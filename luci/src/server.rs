@@ -17,9 +17,9 @@ use backend::tls::{self, Identity, Purpose};
 use hyper_util::rt::TokioTimer;
 
 use crate::backup::{self, StateLock};
-use crate::connections::{Limits, Places};
+use crate::connections::{ConnectionLimiter, Limits};
 use crate::http;
-use crate::settings::{Serving, Store};
+use crate::settings::{ServeOptions, Store};
 
 /// Timeout for receiving request headers, and idle timeout of HTTP/1 connections.
 const HEAD_WAIT: Duration = Duration::from_secs(30);
@@ -52,8 +52,9 @@ pub async fn open_repo(store: &Store) -> anyhow::Result<Repo> {
 }
 
 /// Serves until SIGTERM or SIGINT.
-pub async fn serve(store: Store, serving: Serving) -> anyhow::Result<()> {
-    let Serving { listen, host_name, pam_service, keep_days, keep_audit_days, check_hour, trusted_proxies } = serving;
+pub async fn serve(store: Store, serving: ServeOptions) -> anyhow::Result<()> {
+    let ServeOptions { listen, host_name, pam_service, keep_days, keep_audit_days, check_hour, trusted_proxies } =
+        serving;
     let state_dir = store.state_dir.as_path();
     // If a host name is configured, only that name is printed.
     let others = if host_name.is_some() { Vec::new() } else { reachable_at(listen.ip()) };
@@ -102,7 +103,7 @@ pub async fn answer(
     limits: Limits,
 ) -> anyhow::Result<()> {
     let config = RustlsConfig::from_config(Arc::new(tls::server_config(identity)?));
-    let acceptor = RustlsAcceptor::new(config).acceptor(Places::new(limits, app.proxies.clone()));
+    let acceptor = RustlsAcceptor::new(config).acceptor(ConnectionLimiter::new(limits, app.proxies.clone()));
     let mut server = axum_server::from_tcp(listener)?.acceptor(acceptor).handle(handle);
     server.http_builder().http1().timer(TokioTimer::new()).header_read_timeout(HEAD_WAIT).max_buf_size(HEAD_MAX_BYTES);
     server.http_builder().http2().timer(TokioTimer::new()).max_header_list_size(HEAD_MAX_BYTES_HTTP2);

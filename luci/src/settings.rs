@@ -14,14 +14,14 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 #[command(name = "luci", version = release::VERSION)]
 pub struct Cli {
     #[command(flatten)]
-    pub common: Common,
+    pub common: CommonOptions,
     #[command(subcommand)]
     pub command: Verb,
 }
 
 /// Options of all commands.
 #[derive(Debug, Clone, Args)]
-pub struct Common {
+pub struct CommonOptions {
     /// Write the log as JSON lines.
     #[arg(long, global = true, env = "LUCI_LOG_JSON")]
     pub log_json: bool,
@@ -60,8 +60,8 @@ impl From<&PathBuf> for Store {
     }
 }
 
-impl From<Common> for Store {
-    fn from(common: Common) -> Self {
+impl From<CommonOptions> for Store {
+    fn from(common: CommonOptions) -> Self {
         // An empty value in an environment file disables the option.
         let database_url = common.database_url.filter(|url| !url.is_empty());
         Self { state_dir: common.state_dir, database_url }
@@ -71,7 +71,7 @@ impl From<Common> for Store {
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Run the console and the API.
-    Serve(Serving),
+    Serve(ServeOptions),
     /// Back up the database, certificates and keys. luci can keep running.
     Backup {
         /// An empty or new directory. Protect it: it contains the keys that the nodes trust.
@@ -91,7 +91,7 @@ pub enum Verb {
 
 /// Options of `luci serve`.
 #[derive(Debug, Args)]
-pub struct Serving {
+pub struct ServeOptions {
     /// Address and port to listen on.
     #[arg(long, value_name = "ADDRESS:PORT", env = "LUCI_LISTEN", default_value = "0.0.0.0:8084")]
     pub listen: SocketAddr,

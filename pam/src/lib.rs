@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 /// The result of a password check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum PasswordResult {
     /// The password is right and the account may log in.
     Right,
     Wrong,
@@ -38,9 +38,9 @@ impl PasswordChecks {
     }
 
     /// Checks the user's password with this PAM service.
-    pub async fn check(&self, service: &str, user: &str, password: String) -> Verdict {
+    pub async fn check(&self, service: &str, user: &str, password: String) -> PasswordResult {
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
-            return Verdict::Unknown("earlier checks of a password have not ended yet".into());
+            return PasswordResult::Unknown("earlier checks of a password have not ended yet".into());
         };
         let (service, user) = (service.to_owned(), user.to_owned());
         let check = tokio::task::spawn_blocking(move || {
@@ -50,16 +50,16 @@ impl PasswordChecks {
         });
         match timeout(self.deadline, check).await {
             Ok(Ok(verdict)) => verdict,
-            Ok(Err(_)) => Verdict::Unknown("the check of the password ended abnormally".into()),
-            Err(_) => Verdict::Unknown(format!("PAM did not answer within {} seconds", self.deadline.as_secs())),
+            Ok(Err(_)) => PasswordResult::Unknown("the check of the password ended abnormally".into()),
+            Err(_) => PasswordResult::Unknown(format!("PAM did not answer within {} seconds", self.deadline.as_secs())),
         }
     }
 }
 
-fn ask_pam(service: &str, user: &str, password: String) -> Verdict {
+fn ask_pam(service: &str, user: &str, password: String) -> PasswordResult {
     // Some stacks accept an empty password for accounts that have none.
     if password.is_empty() || password.contains('\0') {
-        return Verdict::Wrong;
+        return PasswordResult::Wrong;
     }
     let conversation = Conversation::with_credentials(user, password);
     let checked = Context::new(service, Some(user), conversation).and_then(|mut context| {
@@ -67,13 +67,13 @@ fn ask_pam(service: &str, user: &str, password: String) -> Verdict {
         context.acct_mgmt(Flag::SILENT | Flag::DISALLOW_NULL_AUTHTOK)
     });
     match checked {
-        Ok(()) => Verdict::Right,
+        Ok(()) => PasswordResult::Right,
         Err(error) => match error.code() {
             ErrorCode::AUTH_ERR | ErrorCode::MAXTRIES | ErrorCode::PERM_DENIED | ErrorCode::ACCT_EXPIRED => {
-                Verdict::Wrong
+                PasswordResult::Wrong
             }
-            ErrorCode::USER_UNKNOWN => Verdict::NoUser,
-            _ => Verdict::Unknown(format!("PAM says: {error}")),
+            ErrorCode::USER_UNKNOWN => PasswordResult::NoUser,
+            _ => PasswordResult::Unknown(format!("PAM says: {error}")),
         },
     }
 }

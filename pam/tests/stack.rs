@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use pam::{PasswordChecks, Verdict};
+use pam::{PasswordChecks, PasswordResult};
 use tempfile::TempDir;
 
 /// Longest wait for anything that must happen.
@@ -47,7 +47,7 @@ impl Drop for Service {
     }
 }
 
-async fn check(checks: &PasswordChecks, service: &Service, user: &str, password: &str) -> Verdict {
+async fn check(checks: &PasswordChecks, service: &Service, user: &str, password: &str) -> PasswordResult {
     checks.check(&service.name, user, password.to_owned()).await
 }
 
@@ -57,25 +57,25 @@ async fn pam_stack_checks_user_and_password() {
     let script = "read -r password; [ \"$PAM_USER\" = alice ] && [ \"$password\" = 'correct horse' ]";
     let service = Service::script("script", &folder, script);
     let checks = PasswordChecks::new(2, PATIENCE);
-    assert_eq!(check(&checks, &service, "alice", "correct horse").await, Verdict::Right);
-    assert_eq!(check(&checks, &service, "alice", "wrong").await, Verdict::Wrong);
-    assert_eq!(check(&checks, &service, "bob", "correct horse").await, Verdict::Wrong);
+    assert_eq!(check(&checks, &service, "alice", "correct horse").await, PasswordResult::Right);
+    assert_eq!(check(&checks, &service, "alice", "wrong").await, PasswordResult::Wrong);
+    assert_eq!(check(&checks, &service, "bob", "correct horse").await, PasswordResult::Wrong);
 }
 
 #[tokio::test]
 async fn empty_password_is_always_rejected() {
     let service = Service::new("permit", "auth required pam_permit.so\naccount required pam_permit.so\n");
     let checks = PasswordChecks::new(2, PATIENCE);
-    assert_eq!(check(&checks, &service, "alice", "anything").await, Verdict::Right);
-    assert_eq!(check(&checks, &service, "alice", "").await, Verdict::Wrong);
-    assert_eq!(check(&checks, &service, "alice", "any\0thing").await, Verdict::Wrong);
+    assert_eq!(check(&checks, &service, "alice", "anything").await, PasswordResult::Right);
+    assert_eq!(check(&checks, &service, "alice", "").await, PasswordResult::Wrong);
+    assert_eq!(check(&checks, &service, "alice", "any\0thing").await, PasswordResult::Wrong);
 }
 
 #[tokio::test]
 async fn an_account_that_may_not_log_in_is_refused_with_the_right_password() {
     let service = Service::new("shut", "auth required pam_permit.so\naccount required pam_deny.so\n");
     let checks = PasswordChecks::new(2, PATIENCE);
-    assert_ne!(check(&checks, &service, "alice", "anything").await, Verdict::Right);
+    assert_ne!(check(&checks, &service, "alice", "anything").await, PasswordResult::Right);
 }
 
 #[tokio::test]
@@ -88,9 +88,9 @@ async fn hung_pam_stack_times_out_and_uses_limited_slots() {
     let service = Service::script("hangs", &folder, &format!("read -r line < {}", gate.display()));
     let checks = PasswordChecks::new(1, Duration::from_millis(200));
     let given_up = check(&checks, &service, "alice", "anything").await;
-    assert!(matches!(&given_up, Verdict::Unknown(why) if why.contains("did not answer")), "{given_up:?}");
+    assert!(matches!(&given_up, PasswordResult::Unknown(why) if why.contains("did not answer")), "{given_up:?}");
     let refused = check(&checks, &service, "alice", "anything").await;
-    assert!(matches!(&refused, Verdict::Unknown(why) if why.contains("earlier checks")), "{refused:?}");
+    assert!(matches!(&refused, PasswordResult::Unknown(why) if why.contains("earlier checks")), "{refused:?}");
     // Release the hung check, so that the runtime can shut down.
     tokio::task::spawn_blocking(move || fs::write(gate, "\n")).await.expect("ended").expect("written");
 }

@@ -10,7 +10,7 @@ use shared::status::{ClusterStatus, ServiceStatus};
 use shared::text::ServiceState;
 
 use crate::incidents::{Incident, Outage, Span};
-use crate::repo::availability::{Changes, Downtime, Followed, Kind};
+use crate::repo::availability::{Changes, Downtime, DowntimeKind, TrackedPeriod};
 use crate::repo::events::Event;
 
 /// Shorter observation gaps do not count as unknown, because the members report the missed events.
@@ -22,7 +22,7 @@ const CONFIRM_EVERY_MS: i64 = 15_000;
 
 /// A snapshot of a cluster.
 #[derive(Debug, Clone, Copy)]
-pub struct Known<'a> {
+pub struct AvailabilityInput<'a> {
     pub status: &'a ClusterStatus,
     /// When a member last confirmed the status.
     pub at: i64,
@@ -45,14 +45,14 @@ fn is_off(service: &ServiceStatus) -> Option<bool> {
 }
 
 /// The changes that bring the stored downtimes up to date.
-pub fn changes(known: Known<'_>, followed: &[Followed], stored: &[Downtime]) -> Changes {
+pub fn changes(known: AvailabilityInput<'_>, followed: &[TrackedPeriod], stored: &[Downtime]) -> Changes {
     let mut changes = follow(known, followed);
     let found = downtimes(known, followed);
     // Earlier events were deleted, so the history before this one is incomplete.
     let complete_since = known.events.last().map_or(i64::MAX, |event| event.at);
     let key = |one: &Downtime| (one.service.clone(), one.kind, one.from_at);
     let by_key: BTreeMap<_, &Downtime> = stored.iter().map(|one| (key(one), one)).collect();
-    let older = |one: &&Downtime| one.kind != Kind::Unknown && one.from_at < complete_since;
+    let older = |one: &&Downtime| one.kind != DowntimeKind::Unknown && one.from_at < complete_since;
     for one in &found {
         let is_part = || {
             let of_service = stored.iter().filter(older).filter(|old| old.service == one.service);
@@ -68,7 +68,7 @@ pub fn changes(known: Known<'_>, followed: &[Followed], stored: &[Downtime]) -> 
     }
     let keys: BTreeSet<_> = found.iter().map(key).collect();
     let present: BTreeSet<&str> = known.status.services.iter().map(|service| service.name.as_str()).collect();
-    for old in stored.iter().filter(|old| old.kind != Kind::Unknown && !keys.contains(&key(old))) {
+    for old in stored.iter().filter(|old| old.kind != DowntimeKind::Unknown && !keys.contains(&key(old))) {
         if old.from_at >= complete_since && present.contains(old.service.as_str()) {
             changes.gone.push(old.clone());
         } else if old.until_at.is_none()
@@ -81,7 +81,7 @@ pub fn changes(known: Known<'_>, followed: &[Followed], stored: &[Downtime]) -> 
 }
 
 /// The end of a downtime whose events were all deleted.
-fn ended(known: Known<'_>, service: &str) -> Option<i64> {
+fn ended(known: AvailabilityInput<'_>, service: &str) -> Option<i64> {
     match known.status.services.iter().find(|one| one.name.as_str() == service) {
         None => Some(known.at),
         Some(one) if is_off(one) == Some(false) => Some(one.last_transition.map_or(known.at, ms)),
@@ -90,7 +90,7 @@ fn ended(known: Known<'_>, service: &str) -> Option<i64> {
 }
 
 /// When a service first ran after this time; `None` if it has not. Failed first starts last until clients are served.
-fn first_run(known: Known<'_>, service: &ServiceStatus, after: i64) -> Option<i64> {
+fn first_run(known: AvailabilityInput<'_>, service: &ServiceStatus, after: i64) -> Option<i64> {
     let name = service.name.as_str();
     let start = known.events.iter().rfind(|it| it.at > after && it.kind == "service-started" && it.subject == name);
     let started = start.map(|event| event.at).or((is_off(service) == Some(false)).then_some(known.at))?;
@@ -99,16 +99,16 @@ fn first_run(known: Known<'_>, service: &ServiceStatus, after: i64) -> Option<i6
 }
 
 /// Starts tracking new services, stops tracking deleted ones, and records observation gaps.
-fn follow(known: Known<'_>, followed: &[Followed]) -> Changes {
+fn follow(known: AvailabilityInput<'_>, followed: &[TrackedPeriod]) -> Changes {
     let mut changes = Changes::default();
-    let row = |service: &str, since_at, until_at| Followed { service: service.to_owned(), since_at, until_at };
+    let row = |service: &str, since_at, until_at| TrackedPeriod { service: service.to_owned(), since_at, until_at };
     let unknown = |service: &str, from_at| Downtime {
         service: service.to_owned(),
-        kind: Kind::Unknown,
+        kind: DowntimeKind::Unknown,
         from_at,
         until_at: Some(known.at),
     };
-    let by_service: BTreeMap<&str, &Followed> = followed.iter().map(|one| (one.service.as_str(), one)).collect();
+    let by_service: BTreeMap<&str, &TrackedPeriod> = followed.iter().map(|one| (one.service.as_str(), one)).collect();
     let before = |service: &str| by_service.get(service).copied();
     match before("").map(|cluster| (cluster.since_at, cluster.until_at.unwrap_or(cluster.since_at))) {
         None => changes.followed.push(row("", known.at, Some(known.at))),
@@ -130,13 +130,13 @@ fn follow(known: Known<'_>, followed: &[Followed]) -> Changes {
                 first_run(known, service, 0).map_or(NOT_YET, |at| at.max(known.at)),
                 None,
             )),
-            Some(Followed { since_at, until_at: Some(until), .. }) => {
+            Some(TrackedPeriod { since_at, until_at: Some(until), .. }) => {
                 if first_run(known, service, *until).is_some() {
                     changes.put.push(unknown(name, *until));
                     changes.followed.push(row(name, known.at.min(*since_at), None));
                 }
             }
-            Some(Followed { since_at: NOT_YET, .. }) => {
+            Some(TrackedPeriod { since_at: NOT_YET, .. }) => {
                 changes.followed.extend(first_run(known, service, 0).map(|at| row(name, at, None)));
             }
             Some(_) => {}
@@ -150,11 +150,12 @@ fn follow(known: Known<'_>, followed: &[Followed]) -> Changes {
 }
 
 /// All downtimes according to the events and the status.
-fn downtimes(known: Known<'_>, followed: &[Followed]) -> Vec<Downtime> {
+fn downtimes(known: AvailabilityInput<'_>, followed: &[TrackedPeriod]) -> Vec<Downtime> {
     let row =
         |service: &str, kind, from_at, until_at| Downtime { service: service.to_owned(), kind, from_at, until_at };
     let all = || known.incidents.iter().flat_map(|incident| &incident.outages);
-    let mut found: Vec<Downtime> = all().map(|one| row(&one.service, Kind::Unplanned, one.from, one.until)).collect();
+    let mut found: Vec<Downtime> =
+        all().map(|one| row(&one.service, DowntimeKind::Unplanned, one.from, one.until)).collect();
     for service in &known.status.services {
         let name = service.name.as_str();
         let changed = service.last_transition.map(ms);
@@ -180,9 +181,9 @@ fn downtimes(known: Known<'_>, followed: &[Followed]) -> Vec<Downtime> {
         let spans = all().filter(|one| one.service == name).flat_map(spans).flatten();
         let outages: Vec<(i64, i64)> = spans.map(|span| (span.from, span.until.unwrap_or(i64::MAX))).collect();
         let planned = off.into_iter().flat_map(|(from, until)| without(from, until, &outages));
-        found.extend(planned.map(|(from, until)| row(name, Kind::Planned, from, until)));
+        found.extend(planned.map(|(from, until)| row(name, DowntimeKind::Planned, from, until)));
         if let Some(from) = older.filter(|_| outages.iter().all(|(_, until)| *until < i64::MAX)) {
-            let kind = if is_down(service) { Kind::Unplanned } else { Kind::Planned };
+            let kind = if is_down(service) { DowntimeKind::Unplanned } else { DowntimeKind::Planned };
             found.push(row(name, kind, from, None));
         }
     }
@@ -234,21 +235,20 @@ pub fn edges(now: i64, unit_ms: i64, count: i64) -> Vec<i64> {
 
 /// Time in each state, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, JsonSchema)]
-#[schemars(rename = "TimeSpent")]
-pub struct Spent {
+pub struct TimeSpent {
     pub up_ms: i64,
     pub unplanned_ms: i64,
     pub planned_ms: i64,
     pub unknown_ms: i64,
 }
 
-impl Spent {
-    fn add(&mut self, state: Option<Kind>, ms: i64) {
+impl TimeSpent {
+    fn add(&mut self, state: Option<DowntimeKind>, ms: i64) {
         *match state {
             None => &mut self.up_ms,
-            Some(Kind::Unplanned) => &mut self.unplanned_ms,
-            Some(Kind::Planned) => &mut self.planned_ms,
-            Some(Kind::Unknown) => &mut self.unknown_ms,
+            Some(DowntimeKind::Unplanned) => &mut self.unplanned_ms,
+            Some(DowntimeKind::Planned) => &mut self.planned_ms,
+            Some(DowntimeKind::Unknown) => &mut self.unknown_ms,
         } += ms;
     }
 
@@ -268,8 +268,8 @@ impl Spent {
 
 /// The stored availability data of a cluster.
 #[derive(Debug, Clone, Default)]
-pub struct Record {
-    pub followed: Vec<Followed>,
+pub struct AvailabilityRecord {
+    pub followed: Vec<TrackedPeriod>,
     pub downtimes: Vec<Downtime>,
     /// Until when the state is known.
     pub known_until: i64,
@@ -280,8 +280,8 @@ pub struct Record {
 pub struct Month {
     /// The start of each day, and the time of the computation.
     pub edges: Vec<i64>,
-    pub cluster: Vec<Spent>,
-    pub services: BTreeMap<String, Vec<Spent>>,
+    pub cluster: Vec<TimeSpent>,
+    pub services: BTreeMap<String, Vec<TimeSpent>>,
 }
 
 impl Month {
@@ -289,7 +289,7 @@ impl Month {
         edges(now, 24 * 3_600_000, 30)
     }
 
-    pub fn new(record: &Record, edges: Vec<i64>) -> Self {
+    pub fn new(record: &AvailabilityRecord, edges: Vec<i64>) -> Self {
         let services = record.services(edges[0]).into_iter();
         let services = services.map(|name| (name.to_owned(), record.spent(Some(name), &edges))).collect();
         Self { cluster: record.spent(None, &edges), services, edges }
@@ -297,44 +297,44 @@ impl Month {
 }
 
 /// A state transition of a service.
-type Change = fn(&mut Now);
+type CountChange = fn(&mut DowntimeCounts);
 
 /// State of a service at one moment: whether it is tracked, and the number of open downtimes of each kind.
 #[derive(Debug, Clone, Copy, Default)]
-struct Now {
+struct DowntimeCounts {
     followed: i32,
     unplanned: i32,
     planned: i32,
     unknown: i32,
 }
 
-impl Now {
+impl DowntimeCounts {
     /// `None` if the service does not count; `Some(None)` while it runs. A known failure counts even if luci did not
     /// observe it.
-    fn state(self) -> Option<Option<Kind>> {
+    fn state(self) -> Option<Option<DowntimeKind>> {
         match self {
             Self { followed: ..=0, .. } => None,
-            Self { unplanned: 1.., .. } => Some(Some(Kind::Unplanned)),
-            Self { unknown: 1.., .. } => Some(Some(Kind::Unknown)),
-            Self { planned: 1.., .. } => Some(Some(Kind::Planned)),
+            Self { unplanned: 1.., .. } => Some(Some(DowntimeKind::Unplanned)),
+            Self { unknown: 1.., .. } => Some(Some(DowntimeKind::Unknown)),
+            Self { planned: 1.., .. } => Some(Some(DowntimeKind::Planned)),
             _ => Some(None),
         }
     }
 }
 
 /// The state of all services as one: down while any has failed, up while any runs.
-fn together(services: &[Now]) -> Option<Kind> {
-    let states: Vec<Option<Kind>> = services.iter().filter_map(|service| service.state()).collect();
+fn together(services: &[DowntimeCounts]) -> Option<DowntimeKind> {
+    let states: Vec<Option<DowntimeKind>> = services.iter().filter_map(|service| service.state()).collect();
     let has = |kind| states.contains(&kind);
     match () {
-        () if has(Some(Kind::Unplanned)) => Some(Kind::Unplanned),
-        () if has(Some(Kind::Unknown)) || states.is_empty() => Some(Kind::Unknown),
+        () if has(Some(DowntimeKind::Unplanned)) => Some(DowntimeKind::Unplanned),
+        () if has(Some(DowntimeKind::Unknown)) || states.is_empty() => Some(DowntimeKind::Unknown),
         () if has(None) => None,
-        () => Some(Kind::Planned),
+        () => Some(DowntimeKind::Planned),
     }
 }
 
-impl Record {
+impl AvailabilityRecord {
     /// Names of the services that were followed after `since`.
     pub fn services(&self, since: i64) -> Vec<&str> {
         let present = self.followed.iter().filter(|one| !one.service.is_empty());
@@ -347,17 +347,17 @@ impl Record {
     }
 
     /// Time in each state for every interval between `edges`, for one service or all services combined.
-    pub fn spent(&self, service: Option<&str>, edges: &[i64]) -> Vec<Spent> {
+    pub fn spent(&self, service: Option<&str>, edges: &[i64]) -> Vec<TimeSpent> {
         let (Some(&start), Some(&end)) = (edges.first(), edges.last()) else { return Vec::new() };
         let names: Vec<&str> = match service {
             Some(service) => vec![service],
             None => self.services(start),
         };
-        let mut services = vec![Now::default(); names.len()];
+        let mut services = vec![DowntimeCounts::default(); names.len()];
         let mut steps = self.steps(&names);
         steps.sort_unstable_by_key(|(at, ..)| *at);
         let mut steps = steps.into_iter().peekable();
-        let mut parts = vec![Spent::default(); edges.len().saturating_sub(1)];
+        let mut parts = vec![TimeSpent::default(); edges.len().saturating_sub(1)];
         let (mut at, mut part) = (start, 0);
         while at < end {
             while let Some((_, place, change)) = steps.next_if(|(step_at, ..)| *step_at <= at) {
@@ -374,8 +374,8 @@ impl Record {
     }
 
     /// State transitions: time, index of the service, change.
-    fn steps(&self, names: &[&str]) -> Vec<(i64, usize, Change)> {
-        let mut steps: Vec<(i64, usize, Change)> = Vec::new();
+    fn steps(&self, names: &[&str]) -> Vec<(i64, usize, CountChange)> {
+        let mut steps: Vec<(i64, usize, CountChange)> = Vec::new();
         let end = |until: Option<i64>| until.unwrap_or(self.known_until).min(self.known_until);
         for (place, name) in names.iter().enumerate() {
             for one in self.followed.iter().filter(|one| one.service == *name) {
@@ -383,10 +383,10 @@ impl Record {
                 steps.push((end(one.until_at), place, |now| now.followed -= 1));
             }
             for one in self.downtimes.iter().filter(|one| one.service.is_empty() || one.service == *name) {
-                let (begin, finish): (Change, Change) = match one.kind {
-                    Kind::Unplanned => (|now| now.unplanned += 1, |now| now.unplanned -= 1),
-                    Kind::Planned => (|now| now.planned += 1, |now| now.planned -= 1),
-                    Kind::Unknown => (|now| now.unknown += 1, |now| now.unknown -= 1),
+                let (begin, finish): (CountChange, CountChange) = match one.kind {
+                    DowntimeKind::Unplanned => (|now| now.unplanned += 1, |now| now.unplanned -= 1),
+                    DowntimeKind::Planned => (|now| now.planned += 1, |now| now.planned -= 1),
+                    DowntimeKind::Unknown => (|now| now.unknown += 1, |now| now.unknown -= 1),
                 };
                 steps.push((one.from_at, place, begin));
                 steps.push((end(one.until_at).max(one.from_at), place, finish));
@@ -406,17 +406,17 @@ mod tests {
 
     const MINUTE: i64 = 60_000;
 
-    fn followed(service: &str, since_at: i64, until_at: Option<i64>) -> Followed {
-        Followed { service: service.into(), since_at, until_at }
+    fn followed(service: &str, since_at: i64, until_at: Option<i64>) -> TrackedPeriod {
+        TrackedPeriod { service: service.into(), since_at, until_at }
     }
 
-    fn down(service: &str, kind: Kind, from_at: i64, until_at: Option<i64>) -> Downtime {
+    fn down(service: &str, kind: DowntimeKind, from_at: i64, until_at: Option<i64>) -> Downtime {
         Downtime { service: service.into(), kind, from_at, until_at }
     }
 
-    fn minutes(spent: &[Spent]) -> Vec<(i64, i64, i64, i64)> {
+    fn minutes(spent: &[TimeSpent]) -> Vec<(i64, i64, i64, i64)> {
         let minutes = |ms: i64| ms / MINUTE;
-        let one = |one: &Spent| {
+        let one = |one: &TimeSpent| {
             (minutes(one.up_ms), minutes(one.unplanned_ms), minutes(one.planned_ms), minutes(one.unknown_ms))
         };
         spent.iter().map(one).collect()
@@ -424,13 +424,13 @@ mod tests {
 
     #[test]
     fn unknown_time_is_neither_up_nor_down_and_a_known_failure_stays_known() {
-        let record = Record {
+        let record = AvailabilityRecord {
             followed: vec![followed("", 0, None), followed("web", 10 * MINUTE, None)],
             downtimes: vec![
-                down("web", Kind::Planned, 20 * MINUTE, Some(25 * MINUTE)),
-                down("", Kind::Unknown, 30 * MINUTE, Some(50 * MINUTE)),
+                down("web", DowntimeKind::Planned, 20 * MINUTE, Some(25 * MINUTE)),
+                down("", DowntimeKind::Unknown, 30 * MINUTE, Some(50 * MINUTE)),
                 // luci observed the start; the members reported the end later.
-                down("web", Kind::Unplanned, 28 * MINUTE, Some(32 * MINUTE)),
+                down("web", DowntimeKind::Unplanned, 28 * MINUTE, Some(32 * MINUTE)),
             ],
             known_until: 70 * MINUTE,
         };
@@ -440,12 +440,12 @@ mod tests {
 
     #[test]
     fn cluster_is_down_while_any_service_has_failed_and_up_while_any_runs() {
-        let record = Record {
+        let record = AvailabilityRecord {
             followed: vec![followed("", 0, None), followed("db", 0, None), followed("web", 0, None)],
             downtimes: vec![
-                down("db", Kind::Planned, 0, Some(30 * MINUTE)),
-                down("web", Kind::Planned, 20 * MINUTE, Some(25 * MINUTE)),
-                down("web", Kind::Unplanned, 40 * MINUTE, Some(41 * MINUTE)),
+                down("db", DowntimeKind::Planned, 0, Some(30 * MINUTE)),
+                down("web", DowntimeKind::Planned, 20 * MINUTE, Some(25 * MINUTE)),
+                down("web", DowntimeKind::Unplanned, 40 * MINUTE, Some(41 * MINUTE)),
             ],
             known_until: 60 * MINUTE,
         };
@@ -518,7 +518,7 @@ mod tests {
     }
 
     /// Applies the changes to the stored data.
-    fn apply(changes: Changes, followed: &mut Vec<Followed>, stored: &mut Vec<Downtime>) {
+    fn apply(changes: Changes, followed: &mut Vec<TrackedPeriod>, stored: &mut Vec<Downtime>) {
         for one in changes.followed {
             followed.retain(|old| old.service != one.service);
             followed.push(one);
@@ -546,16 +546,16 @@ mod tests {
         let (mut rows, mut stored) = (Vec::new(), Vec::new());
         let mut pass = |events: &[Event], status: &ClusterStatus, at: i64| {
             let incidents = crate::incidents::incidents(events, Default::default(), Some(status), at);
-            let changes = changes(Known { status, at, events, incidents: &incidents }, &rows, &stored);
+            let changes = changes(AvailabilityInput { status, at, events, incidents: &incidents }, &rows, &stored);
             let count = changes.put.len() + changes.gone.len();
             apply(changes, &mut rows, &mut stored);
             (count, stored.clone())
         };
         let disabled = status(ServiceState::Disabled, 300_000);
         let expected = [
-            down("service:web", Kind::Planned, 100_000, Some(103_000)),
-            down("service:web", Kind::Unplanned, 200_000, Some(202_000)),
-            down("service:web", Kind::Planned, 300_000, None),
+            down("service:web", DowntimeKind::Planned, 100_000, Some(103_000)),
+            down("service:web", DowntimeKind::Unplanned, 200_000, Some(202_000)),
+            down("service:web", DowntimeKind::Planned, 300_000, None),
         ];
         assert_eq!(pass(&events, &disabled, 310_000), (3, expected.to_vec()));
         assert_eq!(pass(&events, &disabled, 320_000).0, 0);
@@ -564,7 +564,7 @@ mod tests {
             assert_eq!(pass(&events[..left], &disabled, 330_000), (0, expected.to_vec()), "{left} events left");
         }
         let (_, ended) = pass(&[], &status(ServiceState::Started, 340_000), 341_000);
-        assert_eq!(ended[2], down("service:web", Kind::Planned, 300_000, Some(340_000)));
+        assert_eq!(ended[2], down("service:web", DowntimeKind::Planned, 300_000, Some(340_000)));
     }
 
     #[test]
@@ -577,14 +577,15 @@ mod tests {
             (&events[..], status(ServiceState::Started, 40_000), 50_000, 10_000),
         ] {
             let incidents = crate::incidents::incidents(events, Default::default(), Some(&status), at);
-            let known = Known { status: &status, at, events, incidents: &incidents };
+            let known = AvailabilityInput { status: &status, at, events, incidents: &incidents };
             apply(changes(known, &followed, &downtimes), &mut followed, &mut downtimes);
-            let record = Record { followed: followed.clone(), downtimes: downtimes.clone(), known_until: at };
+            let record =
+                AvailabilityRecord { followed: followed.clone(), downtimes: downtimes.clone(), known_until: at };
             assert_eq!(record.services(0), ["service:web"]);
             for service in [None, Some("service:web")] {
                 assert_eq!(
                     record.spent(service, &[0, at]),
-                    [Spent { up_ms, unknown_ms: at - up_ms, ..Spent::default() }]
+                    [TimeSpent { up_ms, unknown_ms: at - up_ms, ..TimeSpent::default() }]
                 );
             }
         }
@@ -593,11 +594,11 @@ mod tests {
     #[test]
     fn time_without_a_report_is_unknown() {
         let running = status(ServiceState::Started, 1_000);
-        let known = |at| Known { status: &running, at, events: &[], incidents: &[] };
+        let known = |at| AvailabilityInput { status: &running, at, events: &[], incidents: &[] };
         let (mut rows, mut stored) = (Vec::new(), Vec::new());
         for at in [10_000, 45_000, 100_000, 400_000] {
             apply(changes(known(at), &rows, &stored), &mut rows, &mut stored);
         }
-        assert_eq!(stored, [down("", Kind::Unknown, 100_000, Some(400_000))]);
+        assert_eq!(stored, [down("", DowntimeKind::Unknown, 100_000, Some(400_000))]);
     }
 }

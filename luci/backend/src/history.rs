@@ -17,12 +17,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 const EVERY: Duration = Duration::from_secs(30);
 
 /// The last revision handled for each cluster, and when the cluster is handled again without a change.
-type Handled = HashMap<ClusterId, (u64, Instant)>;
+type HandledRevisions = HashMap<ClusterId, (u64, Instant)>;
 
 /// Runs until luci stops.
 pub(crate) async fn run(app: App) {
     let mut changes = app.watchers.subscribe_any();
-    let mut handled = Handled::new();
+    let mut handled = HandledRevisions::new();
     loop {
         changes.mark_unchanged();
         if let Err(error) = pass(&app, &mut handled).await {
@@ -50,7 +50,7 @@ async fn follow(app: &App, cluster: &Cluster) -> Result<Option<Duration>, AppErr
     app.notice_incidents(cluster).await
 }
 
-async fn pass(app: &App, handled: &mut Handled) -> Result<(), RepoError> {
+async fn pass(app: &App, handled: &mut HandledRevisions) -> Result<(), RepoError> {
     let earlier = std::mem::take(handled);
     for cluster in app.repo.clusters().await? {
         let Some(revision) = app.watchers.snapshot(cluster.id).map(|snapshot| snapshot.revision) else { continue };

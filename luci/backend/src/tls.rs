@@ -159,8 +159,8 @@ pub fn pinned_config(identity: &Identity, fingerprint: &str) -> Result<ClientCon
 }
 
 /// For first contact with a node: accepts any certificate and records its fingerprint. Never send secrets over it.
-pub fn looking_config(identity: &Identity) -> Result<(ClientConfig, Seen), TlsError> {
-    let seen = Seen::default();
+pub fn looking_config(identity: &Identity) -> Result<(ClientConfig, RecordedFingerprint), TlsError> {
+    let seen = RecordedFingerprint::default();
     let config = client_config(identity, Trust::Any(Arc::clone(&seen.0)))?;
     Ok((config, seen))
 }
@@ -188,9 +188,9 @@ fn client_config(identity: &Identity, trust: Trust) -> Result<ClientConfig, TlsE
 
 /// The fingerprint recorded at first contact.
 #[derive(Debug, Clone, Default)]
-pub struct Seen(Arc<Mutex<Option<Fingerprint>>>);
+pub struct RecordedFingerprint(Arc<Mutex<Option<Fingerprint>>>);
 
-impl Seen {
+impl RecordedFingerprint {
     pub fn fingerprint(&self) -> Option<String> {
         self.0.lock().ok().and_then(|seen| seen.as_ref().map(Fingerprint::to_string))
     }

@@ -11,10 +11,10 @@ use anyhow::{Context as _, Result, bail};
 use axum::http::Method;
 use backend::repo::clusters::ClusterState;
 use backend::repo::nodes::NewNode;
-use backend::repo::sessions::Origin;
+use backend::repo::sessions::SessionOrigin;
 use backend::repo::users::Role;
 use backend::{app::App, tls, tokens};
-use luci::http::{Route, Rule, routes};
+use luci::http::{AccessRule, Route, routes};
 use luci::server;
 use luci::settings::Store;
 use tempfile::TempDir;
@@ -118,7 +118,7 @@ async fn open_sessions(app: &App, count: usize) -> Result<Vec<String>> {
     let mut sessions = Vec::new();
     for place in 0..count {
         let token = tokens::random();
-        let from = Origin { address: "127.0.0.1", browser: "" };
+        let from = SessionOrigin { address: "127.0.0.1", browser: "" };
         app.repo.open_session(&tokens::hash(&token), ids[place % ACCOUNTS], &tokens::random(), from).await?;
         sessions.push(token);
     }
@@ -222,7 +222,7 @@ impl Stage {
         let mut pages: Vec<(String, Vec<Duration>)> = Vec::new();
         for turn in 0..times {
             let read = |route: &Route| {
-                route.method == Method::GET && route.rule != Rule::Open && !route.path.ends_with("stream")
+                route.method == Method::GET && route.rule != AccessRule::Open && !route.path.ends_with("stream")
             };
             let routes = routes().into_iter().filter(read).map(|route| route.path);
             for (place, route) in routes.chain(SEARCHES).enumerate() {

@@ -2,24 +2,24 @@
 
 use axum::extract::{Path, State};
 use backend::app::users::{LINES_MAX, LINES_MIN};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::ids::{SessionId, TokenId};
 use backend::language::Language;
-use backend::repo::users::{LoginBy, Preferences, Role, Theme};
+use backend::repo::users::{LoginMethod, Preferences, Role, Theme};
 use views::account::{AccountPage, NewTokenForm};
 use views::form_errors::FormErrors;
 use views::sessions::{SessionLine, TokenRow};
 
 use super::error::PageError;
 use super::pages::{Page, form_errors, render, render_refused, shell};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 const HERE: &str = "/account";
 
 async fn account_page(
     app: &App,
-    who: Who,
+    who: Principal,
     secret: Option<String>,
     form: NewTokenForm,
     errors: FormErrors,
@@ -36,7 +36,7 @@ async fn account_page(
             .filter(|cluster| who.access.on(cluster.id).is_some())
             .map(|cluster| cluster.name.clone())
             .collect(),
-        pam: app.own_account(&who).await?.login == LoginBy::Pam,
+        pam: app.own_account(&who).await?.login == LoginMethod::Pam,
         has_factor: app.repo.factor(who.id).await?.is_some(),
         lines: (LINES_MIN, who.preferences.lines, LINES_MAX),
         secret,
@@ -46,23 +46,23 @@ async fn account_page(
     })
 }
 
-pub(super) async fn account(State(app): State<App>, who: Who) -> Page {
+pub(super) async fn account(State(app): State<App>, who: Principal) -> Page {
     render(&account_page(&app, who, None, NewTokenForm::default(), FormErrors::default()).await?)
 }
 
 /// The next page, or this one with the errors.
-async fn respond_here(app: &App, who: Who, next: Result<Next, AppError>) -> Page {
+async fn respond_here(app: &App, who: Principal, next: Result<NextPage, AppError>) -> Page {
     respond(app, who, next, |who, errors| account_page(app, who, None, NewTokenForm::default(), errors)).await
 }
 
-pub(super) async fn change_password(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn change_password(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let (old, new) = (fields.raw("old").to_owned(), fields.raw("password").to_owned());
     // All sessions are logged out, including this one.
-    let next = app.change_password(&who, old, new).await.map(|()| Next::Page("/login".into()));
+    let next = app.change_password(&who, old, new).await.map(|()| NextPage::Page("/login".into()));
     respond_here(&app, who, next).await
 }
 
-pub(super) async fn set_preferences(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn set_preferences(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let result = async {
         let lines = fields.number("lines", "the number of rows")?.unwrap_or(who.preferences.lines);
         let theme = Theme::parse(fields.text("theme")).unwrap_or(who.preferences.theme);
@@ -70,18 +70,22 @@ pub(super) async fn set_preferences(State(app): State<App>, Posted { who, fields
         app.set_preferences(who.id, &Preferences { theme, language, lines }).await
     };
     // The message is shown on a page that already uses the new language.
-    let next = result.await.map(|()| Next::message(HERE, "Preferences saved"));
+    let next = result.await.map(|()| NextPage::message(HERE, "Preferences saved"));
     respond_here(&app, who, next).await
 }
 
-pub(super) async fn end_session(State(app): State<App>, Path(session): Path<i64>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn end_session(
+    State(app): State<App>,
+    Path(session): Path<i64>,
+    PostedForm { who, .. }: PostedForm,
+) -> Page {
     let user = app.own_account(&who).await?;
     let ended = app.revoke_session(&who, &user, SessionId(session)).await;
-    respond_here(&app, who, ended.map(|()| Next::message(HERE, "Session ended"))).await
+    respond_here(&app, who, ended.map(|()| NextPage::message(HERE, "Session ended"))).await
 }
 
 /// Responds with the page instead of a redirect: the secret is shown only once.
-pub(super) async fn add_token(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn add_token(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let role = Role::parse(fields.text("token-role")).unwrap_or(Role::Viewer);
     let cluster = fields.optional("token-cluster");
     match app.add_api_token(&who, fields.text("token-name"), role, cluster.as_deref()).await {
@@ -96,8 +100,12 @@ pub(super) async fn add_token(State(app): State<App>, Posted { who, fields }: Po
     }
 }
 
-pub(super) async fn revoke_token(State(app): State<App>, Path(token): Path<i64>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn revoke_token(
+    State(app): State<App>,
+    Path(token): Path<i64>,
+    PostedForm { who, .. }: PostedForm,
+) -> Page {
     let user = app.own_account(&who).await?;
     let revoked = app.revoke_api_token(&who, &user, TokenId(token)).await;
-    respond_here(&app, who, revoked.map(|()| Next::message(HERE, "Token revoked"))).await
+    respond_here(&app, who, revoked.map(|()| NextPage::message(HERE, "Token revoked"))).await
 }

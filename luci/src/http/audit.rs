@@ -1,7 +1,7 @@
 //! The audit log page and its export.
 
 use axum::extract::{Query, State};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::audit::AuditFilter;
 use backend::repo::users::Role;
 use serde::Deserialize;
@@ -12,7 +12,7 @@ use super::parts::events::{FILE_LINES, is_full};
 
 /// The audit log filter.
 #[derive(Debug, Deserialize)]
-pub(super) struct Entries {
+pub(super) struct AuditQuery {
     #[serde(default)]
     before: Option<i64>,
     #[serde(default)]
@@ -21,9 +21,9 @@ pub(super) struct Entries {
     user: String,
 }
 
-impl Entries {
+impl AuditQuery {
     /// The selected entries that the user can see, and the names of the clusters that the user can see.
-    pub(super) async fn filter(&self, app: &App, who: &Who) -> Result<(AuditFilter, Vec<String>), AppError> {
+    pub(super) async fn filter(&self, app: &App, who: &Principal) -> Result<(AuditFilter, Vec<String>), AppError> {
         let clusters = app.repo.clusters().await?.into_iter();
         let clusters: Vec<String> =
             clusters.filter(|cluster| who.access.on(cluster.id).is_some()).map(|cluster| cluster.name).collect();
@@ -39,7 +39,7 @@ impl Entries {
     }
 }
 
-pub(super) async fn audit(State(app): State<App>, who: Who, Query(which): Query<Entries>) -> Page {
+pub(super) async fn audit(State(app): State<App>, who: Principal, Query(which): Query<AuditQuery>) -> Page {
     let (filter, clusters) = which.filter(&app, &who).await?;
     let entries = app.repo.audit(&filter, who.preferences.lines).await?;
     let older = is_full(entries.len(), &who).then(|| entries.last().map(|entry| entry.id));
@@ -57,7 +57,7 @@ pub(super) async fn audit(State(app): State<App>, who: Who, Query(which): Query<
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Format {
+pub(super) struct FormatQuery {
     /// `csv` or `json`.
     #[serde(default)]
     format: String,
@@ -65,9 +65,9 @@ pub(super) struct Format {
 
 pub(super) async fn audit_file(
     State(app): State<App>,
-    who: Who,
-    Query(which): Query<Entries>,
-    Query(Format { format }): Query<Format>,
+    who: Principal,
+    Query(which): Query<AuditQuery>,
+    Query(FormatQuery { format }): Query<FormatQuery>,
 ) -> Page {
     let (filter, _) = which.filter(&app, &who).await?;
     let entries = app.repo.audit(&filter, FILE_LINES).await?;

@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use axum_extra::extract::CookieJar;
 use backend::app::access::{Scope, check_role};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::language::{self, Language};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
@@ -28,11 +28,11 @@ use super::api::problem::ApiError;
 use super::error::PageError;
 use super::session::{SESSION_COOKIE, address, browser};
 use super::state::RouterState;
-use crate::connections::Place;
+use crate::connections::ConnectionSlot;
 
 /// Who can access a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rule {
+pub enum AccessRule {
     /// Anyone; no login required.
     Open,
     /// Any account, even one that has yet to set up a required second factor.
@@ -61,7 +61,7 @@ pub enum Rule {
 pub struct Route {
     pub method: Method,
     pub path: &'static str,
-    pub rule: Rule,
+    pub rule: AccessRule,
     /// API documentation; `None` for pages.
     pub doc: Option<Doc>,
     entry: MethodRouter<RouterState>,
@@ -78,12 +78,12 @@ pub struct Doc {
     /// The response body.
     pub answer: Option<BodyType>,
     /// Query parameters.
-    pub(super) query: &'static [Asked],
+    pub(super) query: &'static [QueryParameter],
 }
 
 /// A query parameter.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Asked {
+pub(super) struct QueryParameter {
     pub(super) name: &'static str,
     /// JSON schema of the parameter.
     pub(super) kind: &'static str,
@@ -91,7 +91,7 @@ pub(super) struct Asked {
     pub(super) required: bool,
 }
 
-impl Asked {
+impl QueryParameter {
     /// An optional parameter.
     pub(super) const fn optional(name: &'static str, kind: &'static str, says: &'static str) -> Self {
         Self { name, kind, says, required: false }
@@ -123,7 +123,7 @@ impl Doc {
     }
 
     /// Adds query parameters.
-    pub(super) const fn asking(self, query: &'static [Asked]) -> Self {
+    pub(super) const fn asking(self, query: &'static [QueryParameter]) -> Self {
         Self { query, ..self }
     }
 }
@@ -135,21 +135,21 @@ impl Route {
     }
 }
 
-type Answer = Pin<Box<dyn Future<Output = Response> + Send>>;
+type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 /// Any handler. The router's generic code is compiled once for this type, not once for each of the handlers.
 #[derive(Clone)]
-struct AnyHandler(Arc<dyn Fn(Request, RouterState) -> Answer + Send + Sync>);
+struct AnyHandler(Arc<dyn Fn(Request, RouterState) -> ResponseFuture + Send + Sync>);
 
 impl Handler<(), RouterState> for AnyHandler {
-    type Future = Answer;
+    type Future = ResponseFuture;
 
-    fn call(self, request: Request, state: RouterState) -> Answer {
+    fn call(self, request: Request, state: RouterState) -> ResponseFuture {
         (self.0)(request, state)
     }
 }
 
-fn route<H, T>(method: Method, filter: MethodFilter, path: &'static str, rule: Rule, handler: H) -> Route
+fn route<H, T>(method: Method, filter: MethodFilter, path: &'static str, rule: AccessRule, handler: H) -> Route
 where
     H: Handler<T, RouterState>,
 {
@@ -158,19 +158,23 @@ where
 }
 
 /// A route without side effects.
-pub(super) fn get<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
+pub(super) fn get<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: AccessRule, handler: H) -> Route {
     route(Method::GET, MethodFilter::GET, path, rule, handler)
 }
 
-pub(super) fn post<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
+pub(super) fn post<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: AccessRule, handler: H) -> Route {
     route(Method::POST, MethodFilter::POST, path, rule, handler)
 }
 
-pub(super) fn put<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
+pub(super) fn put<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: AccessRule, handler: H) -> Route {
     route(Method::PUT, MethodFilter::PUT, path, rule, handler)
 }
 
-pub(super) fn delete<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
+pub(super) fn delete<H: Handler<T, RouterState>, T: 'static>(
+    path: &'static str,
+    rule: AccessRule,
+    handler: H,
+) -> Route {
     route(Method::DELETE, MethodFilter::DELETE, path, rule, handler)
 }
 
@@ -180,9 +184,9 @@ const ENTRY_BODY_MAX_BYTES: usize = 16 * 1024;
 /// The router for a table of routes, with access control for each.
 pub(super) fn behind_the_door(app: &App, routes: Vec<Route>) -> Router<RouterState> {
     routes.into_iter().fold(Router::new(), |router, Route { path, rule, entry, .. }| {
-        let auth = Door { app: app.clone(), rule };
+        let auth = AuthState { app: app.clone(), rule };
         let entry = match rule {
-            Rule::Open => entry.layer(DefaultBodyLimit::max(ENTRY_BODY_MAX_BYTES)),
+            AccessRule::Open => entry.layer(DefaultBodyLimit::max(ENTRY_BODY_MAX_BYTES)),
             _ => entry,
         };
         router.route(path, entry.route_layer(middleware::from_fn_with_state(auth, enter)))
@@ -195,12 +199,12 @@ fn is_for_programs(path: &str) -> bool {
 }
 
 #[derive(Clone)]
-struct Door {
+struct AuthState {
     app: App,
-    rule: Rule,
+    rule: AccessRule,
 }
 
-async fn enter(State(auth): State<Door>, params: RawPathParams, mut request: Request, next: Next) -> Response {
+async fn enter(State(auth): State<AuthState>, params: RawPathParams, mut request: Request, next: Next) -> Response {
     let api = is_for_programs(request.uri().path());
     let (parts, body) = request.into_parts();
     match admit(&auth, &params, &parts, api).await {
@@ -208,7 +212,7 @@ async fn enter(State(auth): State<Door>, params: RawPathParams, mut request: Req
             request = Request::from_parts(parts, body);
             let key = if api { once::key(&request) } else { None };
             if let Some(who) = who.clone() {
-                if let Some(place) = request.extensions().get::<Place>() {
+                if let Some(place) = request.extensions().get::<ConnectionSlot>() {
                     place.free();
                 }
                 request.extensions_mut().insert(who);
@@ -233,38 +237,43 @@ pub(super) async fn speak(request: Request, next: Next) -> Response {
 }
 
 /// The only place that rejects requests without login or without the required role.
-async fn admit(auth: &Door, params: &RawPathParams, parts: &Parts, api: bool) -> Result<Option<Who>, PageError> {
-    if auth.rule == Rule::Open {
+async fn admit(
+    auth: &AuthState,
+    params: &RawPathParams,
+    parts: &Parts,
+    api: bool,
+) -> Result<Option<Principal>, PageError> {
+    if auth.rule == AccessRule::Open {
         return Ok(None);
     }
     let mut who = known(&auth.app, parts, api).await?;
     if let (Some(own), false) = (who.preferences.language, api) {
         language::prefer(own);
     }
-    if auth.rule != Rule::Entering && auth.app.lacks_factor(&who).await? {
+    if auth.rule != AccessRule::Entering && auth.app.lacks_factor(&who).await? {
         return Err(PageError::FactorFirst);
     }
     let param = |name: &str| params.iter().find(|(key, _)| *key == name).map_or("", |(_, value)| value);
     match auth.rule {
-        Rule::Open | Rule::Entering | Rule::Account => {}
-        Rule::Owner if who.access.is_whole() => {}
-        Rule::Owner => return Err(AppError::LimitedToken.into()),
-        Rule::Luci(needs) => check_role(who.access.everywhere(), needs)?,
-        Rule::Cluster(needs) | Rule::Service(needs) | Rule::SomeServices(needs) => {
+        AccessRule::Open | AccessRule::Entering | AccessRule::Account => {}
+        AccessRule::Owner if who.access.is_whole() => {}
+        AccessRule::Owner => return Err(AppError::LimitedToken.into()),
+        AccessRule::Luci(needs) => check_role(who.access.everywhere(), needs)?,
+        AccessRule::Cluster(needs) | AccessRule::Service(needs) | AccessRule::SomeServices(needs) => {
             let cluster = auth.app.cluster(param("cluster")).await?;
             who.scope = Scope::Cluster(cluster.id);
             if who.role().is_none() {
                 return Err(AppError::NoSuch { what: "cluster", name: cluster.name }.into());
             }
             match auth.rule {
-                Rule::Service(Role::Operator) => {
+                AccessRule::Service(Role::Operator) => {
                     auth.app.check_service(&who, &cluster, &ServiceName::parse(param("service"))).await?;
                 }
-                Rule::SomeServices(Role::Operator) if who.operator_tags().is_some() => {}
+                AccessRule::SomeServices(Role::Operator) if who.operator_tags().is_some() => {}
                 _ => check_role(who.role(), needs)?,
             }
         }
-        Rule::Task(_) | Rule::OwnTask => {
+        AccessRule::Task(_) | AccessRule::OwnTask => {
             let id = param("task");
             let missing = || AppError::NoSuch { what: "task", name: id.to_owned() };
             let task = auth.app.repo.task(id).await?.ok_or_else(missing)?;
@@ -273,7 +282,7 @@ async fn admit(auth: &Door, params: &RawPathParams, parts: &Parts, api: bool) ->
                 return Err(missing().into());
             }
             let needs = match auth.rule {
-                Rule::Task(needs) => needs,
+                AccessRule::Task(needs) => needs,
                 _ => backend::app::tasks::role_to_cancel(&who, &task),
             };
             check_role(who.role(), needs)?;
@@ -283,7 +292,7 @@ async fn admit(auth: &Door, params: &RawPathParams, parts: &Parts, api: bool) ->
 }
 
 /// Identifies the user by session, or by token for the API.
-async fn known(app: &App, parts: &Parts, api: bool) -> Result<Who, PageError> {
+async fn known(app: &App, parts: &Parts, api: bool) -> Result<Principal, PageError> {
     let next = parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
     let address = address(parts);
     let bearer = parts.headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
@@ -301,7 +310,7 @@ async fn known(app: &App, parts: &Parts, api: bool) -> Result<Who, PageError> {
     who.ok_or(PageError::LoggedOut { next })
 }
 
-impl FromRequestParts<RouterState> for Who {
+impl FromRequestParts<RouterState> for Principal {
     type Rejection = PageError;
 
     async fn from_request_parts(parts: &mut Parts, _state: &RouterState) -> Result<Self, PageError> {

@@ -1,7 +1,7 @@
 //! The service availability page and its export.
 
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::clock;
 use backend::repo::clusters::Cluster;
 use views::availability::{AvailabilityPage, DAYS_MAX, csv, days_since, periods};
@@ -13,7 +13,7 @@ use super::pages::{Page, cluster_shell, download, in_file_name, render, snapshot
 /// Number of days shown on the page.
 const DAYS: i64 = 30;
 
-pub(super) async fn availability(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn availability(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     let now = clock::now_ms();
     let record = app.availability(&cluster, days_since(now, DAYS)).await?;
     let work = app.repo.planned_work(cluster.id).await?.filter(|work| work.until_at > now);

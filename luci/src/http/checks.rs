@@ -1,7 +1,7 @@
 //! The results of a cluster's checks, and the button that checks it now.
 
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use views::checks::ChecksPage;
 use views::head::HeadPanel;
@@ -9,9 +9,9 @@ use views::readiness::VerdictPanel;
 
 use super::pages::{Page, at, cluster_shell, go, render, snapshot};
 use super::parts::checks::checks_panel;
-use super::session::Posted;
+use super::session::PostedForm;
 
-pub(super) async fn checks(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn checks(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&ChecksPage {
         verdict: VerdictPanel::new(&who, &cluster.name, &snapshot(&app, &cluster)),
         head: HeadPanel::new(&cluster.name, &snapshot(&app, &cluster), &who),
@@ -20,12 +20,12 @@ pub(super) async fn checks(State(app): State<App>, who: Who, cluster: Cluster) -
     })
 }
 
-pub(super) async fn check(State(app): State<App>, cluster: Cluster, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn check(State(app): State<App>, cluster: Cluster, PostedForm { who, .. }: PostedForm) -> Page {
     app.request_checks(&who, &cluster).await?;
     go(&app, &who, &at(&cluster, "/checks"), "ok", "Checking the cluster. The results appear below").await
 }
 
-pub(super) async fn check_again(State(app): State<App>, cluster: Cluster, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn check_again(State(app): State<App>, cluster: Cluster, PostedForm { who, .. }: PostedForm) -> Page {
     let text = match app.repeat_checks(&who, &cluster).await? {
         true => "The nodes have checked again. The overview shows the result",
         false => "The nodes are checking again. The overview will show the result",

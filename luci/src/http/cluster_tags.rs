@@ -1,7 +1,7 @@
 //! The tags of a cluster.
 
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use shared::sentence;
 use views::form_errors::FormErrors;
@@ -9,12 +9,12 @@ use views::short_form::{Input, ShortForm, ShortFormPage};
 
 use super::error::PageError;
 use super::pages::{Page, at, render, shell};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     text: &str,
     errors: FormErrors,
@@ -30,13 +30,13 @@ async fn page(
     Ok(ShortFormPage { shell: shell(app, who, &form.heading, "clusters").await?, form, errors })
 }
 
-pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&page(&app, who, &cluster, &cluster.tags, FormErrors::default()).await?)
 }
 
-pub(super) async fn set(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn set(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let text = fields.text("tags");
     let done = app.set_cluster_tags(&who, &cluster, text).await;
-    let next = done.map(|()| Next::message("/clusters", sentence!("Tags of {name} changed", name = cluster.name)));
+    let next = done.map(|()| NextPage::message("/clusters", sentence!("Tags of {name} changed", name = cluster.name)));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, text, errors)).await
 }

@@ -5,7 +5,7 @@ use axum::response::Redirect;
 use backend::app::access::check_role;
 use backend::app::nodes::NodeOrder;
 use backend::app::setup::{Setup, Timeouts};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use backend::url::encode;
@@ -21,9 +21,9 @@ use super::bulk::{Tally, chosen};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, go, render, render_refused, shell};
-use super::parts::clusters::{Asked, clusters_panel};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::parts::clusters::{ClustersQuery, clusters_panel};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 /// Number of rows in a new form.
 const EMPTY_ROWS: usize = 3;
@@ -32,7 +32,7 @@ pub(super) async fn home() -> Redirect {
     Redirect::to("/clusters")
 }
 
-pub(super) async fn clusters(State(app): State<App>, who: Who, Query(asked): Query<Asked>) -> Page {
+pub(super) async fn clusters(State(app): State<App>, who: Principal, Query(asked): Query<ClustersQuery>) -> Page {
     let panel = clusters_panel(&app, &who, &asked).await?;
     let mut shell = shell(&app, who, "Manage clusters", "clusters").await?;
     let (q, only, tag) = (encode(&asked.q), encode(&asked.only), encode(&asked.tag));
@@ -40,7 +40,7 @@ pub(super) async fn clusters(State(app): State<App>, who: Who, Query(asked): Que
     render(&ClustersPage { shell, clusters: panel, query: asked.q })
 }
 
-pub(super) async fn create_form(State(app): State<App>, who: Who) -> Page {
+pub(super) async fn create_form(State(app): State<App>, who: Principal) -> Page {
     let shell = shell(&app, who, "Create cluster", "clusters").await?;
     let rows = vec![NodeRowForm::empty(); EMPTY_ROWS];
     render(&CreatePage {
@@ -68,7 +68,7 @@ fn sent_setup(fields: &Fields) -> Result<Setup, AppError> {
     Ok(Setup { second_addresses: second.collect(), timeouts })
 }
 
-pub(super) async fn create(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn create(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let name = fields.text("name").to_owned();
     let form = async |who, more: bool, errors| -> Result<CreatePage, PageError> {
         let mut rows = fields.node_rows();
@@ -81,22 +81,22 @@ pub(super) async fn create(State(app): State<App>, Posted { who, fields }: Poste
         return render(&form(who, true, FormErrors::default()).await?);
     }
     let result = async { app.create_cluster(&who, &name, fields.node_entries()?, &sent_setup(&fields)?).await };
-    let next = result.await.map(|task| Next::task(&task));
+    let next = result.await.map(|task| NextPage::task(&task));
     respond(&app, who, next, async |who, errors| form(who, false, errors).await).await
 }
 
-pub(super) async fn add_form(State(app): State<App>, who: Who) -> Page {
+pub(super) async fn add_form(State(app): State<App>, who: Principal) -> Page {
     let shell = shell(&app, who, "Add existing cluster", "clusters").await?;
     render(&AddPage { shell, row: NodeRowForm::empty(), errors: FormErrors::default() })
 }
 
-pub(super) async fn add(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn add(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let result = match fields.node_entries() {
         Ok(mut entries) if entries.len() == 1 => app.import_cluster(&who, entries.remove(0)).await,
         Ok(_) => Err(AppError::field("node-0-host", "enter the name of one cluster node")),
         Err(error) => Err(error),
     };
-    let next = result.map(|task| Next::task(&task));
+    let next = result.map(|task| NextPage::task(&task));
     let form = async |who, errors| {
         let row = fields.node_rows().into_iter().next().unwrap_or_else(NodeRowForm::empty);
         Ok(AddPage { shell: shell(&app, who, "Add existing cluster", "clusters").await?, row, errors })
@@ -104,7 +104,12 @@ pub(super) async fn add(State(app): State<App>, Posted { who, fields }: Posted) 
     respond(&app, who, next, form).await
 }
 
-async fn remove_page(app: &App, who: Who, cluster: &Cluster, error: Option<Text>) -> Result<ConfirmPage, PageError> {
+async fn remove_page(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    error: Option<Text>,
+) -> Result<ConfirmPage, PageError> {
     let name = &cluster.name;
     Ok(ConfirmPage {
         shell: shell(app, who, "Remove cluster", "clusters").await?,
@@ -125,11 +130,11 @@ async fn remove_page(app: &App, who: Who, cluster: &Cluster, error: Option<Text>
     })
 }
 
-pub(super) async fn remove_form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn remove_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&remove_page(&app, who, &cluster, None).await?)
 }
 
-pub(super) async fn remove(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn remove(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     if let error @ Some(_) = fields.name_error(&cluster.name) {
         return render_refused(&remove_page(&app, who, &cluster, error).await?);
     }
@@ -146,7 +151,7 @@ pub(super) async fn remove(State(app): State<App>, cluster: Cluster, Posted { wh
 
 /// Starts or stops a cluster by sending the action to each of its nodes. The error lists the nodes that did not accept
 /// it.
-async fn order_cluster(app: &App, who: &Who, name: &str, order: NodeOrder) -> Result<(), Text> {
+async fn order_cluster(app: &App, who: &Principal, name: &str, order: NodeOrder) -> Result<(), Text> {
     let ordered = async {
         let cluster = app.cluster(name).await?;
         check_role(who.access.on(cluster.id), Role::Operator)?;
@@ -169,7 +174,7 @@ async fn order_cluster(app: &App, who: &Who, name: &str, order: NodeOrder) -> Re
     }
 }
 
-pub(super) async fn order_clusters(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn order_clusters(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let clusters = chosen(&fields, "cluster")?;
     let order = match fields.text("order") {
         "start" => NodeOrder::Join,

@@ -3,8 +3,8 @@
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use backend::app::conf::Changed;
-use backend::app::{App, AppError, Who};
+use backend::app::conf::ChangeOutcome;
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::versions::StoredConf;
 use management::formats::secret_marks;
@@ -56,13 +56,13 @@ impl FromRequestParts<RouterState> for WorkingConf {
     type Rejection = PageError;
 
     async fn from_request_parts(parts: &mut Parts, state: &RouterState) -> Result<Self, PageError> {
-        let who = Who::from_request_parts(parts, state).await?;
+        let who = Principal::from_request_parts(parts, state).await?;
         let name = cluster_name(parts).await;
         Ok(known(&state.0, &who, &name).await?)
     }
 }
 
-pub(super) async fn known(app: &App, who: &Who, name: &str) -> Result<WorkingConf, AppError> {
+pub(super) async fn known(app: &App, who: &Principal, name: &str) -> Result<WorkingConf, AppError> {
     let cluster = app.cluster(name).await?;
     let stored = app.working_conf(who, &cluster).await?.ok_or_else(|| {
         AppError::Unreachable(
@@ -87,7 +87,7 @@ pub(super) async fn known(app: &App, who: &Who, name: &str) -> Result<WorkingCon
 /// The frame of a configuration page.
 pub(super) async fn frame(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     tab: &'static str,
 ) -> Result<(Shell, HeadPanel), PageError> {
@@ -116,7 +116,13 @@ fn sent(fields: &Fields) -> impl Iterator<Item = (String, String)> + '_ {
 }
 
 /// Redirects after a change and reports the new version.
-pub(super) async fn changed(app: &App, who: &Who, to: &str, what: impl Into<Text>, changed: &Changed) -> Page {
+pub(super) async fn changed(
+    app: &App,
+    who: &Principal,
+    to: &str,
+    what: impl Into<Text>,
+    changed: &ChangeOutcome,
+) -> Page {
     let what: Text = what.into();
     if let Some(steps) = changed.draft {
         return go(app, who, to, "ok", sentence!("{what}. Changes in your draft: {steps}", what, steps)).await;

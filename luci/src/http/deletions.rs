@@ -3,7 +3,7 @@
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use backend::app::resources::users_of;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use shared::conf::model::Node;
 use views::deletion::{Deletion, DeletionPage};
 use views::lists::domains::users;
@@ -12,7 +12,7 @@ use views::lists::fence_devices::device_users;
 use super::conf::WorkingConf;
 use super::pages::{Page, at, cluster_shell, render};
 
-async fn ask(app: &App, who: Who, known: &WorkingConf, uri: &Uri, entry: Deletion) -> Page {
+async fn ask(app: &App, who: Principal, known: &WorkingConf, uri: &Uri, entry: Deletion) -> Page {
     let shell = cluster_shell(app, who, &known.cluster, entry.tab, "").await?.about(&entry.name);
     let back = at(&known.cluster, &format!("/{}", entry.tab));
     render(&DeletionPage { shell, entry, action: uri.path().to_owned(), back, base: known.base() })
@@ -20,7 +20,7 @@ async fn ask(app: &App, who: Who, known: &WorkingConf, uri: &Uri, entry: Deletio
 
 pub(super) async fn fence_device(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, name)): Path<(String, String)>,
     uri: Uri,
@@ -43,7 +43,7 @@ pub(super) async fn fence_device(
 
 pub(super) async fn domain(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, name)): Path<(String, String)>,
     uri: Uri,
@@ -59,7 +59,7 @@ pub(super) async fn domain(
 
 pub(super) async fn resource(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, kind, name)): Path<(String, String, String)>,
     uri: Uri,

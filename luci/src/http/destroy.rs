@@ -1,7 +1,7 @@
 //! Destroy a cluster, after its name was typed.
 
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use management::formats::commands;
 use shared::sentence;
@@ -11,10 +11,10 @@ use views::form_errors::FormErrors;
 
 use super::error::PageError;
 use super::pages::{Page, at, render, shell, snapshot};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
-async fn page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
+async fn page(app: &App, who: Principal, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
     let heading = Text::from(sentence!("Destroy {name}", name = cluster.name));
     let nodes = app.repo.nodes_of(cluster.id).await?;
     let names = nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
@@ -50,11 +50,11 @@ async fn page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Res
     })
 }
 
-pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&page(&app, who, &cluster, FormErrors::default()).await?)
 }
 
-pub(super) async fn destroy(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
-    let next = app.destroy_cluster(&who, &cluster, fields.text("type-name")).await.map(|task| Next::task(&task));
+pub(super) async fn destroy(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
+    let next = app.destroy_cluster(&who, &cluster, fields.text("type-name")).await.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, errors)).await
 }

@@ -1,14 +1,14 @@
 //! The diagnosis of a cluster, made anew for each request.
 
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use views::diagnosis::DiagnosisPage;
 use views::head::HeadPanel;
 
 use super::pages::{Page, cluster_shell, render, snapshot};
 
-pub(super) async fn diagnosis(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn diagnosis(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&DiagnosisPage {
         diagnosis: app.diagnose(&cluster, None).await?,
         head: HeadPanel::new(&cluster.name, &snapshot(&app, &cluster), &who),

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use backend::app::drafts::Choices;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use shared::sentence;
 use views::drafts::ReviewPage;
@@ -15,10 +15,15 @@ use super::error::PageError;
 use super::pages::{Page, at, go, render};
 use super::parts::predictions::draft_prediction;
 use super::parts::versions::diff_rows;
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
-async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ReviewPage, PageError> {
+async fn review_page(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    errors: FormErrors,
+) -> Result<ReviewPage, PageError> {
     let review = app.review(&who, cluster).await?;
     let (predictions, weak_points) =
         tokio::join!(Box::pin(draft_prediction(app, &who, cluster)), Box::pin(app.draft_weak_points(&who, cluster)));
@@ -43,28 +48,28 @@ async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors)
     })
 }
 
-pub(super) async fn review(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn review(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&review_page(&app, who, &cluster, FormErrors::default()).await?)
 }
 
-pub(super) async fn begin(State(app): State<App>, cluster: Cluster, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn begin(State(app): State<App>, cluster: Cluster, PostedForm { who, .. }: PostedForm) -> Page {
     app.begin_draft(&who, &cluster).await?;
     let text = "Draft started. Your changes are collected until you apply them";
     go(&app, &who, &at(&cluster, "/configure"), "ok", text).await
 }
 
-pub(super) async fn discard(State(app): State<App>, cluster: Cluster, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn discard(State(app): State<App>, cluster: Cluster, PostedForm { who, .. }: PostedForm) -> Page {
     app.discard_draft(&who, &cluster).await?;
     go(&app, &who, &at(&cluster, "/configure"), "ok", "Draft discarded").await
 }
 
-pub(super) async fn undo(State(app): State<App>, cluster: Cluster, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn undo(State(app): State<App>, cluster: Cluster, PostedForm { who, .. }: PostedForm) -> Page {
     let undone = app.undo_step(&who, &cluster).await;
-    let next = undone.map(|message| Next::message(at(&cluster, "/draft"), sentence!("Undone: {message}", message)));
+    let next = undone.map(|message| NextPage::message(at(&cluster, "/draft"), sentence!("Undone: {message}", message)));
     respond(&app, who, next, |who, errors| review_page(&app, who, &cluster, errors)).await
 }
 
-pub(super) async fn move_on(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn move_on(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     // For each conflicting object, `keep-N` is `mine`, `theirs` or `both`, and `subject-N` is its name.
     let kept = |choice: &str| {
         let subjects = fields.prefixed("subject-").into_iter();
@@ -73,7 +78,7 @@ pub(super) async fn move_on(State(app): State<App>, cluster: Cluster, Posted { w
     };
     let choices = Choices { theirs: kept("theirs"), both: kept("both") };
     let next = app.move_draft(&who, &cluster, &choices).await.map(|version| {
-        Next::message(
+        NextPage::message(
             at(&cluster, "/draft"),
             sentence!("The draft is now based on version {version}. Review it again", version),
         )
@@ -81,10 +86,10 @@ pub(super) async fn move_on(State(app): State<App>, cluster: Cluster, Posted { w
     respond(&app, who, next, |who, errors| review_page(&app, who, &cluster, errors)).await
 }
 
-pub(super) async fn apply(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn apply(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let next = app.apply_draft(&who, &cluster, fields.text("message")).await.map(|done| {
         let to = at(&cluster, &format!("/configure/versions/{}", done.version));
-        Next::version(to, "Draft applied", done)
+        NextPage::version(to, "Draft applied", done)
     });
     respond(&app, who, next, |who, errors| review_page(&app, who, &cluster, errors)).await
 }

@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::drills::{DRILLS_MAX, DrillTarget};
 use management::judgement::health::ProblemKind;
@@ -20,17 +20,17 @@ use super::error::PageError;
 use super::pages::{Page, at, cluster_shell, render, render_refused, snapshot};
 use super::parts::drills::drill_panel;
 use super::parts::predictions::spoken;
-use super::session::Posted;
+use super::session::PostedForm;
 
 /// The node or the service.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Chosen {
+pub(super) struct DrillQuery {
     node: String,
     service: String,
 }
 
-impl Chosen {
+impl DrillQuery {
     fn target(&self) -> Result<DrillTarget, Text> {
         match (self.node.trim(), self.service.trim()) {
             (node, "") if !node.is_empty() => Ok(DrillTarget::Node(node.into())),
@@ -40,7 +40,12 @@ impl Chosen {
     }
 }
 
-async fn list_page(app: &App, who: Who, cluster: &Cluster, refusal: Option<Text>) -> Result<DrillsPage, PageError> {
+async fn list_page(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    refusal: Option<Text>,
+) -> Result<DrillsPage, PageError> {
     let obstacle = spoken(app.check_drill_allowed(cluster).await)?.err();
     let drills = app.repo.drills(cluster.id, DRILLS_MAX).await?.iter().map(DrillLine::new).collect();
     let (mut shell, head) = frame(app, who.clone(), cluster, "drills").await?;
@@ -67,12 +72,12 @@ async fn list_page(app: &App, who: Who, cluster: &Cluster, refusal: Option<Text>
     })
 }
 
-pub(super) async fn list(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn list(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&list_page(&app, who, &cluster, None).await?)
 }
 
 /// Shows the prediction, or the list with the reason why this drill cannot start.
-async fn confirmation(app: &App, who: Who, cluster: &Cluster, target: &DrillTarget, error: Option<Text>) -> Page {
+async fn confirmation(app: &App, who: Principal, cluster: &Cluster, target: &DrillTarget, error: Option<Text>) -> Page {
     let plan = match spoken(app.plan_drill(cluster, target).await)? {
         Ok(plan) => plan,
         Err(text) => return render_refused(&list_page(app, who, cluster, Some(text)).await?),
@@ -98,15 +103,20 @@ async fn confirmation(app: &App, who: Who, cluster: &Cluster, target: &DrillTarg
     if page.error.is_some() { render_refused(&page) } else { render(&page) }
 }
 
-pub(super) async fn confirm(State(app): State<App>, who: Who, cluster: Cluster, Query(chosen): Query<Chosen>) -> Page {
+pub(super) async fn confirm(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(chosen): Query<DrillQuery>,
+) -> Page {
     match chosen.target() {
         Ok(target) => confirmation(&app, who, &cluster, &target, None).await,
         Err(_) => render(&list_page(&app, who, &cluster, None).await?),
     }
 }
 
-pub(super) async fn start(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
-    let chosen = Chosen { node: fields.text("node").to_owned(), service: fields.text("service").to_owned() };
+pub(super) async fn start(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
+    let chosen = DrillQuery { node: fields.text("node").to_owned(), service: fields.text("service").to_owned() };
     let refusal = match chosen.target() {
         Ok(target) => {
             if let Some(error) = fields.name_error(target.name()) {
@@ -124,7 +134,7 @@ pub(super) async fn start(State(app): State<App>, cluster: Cluster, Posted { who
 
 pub(super) async fn report(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, id)): Path<(String, String)>,
 ) -> Page {
@@ -138,7 +148,7 @@ pub(super) async fn abort(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, id)): Path<(String, String)>,
-    Posted { who, .. }: Posted,
+    PostedForm { who, .. }: PostedForm,
 ) -> Page {
     app.abort_drill(&who, &cluster, &id).await?;
     Ok(Redirect::to(&at(&cluster, &format!("/drills/{id}"))).into_response())

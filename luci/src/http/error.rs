@@ -49,19 +49,19 @@ impl From<RepoError> for PageError {
 
 /// Status code and texts of an error.
 #[derive(Debug)]
-pub(super) struct Told {
+pub(super) struct ErrorDescription {
     pub(super) status: StatusCode,
     pub(super) title: &'static str,
     pub(super) text: Text,
     pub(super) next: &'static str,
 }
 
-fn told(status: StatusCode, title: &'static str, text: impl Into<Text>, next: &'static str) -> Told {
-    Told { status, title, text: text.into(), next }
+fn told(status: StatusCode, title: &'static str, text: impl Into<Text>, next: &'static str) -> ErrorDescription {
+    ErrorDescription { status, title, text: text.into(), next }
 }
 
 /// The user-visible text of an application error.
-pub(super) fn tell(error: &AppError) -> Told {
+pub(super) fn tell(error: &AppError) -> ErrorDescription {
     let text = error.text();
     match error {
         AppError::NotAllowed { .. } | AppError::NotTagged { .. } => told(
@@ -138,7 +138,7 @@ fn lines(findings: &[Finding]) -> Text {
     Text::join(&lines, |first, rest| sentence!("{first}\n{rest}", first, rest))
 }
 
-fn internal(error: &(dyn std::error::Error + 'static)) -> Told {
+fn internal(error: &(dyn std::error::Error + 'static)) -> ErrorDescription {
     let number = uuid::Uuid::new_v4().to_string();
     let number = &number[..8];
     tracing::error!(number, error = shared::chain(error), "internal error");

@@ -1,9 +1,9 @@
 //! The cluster timeline and its export.
 
 use axum::extract::{Query, State};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
-use backend::repo::events::Found;
+use backend::repo::events::EventBatch;
 use serde::Deserialize;
 use views::event_filter::Choice;
 use views::events::{EventsPage, EventsPanel, csv};
@@ -13,7 +13,7 @@ use super::pages::{Page, cluster_shell, download, in_file_name, known_conf, rend
 use super::parts::events::{FILE_LINES, is_full};
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Which {
+pub(super) struct EventsQuery {
     #[serde(default)]
     problems: Option<String>,
     #[serde(default)]
@@ -29,7 +29,7 @@ pub(super) struct Which {
     format: String,
 }
 
-impl Which {
+impl EventsQuery {
     fn choice(&self) -> Choice {
         let problems = self.problems.as_ref().is_some_and(|word| !word.is_empty());
         Choice { about: self.about.clone(), group: self.group.clone(), words: self.words.clone(), problems }
@@ -41,12 +41,17 @@ fn no_such_choice() -> AppError {
     AppError::field("about", "invalid event filter in the address; use the filters on the Events page")
 }
 
-pub(super) async fn events(State(app): State<App>, who: Who, cluster: Cluster, Query(which): Query<Which>) -> Page {
+pub(super) async fn events(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(which): Query<EventsQuery>,
+) -> Page {
     let choice = which.choice();
     let mut filter = choice.filter().ok_or_else(no_such_choice)?;
     filter.before = which.before;
     let conf = known_conf(&app, &cluster).await?;
-    let Found { events, searched_to } = app.repo.search_events(cluster.id, &filter, who.preferences.lines).await?;
+    let EventBatch { events, searched_to } = app.repo.search_events(cluster.id, &filter, who.preferences.lines).await?;
     let incidents = app.incidents_of(&cluster, &events).await?;
     let partly = searched_to.is_some() && !is_full(events.len(), &who);
     // The list does not update live; the overview page shows new events live.
@@ -68,7 +73,7 @@ pub(super) async fn events(State(app): State<App>, who: Who, cluster: Cluster, Q
 }
 
 /// Exports the selected events as a file.
-pub(super) async fn events_file(State(app): State<App>, cluster: Cluster, Query(which): Query<Which>) -> Page {
+pub(super) async fn events_file(State(app): State<App>, cluster: Cluster, Query(which): Query<EventsQuery>) -> Page {
     let filter = which.choice().filter().ok_or_else(no_such_choice)?;
     let events = app.repo.events(cluster.id, &filter, FILE_LINES).await?;
     let (kind, ending, body) = match which.format.as_str() {

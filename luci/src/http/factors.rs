@@ -3,7 +3,7 @@
 
 use axum::extract::{Path, State};
 use backend::app::factors::Enrolment;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::users::Role;
 use backend::url::part;
 use shared::sentence;
@@ -15,12 +15,12 @@ use views::users::NewUserForm;
 use super::error::PageError;
 use super::pages::{Page, form_errors, go, render, render_refused, shell};
 use super::parts::users::users_page;
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 const HERE: &str = "/account/second-factor";
 
-async fn factor_page(app: &App, who: Who, step: FactorStep, errors: FormErrors) -> Result<FactorPage, PageError> {
+async fn factor_page(app: &App, who: Principal, step: FactorStep, errors: FormErrors) -> Result<FactorPage, PageError> {
     let step = match step {
         FactorStep::Off => match app.repo.factor(who.id).await? {
             Some(factor) => FactorStep::On {
@@ -45,19 +45,19 @@ fn enrolment(enrolment: &Enrolment) -> FactorStep {
     FactorStep::Enrol(enrolment.into())
 }
 
-pub(super) async fn factor(State(app): State<App>, who: Who) -> Page {
+pub(super) async fn factor(State(app): State<App>, who: Principal) -> Page {
     render(&factor_page(&app, who, FactorStep::Off, FormErrors::default()).await?)
 }
 
 /// Responds with the page instead of a redirect: the secret is shown only once.
-pub(super) async fn begin(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn begin(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     match app.begin_factor(&who, fields.raw("factor-password").to_owned()).await {
         Ok(begun) => render(&factor_page(&app, who, enrolment(&begun), FormErrors::default()).await?),
         Err(error) => render_refused(&factor_page(&app, who, FactorStep::Off, form_errors(error)?).await?),
     }
 }
 
-pub(super) async fn confirm(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn confirm(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     match app.confirm_factor(&who, fields.text("code")).await {
         Ok(codes) => render(&factor_page(&app, who, FactorStep::Codes(codes), FormErrors::default()).await?),
         Err(error) => {
@@ -67,26 +67,30 @@ pub(super) async fn confirm(State(app): State<App>, Posted { who, fields }: Post
     }
 }
 
-pub(super) async fn remove(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn remove(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let password = fields.raw("factor-password").to_owned();
     let removed = app.remove_own_factor(&who, password, fields.text("code")).await;
-    let next = removed.map(|()| Next::message(HERE, "Two-factor authentication is off"));
+    let next = removed.map(|()| NextPage::message(HERE, "Two-factor authentication is off"));
     respond(&app, who, next, |who, errors| factor_page(&app, who, FactorStep::Off, errors)).await
 }
 
 /// Sets who needs a second factor.
-pub(super) async fn demand(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn demand(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let from = fields.text("from");
     let role = Role::parse(from);
     if role.is_none() && !from.is_empty() {
         return Err(AppError::field("from", "choose a role or nobody").into());
     }
-    let next = app.demand_factor(&who, role).await.map(|()| Next::message("/users", "Requirement saved"));
+    let next = app.demand_factor(&who, role).await.map(|()| NextPage::message("/users", "Requirement saved"));
     respond(&app, who, next, |who, errors| users_page(&app, who, NewUserForm::default(), errors)).await
 }
 
 /// Turns off the second factor for another account.
-pub(super) async fn remove_of(State(app): State<App>, Path(name): Path<String>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn remove_of(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    PostedForm { who, .. }: PostedForm,
+) -> Page {
     app.remove_factor(&who, &name).await?;
     let text = sentence!("Two-factor authentication is off for {name}, who is now logged out everywhere", name);
     go(&app, &who, &format!("/users/{}", part(&name)), "ok", text).await

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use axum::extract::{Path, Query, State};
-use backend::app::conf::Current;
-use backend::app::{App, AppError, Who, detach};
+use backend::app::conf::CurrentConf;
+use backend::app::{App, AppError, Principal, detach};
 use backend::repo::clusters::Cluster;
 use shared::conf::Document;
 use shared::conf::edit::{DomainNodeSpec, DomainSpec, Edit};
@@ -24,13 +24,13 @@ use super::forms::Fields;
 use super::pages::{Page, at, form_errors, render, snapshot};
 use super::parts::domains::{sent_domain, typed_domain};
 use super::parts::lists::{Filter, framed, moves_panel, sources};
-use super::parts::predictions::{Asked, predict, predict_edit};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::parts::predictions::{AssumptionQuery, predict, predict_edit};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 pub(super) async fn domains(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Query(filter): Query<Filter>,
 ) -> Page {
@@ -39,7 +39,7 @@ pub(super) async fn domains(
 }
 
 /// `None` if the domain has been deleted meanwhile.
-async fn status(app: &App, who: &Who, cluster: &Cluster, name: &str) -> Result<Option<DomainStatus>, PageError> {
+async fn status(app: &App, who: &Principal, cluster: &Cluster, name: &str) -> Result<Option<DomainStatus>, PageError> {
     let (snapshot, moves) = (snapshot(app, cluster), moves_panel(app, who, cluster, name).await?);
     let sources = sources(app, who, cluster, &snapshot).await?;
     let services = services_of(&sources, name);
@@ -49,7 +49,7 @@ async fn status(app: &App, who: &Who, cluster: &Cluster, name: &str) -> Result<O
 /// The form as it was sent, with the priorities of nodes that are not selected.
 async fn sent_form(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &str,
     existing: Option<&str>,
     (fields, errors): (&Fields, FormErrors),
@@ -73,7 +73,7 @@ fn new_domain(conf: &Conf) -> DomainSpec {
 
 async fn domain_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     existing: Option<&str>,
     domain: &DomainSpec,
@@ -154,7 +154,7 @@ fn model_of(spec: &DomainSpec) -> Domain {
 }
 
 /// Shows the form again with the predicted effect; nothing is saved.
-async fn preview_domain(app: &App, who: Who, cluster: &str, existing: Option<&str>, fields: &Fields) -> Page {
+async fn preview_domain(app: &App, who: Principal, cluster: &str, existing: Option<&str>, fields: &Fields) -> Page {
     // The script sends the form after every change, so the form can be incomplete, and no node is queried.
     if fields.text("preview") == "live" {
         return render(&sent_form(app, who, cluster, existing, (fields, FormErrors::default())).await?);
@@ -177,12 +177,16 @@ async fn preview_domain(app: &App, who: Who, cluster: &str, existing: Option<&st
     render(&DomainPage { what_if, ..page })
 }
 
-pub(super) async fn new_domain_form(State(app): State<App>, who: Who, known: WorkingConf) -> Page {
+pub(super) async fn new_domain_form(State(app): State<App>, who: Principal, known: WorkingConf) -> Page {
     let domain = new_domain(&known.conf);
     render(&domain_page(&app, who, known, None, &domain, FormErrors::default()).await?)
 }
 
-pub(super) async fn create_domain(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn create_domain(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     if fields.checked("preview") {
         return preview_domain(&app, who, &cluster.name, None, &fields).await;
     }
@@ -191,7 +195,8 @@ pub(super) async fn create_domain(State(app): State<App>, cluster: Cluster, Post
         let message = sentence!("failover domain {domain} added", domain = domain.name);
         app.change_conf(&who, &cluster, fields.base()?, &message, |_| Ok(vec![Edit::AddDomain { domain }])).await
     };
-    let next = result.await.map(|done| Next::version(at(&cluster, "/failover-domains"), "Failover domain added", done));
+    let next =
+        result.await.map(|done| NextPage::version(at(&cluster, "/failover-domains"), "Failover domain added", done));
     respond(&app, who, next, |who, errors| sent_form(&app, who, &cluster.name, None, (&fields, errors))).await
 }
 
@@ -215,10 +220,10 @@ fn stored_domain(known: &WorkingConf, name: &str) -> Result<DomainSpec, AppError
 
 pub(super) async fn domain(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, name)): Path<(String, String)>,
-    (Query(asked), Query(filter)): (Query<Asked>, Query<Filter>),
+    (Query(asked), Query(filter)): (Query<AssumptionQuery>, Query<Filter>),
 ) -> Page {
     let domain = stored_domain(&known, &name)?;
     let if_lost = predict(&app, &known.cluster, &asked).await?;
@@ -250,21 +255,21 @@ pub(super) async fn edit_domain(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, name)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     if fields.checked("preview") {
         return preview_domain(&app, who, &cluster.name, Some(&name), &fields).await;
     }
     let result = async {
         let (base, domain) = (fields.base()?, sent_domain(&fields)?);
-        let make = |current: &Current| {
+        let make = |current: &CurrentConf| {
             let domain = with_written_priorities(&current.loaded.document, &name, domain.clone());
             Ok(vec![Edit::SetDomain { name: name.as_str().into(), domain }])
         };
         let message = sentence!("failover domain {name} changed", name);
         let done = app.change_placement(&who, &cluster, base, &message, make).await?;
         let what = sentence!("Failover domain {name} changed", name);
-        Ok(Next::placement(&cluster, at(&cluster, "/failover-domains"), what, base, done))
+        Ok(NextPage::placement(&cluster, at(&cluster, "/failover-domains"), what, base, done))
     };
     let next = result.await;
     respond(&app, who, next, |who, errors| sent_form(&app, who, &cluster.name, Some(&name), (&fields, errors))).await
@@ -274,12 +279,12 @@ pub(super) async fn delete_domain(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, name)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let everywhere = fields.checked("detach");
     let domain = DomainName(name.clone());
     let message = sentence!("failover domain {name} deleted", name);
-    let edits = |current: &Current| match everywhere {
+    let edits = |current: &CurrentConf| match everywhere {
         true => detach::domain(current, &domain),
         false => Ok(vec![Edit::RemoveDomain { name: domain.clone() }]),
     };

@@ -2,8 +2,8 @@
 
 use axum::extract::{Path, Query, State};
 use backend::app::agents::check_attributes;
-use backend::app::conf::Current;
-use backend::app::{App, AppError, Who, detach};
+use backend::app::conf::CurrentConf;
+use backend::app::{App, AppError, Principal, detach};
 use backend::repo::clusters::Cluster;
 use procedures::fence_test::Depth;
 use serde::Deserialize;
@@ -24,10 +24,15 @@ use super::pages::{Page, at, render, snapshot};
 use super::parts::fence_key::{AGENT, key_view};
 use super::parts::fence_tests::standings_panel;
 use super::parts::lists::{Filter, framed};
-use super::session::Posted;
+use super::session::PostedForm;
 use super::submit::respond;
 
-pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf, Query(filter): Query<Filter>) -> Page {
+pub(super) async fn list(
+    State(app): State<App>,
+    who: Principal,
+    known: WorkingConf,
+    Query(filter): Query<Filter>,
+) -> Page {
     let unprotected = known.conf.nodes.iter().filter(|node| node.methods.is_empty());
     let unprotected = unprotected.map(|node| node.name.to_string()).collect();
     let snapshot = snapshot(&app, &known.cluster);
@@ -41,7 +46,11 @@ pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf, Q
 }
 
 /// Moves plain-text passwords from cluster.conf to files on the nodes.
-pub(super) async fn move_secrets(State(app): State<App>, cluster: Cluster, Posted { who, fields: _ }: Posted) -> Page {
+pub(super) async fn move_secrets(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields: _ }: PostedForm,
+) -> Page {
     let done = app.move_secrets(&who, &cluster).await?;
     changed(&app, &who, &at(&cluster, "/fence-devices"), "Passwords moved out of cluster.conf", &done).await
 }
@@ -54,7 +63,7 @@ pub(super) struct Agent {
 
 async fn device_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     (existing, agent): (Option<&str>, &str),
     (name, attributes): (String, &Attributes),
@@ -89,7 +98,7 @@ async fn device_page(
 
 pub(super) async fn create_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Query(Agent { agent }): Query<Agent>,
 ) -> Page {
@@ -113,7 +122,7 @@ fn check_agent(agent: &str) -> Result<(), AppError> {
     if ok { Ok(()) } else { Err(AppError::field("agent", "enter a fence agent name, for example fence_ipmilan")) }
 }
 
-pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn create(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let (name, agent) = (fields.text("name").to_owned(), fields.text("agent").to_owned());
     let attributes = new_attributes(&fields);
     let result = async {
@@ -130,7 +139,7 @@ pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
             return Err(AppError::field("fences", "select the nodes that this device fences, to test it"));
         }
         let message = sentence!("fence device {name} added", name);
-        let make = |current: &Current| {
+        let make = |current: &CurrentConf| {
             let device = Edit::AddFenceDevice { name: name.clone(), agent: agent.clone(), attributes };
             let methods = fenced_nodes::methods(current, &name, schema.as_ref(), &fields)?;
             Ok([vec![device], methods].concat())
@@ -156,7 +165,7 @@ fn device<'k>(known: &'k WorkingConf, name: &str) -> Result<(&'k str, Attributes
 
 pub(super) async fn device_form(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &str,
     name: &str,
     errors: FormErrors,
@@ -169,7 +178,7 @@ pub(super) async fn device_form(
 
 pub(super) async fn show_device(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path((cluster, name)): Path<(String, String)>,
 ) -> Page {
     render(&device_form(&app, who, &cluster, &name, FormErrors::default()).await?)
@@ -188,7 +197,7 @@ pub(super) async fn edit(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, name)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let mut attributes = attribute_changes(&fields);
     let new_name = fields.text("name").to_owned();
@@ -214,11 +223,11 @@ pub(super) async fn delete(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, name)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let everywhere = fields.checked("detach");
     let message = sentence!("fence device {name} deleted", name);
-    let edits = |current: &Current| match everywhere {
+    let edits = |current: &CurrentConf| match everywhere {
         true => detach::fence_device(current, &name),
         false => Ok(vec![Edit::RemoveFenceDevice { name: name.clone() }]),
     };

@@ -12,13 +12,17 @@ use shared::sentence;
 
 use super::pages::{Page, at, go};
 use super::parts::fence_key::AGENT;
-use super::session::Posted;
+use super::session::PostedForm;
 
 /// File name of the key on the nodes and the host.
 const FILE: &str = "fence_xvm.key";
 
 /// Creates a key, or replaces the existing one, and copies it to all nodes.
-pub(super) async fn send_fence_key(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn send_fence_key(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     let sent = app.send_fence_key(&who, &cluster, fields.checked("replace")).await?;
     let device = fields.text("device");
     let back = match device.is_empty() {
@@ -48,7 +52,7 @@ pub(super) async fn send_fence_key(State(app): State<App>, cluster: Cluster, Pos
 pub(super) async fn download_fence_key(
     State(app): State<App>,
     cluster: Cluster,
-    Posted { who, fields: _ }: Posted,
+    PostedForm { who, fields: _ }: PostedForm,
 ) -> Page {
     let key = app.fence_key_for_host(&who, &cluster).await?;
     let kind = (header::CONTENT_TYPE, "application/octet-stream".to_owned());

@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, Query, State};
 use backend::app::agents::check_attributes;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::agents::metadata::{AgentClass, ParameterScope};
@@ -22,8 +22,8 @@ use super::forms::Fields;
 use super::pages::{Page, render};
 use super::parts::fence_methods::todays_name;
 use super::parts::nodes::{node_address, node_page};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 /// The fence instance from a form, with the parameter names of the device's agent; `None` if the form adds none.
 async fn sent_instance(
@@ -128,7 +128,7 @@ pub(super) async fn edit_methods(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = NodeName(node.clone());
     let result = async {
@@ -144,19 +144,23 @@ pub(super) async fn edit_methods(
         })
         .await
     };
-    let next = result.await.map(|done| Next::version(node_address(&cluster, &node), "Fence methods changed", done));
+    let next = result.await.map(|done| NextPage::version(node_address(&cluster, &node), "Fence methods changed", done));
     respond(&app, who, next, |who, errors| node_page(&app, who, &cluster.name, &node, errors)).await
 }
 
 /// Identifies the instance: index of its method, and index within the method.
 #[derive(Debug, Clone, Copy, Deserialize)]
-pub(super) struct At {
+pub(super) struct InstancePosition {
     method: usize,
     instance: usize,
 }
 
 /// The device, its agent, and the attributes of the instance.
-fn stored(known: &WorkingConf, node: &NodeName, at: At) -> Result<(String, String, Attributes), AppError> {
+fn stored(
+    known: &WorkingConf,
+    node: &NodeName,
+    at: InstancePosition,
+) -> Result<(String, String, Attributes), AppError> {
     let gone = || AppError::NoSuch { what: "fence instance", name: format!("{}.{} of {node}", at.method, at.instance) };
     let methods = MethodSpec::read(&known.document, node).ok_or_else(gone)?;
     let instance = methods.get(at.method).and_then(|method| method.devices.get(at.instance)).ok_or_else(gone)?;
@@ -167,9 +171,9 @@ fn stored(known: &WorkingConf, node: &NodeName, at: At) -> Result<(String, Strin
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     (cluster, node): (&str, &str),
-    place: At,
+    place: InstancePosition,
     sent: Option<Attributes>,
     errors: FormErrors,
 ) -> Result<FenceInstancePage, PageError> {
@@ -194,9 +198,9 @@ async fn page(
 
 pub(super) async fn fence_instance(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path((cluster, node)): Path<(String, String)>,
-    Query(place): Query<At>,
+    Query(place): Query<InstancePosition>,
 ) -> Page {
     render(&page(&app, who, (&cluster, &node), place, None, FormErrors::default()).await?)
 }
@@ -216,10 +220,10 @@ pub(super) async fn edit_fence_instance(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let number = |name: &str| fields.number::<usize>(name, "the position").map(Option::unwrap_or_default);
-    let place = At { method: number("method")?, instance: number("instance")? };
+    let place = InstancePosition { method: number("method")?, instance: number("instance")? };
     let changes = attribute_changes(&fields);
     let name = NodeName(node.clone());
     let result = async {
@@ -243,7 +247,7 @@ pub(super) async fn edit_fence_instance(
         })
         .await
     };
-    let next = result.await.map(|done| Next::version(node_address(&cluster, &node), "Fence instance saved", done));
+    let next = result.await.map(|done| NextPage::version(node_address(&cluster, &node), "Fence instance saved", done));
     let sent = changes.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
     respond(&app, who, next, |who, errors| page(&app, who, (&cluster.name, &node), place, Some(sent), errors)).await
 }

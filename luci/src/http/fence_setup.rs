@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use axum::extract::{Query, State};
-use backend::app::conf::Current;
+use backend::app::conf::CurrentConf;
 use backend::app::setup::check_host_name;
-use backend::app::{App, AppError, FieldError, Who};
+use backend::app::{App, AppError, FieldError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::fencing::{self, PowerDevice};
 use management::setup::platforms::{NodePlatform, PLATFORMS, PlatformRow, add_defaults, proposal};
@@ -27,7 +27,7 @@ use super::fenced_nodes::{self, has_no_device};
 use super::forms::Fields;
 use super::pages::{Page, at, render};
 use super::parts::fence_plugs::{PlugForm, power_agents};
-use super::session::Posted;
+use super::session::PostedForm;
 use super::submit::respond;
 
 fn unfenced(conf: &Conf) -> impl Iterator<Item = &Node> {
@@ -63,7 +63,7 @@ fn names(conf: &Conf) -> Vec<shared::ids::NodeName> {
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     (choice, sent, plugs): (&Choice, Option<&Fields>, Option<PlugForm>),
     errors: FormErrors,
@@ -119,7 +119,12 @@ async fn page(
     })
 }
 
-pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster, Query(choice): Query<Choice>) -> Page {
+pub(super) async fn form(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(choice): Query<Choice>,
+) -> Page {
     render(&page(&app, who, &cluster, (&choice, None, None), FormErrors::default()).await?)
 }
 
@@ -176,7 +181,7 @@ fn boards(conf: &Conf, fields: &Fields) -> Result<Vec<PowerDevice>, AppError> {
 }
 
 /// The devices become the first method of their nodes, and the watchdog the last method of every node.
-fn edits(current: &Current, fields: &Fields, devices: &[PowerDevice]) -> Result<Vec<Edit>, AppError> {
+fn edits(current: &CurrentConf, fields: &Fields, devices: &[PowerDevice]) -> Result<Vec<Edit>, AppError> {
     let conf = current.loaded.conf.as_ref();
     let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
     let watchdog = (fields.checked("watchdog") && is_watchdog_free(conf)).then(Attributes::new);
@@ -193,7 +198,7 @@ async fn test_first(app: &App, working: &WorkingConf, devices: &[PowerDevice]) -
     problem.map_or(Ok(()), |text| Err(AppError::field(TEST, text)))
 }
 
-pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who, mut fields }: Posted) -> Page {
+pub(super) async fn save(State(app): State<App>, cluster: Cluster, PostedForm { who, mut fields }: PostedForm) -> Page {
     let working = known(&app, &who, &cluster.name).await?;
     let conf = &working.conf;
     let choice = Choice { nodes: fields.text("nodes").to_owned(), agent: fields.text("agent").to_owned() };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::extract::{Path, State};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::url::part;
 use procedures::fence_test::Depth;
@@ -19,15 +19,15 @@ use super::conf::frame;
 use super::consequences::failed_trials;
 use super::error::PageError;
 use super::pages::{Page, at, form_shell, go, render, snapshot};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 /// The page must also open while a node does not respond. The form is then checked when it is sent.
 const WAIT: Duration = Duration::from_secs(4);
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     node: &str,
     errors: FormErrors,
@@ -76,7 +76,7 @@ async fn page(
 
 pub(super) async fn fence_test(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
 ) -> Page {
@@ -87,7 +87,7 @@ pub(super) async fn run_fence_test(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let power = fields.checked("power");
     let result = match fields.name_error(&node).filter(|_| power) {
@@ -96,7 +96,7 @@ pub(super) async fn run_fence_test(
             app.prove_fencing(&who, &cluster, &[&node], if power { Depth::EveryMethod } else { Depth::Checks }).await
         }
     };
-    let next = result.map(|task| Next::task(&task));
+    let next = result.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, &node, errors)).await
 }
 
@@ -110,7 +110,7 @@ async fn due_nodes(app: &App, cluster: &Cluster) -> Result<Vec<String>, AppError
     Ok(nodes)
 }
 
-async fn all_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
+async fn all_page(app: &App, who: Principal, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
     let (nodes, conf) = (due_nodes(app, cluster).await?, app.known_conf(cluster.id).await?);
     let heading = Text::from(sentence!("Test the fencing of {nodes}", nodes = nodes.join(", ")));
     let mut paragraphs = vec![
@@ -141,7 +141,7 @@ async fn all_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) ->
     })
 }
 
-pub(super) async fn confirm_all(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn confirm_all(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     if due_nodes(&app, &cluster).await?.is_empty() {
         return go(&app, &who, &at(&cluster, "/fence-devices"), "warn", "No node has a fence method yet").await;
     }
@@ -149,7 +149,7 @@ pub(super) async fn confirm_all(State(app): State<App>, who: Who, cluster: Clust
 }
 
 /// Tests the nodes that the confirmation has named.
-pub(super) async fn test_all(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn test_all(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let named = fields.all("node");
     let nodes = app.repo.nodes_of(cluster.id).await?;
     let names: Vec<&str> =
@@ -159,5 +159,6 @@ pub(super) async fn test_all(State(app): State<App>, cluster: Cluster, Posted { 
         None if names.is_empty() => Err(AppError::Conflict("the form names no node; reload the page".into())),
         None => app.prove_fencing(&who, &cluster, &names, Depth::EveryMethod).await,
     };
-    respond(&app, who, result.map(|task| Next::task(&task)), |who, errors| all_page(&app, who, &cluster, errors)).await
+    respond(&app, who, result.map(|task| NextPage::task(&task)), |who, errors| all_page(&app, who, &cluster, errors))
+        .await
 }

@@ -1,7 +1,7 @@
 //! Selecting the nodes that a new fence device will fence, as part of the device form.
 
-use backend::app::conf::{Changed, Current};
-use backend::app::{App, AppError, Who};
+use backend::app::conf::{ChangeOutcome, CurrentConf};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::fencing::METHOD;
 use procedures::fence_test::Depth;
@@ -16,7 +16,7 @@ use views::fence_devices::FencedNode;
 use super::forms::Fields;
 use super::pages::at;
 use super::parts::fence_methods::todays_name;
-use super::submit::Next;
+use super::submit::NextPage;
 
 /// The nodes without a fence method other than the watchdog. If there is only one, a new form preselects it.
 pub(super) fn choices(conf: &Conf, sent: Option<&Fields>) -> Vec<FencedNode> {
@@ -40,7 +40,7 @@ pub(super) fn has_no_device(node: &Node) -> bool {
 
 /// A fence method with the new device for each selected node.
 pub(super) fn methods(
-    current: &Current,
+    current: &CurrentConf,
     device: &str,
     schema: Option<&AgentSchema>,
     fields: &Fields,
@@ -68,20 +68,20 @@ pub(super) fn methods(
 /// The page after fence devices were saved: their test, if they are in the active configuration.
 pub(super) async fn test(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     (nodes, depth): (&[String], Depth),
-    (what, done): (Sentence, Changed),
-) -> Next {
+    (what, done): (Sentence, ChangeOutcome),
+) -> NextPage {
     let list = at(cluster, "/fence-devices");
     if done.draft.is_some() || nodes.is_empty() {
-        return Next::version(list, what, done);
+        return NextPage::version(list, what, done);
     }
     // The devices are already saved, so a test that cannot start is a message, not a form error.
     match app.prove_fencing(who, cluster, &Vec::from_iter(nodes.iter().map(String::as_str)), depth).await {
-        Ok(task) => Next::task(&task),
+        Ok(task) => NextPage::task(&task),
         Err(error) => {
-            Next::message(list, sentence!("{what}. The test was not started: {error}", what, error = error.text()))
+            NextPage::message(list, sentence!("{what}. The test was not started: {error}", what, error = error.text()))
         }
     }
 }

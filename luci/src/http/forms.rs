@@ -8,7 +8,7 @@ use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use backend::app::AppError;
 use backend::app::clusters::NodeEntry;
-use backend::app::drafts::Base;
+use backend::app::drafts::EditBase;
 use backend::app::memory::tasks::PairSecret;
 use backend::repo::nodes::NewNode;
 use shared::ids::ConfVersion;
@@ -81,17 +81,17 @@ impl Fields {
     }
 
     /// The version that the page was based on, and the button that was clicked.
-    pub fn base(&self) -> Result<Base, AppError> {
+    pub fn base(&self) -> Result<EditBase, AppError> {
         let version = self.text("base").parse().map(ConfVersion);
         let version =
             version.map_err(|_| AppError::Conflict("the form has no version number; reload the page".into()))?;
-        Ok(Base { version, to_draft: self.text("save") == "draft" })
+        Ok(EditBase { version, to_draft: self.text("save") == "draft" })
     }
 
     /// Like `base`, for changes to a service's resources. Related changes should restart the service only once, so they
     /// are collected in a draft unless the user chose *Apply now*.
-    pub fn base_of_tree(&self) -> Result<Base, AppError> {
-        Ok(Base { to_draft: self.text("save") != "now", ..self.base()? })
+    pub fn base_of_tree(&self) -> Result<EditBase, AppError> {
+        Ok(EditBase { to_draft: self.text("save") != "now", ..self.base()? })
     }
 
     /// All fields except internal ones, to show the form again.

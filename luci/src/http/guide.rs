@@ -1,7 +1,7 @@
 //! The setup guide, from a new cluster to a fenced cluster with a running service.
 
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use views::guide::GuidePage;
 use views::head::HeadPanel;
@@ -9,7 +9,7 @@ use views::head::HeadPanel;
 use super::pages::{Page, cluster_shell, render, snapshot};
 use super::parts::guide::guide_of;
 
-pub(super) async fn guide(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn guide(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&GuidePage {
         head: HeadPanel::new(&cluster.name, &snapshot(&app, &cluster), &who),
         guide: guide_of(&app, &cluster).await?,

@@ -4,39 +4,39 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
-use backend::app::import::{Files, Format, Source, translate_pacemaker};
-use backend::app::{App, AppError, Who};
+use backend::app::import::{Files, Format, ImportHost, translate_pacemaker};
+use backend::app::{App, AppError, Principal};
 use imports::heartbeat::{self, Folder, HeartbeatFiles};
 use imports::pacemaker::{self, Input, PacemakerFiles};
 use imports::{Answers, Import};
 use shared::conf;
 use shared::ids::NodeName;
 use views::form_errors::FormErrors;
-use views::import::{Home, ImportPage, Read, SourceForm};
+use views::import::{HomeNode, ImportPage, ImportPreview, SourceForm};
 use views::node_row::NodeRowForm;
 
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, form_errors, render, render_refused, shell};
-use super::session::Posted;
+use super::session::PostedForm;
 
-pub(super) async fn heartbeat_form(State(app): State<App>, who: Who) -> Page {
+pub(super) async fn heartbeat_form(State(app): State<App>, who: Principal) -> Page {
     render(&empty_page(&app, who, Format::Heartbeat).await?)
 }
 
-pub(super) async fn pacemaker_form(State(app): State<App>, who: Who) -> Page {
+pub(super) async fn pacemaker_form(State(app): State<App>, who: Principal) -> Page {
     render(&empty_page(&app, who, Format::Pacemaker).await?)
 }
 
-pub(super) async fn heartbeat_submit(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn heartbeat_submit(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     Box::pin(submit(&app, empty_page(&app, who, Format::Heartbeat).await?, &fields)).await
 }
 
-pub(super) async fn pacemaker_submit(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn pacemaker_submit(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     Box::pin(submit(&app, empty_page(&app, who, Format::Pacemaker).await?, &fields)).await
 }
 
-async fn empty_page(app: &App, who: Who, format: Format) -> Result<ImportPage, PageError> {
+async fn empty_page(app: &App, who: Principal, format: Format) -> Result<ImportPage, PageError> {
     let shell = shell(app, who, format.title(), "clusters").await?;
     let files = sent_files(&Fields::default(), format);
     Ok(ImportPage { shell, files, source: SourceForm::default(), read: None, errors: FormErrors::default() })
@@ -76,7 +76,7 @@ fn rows(fields: &Fields, files: &Files) -> Vec<(String, NodeRowForm)> {
 }
 
 /// Home nodes that appear only in `haresources`, each with its selected row.
-fn homes(fields: &Fields, files: &Files) -> Vec<Home> {
+fn homes(fields: &Fields, files: &Files) -> Vec<HomeNode> {
     let Files::Heartbeat(files) = files else { return Vec::new() };
     let chosen = |old: &str| {
         let place =
@@ -84,20 +84,20 @@ fn homes(fields: &Fields, files: &Files) -> Vec<Home> {
         fields.text(&format!("home-{place}")).parse().ok()
     };
     let unknown = heartbeat::unknown_homes(&files.ha_cf, &files.haresources);
-    unknown.into_iter().map(|old| Home { row: chosen(&old), old }).collect()
+    unknown.into_iter().map(|old| HomeNode { row: chosen(&old), old }).collect()
 }
 
 /// The new names of old nodes, and the added nodes.
-fn node_changes(rows: &[(String, NodeRowForm)], homes: &[Home]) -> (BTreeMap<String, String>, Vec<NodeName>) {
+fn node_changes(rows: &[(String, NodeRowForm)], homes: &[HomeNode]) -> (BTreeMap<String, String>, Vec<NodeName>) {
     let (old, added): (Vec<_>, Vec<_>) = rows.iter().partition(|(old, _)| !old.is_empty());
     let renamed = old.into_iter().filter(|(old, row)| !row.name.is_empty() && row.name != *old);
     let renamed = renamed.map(|(old, row)| (old.to_lowercase(), row.name.clone()));
-    let named = |home: &Home| Some((home.old.clone(), rows.get(home.row?)?.1.name.clone()));
+    let named = |home: &HomeNode| Some((home.old.clone(), rows.get(home.row?)?.1.name.clone()));
     let added = added.into_iter().map(|(_, row)| NodeName::from(row.name.as_str()));
     (renamed.chain(homes.iter().filter_map(named)).collect(), added.collect())
 }
 
-async fn import(files: &Files, rows: &[(String, NodeRowForm)], homes: &[Home], answers: &Answers) -> Import {
+async fn import(files: &Files, rows: &[(String, NodeRowForm)], homes: &[HomeNode], answers: &Answers) -> Import {
     let (renamed, added) = node_changes(rows, homes);
     match files.clone() {
         Files::Heartbeat(files) => heartbeat::import_with(&Folder { renamed, added, ..files.into() }, answers),
@@ -107,7 +107,7 @@ async fn import(files: &Files, rows: &[(String, NodeRowForm)], homes: &[Home], a
     }
 }
 
-async fn preview(fields: &Fields, files: &Files) -> Read {
+async fn preview(fields: &Fields, files: &Files) -> ImportPreview {
     let rows = rows(fields, files);
     let homes = homes(fields, files);
     let answers = Answers(fields.prefixed("answer-").into_iter().collect());
@@ -115,7 +115,7 @@ async fn preview(fields: &Fields, files: &Files) -> Read {
     let conf = import.document.as_ref().map(conf::Document::print);
     let named = || conf::load_view(conf.as_deref()?).map(|conf| conf.name.to_string());
     let name = fields.optional("name").or_else(named).unwrap_or_default();
-    Read {
+    ImportPreview {
         import,
         conf,
         rest: fields.checked("rest"),
@@ -130,7 +130,7 @@ async fn preview(fields: &Fields, files: &Files) -> Read {
 /// The first submission gets the fingerprint of the node; the second one confirms it and reads the files.
 async fn query_node(app: &App, fields: &Fields, page: &mut ImportPage) -> Result<(), AppError> {
     let port = fields.number("port", "the port")?.unwrap_or(management::wire::api::PORT);
-    let source = Source { host: page.source.host.clone(), port };
+    let source = ImportHost { host: page.source.host.clone(), port };
     let Some(fingerprint) = &page.source.fingerprint else {
         page.source.fingerprint = Some(app.source_fingerprint(&source).await?);
         return Ok(());

@@ -13,7 +13,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use backend::app::logs::LogChoice;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::language;
 use backend::repo::clusters::Cluster;
 use backend::repo::events::EventFilter;
@@ -37,7 +37,7 @@ use views::usage::UsagePanel;
 use super::error::PageError;
 use super::pages::{known_conf, request_flash, snapshot};
 use super::parts::checks::checks_panel;
-use super::parts::clusters::Asked;
+use super::parts::clusters::ClustersQuery;
 use super::parts::fence_tests::standings_panel;
 use super::parts::lists::{list, moves_panel, sources};
 use super::parts::logs::logs_panel;
@@ -48,7 +48,7 @@ use super::parts::overview::{
 use super::parts::services::containers_card;
 use super::parts::storage::storage_panel;
 use super::resources::balancer::balancer_now;
-use super::side::{Side, Sides};
+use super::side::{MenuCache, MenuData};
 
 /// Changes within this time are combined into one update.
 const SETTLE: Duration = Duration::from_millis(40);
@@ -63,7 +63,7 @@ const FOLLOWED: &str = "1";
 
 /// The parts that a page subscribes to.
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Wanted {
+pub(super) struct Subscription {
     #[serde(default)]
     panels: String,
     /// The active menu entry.
@@ -101,13 +101,13 @@ pub(super) struct Wanted {
 }
 
 #[derive(Debug, Serialize)]
-struct Told<'a> {
+struct PanelUpdate<'a> {
     id: &'a str,
     html: &'a str,
 }
 
 /// A part of a page.
-enum Part {
+enum PagePart {
     /// HTML of an element, by element ID.
     Drawn { id: String, html: String },
     /// A list, whose rows are sent one by one.
@@ -116,14 +116,14 @@ enum Part {
     Matrix { cluster: String, snapshot: Snapshot, conf: Option<Arc<Conf>>, history: History },
 }
 
-type Parts = Vec<Part>;
+type PageParts = Vec<PagePart>;
 
 pub(super) async fn cluster_stream(
     State(app): State<App>,
-    Extension(sides): Extension<Sides>,
-    who: Who,
+    Extension(sides): Extension<MenuCache>,
+    who: Principal,
     cluster: Cluster,
-    Query(wanted): Query<Wanted>,
+    Query(wanted): Query<Subscription>,
     headers: HeaderMap,
 ) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, PageError> {
     let changes = app.watchers.subscribe(cluster.id);
@@ -134,7 +134,7 @@ pub(super) async fn cluster_stream(
     let shown = wanted.matrix.filter(|_| !headers.contains_key("last-event-id"));
     let is_polled = ["storage", "logs", "containers"].iter().any(|panel| wanted.panels.contains(panel));
     let every = if wanted.balancer.is_some() || is_polled { COUNTERS } else { AT_LEAST };
-    Ok(stream(app, sides, who, menu, changes, Opened { shown, every }, move |who| {
+    Ok(stream(app, sides, who, menu, changes, StreamOptions { shown, every }, move |who| {
         let (app, cluster, wanted) = (drawing.clone(), cluster.clone(), wanted.clone());
         async move { cluster_parts(&app, &who, &cluster, &wanted).await }
     }))
@@ -151,15 +151,15 @@ pub(super) struct Menu {
 
 pub(super) async fn home_stream(
     State(app): State<App>,
-    Extension(sides): Extension<Sides>,
-    who: Who,
+    Extension(sides): Extension<MenuCache>,
+    who: Principal,
     Query(menu): Query<Menu>,
-    Query(asked): Query<Asked>,
+    Query(asked): Query<ClustersQuery>,
 ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
     let changes = app.watchers.subscribe_any();
     let drawing = app.clone();
     let tab = menu.tab.clone();
-    stream(app, sides, who, menu, changes, Opened::default(), move |who| {
+    stream(app, sides, who, menu, changes, StreamOptions::default(), move |who| {
         let (app, tab, asked) = (drawing.clone(), tab.clone(), asked.clone());
         async move {
             let html = match tab.as_str() {
@@ -170,38 +170,43 @@ pub(super) async fn home_stream(
                 }
                 _ => return Ok(Vec::new()),
             };
-            Ok(vec![Part::Drawn { id: format!("panel-{tab}"), html }])
+            Ok(vec![PagePart::Drawn { id: format!("panel-{tab}"), html }])
         }
     })
 }
 
 pub(super) async fn task_stream(
     State(app): State<App>,
-    Extension(sides): Extension<Sides>,
-    who: Who,
+    Extension(sides): Extension<MenuCache>,
+    who: Principal,
     Path(id): Path<String>,
 ) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, PageError> {
     let changes = app.watchers.subscribe_any();
     let drawing = app.clone();
     let here = crate::http::parts::tasks::cluster_of(&app, &id).await?.map(|cluster| cluster.name);
-    Ok(stream(app, sides, who, Menu { tab: "tasks".into(), here }, changes, Opened::default(), move |who| {
+    Ok(stream(app, sides, who, Menu { tab: "tasks".into(), here }, changes, StreamOptions::default(), move |who| {
         let (app, id) = (drawing.clone(), id.clone());
         async move {
             let html = crate::http::parts::tasks::task_panel(&app, &who, &id).await?.render()?;
-            Ok(vec![Part::Drawn { id: "panel-task".to_owned(), html }])
+            Ok(vec![PagePart::Drawn { id: "panel-task".to_owned(), html }])
         }
     }))
 }
 
 /// Renders the subscribed parts of a cluster.
-async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted) -> Result<Parts, PageError> {
+async fn cluster_parts(
+    app: &App,
+    who: &Principal,
+    cluster: &Cluster,
+    wanted: &Subscription,
+) -> Result<PageParts, PageError> {
     let snapshot = snapshot(app, cluster);
     let mut parts = Vec::new();
     if let Some(id) = &wanted.request
         && let Some(request) = app.repo.request(id).await?.filter(|request| request.cluster == cluster.id)
     {
         let html = FlashPanel { flash: request_flash(&request) }.render()?;
-        parts.push(Part::Drawn { id: "panel-flash".to_owned(), html });
+        parts.push(PagePart::Drawn { id: "panel-flash".to_owned(), html });
     }
     for panel in wanted.panels.split(',') {
         let html = match panel {
@@ -210,7 +215,12 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             "matrix" => {
                 let conf = known_conf(app, cluster).await?;
                 let history = history(app, cluster, &snapshot).await?;
-                parts.push(Part::Matrix { cluster: cluster.name.clone(), snapshot: snapshot.clone(), conf, history });
+                parts.push(PagePart::Matrix {
+                    cluster: cluster.name.clone(),
+                    snapshot: snapshot.clone(),
+                    conf,
+                    history,
+                });
                 continue;
             }
             "watchdog" => crate::http::parts::watchdog::drawn_panel(app, cluster).await?,
@@ -236,7 +246,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             "node" => match &wanted.node {
                 Some(node) => {
                     let panel = crate::http::parts::nodes::node_panel(app, who, cluster, node, &snapshot).await?;
-                    parts.push(Part::Drawn { id: "panel-system".to_owned(), html: panel.system().render()? });
+                    parts.push(PagePart::Drawn { id: "panel-system".to_owned(), html: panel.system().render()? });
                     panel.render()?
                 }
                 None => continue,
@@ -263,7 +273,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 let Some(service) = &wanted.service else { continue };
                 for part in crate::http::parts::services::resource_states(app, cluster, service, &snapshot).await? {
                     let html = part.render()?;
-                    parts.push(Part::Drawn { id: part.id, html });
+                    parts.push(PagePart::Drawn { id: part.id, html });
                 }
                 continue;
             }
@@ -280,49 +290,59 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 Some(service) => {
                     let panel =
                         crate::http::parts::services::service_panel(app, who, cluster, service, &snapshot).await?;
-                    parts.push(Part::Drawn { id: "panel-requests".to_owned(), html: panel.requests.render()? });
-                    parts.push(Part::Drawn { id: "panel-status".to_owned(), html: panel.cards().render()? });
+                    parts.push(PagePart::Drawn { id: "panel-requests".to_owned(), html: panel.requests.render()? });
+                    parts.push(PagePart::Drawn { id: "panel-status".to_owned(), html: panel.cards().render()? });
                     let html = crate::http::parts::services::uptime_panel(app, cluster, service).await?.render()?;
-                    parts.push(Part::Drawn { id: "panel-uptime".to_owned(), html });
+                    parts.push(PagePart::Drawn { id: "panel-uptime".to_owned(), html });
                     panel.render()?
                 }
                 None => continue,
             },
             _ => continue,
         };
-        parts.push(Part::Drawn { id: format!("panel-{panel}"), html });
+        parts.push(PagePart::Drawn { id: format!("panel-{panel}"), html });
     }
     Ok(parts)
 }
 
 /// The list of the page's tab, or the nodes and the services of its failover domain.
-async fn list_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted) -> Result<Parts, PageError> {
+async fn list_parts(
+    app: &App,
+    who: &Principal,
+    cluster: &Cluster,
+    wanted: &Subscription,
+) -> Result<PageParts, PageError> {
     if wanted.domain.is_empty() {
-        return Ok(vec![Part::List(list(app, who, cluster, &wanted.tab, &wanted.tag).await?)]);
+        return Ok(vec![PagePart::List(list(app, who, cluster, &wanted.tab, &wanted.tag).await?)]);
     }
     let snapshot = snapshot(app, cluster);
     let sources = sources(app, who, cluster, &snapshot).await?;
-    let mut parts = vec![Part::List(services_of(&sources, &wanted.domain))];
+    let mut parts = vec![PagePart::List(services_of(&sources, &wanted.domain))];
     if let Some(order) = OrderPanel::new(&sources, &wanted.domain) {
-        parts.push(Part::Drawn { id: "panel-order".to_owned(), html: order.render()? });
+        parts.push(PagePart::Drawn { id: "panel-order".to_owned(), html: order.render()? });
     }
     Ok(parts)
 }
 
 /// The counters of a load balancer. Its form is not redrawn, because the user may be filling it in.
-async fn balancer_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted) -> Result<Parts, PageError> {
+async fn balancer_parts(
+    app: &App,
+    who: &Principal,
+    cluster: &Cluster,
+    wanted: &Subscription,
+) -> Result<PageParts, PageError> {
     let (Some(service), Some(name)) = (&wanted.service, &wanted.balancer) else { return Ok(Vec::new()) };
     let now = balancer_now(app, who, cluster, &ServiceName::parse(service), name).await?;
     let Some(now) = now else { return Ok(Vec::new()) };
-    let mut parts = vec![Part::Drawn { id: "balancer".to_owned(), html: now.summary.render()? }];
+    let mut parts = vec![PagePart::Drawn { id: "balancer".to_owned(), html: now.summary.render()? }];
     for line in now.lines() {
         let server = now.server(&line);
-        parts.push(Part::Drawn { html: server.render()?, id: server.id });
+        parts.push(PagePart::Drawn { html: server.render()?, id: server.id });
     }
     Ok(parts)
 }
 
-fn filter(wanted: &Wanted) -> EventFilter {
+fn filter(wanted: &Subscription) -> EventFilter {
     let subject = match (&wanted.node, &wanted.service) {
         (Some(node), _) => Some(("node", node.clone())),
         (None, Some(service)) => Some(("service", service.clone())),
@@ -332,14 +352,14 @@ fn filter(wanted: &Wanted) -> EventFilter {
 }
 
 /// Page parameters of a stream.
-struct Opened {
+struct StreamOptions {
     /// Digest of the matrix that the page was loaded with, until it has been compared.
     shown: Option<u64>,
     /// The page is redrawn at least this often.
     every: Duration,
 }
 
-impl Default for Opened {
+impl Default for StreamOptions {
     fn default() -> Self {
         Self { shown: None, every: AT_LEAST }
     }
@@ -348,8 +368,8 @@ impl Default for Opened {
 /// State of one stream: the user, and what was sent.
 struct Reader<T> {
     app: App,
-    sides: Sides,
-    who: Who,
+    sides: MenuCache,
+    who: Principal,
     menu: Menu,
     changes: watch::Receiver<T>,
     any: watch::Receiver<u64>,
@@ -357,11 +377,11 @@ struct Reader<T> {
     /// When the user's permissions were last checked, and when the page was last redrawn.
     checked: Instant,
     drawn: Option<Instant>,
-    side: Option<Arc<Side>>,
+    side: Option<Arc<MenuData>>,
     /// Digests of the last sent parts, by element ID. Storing the parts themselves would need memory for every open
     /// page.
     told: BTreeMap<String, u64>,
-    opened: Opened,
+    opened: StreamOptions,
 }
 
 impl<T> Reader<T> {
@@ -385,10 +405,10 @@ impl<T> Reader<T> {
 
     /// The parts to send now. The menu depends on all clusters; other parts are rendered only when their data has
     /// changed.
-    async fn parts<F, W>(&mut self, render: &F) -> Result<Parts, PageError>
+    async fn parts<F, W>(&mut self, render: &F) -> Result<PageParts, PageError>
     where
-        F: Fn(Who) -> W,
-        W: Future<Output = Result<Parts, PageError>>,
+        F: Fn(Principal) -> W,
+        W: Future<Output = Result<PageParts, PageError>>,
     {
         let due = self.drawn.is_none_or(|drawn| drawn.elapsed() >= self.opened.every);
         let whole = due || self.changes.has_changed().unwrap_or(true);
@@ -402,7 +422,7 @@ impl<T> Reader<T> {
         let side = self.sides.after(&self.app, change).await?;
         if !self.side.as_ref().is_some_and(|before| Arc::ptr_eq(before, &side)) {
             let panel = side.panel(&self.who, &self.menu.tab, self.menu.here.as_deref());
-            parts.push(Part::Drawn { id: "panel-side".to_owned(), html: panel.render()? });
+            parts.push(PagePart::Drawn { id: "panel-side".to_owned(), html: panel.render()? });
             self.side = Some(side);
         }
         Ok(parts)
@@ -414,19 +434,19 @@ impl<T> Reader<T> {
     }
 
     /// New parts as page elements, by element ID.
-    fn news(&mut self, parts: Parts) -> Result<Vec<(String, String)>, askama::Error> {
+    fn news(&mut self, parts: PageParts) -> Result<Vec<(String, String)>, askama::Error> {
         let mut news = Vec::new();
         for part in parts {
             match part {
-                Part::Drawn { id, html } => {
+                PagePart::Drawn { id, html } => {
                     let mut hasher = DefaultHasher::new();
                     html.hash(&mut hasher);
                     if self.is_new(&id, hasher.finish()) {
                         news.push((id, html));
                     }
                 }
-                Part::List(list) => self.news_of_list(&list, &mut news)?,
-                Part::Matrix { cluster, snapshot, conf, history } => {
+                PagePart::List(list) => self.news_of_list(&list, &mut news)?,
+                PagePart::Matrix { cluster, snapshot, conf, history } => {
                     let matrix =
                         MatrixPanel::new(&cluster, &snapshot, conf.as_deref(), &self.who).with_history(&history);
                     self.news_of_matrix(&matrix, &mut news)?;
@@ -490,17 +510,17 @@ impl<T> Reader<T> {
 /// Sends changed parts until luci stops or the session ends.
 fn stream<T, F, W>(
     app: App,
-    sides: Sides,
-    who: Who,
+    sides: MenuCache,
+    who: Principal,
     menu: Menu,
     changes: watch::Receiver<T>,
-    opened: Opened,
+    opened: StreamOptions,
     render: F,
 ) -> Sse<impl Stream<Item = Result<Event, Infallible>>>
 where
     T: Send + Sync + 'static,
-    F: Fn(Who) -> W + Send + Sync + 'static,
-    W: Future<Output = Result<Parts, PageError>> + Send,
+    F: Fn(Principal) -> W + Send + Sync + 'static,
+    W: Future<Output = Result<PageParts, PageError>> + Send,
 {
     let (sender, receiver) = mpsc::channel::<Result<Event, Infallible>>(8);
     let background = app.background.clone();
@@ -535,7 +555,7 @@ where
                 }
             };
             for (id, html) in news {
-                let Ok(text) = serde_json::to_string(&Told { id: &id, html: &html }) else { continue };
+                let Ok(text) = serde_json::to_string(&PanelUpdate { id: &id, html: &html }) else { continue };
                 let event = Event::default().id(FOLLOWED).event("panel").data(text);
                 if sender.send(Ok(event)).await.is_err() {
                     return;

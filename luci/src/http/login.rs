@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum_extra::extract::CookieJar;
 use backend::app::login::{Login, NewSession};
 use backend::app::{App, AppError};
-use backend::repo::sessions::Origin;
+use backend::repo::sessions::SessionOrigin;
 use backend::tokens;
 use serde::Deserialize;
 use shared::sentence::Text;
@@ -13,10 +13,10 @@ use views::login::{LoginCodePage, LoginPage, SetupPage};
 
 use super::error::PageError;
 use super::pages::{form_errors, render, render_refused};
-use super::session::{Entry, EntryPosted, Posted, SESSION_COOKIE, STEP_COOKIE, cookie, gone};
+use super::session::{AnonymousSession, EntryPosted, PostedForm, SESSION_COOKIE, STEP_COOKIE, cookie, gone};
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Next {
+pub(super) struct RedirectQuery {
     #[serde(default)]
     next: String,
 }
@@ -30,8 +30,8 @@ pub fn local(next: &str) -> &str {
 
 pub(super) async fn login_form(
     State(app): State<App>,
-    entry: Entry,
-    Query(next): Query<Next>,
+    entry: AnonymousSession,
+    Query(next): Query<RedirectQuery>,
 ) -> Result<Response, PageError> {
     let page = LoginPage {
         csrf: entry.token,
@@ -45,7 +45,7 @@ pub(super) async fn login_form(
 
 pub(super) async fn login(State(app): State<App>, posted: EntryPosted) -> Result<Response, PageError> {
     let EntryPosted { fields, address, browser, token } = posted;
-    let from = Origin { address: &address, browser: &browser };
+    let from = SessionOrigin { address: &address, browser: &browser };
     let name = fields.text("name").to_owned();
     let next = local(fields.text("next")).to_owned();
     match app.login(&name, fields.raw("password").to_owned(), from).await {
@@ -73,7 +73,7 @@ pub(super) async fn login_code(
     posted: EntryPosted,
 ) -> Result<Response, PageError> {
     let EntryPosted { fields, address, browser, token } = posted;
-    let from = Origin { address: &address, browser: &browser };
+    let from = SessionOrigin { address: &address, browser: &browser };
     let next = local(fields.text("next")).to_owned();
     let step = jar.get(STEP_COOKIE).map(|cookie| cookie.value().to_owned()).unwrap_or_default();
     match app.login_with_code(&step, fields.text("code"), from).await {
@@ -95,7 +95,7 @@ fn enter(session: NewSession, next: &str) -> Response {
     (jar, Redirect::to(next)).into_response()
 }
 
-pub(super) async fn logout(State(app): State<App>, posted: Posted) -> Result<Response, PageError> {
+pub(super) async fn logout(State(app): State<App>, posted: PostedForm) -> Result<Response, PageError> {
     app.logout(&posted.who).await?;
     let jar = CookieJar::new().add(gone(SESSION_COOKIE));
     Ok((jar, Redirect::to("/login")).into_response())
@@ -109,7 +109,7 @@ pub(super) struct SetupLink {
 
 pub(super) async fn setup_form(
     State(app): State<App>,
-    entry: Entry,
+    entry: AnonymousSession,
     Query(link): Query<SetupLink>,
 ) -> Result<Response, PageError> {
     if !app.repo.is_setup_link(&tokens::hash(&link.token)).await? {
@@ -122,7 +122,7 @@ pub(super) async fn setup_form(
 
 pub(super) async fn setup(State(app): State<App>, posted: EntryPosted) -> Result<Response, PageError> {
     let EntryPosted { fields, address, browser, token: csrf } = posted;
-    let from = Origin { address: &address, browser: &browser };
+    let from = SessionOrigin { address: &address, browser: &browser };
     let token = fields.text("token").to_owned();
     let name = fields.text("name").to_owned();
     let password = fields.raw("password").to_owned();

@@ -2,7 +2,7 @@
 
 use axum::extract::{Query, State};
 use backend::app::logs::LogChoice;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use views::form_errors::FormErrors;
 use views::head::HeadPanel;
@@ -11,9 +11,14 @@ use views::logs::{BundlePage, LogsPage, parameters};
 use super::error::PageError;
 use super::pages::{Page, cluster_shell, form_errors, known_conf, render, render_refused, snapshot};
 use super::parts::logs::{logs_panel, saved};
-use super::session::Posted;
+use super::session::PostedForm;
 
-pub(super) async fn logs(State(app): State<App>, who: Who, cluster: Cluster, Query(choice): Query<LogChoice>) -> Page {
+pub(super) async fn logs(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(choice): Query<LogChoice>,
+) -> Page {
     let (logs, errors) = match logs_panel(&app, &cluster, &choice).await {
         Ok(panel) => (Some(panel), FormErrors::default()),
         Err(error) => (None, form_errors(error)?),
@@ -35,7 +40,7 @@ pub(super) async fn logs(State(app): State<App>, who: Who, cluster: Cluster, Que
 
 async fn bundle_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     (since, until): (&str, &str),
     errors: FormErrors,
@@ -54,14 +59,14 @@ async fn bundle_page(
 
 pub(super) async fn bundle_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Query(choice): Query<LogChoice>,
 ) -> Page {
     render(&bundle_page(&app, who, &cluster, (&choice.since, &choice.until), FormErrors::default()).await?)
 }
 
-pub(super) async fn bundle(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn bundle(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let (since, until) = (fields.text("since"), fields.text("until"));
     match app.support_bundle(&who, &cluster, since, until).await {
         Ok(archive) => Ok(saved(archive)),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 use backend::app::maintenance::{Maintenance, failure};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::nodes::Node;
 use futures_util::future::join_all;
@@ -20,8 +20,8 @@ use super::conf::frame;
 use super::consequences::consequences;
 use super::error::PageError;
 use super::pages::{Page, at, render, snapshot};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 /// The form must also open while a node does not respond.
 const WAIT: Duration = Duration::from_secs(3);
@@ -51,7 +51,7 @@ async fn line(
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     sent: Option<&Maintenance>,
     errors: FormErrors,
@@ -67,18 +67,18 @@ async fn page(
     Ok(MaintenancePage { shell, head, root: at(cluster, ""), open, problem, nodes, update, reboot, errors })
 }
 
-pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&page(&app, who, &cluster, None, FormErrors::default()).await?)
 }
 
-pub(super) async fn start(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn start(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let nodes = fields.all("node").into_iter().map(NodeName).collect();
     let wish = Maintenance { nodes, update: fields.checked("update"), reboot: fields.checked("reboot") };
-    let next = app.begin_maintenance(&who, &cluster, &wish).await.map(|task| Next::task(&task));
+    let next = app.begin_maintenance(&who, &cluster, &wish).await.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, Some(&wish), errors)).await
 }
 
-pub(super) async fn stop(State(app): State<App>, Path(id): Path<String>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn stop(State(app): State<App>, Path(id): Path<String>, PostedForm { who, .. }: PostedForm) -> Page {
     app.stop_maintenance(&who, &id).await?;
     Ok(Redirect::to(&format!("/tasks/{id}")).into_response())
 }

@@ -1,7 +1,7 @@
 //! The managers that are paired with the nodes, and the form that revokes one.
 
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use views::form_errors::FormErrors;
 use views::managers::ManagersPage;
@@ -9,9 +9,9 @@ use views::managers::ManagersPage;
 use super::conf::frame;
 use super::error::PageError;
 use super::pages::{Page, at, form_errors, render, render_refused};
-use super::session::Posted;
+use super::session::PostedForm;
 
-async fn page(app: &App, who: Who, cluster: &Cluster) -> Result<ManagersPage, PageError> {
+async fn page(app: &App, who: Principal, cluster: &Cluster) -> Result<ManagersPage, PageError> {
     let ((shell, head), pairings) = (frame(app, who, cluster, "nodes").await?, app.managers(cluster).await?);
     Ok(ManagersPage {
         shell,
@@ -23,11 +23,11 @@ async fn page(app: &App, who: Who, cluster: &Cluster) -> Result<ManagersPage, Pa
     })
 }
 
-pub(super) async fn list(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn list(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&page(&app, who, &cluster).await?)
 }
 
-pub(super) async fn revoke(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn revoke(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let revoked = Box::pin(app.revoke_manager(&who, &cluster, fields.text("fingerprint"))).await;
     let page = page(&app, who, &cluster).await?;
     match revoked {

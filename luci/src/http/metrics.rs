@@ -3,15 +3,15 @@
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::clock;
 use management::formats::openmetrics::CONTENT_TYPE;
 
 use super::api::problem::ApiError;
 use super::pages::snapshot;
-use crate::metrics::{Observed, render};
+use crate::metrics::{MetricsInput, render};
 
-pub(super) async fn metrics(State(app): State<App>, who: Who) -> Result<Response, ApiError> {
+pub(super) async fn metrics(State(app): State<App>, who: Principal) -> Result<Response, ApiError> {
     let mut known = Vec::new();
     for cluster in app.repo.clusters().await? {
         if who.access.on(cluster.id).is_none() {
@@ -25,9 +25,9 @@ pub(super) async fn metrics(State(app): State<App>, who: Who) -> Result<Response
     }
     // The text of a large site has tens of megabytes.
     let text = tokio::task::spawn_blocking(move || {
-        let observed: Vec<Observed<'_>> = known
+        let observed: Vec<MetricsInput<'_>> = known
             .iter()
-            .map(|(snapshot, cluster, conf, standings, incidents, checks)| Observed {
+            .map(|(snapshot, cluster, conf, standings, incidents, checks)| MetricsInput {
                 name: &cluster.name,
                 snapshot,
                 conf: conf.as_deref(),

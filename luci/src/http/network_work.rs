@@ -1,7 +1,7 @@
 //! Planned work on the network: its state, and the form that begins or ends it.
 
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use procedures::network_work::effect;
 use views::form_errors::FormErrors;
@@ -10,12 +10,12 @@ use views::network_work::NetworkWorkPage;
 use super::conf::frame;
 use super::error::PageError;
 use super::pages::{Page, at, known_conf, render};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     sent: Option<(&str, &str)>,
     errors: FormErrors,
@@ -37,12 +37,12 @@ async fn page(
     })
 }
 
-pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&page(&app, who, &cluster, None, FormErrors::default()).await?)
 }
 
-pub(super) async fn set(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn set(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let times = (!fields.checked("end")).then(|| (fields.text("interruption"), fields.text("duration")));
-    let next = Box::pin(app.set_network_work(&who, &cluster, times)).await.map(|task| Next::task(&task));
+    let next = Box::pin(app.set_network_work(&who, &cluster, times)).await.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, times, errors)).await
 }

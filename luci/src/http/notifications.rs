@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, Query, State};
 use backend::app::notifications::NewChannel;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::ids::{ChannelId, NoticeId};
 use backend::repo::clusters::Cluster;
 use backend::repo::notifications::{Format, Mail, Security, Severity, Target, Webhook};
@@ -15,19 +15,19 @@ use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, go, render, shell};
 use super::parts::notifications::notifications_panel;
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 const PAGE: &str = "/notifications";
 
-pub(super) async fn notifications(State(app): State<App>, who: Who) -> Page {
+pub(super) async fn notifications(State(app): State<App>, who: Principal) -> Page {
     let panel = notifications_panel(&app, &who).await?;
     render(&NotificationsPage { panel, shell: shell(&app, who, "Notifications", "notifications").await? })
 }
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     id: Option<ChannelId>,
     channel: NewChannel,
     errors: FormErrors,
@@ -38,12 +38,12 @@ async fn page(
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct ChannelKindQuery {
     #[serde(default)]
     kind: String,
 }
 
-pub(super) async fn add_form(State(app): State<App>, who: Who, Query(asked): Query<Asked>) -> Page {
+pub(super) async fn add_form(State(app): State<App>, who: Principal, Query(asked): Query<ChannelKindQuery>) -> Page {
     let target = match asked.kind.as_str() {
         "webhook" => Target::Webhook(Webhook::default()),
         _ => Target::Mail(Mail { port: 587, ..Mail::default() }),
@@ -52,7 +52,7 @@ pub(super) async fn add_form(State(app): State<App>, who: Who, Query(asked): Que
     render(&page(&app, who, None, channel, FormErrors::default()).await?)
 }
 
-pub(super) async fn channel(State(app): State<App>, who: Who, Path(id): Path<i64>) -> Page {
+pub(super) async fn channel(State(app): State<App>, who: Principal, Path(id): Path<i64>) -> Page {
     let channel = app.channel(ChannelId(id)).await?;
     let cluster = match channel.cluster {
         Some(cluster) => app.repo.cluster(cluster).await?.map(|cluster| cluster.name),
@@ -96,38 +96,46 @@ fn sent_channel(fields: &Fields) -> NewChannel {
     NewChannel { name: text("name"), target, cluster: fields.optional("cluster"), severity }
 }
 
-async fn store(app: &App, who: Who, id: Option<ChannelId>, fields: &Fields) -> Page {
+async fn store(app: &App, who: Principal, id: Option<ChannelId>, fields: &Fields) -> Page {
     let sent = sent_channel(fields);
     let stored = app.set_channel(&who, id, sent.clone()).await;
     let next = stored
-        .map(|_| Next::message(PAGE, sentence!("{name} saved. Send a test message to check it", name = sent.name)));
+        .map(|_| NextPage::message(PAGE, sentence!("{name} saved. Send a test message to check it", name = sent.name)));
     respond(app, who, next, |who, errors| page(app, who, id, sent, errors)).await
 }
 
-pub(super) async fn add(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn add(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     store(&app, who, None, &fields).await
 }
 
-pub(super) async fn change(State(app): State<App>, Path(id): Path<i64>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn change(
+    State(app): State<App>,
+    Path(id): Path<i64>,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     store(&app, who, Some(ChannelId(id)), &fields).await
 }
 
-pub(super) async fn test(State(app): State<App>, Path(id): Path<i64>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn test(State(app): State<App>, Path(id): Path<i64>, PostedForm { who, .. }: PostedForm) -> Page {
     app.test_channel(&who, ChannelId(id)).await?;
     go(&app, &who, PAGE, "ok", "Sending a test message. Its result appears below").await
 }
 
-pub(super) async fn remove(State(app): State<App>, Path(id): Path<i64>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn remove(State(app): State<App>, Path(id): Path<i64>, PostedForm { who, .. }: PostedForm) -> Page {
     let name = app.remove_channel(&who, ChannelId(id)).await?;
     go(&app, &who, PAGE, "ok", sentence!("{name} was removed", name)).await
 }
 
-pub(super) async fn resend(State(app): State<App>, Path(id): Path<i64>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn resend(State(app): State<App>, Path(id): Path<i64>, PostedForm { who, .. }: PostedForm) -> Page {
     app.resend_notice(&who, NoticeId(id)).await?;
     go(&app, &who, PAGE, "ok", "Sending the message again").await
 }
 
-pub(super) async fn planned_work(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn planned_work(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     let hours = fields.number("hours", "the duration")?;
     let hours = hours.ok_or_else(|| AppError::field("hours", "a duration is required"))?;
     app.set_planned_work(&who, &cluster, hours).await?;

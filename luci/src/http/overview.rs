@@ -1,7 +1,7 @@
 //! The overview page of a cluster: which service runs on which node, and why.
 
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::clock;
 use backend::repo::clusters::Cluster;
 use backend::repo::events::EventFilter;
@@ -17,7 +17,7 @@ use super::parts::overview::{
 /// Versions that are searched for the last two that a node has accepted.
 const VERSIONS: i64 = 5;
 
-pub(super) async fn overview(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn overview(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     app.refresh_health(&cluster).await?;
     let snapshot = snapshot(&app, &cluster);
     let conf = known_conf(&app, &cluster).await?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use askama::Template;
 use axum::http::header;
 use axum::response::{Html, IntoResponse, Redirect, Response};
-use backend::app::{App, AppError, Who, errors_of};
+use backend::app::{App, AppError, Principal, errors_of};
 use backend::repo::clusters::Cluster;
 use backend::repo::requests::{RequestState, StoredRequest};
 use backend::url::{encode, part};
@@ -20,7 +20,7 @@ use views::named::bare;
 use views::{Flash, Shell};
 
 use super::error::PageError;
-use super::side::Side;
+use super::side::MenuData;
 
 /// Return type of page handlers.
 pub(super) type Page = Result<Response, PageError>;
@@ -37,13 +37,13 @@ pub(super) fn render_refused(page: &impl Template) -> Page {
 
 async fn frame(
     app: &App,
-    who: Who,
+    who: Principal,
     title: impl Into<Text>,
     tab: &'static str,
     here: Option<&str>,
     mut live: String,
 ) -> Result<Shell, PageError> {
-    let side = Side::read(app).await?.panel(&who, tab, here);
+    let side = MenuData::read(app).await?.panel(&who, tab, here);
     let flash = match who.session() {
         Some(session) => app.repo.take_flash(session).await?,
         None => None,
@@ -59,14 +59,19 @@ async fn frame(
 }
 
 /// The frame of a page; its menu updates live.
-pub(super) async fn shell(app: &App, who: Who, title: impl Into<Text>, tab: &'static str) -> Result<Shell, PageError> {
+pub(super) async fn shell(
+    app: &App,
+    who: Principal,
+    title: impl Into<Text>,
+    tab: &'static str,
+) -> Result<Shell, PageError> {
     frame(app, who, title, tab, None, format!("/events-stream?tab={tab}")).await
 }
 
 /// The frame of a cluster page; its parts update live.
 pub(super) async fn cluster_shell(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     tab: &'static str,
     panels: &str,
@@ -80,7 +85,7 @@ pub(super) async fn cluster_shell(
 /// The frame of a form or a confirmation about a part of a cluster: the cluster's menu stays.
 pub(super) async fn form_shell(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     title: impl Into<Text>,
     tab: &'static str,
@@ -100,16 +105,16 @@ pub(super) async fn known_conf(app: &App, cluster: &Cluster) -> Result<Option<Ar
 }
 
 /// Redirects to a page and shows a message there.
-pub(super) async fn go(app: &App, who: &Who, to: &str, kind: &str, text: impl Into<Text>) -> Page {
+pub(super) async fn go(app: &App, who: &Principal, to: &str, kind: &str, text: impl Into<Text>) -> Page {
     show(app, who, to, Flash { kind: kind.to_owned(), text: text.into(), request: None }).await
 }
 
 /// Redirects to a page whose message follows a request to its end.
-pub(super) async fn follow(app: &App, who: &Who, to: &str, request: &StoredRequest) -> Page {
+pub(super) async fn follow(app: &App, who: &Principal, to: &str, request: &StoredRequest) -> Page {
     show(app, who, to, request_flash(request)).await
 }
 
-async fn show(app: &App, who: &Who, to: &str, flash: Flash) -> Page {
+async fn show(app: &App, who: &Principal, to: &str, flash: Flash) -> Page {
     // The action has succeeded even if the message cannot be stored because the disk is full.
     if let (Ok(text), Some(session)) = (serde_json::to_string(&flash), who.session())
         && let Err(error) = app.repo.set_flash(session, &text).await

@@ -1,7 +1,7 @@
 //! Placement rules, the capacity and attributes of nodes, and rebalancing.
 
 use axum::extract::State;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use shared::conf::edit::{AttributeChanges, Edit};
 use shared::conf::model::{Conf, Node};
@@ -19,8 +19,8 @@ use super::forms::Fields;
 use super::pages::{Page, at, render, snapshot};
 use super::parts::predictions::assuming;
 use super::parts::requests::request_each;
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 fn attributes_text(node: &Node) -> String {
     node.attributes.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
@@ -49,7 +49,7 @@ fn capacity_line(conf: &Conf, node: &Node, status: Option<&ClusterStatus>, sent:
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     sent: &Fields,
     errors: FormErrors,
@@ -80,19 +80,19 @@ async fn page(
     })
 }
 
-pub(super) async fn show(State(app): State<App>, who: Who, known: WorkingConf) -> Page {
+pub(super) async fn show(State(app): State<App>, who: Principal, known: WorkingConf) -> Page {
     render(&page(&app, who, known, &Fields::default(), FormErrors::default()).await?)
 }
 
 /// The edits that a form asks for, and the message of the new version.
-type Reading = fn(&Fields, &Conf) -> Result<(Vec<Edit>, Sentence), AppError>;
+type FormParser = fn(&Fields, &Conf) -> Result<(Vec<Edit>, Sentence), AppError>;
 
-async fn save(app: App, cluster: Cluster, Posted { who, fields }: Posted, read: Reading) -> Page {
+async fn save(app: App, cluster: Cluster, PostedForm { who, fields }: PostedForm, read: FormParser) -> Page {
     let result = async {
         let base = fields.base()?;
         let (edits, message) = read(&fields, &known(&app, &who, &cluster.name).await?.conf)?;
         let done = app.change_placement(&who, &cluster, base, &message, |_| Ok(edits.clone())).await?;
-        Ok(Next::placement(&cluster, at(&cluster, "/placement"), "Placement rules changed", base, done))
+        Ok(NextPage::placement(&cluster, at(&cluster, "/placement"), "Placement rules changed", base, done))
     };
     let next = result.await;
     let form = async |who, errors| {
@@ -190,23 +190,23 @@ fn read_attributes(node: &Node, text: &str) -> Result<AttributeChanges, AppError
     Ok(changes)
 }
 
-pub(super) async fn add_relation(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
+pub(super) async fn add_relation(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
     Box::pin(save(app, cluster, posted, read_relation)).await
 }
 
-pub(super) async fn add_condition(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
+pub(super) async fn add_condition(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
     Box::pin(save(app, cluster, posted, read_condition)).await
 }
 
-pub(super) async fn delete(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
+pub(super) async fn delete(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
     Box::pin(save(app, cluster, posted, read_deletion)).await
 }
 
-pub(super) async fn set_nodes(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
+pub(super) async fn set_nodes(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
     Box::pin(save(app, cluster, posted, read_nodes)).await
 }
 
-pub(super) async fn rebalance_form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn rebalance_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     let told = app.predict_rebalance(&cluster).await;
     let requests = told.as_ref().map(|told| told.what.requests()).unwrap_or_default();
     let target = |request: &Command| match request {
@@ -223,7 +223,11 @@ pub(super) async fn rebalance_form(State(app): State<App>, who: Who, cluster: Cl
 }
 
 /// Sends the moves that the page has shown. The cluster checks each of them again.
-pub(super) async fn rebalance(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn rebalance(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     let names = app.select_services(&cluster, &fields.all("service"), "").await?;
     let nodes: Vec<(ServiceName, String)> =
         fields.all("service").iter().map(|name| ServiceName::parse(name)).zip(fields.all("node")).collect();

@@ -2,22 +2,22 @@
 //! responds, the rest of the page is still shown.
 
 use axum::extract::{Path, Query, State};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use shared::ids::ServiceName;
 use views::head::HeadPanel;
-use views::predictions::{NodeWhy, NodeWhyPage, Question, ServiceWhy, WhatIfPage, WhyPage};
+use views::predictions::{NodeExplanationView, NodeWhyPage, Question, ServiceExplanationView, WhatIfPage, WhyPage};
 use views::readiness::VerdictPanel;
 
 use super::pages::{Page, cluster_shell, known_conf, render, snapshot};
-use super::parts::predictions::{Asked, assuming, predict, spoken};
+use super::parts::predictions::{AssumptionQuery, assuming, predict, spoken};
 
 /// Possible requests for a service, with the names from `clusvcadm`.
 const VERBS: &[&str] = &["enable", "relocate", "restart", "stop", "disable"];
 
 pub(super) async fn service_why(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
@@ -32,14 +32,14 @@ pub(super) async fn service_why(
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         shell: cluster_shell(&app, who, &cluster, "services", "head").await?,
         service: service.into(),
-        why: why.map(|told| ServiceWhy::new(&told)),
+        why: why.map(|told| ServiceExplanationView::new(&told)),
         cluster: cluster.name,
     })
 }
 
 pub(super) async fn node_why(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
 ) -> Page {
@@ -54,13 +54,18 @@ pub(super) async fn node_why(
     render(&NodeWhyPage {
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         shell: cluster_shell(&app, who, &cluster, "nodes", "head").await?,
-        why: why.map(|told| NodeWhy::new(&node, &told)),
+        why: why.map(|told| NodeExplanationView::new(&node, &told)),
         node: node.0,
         cluster: cluster.name,
     })
 }
 
-pub(super) async fn what_if(State(app): State<App>, who: Who, cluster: Cluster, Query(asked): Query<Asked>) -> Page {
+pub(super) async fn what_if(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(asked): Query<AssumptionQuery>,
+) -> Page {
     let snapshot = snapshot(&app, &cluster);
     let what_if = if asked.draft.is_some() {
         Some(assuming("If you apply your draft".into(), app.predict_draft(&who, &cluster).await)?)

@@ -1,7 +1,7 @@
 //! The page on which an administrator accepts a finding for a time, and withdraws that.
 
 use axum::extract::{Query, State};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::clock;
 use backend::repo::clusters::Cluster;
 use serde::Deserialize;
@@ -11,21 +11,21 @@ use views::risks::{RiskForm, RisksPage};
 use super::conf::frame;
 use super::error::PageError;
 use super::pages::{Page, at, render};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 /// The end date that the form suggests.
 const SUGGESTED_MS: i64 = 30 * 24 * 3600 * 1000;
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Chosen {
+pub(super) struct RiskQuery {
     #[serde(default)]
     key: String,
 }
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     form: RiskForm,
     errors: FormErrors,
@@ -37,15 +37,15 @@ async fn page(
 
 pub(super) async fn risks(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
-    Query(Chosen { key }): Query<Chosen>,
+    Query(RiskQuery { key }): Query<RiskQuery>,
 ) -> Page {
     let form = RiskForm { key, reason: String::new(), until: clock::date_text(clock::now_ms() + SUGGESTED_MS) };
     render(&page(&app, who, &cluster, form, FormErrors::default()).await?)
 }
 
-pub(super) async fn change(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn change(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let text = |name| fields.text(name).to_owned();
     let form = RiskForm { key: text("key"), reason: text("reason"), until: text("until") };
     let done = if fields.text("op") == "withdraw" {
@@ -54,6 +54,6 @@ pub(super) async fn change(State(app): State<App>, cluster: Cluster, Posted { wh
         let until = clock::end_of_date(&form.until).unwrap_or_default();
         app.accept_problem(&who, &cluster, &form.key, &form.reason, until).await
     };
-    let next = done.map(|()| Next::Page(at(&cluster, "/risks")));
+    let next = done.map(|()| NextPage::Page(at(&cluster, "/risks")));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, form, errors)).await
 }

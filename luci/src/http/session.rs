@@ -7,7 +7,7 @@ use axum::http::header;
 use axum::http::request::Parts;
 use axum_extra::extract::CookieJar;
 use axum_extra::extract::cookie::{Cookie, SameSite};
-use backend::app::Who;
+use backend::app::Principal;
 use backend::tokens;
 
 use super::error::PageError;
@@ -37,17 +37,17 @@ pub(super) fn gone(name: &'static str) -> Cookie<'static> {
 
 /// A form submitted from a luci page in this session.
 #[derive(Debug)]
-pub struct Posted {
-    pub who: Who,
+pub struct PostedForm {
+    pub who: Principal,
     pub fields: Fields,
 }
 
-impl FromRequest<RouterState> for Posted {
+impl FromRequest<RouterState> for PostedForm {
     type Rejection = PageError;
 
     async fn from_request(request: Request, state: &RouterState) -> Result<Self, PageError> {
         let (mut parts, body) = request.into_parts();
-        let who = Who::from_request_parts(&mut parts, state).await?;
+        let who = Principal::from_request_parts(&mut parts, state).await?;
         let fields = Fields::read(Request::from_parts(parts, body)).await?;
         if who.csrf().is_empty() || !tokens::same(fields.text(TOKEN_FIELD), who.csrf()) {
             tracing::warn!(user = who.name, address = who.address, "a form with a wrong token was refused");
@@ -59,12 +59,12 @@ impl FromRequest<RouterState> for Posted {
 
 /// State of a browser that is not logged in, which ties its form to a cookie.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct AnonymousSession {
     pub(super) token: String,
     pub(super) jar: CookieJar,
 }
 
-impl FromRequestParts<RouterState> for Entry {
+impl FromRequestParts<RouterState> for AnonymousSession {
     type Rejection = std::convert::Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _state: &RouterState) -> Result<Self, Self::Rejection> {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::ids::ClusterId;
 use backend::repo::RepoError;
 use backend::repo::users::Role;
@@ -12,13 +12,13 @@ use views::side::{NavCluster, SidePanel};
 
 /// The complete menu.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Side {
+pub(super) struct MenuData {
     clusters: Vec<(ClusterId, NavCluster)>,
     /// The cluster of each open task, if any.
     tasks: Vec<Option<ClusterId>>,
 }
 
-impl Side {
+impl MenuData {
     /// Reads the current data.
     pub(super) async fn read(app: &App) -> Result<Self, RepoError> {
         let clusters = app.repo.clusters().await?.into_iter();
@@ -29,7 +29,7 @@ impl Side {
     }
 
     /// The menu for this user.
-    pub(super) fn panel(&self, who: &Who, tab: &str, here: Option<&str>) -> SidePanel {
+    pub(super) fn panel(&self, who: &Principal, tab: &str, here: Option<&str>) -> SidePanel {
         let seen = self.clusters.iter().filter(|(id, _)| who.access.on(*id).is_some());
         let tasks = self.tasks.iter().filter(|cluster| who.access.on_cluster_or_luci(**cluster).is_some());
         // A task can outlive its cluster.
@@ -50,15 +50,15 @@ impl Side {
 }
 
 /// Change number and menu.
-type Read = (u64, Arc<Side>);
+type CachedMenu = (u64, Arc<MenuData>);
 
 /// The latest complete menu.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Sides(Arc<Mutex<Option<Read>>>);
+pub(super) struct MenuCache(Arc<Mutex<Option<CachedMenu>>>);
 
-impl Sides {
+impl MenuCache {
     /// Returns the menu for at least this change number. An unchanged menu keeps its identity.
-    pub(super) async fn after(&self, app: &App, change: u64) -> Result<Arc<Side>, RepoError> {
+    pub(super) async fn after(&self, app: &App, change: u64) -> Result<Arc<MenuData>, RepoError> {
         // The lock is held while reading, so that other pages wait instead of reading the same data.
         let mut known = self.0.lock().await;
         if let Some((of, side)) = &*known
@@ -66,7 +66,7 @@ impl Sides {
         {
             return Ok(Arc::clone(side));
         }
-        let read = Side::read(app).await?;
+        let read = MenuData::read(app).await?;
         let side = match known.take() {
             Some((_, before)) if *before == read => before,
             _ => Arc::new(read),

@@ -2,8 +2,8 @@
 
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect};
-use backend::app::storage::{Begun, Warnings};
-use backend::app::{App, AppError, Who};
+use backend::app::storage::{PlanOutcome, Warnings};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use management::setup::storage::sbd::{self, NewSbd};
@@ -20,10 +20,10 @@ use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, cluster_shell, known_conf, render, render_refused, snapshot};
 use super::parts::storage::storage_panel;
-use super::session::Posted;
+use super::session::PostedForm;
 
 #[derive(Deserialize)]
-pub(super) struct Wanted {
+pub(super) struct StorageQuery {
     /// Search this portal for targets.
     #[serde(default)]
     portal: String,
@@ -38,7 +38,12 @@ pub(super) struct Wanted {
     sbd: bool,
 }
 
-pub(super) async fn storage(State(app): State<App>, who: Who, cluster: Cluster, Query(wanted): Query<Wanted>) -> Page {
+pub(super) async fn storage(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(wanted): Query<StorageQuery>,
+) -> Page {
     let may_change = who.may(Role::Administrator);
     let targets = match wanted.portal.trim() {
         "" => None,
@@ -55,7 +60,12 @@ pub(super) async fn storage(State(app): State<App>, who: Who, cluster: Cluster, 
 }
 
 /// The base page, without the results of any request.
-async fn page(app: &App, who: Who, cluster: &Cluster, form: Option<VolumeForm>) -> Result<StoragePage, PageError> {
+async fn page(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    form: Option<VolumeForm>,
+) -> Result<StoragePage, PageError> {
     app.refresh_storage(cluster).await?;
     let form = match form {
         Some(form) => Some(complete(app, cluster, form).await?),
@@ -98,15 +108,19 @@ async fn sbd_form(app: &App, cluster: &Cluster, entered: Option<&NewSbd>) -> Res
     Ok(SbdForm::new(&facts, entered))
 }
 
-pub(super) async fn change_storage(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn change_storage(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     let plan = plan(&fields)?;
     let form = matches!(plan, Plan::CreateVolume { .. }).then(|| entered(&fields));
     let password = Some(fields.raw("password").to_owned()).filter(|password| !password.is_empty());
     let warnings = if fields.checked("accept") { Warnings::Accept } else { Warnings::Ask };
     let (findings, resend) = match app.begin_storage(&who, &cluster, plan.clone(), password, warnings).await? {
-        Begun::Task(task, _) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
-        Begun::Refused(findings) => (findings, Vec::new()),
-        Begun::Warned(findings) => {
+        PlanOutcome::Task(task, _) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
+        PlanOutcome::Refused(findings) => (findings, Vec::new()),
+        PlanOutcome::Warned(findings) => {
             let fields = fields.pairs().iter().filter(|(name, _)| !matches!(name.as_str(), "csrf" | "password"));
             (findings, fields.cloned().collect())
         }

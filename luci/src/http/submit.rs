@@ -2,9 +2,9 @@
 
 use askama::Template;
 use axum::response::{IntoResponse, Redirect};
-use backend::app::conf::Changed;
-use backend::app::drafts::Base;
-use backend::app::{App, AppError, Who};
+use backend::app::conf::ChangeOutcome;
+use backend::app::drafts::EditBase;
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use shared::sentence::Text;
 use views::form_errors::FormErrors;
@@ -14,27 +14,33 @@ use super::error::PageError;
 use super::pages::{Page, at, form_errors, go, render_refused};
 
 /// Where to go after a form is accepted.
-pub(super) enum Next {
+pub(super) enum NextPage {
     /// The page at this path.
     Page(String),
     /// A page with a message.
     Message { to: String, text: Text },
     /// A page with a message about the new configuration version.
-    Version { to: String, what: Text, done: Changed },
+    Version { to: String, what: Text, done: ChangeOutcome },
 }
 
-impl Next {
+impl NextPage {
     pub(super) fn message(to: impl Into<String>, text: impl Into<Text>) -> Self {
         Self::Message { to: to.into(), text: text.into() }
     }
 
-    pub(super) fn version(to: String, what: impl Into<Text>, done: Changed) -> Self {
+    pub(super) fn version(to: String, what: impl Into<Text>, done: ChangeOutcome) -> Self {
         Self::Version { to, what: what.into(), done }
     }
 
     /// The next page after a change that can move or stop running services. If the change was added to a draft for that
     /// reason, the review comes first.
-    pub(super) fn placement(cluster: &Cluster, to: String, what: impl Into<Text>, base: Base, done: Changed) -> Self {
+    pub(super) fn placement(
+        cluster: &Cluster,
+        to: String,
+        what: impl Into<Text>,
+        base: EditBase,
+        done: ChangeOutcome,
+    ) -> Self {
         if base.to_draft || done.draft != Some(1) {
             return Self::version(to, what, done);
         }
@@ -50,14 +56,14 @@ impl Next {
 /// Redirects to the next page, or shows the form again with its errors.
 pub(super) async fn respond<P: Template>(
     app: &App,
-    who: Who,
-    next: Result<Next, AppError>,
-    form: impl AsyncFnOnce(Who, FormErrors) -> Result<P, PageError>,
+    who: Principal,
+    next: Result<NextPage, AppError>,
+    form: impl AsyncFnOnce(Principal, FormErrors) -> Result<P, PageError>,
 ) -> Page {
     match next {
-        Ok(Next::Page(to)) => Ok(Redirect::to(&to).into_response()),
-        Ok(Next::Message { to, text }) => go(app, &who, &to, "ok", text).await,
-        Ok(Next::Version { to, what, done }) => changed(app, &who, &to, &what, &done).await,
+        Ok(NextPage::Page(to)) => Ok(Redirect::to(&to).into_response()),
+        Ok(NextPage::Message { to, text }) => go(app, &who, &to, "ok", text).await,
+        Ok(NextPage::Version { to, what, done }) => changed(app, &who, &to, &what, &done).await,
         Err(error) => render_refused(&Box::pin(form(who, form_errors(error)?)).await?),
     }
 }

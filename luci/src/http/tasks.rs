@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::ids::NodeRow;
 use backend::repo::nodes::NewNode;
 use backend::repo::tasks::TaskKind;
@@ -11,15 +11,15 @@ use views::tasks::{TaskPage, TasksPage};
 use super::forms::Fields;
 use super::pages::{Page, at, go, render, shell};
 use super::parts::tasks::{cluster_of, task_panel, task_shell, tasks_panel};
-use super::session::Posted;
+use super::session::PostedForm;
 
-pub(super) async fn task_list(State(app): State<App>, who: Who) -> Page {
+pub(super) async fn task_list(State(app): State<App>, who: Principal) -> Page {
     let tasks = tasks_panel(&app, &who).await?;
     let shell = shell(&app, who, "Tasks", "tasks").await?;
     render(&TasksPage { shell, tasks })
 }
 
-pub(super) async fn task(State(app): State<App>, who: Who, Path(id): Path<String>) -> Page {
+pub(super) async fn task(State(app): State<App>, who: Principal, Path(id): Path<String>) -> Page {
     let panel = task_panel(&app, &who, &id).await?;
     if let (TaskKind::Drill, Some(cluster)) = (panel.kind, &panel.cluster) {
         return Ok(Redirect::to(&format!("/clusters/{}/drills/{id}", backend::url::part(cluster))).into_response());
@@ -29,7 +29,11 @@ pub(super) async fn task(State(app): State<App>, who: Who, Path(id): Path<String
     render(&TaskPage { shell, task: panel })
 }
 
-pub(super) async fn confirm_task(State(app): State<App>, Path(id): Path<String>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn confirm_task(
+    State(app): State<App>,
+    Path(id): Path<String>,
+    PostedForm { who, .. }: PostedForm,
+) -> Page {
     app.confirm_task(&who, &id).await?;
     Ok(Redirect::to(&format!("/tasks/{id}")).into_response())
 }
@@ -46,7 +50,11 @@ fn corrections(fields: &Fields, rows: &[(usize, NodeRow)]) -> Result<Vec<(NodeRo
     Ok(corrections)
 }
 
-pub(super) async fn retry_task(State(app): State<App>, Path(id): Path<String>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn retry_task(
+    State(app): State<App>,
+    Path(id): Path<String>,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     let rows: Vec<(usize, NodeRow)> = fields
         .prefixed("row-")
         .into_iter()
@@ -68,12 +76,20 @@ pub(super) async fn retry_task(State(app): State<App>, Path(id): Path<String>, P
     Ok(Redirect::to(&format!("/tasks/{id}")).into_response())
 }
 
-pub(super) async fn give_up_task(State(app): State<App>, Path(id): Path<String>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn give_up_task(
+    State(app): State<App>,
+    Path(id): Path<String>,
+    PostedForm { who, .. }: PostedForm,
+) -> Page {
     app.give_up_task(&who, &id).await?;
     let to = cluster_of(&app, &id).await?.map_or_else(|| "/clusters".to_owned(), |cluster| at(&cluster, ""));
     go(&app, &who, &to, "warn", "Task canceled. Completed steps were not undone.").await
 }
 
-pub(super) async fn hand_back(State(app): State<App>, Path(id): Path<String>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn hand_back(
+    State(app): State<App>,
+    Path(id): Path<String>,
+    PostedForm { who, .. }: PostedForm,
+) -> Page {
     Ok(Redirect::to(&format!("/tasks/{}", app.hand_back(&who, &id).await?)).into_response())
 }

@@ -2,9 +2,9 @@
 
 use axum::extract::{Path, State};
 use backend::app::users::Roles;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::ids::{SessionId, TokenId};
-use backend::repo::users::{LoginBy, Role};
+use backend::repo::users::{LoginMethod, Role};
 use backend::url::part;
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -16,14 +16,14 @@ use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, go, render, shell};
 use super::parts::users::users_page;
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
-pub(super) async fn users(State(app): State<App>, who: Who) -> Page {
+pub(super) async fn users(State(app): State<App>, who: Principal) -> Page {
     render(&users_page(&app, who, NewUserForm::default(), FormErrors::default()).await?)
 }
 
-pub(super) async fn add_user(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn add_user(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let name = fields.text("name").to_owned();
     let everywhere = Role::parse(fields.text("everywhere"));
     let by_pam = fields.text("login") == "pam";
@@ -34,12 +34,12 @@ pub(super) async fn add_user(State(app): State<App>, Posted { who, fields }: Pos
         app.add_user(&who, &name, fields.raw("password").to_owned(), &roles).await
     };
     let text = sentence!("{name} was added. You can now set roles for individual clusters", name);
-    let next = added.map(|()| Next::message(format!("/users/{}", part(&name)), text));
+    let next = added.map(|()| NextPage::message(format!("/users/{}", part(&name)), text));
     let form = NewUserForm { name, everywhere, by_pam };
     respond(&app, who, next, |who, errors| users_page(&app, who, form, errors)).await
 }
 
-async fn user_page(app: &App, who: Who, name: &str, errors: FormErrors) -> Result<UserPage, PageError> {
+async fn user_page(app: &App, who: Principal, name: &str, errors: FormErrors) -> Result<UserPage, PageError> {
     let user = app.account(name).await?;
     let clusters = app.repo.clusters().await?;
     let grants = app.repo.grants_of(user.id).await?;
@@ -49,7 +49,7 @@ async fn user_page(app: &App, who: Who, name: &str, errors: FormErrors) -> Resul
     let tokens = app.repo.api_tokens_of(user.id).await?;
     Ok(UserPage {
         own: user.id == who.id,
-        pam: user.login == LoginBy::Pam,
+        pam: user.login == LoginMethod::Pam,
         factor_since: app.repo.factor(user.id).await?.map(|factor| views::time(factor.totp_since)),
         everywhere: user.everywhere,
         roles: clusters
@@ -68,7 +68,7 @@ async fn user_page(app: &App, who: Who, name: &str, errors: FormErrors) -> Resul
     })
 }
 
-pub(super) async fn user(State(app): State<App>, who: Who, Path(name): Path<String>) -> Page {
+pub(super) async fn user(State(app): State<App>, who: Principal, Path(name): Path<String>) -> Page {
     render(&user_page(&app, who, &name, FormErrors::default()).await?)
 }
 
@@ -83,15 +83,21 @@ fn sent_roles(fields: &Fields) -> Roles {
 }
 
 /// Redirects to the account's page with a message, or shows the errors.
-async fn done(app: &App, who: Who, name: &str, result: Result<(), backend::app::AppError>, text: Sentence) -> Page {
-    let next = result.map(|()| Next::message(format!("/users/{}", part(name)), text));
+async fn done(
+    app: &App,
+    who: Principal,
+    name: &str,
+    result: Result<(), backend::app::AppError>,
+    text: Sentence,
+) -> Page {
+    let next = result.map(|()| NextPage::message(format!("/users/{}", part(name)), text));
     respond(app, who, next, |who, errors| user_page(app, who, name, errors)).await
 }
 
 pub(super) async fn set_roles(
     State(app): State<App>,
     Path(name): Path<String>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let result = app.set_roles(&who, &name, &sent_roles(&fields)).await;
     done(&app, who, &name, result, sentence!("roles of {name} updated", name)).await
@@ -100,7 +106,7 @@ pub(super) async fn set_roles(
 pub(super) async fn reset_password(
     State(app): State<App>,
     Path(name): Path<String>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let result = app.reset_password(&who, &name, fields.raw("password").to_owned()).await;
     done(&app, who, &name, result, sentence!("password of {name} changed, all sessions ended", name)).await
@@ -109,7 +115,7 @@ pub(super) async fn reset_password(
 pub(super) async fn end_session(
     State(app): State<App>,
     Path((name, session)): Path<(String, i64)>,
-    Posted { who, .. }: Posted,
+    PostedForm { who, .. }: PostedForm,
 ) -> Page {
     let user = app.account(&name).await?;
     let result = app.revoke_session(&who, &user, SessionId(session)).await;
@@ -119,14 +125,18 @@ pub(super) async fn end_session(
 pub(super) async fn revoke_token(
     State(app): State<App>,
     Path((name, token)): Path<(String, i64)>,
-    Posted { who, .. }: Posted,
+    PostedForm { who, .. }: PostedForm,
 ) -> Page {
     let user = app.account(&name).await?;
     let result = app.revoke_api_token(&who, &user, TokenId(token)).await;
     done(&app, who, &name, result, sentence!("token of {name} revoked", name)).await
 }
 
-pub(super) async fn remove_user(State(app): State<App>, Path(name): Path<String>, Posted { who, .. }: Posted) -> Page {
+pub(super) async fn remove_user(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    PostedForm { who, .. }: PostedForm,
+) -> Page {
     app.remove_user(&who, &name).await?;
     go(&app, &who, "/users", "ok", sentence!("{name} was removed", name)).await
 }

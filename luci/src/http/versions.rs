@@ -2,8 +2,8 @@
 
 use axum::extract::{Path, Query, State};
 use axum::response::IntoResponse;
-use backend::app::conf::Changed;
-use backend::app::{App, AppError, Who};
+use backend::app::conf::ChangeOutcome;
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::versions::StoredConf;
 use management::formats::secret_marks;
@@ -26,12 +26,12 @@ use super::forms::Fields;
 use super::pages::{Page, at, cluster_shell, form_errors, go, render, render_refused, snapshot};
 use super::parts::lists::moves_panel;
 use super::parts::versions::diff_rows;
-use super::session::Posted;
+use super::session::PostedForm;
 
 /// A confirmation counts the further ones.
 const CHANGES_SHOWN: usize = 8;
 
-async fn configure_page(app: &App, who: Who, name: &str) -> Result<ConfigurePage, PageError> {
+async fn configure_page(app: &App, who: Principal, name: &str) -> Result<ConfigurePage, PageError> {
     let mut known = known(app, &who, name).await?;
     let differences = app.agent_differences(&known.cluster, &shared::conf::load(&known.stored.text)).await?;
     known.findings.extend(differences.iter().map(FindingLine::new));
@@ -50,7 +50,7 @@ async fn configure_page(app: &App, who: Who, name: &str) -> Result<ConfigurePage
     })
 }
 
-pub(super) async fn configure(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn configure(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     match configure_page(&app, who.clone(), &cluster.name).await {
         // An invalid file can still be corrected as text.
         Err(PageError::App(AppError::Conflict(_))) => text_form(State(app), who, cluster).await,
@@ -79,7 +79,7 @@ async fn changed_domains(app: &App, cluster: &Cluster, conf: &StoredConf) -> Res
 
 async fn version_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     from: Option<StoredConf>,
     to: StoredConf,
@@ -126,7 +126,7 @@ async fn version_page(
 
 pub(super) async fn version(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, version)): Path<(String, u64)>,
 ) -> Page {
@@ -140,7 +140,12 @@ pub(super) struct Pair {
     to: u64,
 }
 
-pub(super) async fn compare(State(app): State<App>, who: Who, cluster: Cluster, Query(pair): Query<Pair>) -> Page {
+pub(super) async fn compare(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(pair): Query<Pair>,
+) -> Page {
     let from = stored(&app, &cluster, pair.from).await?;
     let to = stored(&app, &cluster, pair.to).await?;
     render(&version_page(&app, who, &cluster, Some(from), to).await?)
@@ -176,7 +181,7 @@ async fn effect(app: &App, cluster: &Cluster, now: &StoredConf, next: &StoredCon
 /// Asks before an earlier version is restored. For the previous one, that undoes the last change.
 pub(super) async fn confirm_bring_back(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, version)): Path<(String, u64)>,
 ) -> Page {
@@ -219,7 +224,7 @@ pub(super) async fn bring_back(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, version)): Path<(String, u64)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let text = stored(&app, &cluster, version).await?.text;
     let message = sentence!("version {version} restored", version);
@@ -234,7 +239,7 @@ pub(super) async fn bring_back(
 }
 
 /// Redirects after the whole file was replaced. A draft is reviewed first, because its changes can stop services.
-async fn saved(app: &App, who: &Who, cluster: &Cluster, what: impl Into<Text>, done: &Changed) -> Page {
+async fn saved(app: &App, who: &Principal, cluster: &Cluster, what: impl Into<Text>, done: &ChangeOutcome) -> Page {
     if done.draft.is_some() {
         let text = "Not applied yet. Check the effect on your services, then apply the changes";
         return go(app, who, &at(cluster, "/draft"), "warn", text).await;
@@ -242,7 +247,7 @@ async fn saved(app: &App, who: &Who, cluster: &Cluster, what: impl Into<Text>, d
     changed(app, who, &at(cluster, "/configure"), what, done).await
 }
 
-pub(super) async fn text_form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn text_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     let stored = app.working_conf(&who, &cluster).await?;
     let stored =
         stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
@@ -274,7 +279,7 @@ fn edited_text(fields: &Fields, edited: &str, before: Option<&StoredConf>) -> Re
     secret_marks::put_back(edited, &before.text).map_err(|error| AppError::field("text", error))
 }
 
-pub(super) async fn text(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn text(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let base = fields.base()?;
     let before = app.working_conf(&who, &cluster).await?;
     // Browsers submit line breaks as CR LF.

@@ -1,8 +1,8 @@
 //! The watchdog as a fence method: its page, and the form that gives it to all nodes.
 
 use axum::extract::State;
-use backend::app::conf::Current;
-use backend::app::{App, AppError, Who};
+use backend::app::conf::CurrentConf;
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::fencing;
 use shared::conf::edit::Attributes;
@@ -18,8 +18,8 @@ use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, cluster_shell, render, snapshot};
 use super::parts::watchdog::panel;
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 fn device(conf: &Conf) -> Option<&FenceDevice> {
     conf.fence_devices.iter().find(|device| device.agent == AGENT)
@@ -27,7 +27,7 @@ fn device(conf: &Conf) -> Option<&FenceDevice> {
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     sent: Option<&Fields>,
     errors: FormErrors,
@@ -55,7 +55,7 @@ async fn page(
     })
 }
 
-pub(super) async fn show(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn show(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&page(&app, who, &cluster, None, FormErrors::default()).await?)
 }
 
@@ -74,13 +74,13 @@ fn settings(fields: &Fields) -> Result<Attributes, AppError> {
     Ok(all.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
 }
 
-pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn save(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let result = async {
         let attributes = settings(&fields)?;
         let message = sentence!("watchdog set as a fence method of all nodes");
-        let edits = |current: &Current| Ok(fencing::edits(&current.loaded.document, &[], Some(&attributes)));
+        let edits = |current: &CurrentConf| Ok(fencing::edits(&current.loaded.document, &[], Some(&attributes)));
         let done = app.change_conf(&who, &cluster, fields.base()?, &message, edits).await?;
-        Ok(Next::version(at(&cluster, "/watchdog"), sentence!("Watchdog saved"), done))
+        Ok(NextPage::version(at(&cluster, "/watchdog"), sentence!("Watchdog saved"), done))
     };
     let next = result.await;
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, Some(&fields), errors)).await

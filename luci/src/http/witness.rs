@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use backend::app::witness::{NewWitness, is_available_here};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use management::formats::commands::line;
 use management::setup::witness::unsuitable;
@@ -15,12 +15,12 @@ use views::witness::WitnessPage;
 use super::conf::frame;
 use super::error::PageError;
 use super::pages::{Page, at, form_shell, known_conf, render};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     sent: Option<&NewWitness>,
     errors: FormErrors,
@@ -53,21 +53,21 @@ async fn page(
     })
 }
 
-pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&page(&app, who, &cluster, None, FormErrors::default()).await?)
 }
 
-pub(super) async fn set(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn set(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let new = NewWitness {
         host: fields.text("host").to_owned(),
         certificate: fields.text("certificate").to_owned(),
         accept_guest: fields.checked("accept_guest"),
     };
-    let next = Box::pin(app.set_witness(&who, &cluster, &new)).await.map(|task| Next::task(&task));
+    let next = Box::pin(app.set_witness(&who, &cluster, &new)).await.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, Some(&new), errors)).await
 }
 
-async fn removal(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
+async fn removal(app: &App, who: Principal, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
     let conf = known_conf(app, cluster).await?;
     let nodes = conf.as_ref().map(|conf| conf.nodes.as_slice()).unwrap_or_default();
     let effect = match nodes.len() {
@@ -90,11 +90,11 @@ async fn removal(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> 
     })
 }
 
-pub(super) async fn remove_form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(super) async fn remove_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&removal(&app, who, &cluster, FormErrors::default()).await?)
 }
 
-pub(super) async fn remove(State(app): State<App>, cluster: Cluster, Posted { who, .. }: Posted) -> Page {
-    let next = Box::pin(app.remove_witness(&who, &cluster)).await.map(|task| Next::task(&task));
+pub(super) async fn remove(State(app): State<App>, cluster: Cluster, PostedForm { who, .. }: PostedForm) -> Page {
+    let next = Box::pin(app.remove_witness(&who, &cluster)).await.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| removal(&app, who, &cluster, errors)).await
 }

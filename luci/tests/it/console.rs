@@ -731,7 +731,7 @@ async fn when_the_followed_member_loses_its_power_another_one_is_followed_within
     let cluster = luci.app.cluster("alpha").await.expect("cluster");
     let mut changes = luci.app.watchers.subscribe(cluster.id).expect("watched");
     let followed = |snapshot: &backend::watcher::Snapshot| match &snapshot.link {
-        backend::watcher::Link::Live { from } => Some(from.clone()),
+        backend::watcher::StreamState::Live { from } => Some(from.clone()),
         _ => None,
     };
     let first = followed(&changes.borrow()).expect("live");

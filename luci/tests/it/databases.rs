@@ -15,23 +15,23 @@ use backend::repo::Repo;
 use backend::repo::access::NewApiToken;
 use backend::repo::audit::{AuditFilter, NewAudit};
 use backend::repo::audit_files::AuditFile;
-use backend::repo::availability::{Changes, Downtime, Followed, Kind};
+use backend::repo::availability::{Changes, Downtime, DowntimeKind, TrackedPeriod};
 use backend::repo::checks::{KEPT_DAYS, StoredFinding};
 use backend::repo::clusters::{ClusterState, StoredStatus};
 use backend::repo::drafts::{Step as DraftStep, StepContent};
-use backend::repo::events::{EventFilter, Told};
+use backend::repo::events::{EventFilter, ReceivedEvents};
 use backend::repo::fence_tests::{ProofCard, ProofVerdict, Rung, RungResult, RungVerdict};
 use backend::repo::incidents::{IncidentChanges, StoredIncident};
 use backend::repo::nodes::NewNode;
 use backend::repo::notifications::{NewNotice, NoticeKind, PlannedWork, Severity, Target, Webhook};
 use backend::repo::once::StoredAnswer;
-use backend::repo::problems::Reported;
+use backend::repo::problems::ReportedProblem;
 use backend::repo::requests::{RequestState, StoredRequest};
-use backend::repo::sessions::Origin;
+use backend::repo::sessions::SessionOrigin;
 use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
 use backend::repo::usage::UsagePoint;
 use backend::repo::users::{Preferences, Role, Theme};
-use backend::repo::versions::{Origin as ConfOrigin, StoredConf};
+use backend::repo::versions::{ConfOrigin, StoredConf};
 use luci::backup;
 use luci::settings::Store;
 use management::judgement::checks;
@@ -109,7 +109,7 @@ async fn accounts(repo: &Repo, out: &mut Transcript) -> UserId {
     let names: Vec<String> = said!(out, repo.users()).into_iter().map(|user| user.name).collect();
     assert_eq!(names, ["Admin", "bob", "Carol"]);
     let hashes = ["one".to_owned(), "two".to_owned()];
-    let from = Origin { address: "::1", browser: "Browser/1.0" };
+    let from = SessionOrigin { address: "::1", browser: "Browser/1.0" };
     said!(out, repo.open_session("kept", bob, "csrf", from));
     said!(out, repo.open_session("other", bob, "csrf", from));
     said!(out, repo.set_factor(bob, "SECRET", 7, &hashes, Some("kept")));
@@ -307,8 +307,12 @@ async fn history(repo: &Repo, out: &mut Transcript, cluster: ClusterId, bob: Use
         world.fact(Subject::Service(ServiceName::parse("web")), FactKind::ServiceStarted, "web started");
         world.facts.clone()
     });
-    assert_eq!(said!(out, repo.store_facts(cluster, &facts, &mut Told::default())), 2);
-    assert_eq!(said!(out, repo.store_facts(cluster, &facts, &mut Told::default())), 0, "told by another member");
+    assert_eq!(said!(out, repo.store_facts(cluster, &facts, &mut ReceivedEvents::default())), 2);
+    assert_eq!(
+        said!(out, repo.store_facts(cluster, &facts, &mut ReceivedEvents::default())),
+        0,
+        "told by another member"
+    );
     let only = EventFilter { subject: Some(("service", facts[1].subject_name())), ..EventFilter::default() };
     assert_eq!(said!(out, repo.events(cluster, &only, 10)).len(), 1);
     let problems = EventFilter { problems_only: true, ..EventFilter::default() };
@@ -330,8 +334,8 @@ async fn history(repo: &Repo, out: &mut Transcript, cluster: ClusterId, bob: Use
 }
 
 async fn availability(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
-    let row = |from_at, until_at| Downtime { service: "web".into(), kind: Kind::Unplanned, from_at, until_at };
-    let followed = |since_at| Followed { service: "web".into(), since_at, until_at: None };
+    let row = |from_at, until_at| Downtime { service: "web".into(), kind: DowntimeKind::Unplanned, from_at, until_at };
+    let followed = |since_at| TrackedPeriod { service: "web".into(), since_at, until_at: None };
     let put = vec![row(10, Some(20)), row(30, None), row(50, Some(60))];
     let changes = Changes { followed: vec![followed(5)], gone: Vec::new(), put };
     said!(out, repo.change_downtimes(cluster, &changes));
@@ -408,7 +412,7 @@ async fn notifications(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
         assert_eq!(said!(out, repo.set_channel_error(all, error)), changes);
         assert_eq!(repo.channels().await.expect("channels")[0].failing_since.is_some(), fails);
     }
-    let reported = [Reported { name: "ricci/n1".into(), severity: Severity::Warning, summary: "silent".into() }];
+    let reported = [ReportedProblem { name: "ricci/n1".into(), severity: Severity::Warning, summary: "silent".into() }];
     said!(out, repo.report_problems(cluster, &reported, &[]));
     assert_eq!(said!(out, repo.reported_problems(cluster)), reported);
     let acceptance = Acceptance { by: "anna".into(), reason: "ordered".into(), until: Time(1 << 50) };
@@ -443,7 +447,7 @@ async fn check_results(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
         finding: finding(node),
         since_at,
         ended_at,
-        told: backend::repo::checks::Told::Begun,
+        told: backend::repo::checks::NotificationState::Begun,
     };
     let both = [stored("n1", 5, None), stored("n2", 6, None)];
     said!(out, repo.end_check(cluster, &both, &[], 6, Some(90)));

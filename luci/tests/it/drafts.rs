@@ -5,7 +5,7 @@ use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::{Answer, Browser, TestApp};
 use axum::http::StatusCode;
 use backend::repo::users::Role;
-use backend::repo::versions::{Origin, StoredConf};
+use backend::repo::versions::{ConfOrigin, StoredConf};
 use shared::ids::ConfVersion;
 use shared::text::ServiceState;
 
@@ -124,7 +124,7 @@ async fn save_on_a_node(luci: &TestApp, fake: &Fake, text: String) {
         text,
         author: None,
         message: "changed outside luci".into(),
-        origin: Origin::Node,
+        origin: ConfOrigin::Node,
         at: 1,
         accepted: true,
     };

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use backend::language::{Language, Speech as _};
+use backend::language::{Language, Translatable as _};
 use shared::status::{ClusterStatus, Membership};
 
 /// The parts above the first scroll, in their order.

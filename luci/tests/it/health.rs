@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use backend::tasks::checks::devices::Devices;
-use backend::watcher::{Link, NodeSeen, Snapshot};
+use backend::watcher::{NodeObservation, Snapshot, StreamState};
 use serde_json::{Value, json};
 use shared::status::{ClusterStatus, FencingStatus, FencingStep};
 
@@ -201,11 +201,14 @@ fn node_that_received_the_configuration_when_it_joined_counts_as_having_it() {
             "hostname": "node3", "boot_id": "b", "ricci_version": "", "uptime_s": 0, "has_corosync_key": true,
             "corosync": daemon, "rgmanager": daemon, "conf": { "cluster": "alpha", "version": 0, "digest": digest },
         });
-        let seen = NodeSeen { report: Some(serde_json::from_value(report).expect("a report")), ..NodeSeen::default() };
+        let seen = NodeObservation {
+            report: Some(serde_json::from_value(report).expect("a report")),
+            ..NodeObservation::default()
+        };
         let snapshot = Snapshot {
             status: Some(status.clone().into()),
             status_at: None,
-            link: Link::Live { from: "node1".into() },
+            link: StreamState::Live { from: "node1".into() },
             nodes: std::sync::Arc::new([("node3".into(), seen)].into()),
             records: std::sync::Arc::default(),
             revision: 0,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use backend::language::{Audited, Language, Speech, catalogue};
+use backend::language::{AuditText, Language, Translatable, catalogue};
 use shared::conf::edit::Attributes;
 use shared::conf::elements::ELEMENTS;
 use shared::sentence::Text;
@@ -441,6 +441,6 @@ fn texts_of_earlier_releases_are_translated_only_where_they_come_from() {
         assert_eq!(english.translated(language), None);
     }
     let refused = Text::from("failed: no node of web is paired with luci");
-    assert!(Audited(&refused).translated(language).is_some_and(|text| !text.contains("paired")));
+    assert!(AuditText(&refused).translated(language).is_some_and(|text| !text.contains("paired")));
     assert_eq!(Text::from("Stop the cluster before lunch").translated(language), None);
 }

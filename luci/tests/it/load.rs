@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use axum::http::Method;
 use backend::repo::users::Role;
 use futures_util::stream::{self, StreamExt as _};
-use luci::http::{Rule, routes};
+use luci::http::{AccessRule, routes};
 
 use crate::program::{Program, User, client};
 use crate::support::TestApp;
@@ -54,7 +54,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
 
 /// All requests that need no login, and some that fail the access check.
 fn kinds() -> Vec<(Method, String)> {
-    let open = routes().into_iter().filter(|route| route.rule == Rule::Open);
+    let open = routes().into_iter().filter(|route| route.rule == AccessRule::Open);
     let refused = ["/", "/nowhere", "/metrics", "/api/v1/clusters"].map(|path| (Method::GET, path.to_owned()));
     open.map(|route| (route.method, route.path.replace("{*path}", "luci.css"))).chain(refused).collect()
 }

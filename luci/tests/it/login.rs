@@ -11,7 +11,7 @@ use axum::http::{Method, StatusCode};
 use backend::app::login;
 use backend::repo::clusters::ClusterState;
 use backend::repo::users::Role;
-use backend::repo::versions::{Origin, StoredConf};
+use backend::repo::versions::{ConfOrigin, StoredConf};
 use luci::http::routes;
 use shared::ids::ConfVersion;
 use shared::sentence::Text;
@@ -288,7 +288,7 @@ async fn no_page_and_no_answer_of_the_api_changes_anything_by_being_read() {
         text,
         author: None,
         message: Text::default(),
-        origin: Origin::Node,
+        origin: ConfOrigin::Node,
         at: 5,
         accepted: true,
     };

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use expect_test::expect_file;
-use luci::http::{Rule, routes};
+use luci::http::{AccessRule, routes};
 
 const DOCUMENT: &str = "../docs/reference/api.md";
 const HEADING: &str = "## Routes\n";
@@ -21,13 +21,13 @@ fn reference_lists_every_route_of_the_api() {
     for route in routes() {
         let (Some(doc), Some(path)) = (&route.doc, route.path.strip_prefix(BASE)) else { continue };
         let needs = match route.rule {
-            Rule::Open => "no login",
-            Rule::Entering | Rule::Account => "any account",
-            Rule::Owner => "any account, unlimited token",
-            Rule::Luci(_) => "administrator of luci",
-            Rule::Service(_) | Rule::SomeServices(_) => "operator, also by tag",
-            Rule::OwnTask => "administrator, or its operator",
-            Rule::Cluster(role) | Rule::Task(role) => role.name(),
+            AccessRule::Open => "no login",
+            AccessRule::Entering | AccessRule::Account => "any account",
+            AccessRule::Owner => "any account, unlimited token",
+            AccessRule::Luci(_) => "administrator of luci",
+            AccessRule::Service(_) | AccessRule::SomeServices(_) => "operator, also by tag",
+            AccessRule::OwnTask => "administrator, or its operator",
+            AccessRule::Cluster(role) | AccessRule::Task(role) => role.name(),
         };
         let group = match path.strip_prefix("clusters/{cluster}/") {
             Some(rest) => format!("clusters/{{cluster}}/{}", rest.split('/').next().unwrap()),

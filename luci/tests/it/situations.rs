@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use backend::app::task_inputs::Input;
 use backend::ids::ClusterId;
 use backend::language::Language;
-use backend::repo::availability::{Changes, Followed};
+use backend::repo::availability::{Changes, TrackedPeriod};
 use backend::repo::drills::{DrillReport, DrillTarget};
 use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
 use backend::repo::users::Role;
@@ -129,7 +129,7 @@ impl Situation {
             }
         });
         let at = backend::clock::ms(situation.now);
-        let row = |service: String, until_at| Followed { service, since_at: at - 12 * DAY_MS, until_at };
+        let row = |service: String, until_at| TrackedPeriod { service, since_at: at - 12 * DAY_MS, until_at };
         let followed = names.into_iter().map(|name| row(name, None)).chain([row(String::new(), Some(at))]).collect();
         let app = &situation.luci.app;
         app.repo.change_downtimes(cluster, &Changes { followed, ..Changes::default() }).await.expect("stored");

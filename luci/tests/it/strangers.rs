@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use backend::app::AppError;
 use backend::app::login::Login;
-use backend::repo::sessions::Origin;
+use backend::repo::sessions::SessionOrigin;
 use backend::repo::users::Role;
 use backend::tls::{self, Purpose};
 use futures_util::future::join_all;
@@ -59,7 +59,7 @@ async fn wrong_passwords_from_elsewhere_do_not_lock_out_who_has_logged_in_before
     let luci = TestApp::new().await;
     let mut alice = luci.login("alice", Role::Administrator).await;
     let login = async |address: &str, password: &str| {
-        let from = Origin { address, browser: "test" };
+        let from = SessionOrigin { address, browser: "test" };
         luci.app.login("alice", password.to_owned(), from).await
     };
     assert!(matches!(login("10.0.0.1", "correct horse").await, Ok(Login::Open(_))));

@@ -2,7 +2,7 @@
 
 use axum::http::{Method, StatusCode};
 use backend::repo::users::Role;
-use luci::http::{Rule, routes};
+use luci::http::{AccessRule, routes};
 use serde_json::{Value, json};
 
 use crate::service_changes::{API, body, change, shop, token};
@@ -65,7 +65,7 @@ async fn every_other_route_of_operators_and_administrators_is_closed() {
     let (_stage, mut olga) = stage().await;
     let mut tried = 0;
     for route in routes() {
-        if !matches!(route.rule, Rule::Cluster(role) if role >= Role::Operator) {
+        if !matches!(route.rule, AccessRule::Cluster(role) if role >= Role::Operator) {
             continue;
         }
         let known =

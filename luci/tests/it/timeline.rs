@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::http::{StatusCode, header};
 use backend::repo::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
-use backend::repo::events::Told;
+use backend::repo::events::ReceivedEvents;
 use futures_util::future::try_join_all;
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{Fact, FactKind, FactSeverity, Subject};
@@ -180,7 +180,7 @@ async fn pages_that_need_the_latest_events_at_once_share_one_search() {
         text: "node2 is gone".into(),
         reason: None,
     };
-    app.repo.store_facts(cluster.id, &[fact], &mut Told::default()).await.expect("stored");
+    app.repo.store_facts(cluster.id, &[fact], &mut ReceivedEvents::default()).await.expect("stored");
     let results = try_join_all((0..20).map(|_| app.latest_events(&cluster))).await.expect("events");
     for events in &results {
         assert!(events.iter().any(|event| event.text == "node2 is gone"));

@@ -1,7 +1,7 @@
 //! The availability page and its export: each service's uptime as a chart and as numbers.
 
 use askama::Template;
-use backend::availability::{Month, Record, Spent, edges};
+use backend::availability::{AvailabilityRecord, Month, TimeSpent, edges};
 use backend::clock;
 use backend::clock::seconds;
 use backend::language::filters;
@@ -94,7 +94,7 @@ pub fn percent(parts: i64) -> String {
     format!("{} %", text.trim_end_matches('0').trim_end_matches('.'))
 }
 
-fn column(place: i64, from: i64, spent: &Spent) -> Column {
+fn column(place: i64, from: i64, spent: &TimeSpent) -> Column {
     // A column shows its known time at full height; the template draws a column without any in grey.
     let all = spent.known_ms();
     let share = |ms: i64| if all > 0 { ms * HEIGHT / all } else { 0 };
@@ -115,8 +115,8 @@ fn column(place: i64, from: i64, spent: &Spent) -> Column {
     }
 }
 
-fn row(service: Option<&str>, edges: &[i64], spent: &[Spent]) -> Row {
-    let all = Spent::sum(spent);
+fn row(service: Option<&str>, edges: &[i64], spent: &[TimeSpent]) -> Row {
+    let all = TimeSpent::sum(spent);
     let known = all.known_ms();
     let share = |ms: i64| (ms > 0).then(|| Share { time: seconds(ms), percent: percent(parts(ms, known)) });
     Row {
@@ -131,7 +131,7 @@ fn row(service: Option<&str>, edges: &[i64], spent: &[Spent]) -> Row {
 }
 
 /// The last 24 hours and the last 30 days.
-pub fn periods(record: &Record, now: i64) -> Vec<Period> {
+pub fn periods(record: &AvailabilityRecord, now: i64) -> Vec<Period> {
     let period = |title, unit, count, axis| {
         let edges = edges(now, unit, count);
         let services = record.services(edges[0]);
@@ -164,11 +164,11 @@ pub struct Days {
 }
 
 impl Days {
-    pub fn new(days: &[Spent]) -> Self {
-        let class = |day: &Spent| match day {
-            Spent { unplanned_ms: 1.., .. } => "bad",
-            Spent { up_ms: 1.., .. } => "ok",
-            Spent { planned_ms: 1.., .. } => "off",
+    pub fn new(days: &[TimeSpent]) -> Self {
+        let class = |day: &TimeSpent| match day {
+            TimeSpent { unplanned_ms: 1.., .. } => "bad",
+            TimeSpent { up_ms: 1.., .. } => "ok",
+            TimeSpent { planned_ms: 1.., .. } => "off",
             _ => "",
         };
         let mut paths = Vec::new();
@@ -188,7 +188,7 @@ pub fn days_since(now: i64, days: i64) -> i64 {
 }
 
 /// One line for each service and day, newest first. The lines without a service are about the cluster.
-pub fn csv(cluster: &str, record: &Record, now: i64) -> String {
+pub fn csv(cluster: &str, record: &AvailabilityRecord, now: i64) -> String {
     let first = record.followed.iter().map(|one| one.since_at).min().unwrap_or(now);
     let days = ((now - first) / DAY_MS + 2).clamp(1, DAYS_MAX);
     let edges = edges(now, DAY_MS, days);

@@ -1,7 +1,7 @@
 //! The page with the results of a cluster's checks.
 
 use askama::Template;
-use backend::app::Who;
+use backend::app::Principal;
 use backend::app::checks::{Checks, State};
 use backend::language::filters;
 use backend::repo::checks::{KEPT_DAYS, StoredFinding};
@@ -85,7 +85,7 @@ pub struct ChecksPanel {
 }
 
 impl ChecksPanel {
-    pub fn new(cluster: &str, who: &Who, checks: &Checks, now: i64) -> Self {
+    pub fn new(cluster: &str, who: &Principal, checks: &Checks, now: i64) -> Self {
         let line = |check: Check| {
             let (name, meaning) = words(check);
             CheckLine {

@@ -4,7 +4,7 @@ use askama::Template;
 use backend::language::filters;
 use backend::repo::clusters::{Cluster, ClusterState};
 use backend::repo::users::Role;
-use backend::watcher::{Link, Snapshot};
+use backend::watcher::{Snapshot, StreamState};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::Membership;
@@ -14,7 +14,7 @@ use super::badge::{self, Badge};
 use super::form_errors::FormErrors;
 use super::head::health;
 use super::node_row::NodeRowForm;
-use super::search::{Hit, Sought};
+use super::search::{ClusterFilter, Hit};
 use super::{Shell, time};
 
 /// A row of the Manage clusters page.
@@ -78,9 +78,11 @@ impl ClusterLine {
             ),
             conf_version: status.and_then(|s| s.conf.as_ref()).map_or_else(unknown, |conf| conf.version.to_string()),
             age: match snapshot.map(|snapshot| &snapshot.link) {
-                Some(Link::Live { from }) => sentence!("live from {from}", from).into(),
-                Some(Link::NotRunning { since }) => sentence!("not running since {time}", time = time(*since)).into(),
-                Some(Link::Lost { since, .. }) => sentence!("unknown since {time}", time = time(*since)).into(),
+                Some(StreamState::Live { from }) => sentence!("live from {from}", from).into(),
+                Some(StreamState::NotRunning { since }) => {
+                    sentence!("not running since {time}", time = time(*since)).into()
+                }
+                Some(StreamState::Lost { since, .. }) => sentence!("unknown since {time}", time = time(*since)).into(),
                 None => unknown().into(),
             },
             task,
@@ -101,7 +103,7 @@ pub struct ClustersPanel {
     /// Calculated from the rows, so that the summary matches them.
     facts: Vec<Text>,
     /// The search; the rows are the matching clusters.
-    pub sought: Sought,
+    pub sought: ClusterFilter,
     /// Matches in names and settings.
     hits: Vec<Hit>,
     /// Number of matches that are not shown.
@@ -134,7 +136,7 @@ impl ClustersPanel {
             tasks,
             administrator,
             facts,
-            sought: Sought::default(),
+            sought: ClusterFilter::default(),
             hits: Vec::new(),
             more: 0,
             tags: Vec::new(),
@@ -143,7 +145,7 @@ impl ClustersPanel {
     }
 
     /// As `new`, with a search.
-    pub fn with_search(self, sought: Sought, mut hits: Vec<Hit>) -> Self {
+    pub fn with_search(self, sought: ClusterFilter, mut hits: Vec<Hit>) -> Self {
         let more = hits.len().saturating_sub(HITS);
         hits.truncate(HITS);
         Self { sought, hits, more, ..self }

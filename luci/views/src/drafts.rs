@@ -1,7 +1,7 @@
 //! The draft review, and the rollout of a version to the nodes.
 
 use askama::Template;
-use backend::app::drafts::Moved;
+use backend::app::drafts::ConcurrentChanges;
 use backend::language::filters;
 use backend::watcher::Snapshot;
 use shared::ids::ConfVersion;
@@ -38,7 +38,7 @@ pub struct ReviewPage {
     pub findings: Vec<FindingLine>,
     /// Errors that block applying the draft.
     pub blocked: usize,
-    pub moved: Option<Moved>,
+    pub moved: Option<ConcurrentChanges>,
     /// Predicted effects of applying the draft.
     pub predictions: DraftPrediction,
     pub weak_points: super::survival::DraftWeakPoints,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use backend::app::known_storage::SeenNode;
+use backend::app::known_storage::StorageNode;
 use management::setup::storage::drbd::Condition;
 use management::setup::storage::{Disk, FileSystem, NewDrbd, NodeFacts, size_text};
 use shared::sentence::Text;
@@ -76,7 +76,7 @@ pub struct DiskChoice {
 }
 
 impl DrbdForm {
-    pub fn new(seen: &[SeenNode], services: Vec<String>, entered: Option<&NewDrbd>) -> Self {
+    pub fn new(seen: &[StorageNode], services: Vec<String>, entered: Option<&NewDrbd>) -> Self {
         let known = || seen.iter().filter_map(|node| node.facts.known());
         let is_local = |disk: &Disk| known().filter(|(_, storage)| storage.disk(&disk.id).is_some()).count() == 1;
         let nodes = known().map(|(node, storage)| {

@@ -1,7 +1,7 @@
 //! The timeline: events, newest first, with the incidents that they belong to, and its CSV export.
 
 use askama::Template;
-use backend::app::Who;
+use backend::app::Principal;
 use backend::clock;
 use backend::incidents::Incident;
 use backend::language::filters;
@@ -62,7 +62,7 @@ pub struct EventsPanel {
 
 impl EventsPanel {
     /// Links each incident to its logs.
-    pub fn with_logs(mut self, cluster: &str, who: &Who) -> Self {
+    pub fn with_logs(mut self, cluster: &str, who: &Principal) -> Self {
         let incidents = self.events.iter_mut().filter_map(|line| line.incident.as_mut());
         incidents.for_each(|incident| incident.link_logs(cluster, who));
         self

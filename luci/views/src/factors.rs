@@ -13,13 +13,13 @@ pub const QUIET: i32 = 4;
 
 /// A QR code as the path of an SVG picture.
 #[derive(Debug)]
-pub struct Picture {
+pub struct QrImage {
     /// Modules on one side, including the quiet zone.
     pub side: i32,
     pub path: String,
 }
 
-impl Picture {
+impl QrImage {
     /// `None` if the text is too long for a QR code. A secret and a name are never that long.
     pub fn of(text: &str) -> Option<Self> {
         let code = QrCode::encode_text(text, QrCodeEcc::Medium).ok()?;
@@ -41,14 +41,14 @@ pub struct Secret {
     /// In groups of four characters, for manual entry.
     pub text: String,
     pub address: String,
-    pub picture: Option<Picture>,
+    pub picture: Option<QrImage>,
 }
 
 impl From<&Enrolment> for Secret {
     fn from(enrolment: &Enrolment) -> Self {
         let letters: Vec<char> = enrolment.secret.chars().collect();
         let groups: Vec<String> = letters.chunks(4).map(|group| group.iter().collect()).collect();
-        Self { text: groups.join(" "), address: enrolment.address.clone(), picture: Picture::of(&enrolment.address) }
+        Self { text: groups.join(" "), address: enrolment.address.clone(), picture: QrImage::of(&enrolment.address) }
     }
 }
 

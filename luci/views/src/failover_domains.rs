@@ -112,7 +112,7 @@ pub struct LossLine {
     pub votes_left: u32,
     pub votes_expected: u32,
     pub quorate: bool,
-    pub fates: Vec<FateLine>,
+    pub fates: Vec<FailoverLine>,
 }
 
 impl LossLine {
@@ -126,7 +126,7 @@ impl LossLine {
                 None => groups.push((fate, vec![service.bare()])),
             }
         }
-        let fates = groups.into_iter().map(|(fate, services)| FateLine {
+        let fates = groups.into_iter().map(|(fate, services)| FailoverLine {
             service: if known { services[..services.len().min(SERVICES_SHOWN)].join(", ") } else { String::new() },
             more: services.len().saturating_sub(SERVICES_SHOWN),
             stays: matches!(fate, LossOutcome::Stays { .. }),
@@ -148,10 +148,10 @@ impl LossLine {
 
 /// Where some services run after the failure.
 #[derive(Debug)]
-pub struct FateLine {
+pub struct FailoverLine {
     /// Empty if the domain has no service yet; the result then applies to any service.
     pub service: String,
-    /// Number of further services with this fate.
+    /// Number of further services with the same outcome.
     pub more: usize,
     pub stays: bool,
     /// Empty if no node can run the service.

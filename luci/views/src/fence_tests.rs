@@ -1,7 +1,7 @@
 //! Test results of a node's fence methods, by test and testing node, and the record of the last power cycle.
 
 use askama::Template;
-use backend::app::fence_tests::{MethodStanding, PROOF_LIFE_MS, Standing};
+use backend::app::fence_tests::{MethodStanding, MethodTestStatus, PROOF_LIFE_MS};
 use backend::clock::duration;
 use backend::language::filters;
 use backend::repo::fence_tests::{ProofCard, ProofVerdict, Rung, RungResult, RungVerdict};
@@ -13,11 +13,14 @@ use super::head::HeadPanel;
 use super::{Shell, time};
 
 /// The badge for the test status of a method.
-pub fn standing_badge(standing: Standing) -> Badge {
+pub fn standing_badge(standing: MethodTestStatus) -> Badge {
     let kind = match standing {
-        Standing::Proven => Kind::Ok,
-        Standing::Untried | Standing::Expired | Standing::Changed | Standing::Claimed => Kind::Warn,
-        Standing::Disproved | Standing::Failed => Kind::Bad,
+        MethodTestStatus::Proven => Kind::Ok,
+        MethodTestStatus::Untried
+        | MethodTestStatus::Expired
+        | MethodTestStatus::Changed
+        | MethodTestStatus::Claimed => Kind::Warn,
+        MethodTestStatus::Disproved | MethodTestStatus::Failed => Kind::Bad,
     };
     Badge { kind, word: standing.word() }
 }

@@ -25,7 +25,7 @@ pub enum Widget {
 
 /// Text from an agent, shown unchanged in its original language.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Words {
+pub struct AgentText {
     /// The language tag, for screen readers.
     pub lang: &'static str,
     /// The part that is always visible.
@@ -34,7 +34,7 @@ pub struct Words {
     pub rest: Vec<String>,
 }
 
-impl Words {
+impl AgentText {
     /// Warnings from the agent; these are never collapsed.
     pub fn warnings(&self) -> Vec<&str> {
         let paragraphs = std::iter::once(&self.first).chain(&self.rest).map(String::as_str);
@@ -59,7 +59,7 @@ pub struct Field {
     /// Help text from luci.
     pub help: Cow<'static, str>,
     /// Help text from the agent.
-    pub words: Words,
+    pub words: AgentText,
     /// Notes about the value: limits, and the replacement of a deprecated name.
     pub notes: Vec<Text>,
     /// Unit of a number without a unit, such as `s`; empty if there is none.
@@ -149,9 +149,9 @@ impl Group {
 }
 
 /// Attribute, label, help, placeholder, widget.
-pub(crate) type Known = (&'static str, &'static str, &'static str, &'static str, Widget);
+pub(crate) type FieldDefinition = (&'static str, &'static str, &'static str, &'static str, Widget);
 
-pub(crate) fn field(known: &[Known], name: &str, attributes: &Attributes, required: bool) -> Field {
+pub(crate) fn field(known: &[FieldDefinition], name: &str, attributes: &Attributes, required: bool) -> Field {
     let (label, help, placeholder, widget) = match known.iter().find(|row| row.0 == name) {
         Some((_, label, help, placeholder, widget)) => ((*label).to_owned(), *help, *placeholder, *widget),
         None if is_secret(name) => (spoken(name), "", "", Widget::Secret),
@@ -179,7 +179,7 @@ fn spoken(name: &str) -> String {
 
 /// An attribute without its own field.
 #[derive(Debug, Clone)]
-pub struct Extra {
+pub struct ExtraAttribute {
     pub name: String,
     pub value: String,
     pub secret: bool,
@@ -194,18 +194,18 @@ pub(crate) fn extras<'f>(
     attributes: &Attributes,
     fields: impl IntoIterator<Item = &'f Field>,
     skip: &[&str],
-) -> Vec<Extra> {
+) -> Vec<ExtraAttribute> {
     let known: BTreeSet<&str> = fields.into_iter().map(|field| field.name.as_str()).collect();
-    let mut rows: Vec<Extra> = attributes
+    let mut rows: Vec<ExtraAttribute> = attributes
         .iter()
         .filter(|(name, _)| !known.contains(name.as_str()) && !skip.contains(&name.as_str()))
         .map(|(name, value)| {
             let secret = is_secret(name);
             let value = if secret { String::new() } else { value.clone() };
-            Extra { name: name.clone(), value, secret, fixed: true }
+            ExtraAttribute { name: name.clone(), value, secret, fixed: true }
         })
         .collect();
-    let free = Extra { name: String::new(), value: String::new(), secret: false, fixed: false };
+    let free = ExtraAttribute { name: String::new(), value: String::new(), secret: false, fixed: false };
     rows.extend(std::iter::repeat_n(free, FREE_ROWS));
     rows
 }
@@ -221,7 +221,7 @@ pub struct AttributeForm {
     pub advanced: Vec<Field>,
     /// Deprecated names without a value, also collapsed.
     pub older: Vec<Field>,
-    pub extras: Vec<Extra>,
+    pub extras: Vec<ExtraAttribute>,
 }
 
 impl AttributeForm {

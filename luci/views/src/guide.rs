@@ -54,7 +54,7 @@ pub struct Guide {
 }
 
 /// The data that determines which steps are complete.
-struct Found<'a> {
+struct GuideInput<'a> {
     root: String,
     conf: Option<&'a Conf>,
     status: Option<&'a ClusterStatus>,
@@ -63,7 +63,7 @@ struct Found<'a> {
 impl Guide {
     /// `root`: path of the cluster's pages.
     pub fn new(root: &str, snapshot: &Snapshot, conf: Option<&Conf>) -> Self {
-        let found = Found { root: root.to_owned(), conf, status: snapshot.live() };
+        let found = GuideInput { root: root.to_owned(), conf, status: snapshot.live() };
         let mut steps = vec![
             found.members(),
             found.quorum(),
@@ -124,7 +124,7 @@ fn is_proven(node: &NodeStatus) -> bool {
     !node.fence_proofs.is_empty() && node.fence_proofs.iter().all(|proof| proof.verdict == FenceVerdict::Proven)
 }
 
-impl Found<'_> {
+impl GuideInput<'_> {
     fn way(&self, words: impl Into<Text>, to: &str) -> (Text, String) {
         (words.into(), format!("{}{to}", self.root))
     }

@@ -1,14 +1,14 @@
 //! The header of cluster pages: health, quorum, version and age of the data. Updated live.
 
 use askama::Template;
-use backend::app::Who;
-use backend::app::memory::survival::Starts;
+use backend::app::Principal;
+use backend::app::memory::survival::PredictedStarts;
 use backend::app::reach::view;
 use backend::language::filters;
 use backend::repo::events::Event;
 use backend::repo::users::Role;
 use backend::url::part;
-use backend::watcher::{Link, Snapshot};
+use backend::watcher::{Snapshot, StreamState};
 use management::judgement::health::{self, ProblemKind, Severity, TaskActivity, WorkKind};
 use shared::sentence;
 use shared::sentence::Text;
@@ -17,7 +17,7 @@ use shared::status::Membership;
 use super::age::Age;
 use super::badge::{self, Badge, Kind};
 use super::recovery_steps::{Note, Step, steps};
-use super::trouble::{Trouble, age_of};
+use super::trouble::{ProblemView, age_of};
 
 /// Health of a cluster: one badge and one sentence.
 #[derive(Debug, Clone)]
@@ -66,7 +66,7 @@ pub struct HeadPanel {
     /// The member that reports the status.
     pub source: Option<String>,
     /// The problem of the headline, with its buttons.
-    pub first: Option<Trouble>,
+    pub first: Option<ProblemView>,
     /// What the work of the headline does next, and the address of its page.
     pub work: Option<(Text, String)>,
     /// The age of that problem, or of the present step of that work.
@@ -87,7 +87,7 @@ pub struct HeadPanel {
 }
 
 impl HeadPanel {
-    pub fn new(cluster: &str, snapshot: &Snapshot, who: &Who) -> Self {
+    pub fn new(cluster: &str, snapshot: &Snapshot, who: &Principal) -> Self {
         let all = snapshot.health();
         let (leading, work) = (all.leading(), told_work(&all));
         let page = |work: &TaskActivity| match work.kind {
@@ -102,10 +102,10 @@ impl HeadPanel {
             health: Health { badge: health_badge(&all), sentence: all.headline.clone() },
             facts: facts(snapshot),
             source: match &snapshot.link {
-                Link::Live { from } => Some(from.to_string()),
-                Link::NotRunning { .. } | Link::Lost { .. } => None,
+                StreamState::Live { from } => Some(from.to_string()),
+                StreamState::NotRunning { .. } | StreamState::Lost { .. } => None,
             },
-            first: leading.map(|problem| Trouble::new(cluster, problem.clone(), snapshot, who).with_related(&all)),
+            first: leading.map(|problem| ProblemView::new(cluster, problem.clone(), snapshot, who).with_related(&all)),
             work: work.map(|work| (work.next.clone(), page(work))),
             age: leading.map_or(work.map(|work| Age::since(work.since)), age_of),
             is_latent: leading.is_some_and(|problem| problem.kind.can_be_accepted()),
@@ -121,7 +121,7 @@ impl HeadPanel {
     }
 
     /// Adds the steps of a recovery, for the overview. `events` are sorted newest first.
-    pub fn with_steps(mut self, snapshot: &Snapshot, events: &[Event], starts: &Starts) -> Self {
+    pub fn with_steps(mut self, snapshot: &Snapshot, events: &[Event], starts: &PredictedStarts) -> Self {
         if let Some((first, status)) = self.first.as_ref().zip(snapshot.live()) {
             self.steps = steps(&first.problem, status, events, starts);
         }

@@ -18,7 +18,7 @@ pub struct ImportPage {
     pub files: Files,
     pub source: SourceForm,
     /// `None` until the files have been read.
-    pub read: Option<Read>,
+    pub read: Option<ImportPreview>,
     pub errors: FormErrors,
 }
 
@@ -63,7 +63,7 @@ pub struct SourceForm {
 
 /// The preview of an import.
 #[derive(Debug)]
-pub struct Read {
+pub struct ImportPreview {
     pub import: Import,
     /// The new cluster.conf, if the files name nodes.
     pub conf: Option<String>,
@@ -73,19 +73,19 @@ pub struct Read {
     pub same_secret: bool,
     /// The nodes, each with its name in the old files.
     pub rows: Vec<(String, NodeRowForm)>,
-    pub homes: Vec<Home>,
+    pub homes: Vec<HomeNode>,
     pub answers: Answers,
 }
 
 /// The home node of a group, under a name that `ha.cf` does not have.
 #[derive(Debug)]
-pub struct Home {
+pub struct HomeNode {
     pub old: String,
     /// The node's row index.
     pub row: Option<usize>,
 }
 
-impl Read {
+impl ImportPreview {
     /// Every node with the groups that prefer it, then the groups without a home node.
     fn groups_by_home(&self) -> Vec<(Option<&NodeName>, Vec<&ImportedGroup>)> {
         let homes = self.import.nodes.iter().map(Some).chain([None]);

@@ -1,7 +1,7 @@
 //! An incident on a page: what was down and how long, one bar with a legend, and one lane for each node and service.
 
 use askama::Template;
-use backend::app::Who;
+use backend::app::Principal;
 use backend::clock::{self, seconds};
 use backend::incidents::{Incident, Loss, Outage, Phase};
 use backend::language::filters;
@@ -42,7 +42,7 @@ pub struct IncidentView {
     pub course: Vec<Text>,
     pub parts: Vec<PartView>,
     /// One lane for each node and service; empty if there is only one.
-    pub lanes: Vec<Lane>,
+    pub lanes: Vec<TimelineLane>,
     /// Round times since the beginning, each with its position in per cent.
     pub axis: Vec<(i64, Text)>,
     /// Start and end of the whole incident.
@@ -71,7 +71,7 @@ pub struct LegendLine {
 
 /// The states of one node or service during an incident.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Lane {
+pub struct TimelineLane {
     /// Empty for the cluster.
     pub subject: String,
     pub bars: Vec<Bar>,
@@ -142,7 +142,7 @@ impl IncidentView {
         }
     }
 
-    pub(crate) fn link_logs(&mut self, cluster: &str, who: &Who) {
+    pub(crate) fn link_logs(&mut self, cluster: &str, who: &Principal) {
         self.logs = who.may(Role::Operator).then(|| super::logs::around(cluster, self.period.0, self.period.1));
     }
 
@@ -237,7 +237,7 @@ fn position(at: i64, incident: &Incident, now: i64) -> i64 {
 
 fn parts(outage: &Outage, incident: &Incident, now: i64) -> Vec<PartView> {
     let place = |at: i64| position(at, incident, now);
-    let view = |part: &backend::incidents::Part| {
+    let view = |part: &backend::incidents::OutagePart| {
         let (word, class) = (part.phase.word(), class(part.phase));
         let from = place(part.from);
         PartView { word, class, took_ms: part.until - part.from, from, width: (place(part.until) - from).max(1) }
@@ -246,7 +246,7 @@ fn parts(outage: &Outage, incident: &Incident, now: i64) -> Vec<PartView> {
 }
 
 /// The state history of each node and service. A service is shown as down only for the time it was actually down.
-fn lanes(incident: &Incident, now: i64) -> Vec<Lane> {
+fn lanes(incident: &Incident, now: i64) -> Vec<TimelineLane> {
     let place = |at: i64| position(at, incident, now);
     let lane = |subject: &str, states: &[(i64, &'static str, &'static str)]| {
         let until = |next: usize| states.get(next).map_or(WIDTH, |(at, ..)| place(*at));
@@ -254,7 +254,7 @@ fn lanes(incident: &Incident, now: i64) -> Vec<Lane> {
             let from = place(at);
             Bar { from, width: until(number + 1) - from, class, word }
         });
-        Lane { subject: subject.to_owned(), bars: bars.filter(|bar| bar.width > 0).collect() }
+        TimelineLane { subject: subject.to_owned(), bars: bars.filter(|bar| bar.width > 0).collect() }
     };
     let of_loss = |loss: &Loss| {
         let mut states = vec![(loss.from, if loss.node.is_empty() { "no quorum" } else { "not responding" }, "bad")];
@@ -275,7 +275,8 @@ fn lanes(incident: &Incident, now: i64) -> Vec<Lane> {
         }));
         lane(&outage.service, &states)
     };
-    let lanes: Vec<Lane> = incident.losses.iter().map(of_loss).chain(incident.outages.iter().map(of_outage)).collect();
+    let lanes: Vec<TimelineLane> =
+        incident.losses.iter().map(of_loss).chain(incident.outages.iter().map(of_outage)).collect();
     if lanes.len() > 1 { lanes } else { Vec::new() }
 }
 
@@ -298,7 +299,7 @@ pub struct IncidentsPanel {
 
 impl IncidentsPanel {
     /// Links each incident to its logs.
-    pub fn with_logs(mut self, cluster: &str, who: &Who) -> Self {
+    pub fn with_logs(mut self, cluster: &str, who: &Principal) -> Self {
         self.cards.iter_mut().for_each(|card| card.incident.link_logs(cluster, who));
         self
     }

@@ -78,7 +78,7 @@ pub mod versions;
 pub mod watchdog;
 pub mod witness;
 
-use backend::app::Who;
+use backend::app::Principal;
 use backend::language::{self, filters};
 use backend::repo::users::Role;
 use shared::sentence::Text;
@@ -89,7 +89,7 @@ pub use side::SidePanel;
 #[derive(Debug, Clone)]
 pub struct Shell {
     pub title: Text,
-    pub who: Who,
+    pub who: Principal,
     pub side: SidePanel,
     /// The active tab on cluster pages.
     pub tab: &'static str,

@@ -6,14 +6,14 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::Arc;
 
 use askama::Template;
-use backend::app::Who;
-use backend::app::memory::survival::Starts;
+use backend::app::Principal;
+use backend::app::memory::survival::PredictedStarts;
 use backend::availability::Month;
 use backend::language::filters;
 use backend::repo::events::Event;
 use backend::repo::users::Role;
 use backend::url::part;
-use backend::watcher::{Link, Snapshot};
+use backend::watcher::{Snapshot, StreamState};
 use management::judgement::health::{Health, Problem, ProblemKind, Severity, UnreachableCause, take_over_fault, why};
 use management::setup::databases::words;
 use shared::conf::model::{Conf, Service};
@@ -28,7 +28,7 @@ use super::age::Age;
 use super::availability::Days;
 use super::badge::{self, Badge, Kind};
 use super::moves::costs;
-use super::named::Named;
+use super::named::NameOrLabel;
 use super::nodes::{fencing_note, node_badge};
 use super::offers::{Occupancy, Offers};
 use super::service_type::{address, service_type};
@@ -110,7 +110,7 @@ pub struct Row {
     pub dot: Kind,
     /// The last known state, if there is no current state.
     pub was: Option<&'static str>,
-    pub owner: Named,
+    pub owner: NameOrLabel,
     pub flags: Vec<&'static str>,
     pub why: Text,
     pub request: Option<Text>,
@@ -168,7 +168,7 @@ pub struct History {
     /// Newest first.
     pub events: Arc<Vec<Event>>,
     pub month: Arc<Month>,
-    pub starts: Arc<Starts>,
+    pub starts: Arc<PredictedStarts>,
 }
 
 /// The matrix: which service runs on which node, and why.
@@ -186,7 +186,7 @@ pub struct MatrixPanel {
 }
 
 impl MatrixPanel {
-    pub fn new(cluster: &str, snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> Self {
+    pub fn new(cluster: &str, snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Self {
         let (live, health) = (snapshot.live().is_some(), snapshot.health());
         let cluster: Arc<str> = cluster.into();
         let status = snapshot.status.as_deref();
@@ -197,7 +197,7 @@ impl MatrixPanel {
         let services = status.map(|status| status.services.as_slice()).unwrap_or_default();
         let as_cards = columns.len() > COLUMNS || services.is_empty();
         let groups = status.map_or_else(Vec::new, |status| {
-            let around = Around {
+            let around = MatrixContext {
                 root: format!("/clusters/{}", part(&cluster)),
                 csrf: who.csrf().into(),
                 who,
@@ -275,7 +275,7 @@ impl MatrixPanel {
 }
 
 /// Sorts the services under their problems, in the order of the cluster's health.
-fn groups(health: &Health, status: &ClusterStatus, around: &Around<'_>) -> Vec<Group> {
+fn groups(health: &Health, status: &ClusterStatus, around: &MatrixContext<'_>) -> Vec<Group> {
     let problems: Vec<&Problem> = health.leading().into_iter().chain(health.others()).collect();
     let mut group_of = BTreeMap::new();
     for (group, problem) in problems.iter().enumerate().rev() {
@@ -327,7 +327,7 @@ pub fn digest(content: &impl Hash) -> u64 {
 
 fn bare_columns(snapshot: &Snapshot) -> Vec<Column> {
     let badge = match snapshot.link {
-        Link::NotRunning { .. } => badge::NOT_A_MEMBER,
+        StreamState::NotRunning { .. } => badge::NOT_A_MEMBER,
         _ => badge::UNKNOWN,
     };
     snapshot
@@ -370,11 +370,11 @@ fn column(node: &NodeStatus, snapshot: &Snapshot) -> Column {
 }
 
 /// Data shared by all rows.
-struct Around<'a> {
+struct MatrixContext<'a> {
     /// Path of the cluster's pages.
     root: String,
     csrf: Arc<str>,
-    who: &'a Who,
+    who: &'a Principal,
     live: bool,
     snapshot: &'a Snapshot,
     conf: Option<&'a Conf>,
@@ -383,7 +383,7 @@ struct Around<'a> {
     columns: &'a [NodeStatus],
 }
 
-impl Around<'_> {
+impl MatrixContext<'_> {
     /// Whether a green state may be outdated.
     fn doubts(&self, service: &ServiceStatus, badge: Badge) -> bool {
         badge.kind == Kind::Ok && service.owner.as_ref().is_some_and(|owner| self.snapshot.is_unreachable(owner))
@@ -399,7 +399,7 @@ fn row(
     service: &ServiceStatus,
     problem: Option<&Problem>,
     status: &ClusterStatus,
-    around: &Around<'_>,
+    around: &MatrixContext<'_>,
 ) -> Row {
     let live = around.live;
     let state = badge::of_service(service);
@@ -476,8 +476,14 @@ fn replica(service: &ServiceStatus, node: &NodeStatus) -> Option<CellKind> {
     })
 }
 
-fn cell(service: &ServiceStatus, down: Option<Age>, node: &NodeStatus, around: &Around<'_>, offers: &Offers) -> Cell {
-    let &Around { live, conf, .. } = around;
+fn cell(
+    service: &ServiceStatus,
+    down: Option<Age>,
+    node: &NodeStatus,
+    around: &MatrixContext<'_>,
+    offers: &Offers,
+) -> Cell {
+    let &MatrixContext { live, conf, .. } = around;
     let is_lost = live && node.fencing.is_some();
     let make = |kind, why: Text, button: Option<_>| Cell {
         node: node.name.clone(),

@@ -6,14 +6,14 @@ use backend::language;
 
 /// Only catalogue texts are translated: a node or failover domain can have a name such as `lost`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum Named {
+pub enum NameOrLabel {
     /// A user-defined name.
     Name(String),
     /// A catalogue text.
     Word(&'static str),
 }
 
-impl fmt::Display for Named {
+impl fmt::Display for NameOrLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Name(name) => f.write_str(name),

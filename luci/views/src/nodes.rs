@@ -1,13 +1,13 @@
 //! A node with its services, its daemons and its fencing.
 
 use askama::Template;
-use backend::app::Who;
+use backend::app::Principal;
 use backend::clock::duration;
 use backend::language::filters;
 use backend::repo::nodes::Node;
 use backend::repo::users::Role;
 use backend::tls::spoken_fingerprint;
-use backend::watcher::{Link, NodeSeen, Snapshot};
+use backend::watcher::{NodeObservation, Snapshot, StreamState};
 use management::judgement::health::telling_line;
 use management::wire::api::NodeReport;
 use shared::conf::model::Conf;
@@ -85,11 +85,11 @@ pub(crate) fn line(name: NodeName, row: Option<&Node>, snapshot: &Snapshot, conf
 }
 
 /// Whether ricci on the node responds.
-fn ricci_state(seen: Option<&NodeSeen>) -> (Badge, Text) {
+fn ricci_state(seen: Option<&NodeObservation>) -> (Badge, Text) {
     match seen {
         None => (Badge { kind: Kind::Warn, word: "not managed by luci" }, Text::default()),
         Some(seen) if !seen.paired => (Badge { kind: Kind::Warn, word: "not paired" }, Text::default()),
-        Some(NodeSeen { silent_since: Some(since), silent_why, .. }) => (
+        Some(NodeObservation { silent_since: Some(since), silent_why, .. }) => (
             Badge { kind: Kind::Bad, word: "not responding" },
             sentence!(
                 "since {time}: {why}",
@@ -98,7 +98,7 @@ fn ricci_state(seen: Option<&NodeSeen>) -> (Badge, Text) {
             )
             .into(),
         ),
-        Some(NodeSeen { report: Some(report), .. }) => {
+        Some(NodeObservation { report: Some(report), .. }) => {
             (Badge { kind: Kind::Ok, word: "responding" }, operation_note(report).unwrap_or_default())
         }
         Some(_) => (badge::UNKNOWN, "not queried yet".into()),
@@ -196,7 +196,7 @@ impl NodePanel {
         SystemPanel { node: self }
     }
 
-    pub fn new(cluster: &str, row: &Node, snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> Self {
+    pub fn new(cluster: &str, row: &Node, snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Self {
         let status = snapshot.status.as_deref().and_then(|status| status.node(&row.name));
         let seen = snapshot.nodes.get(&row.name).cloned().unwrap_or_default();
         let report = seen.report.as_ref();
@@ -331,8 +331,8 @@ pub struct NodeFormPage {
 /// State of a node, or unknown if there is no current data.
 pub fn node_badge(node: Option<&NodeStatus>, snapshot: &Snapshot) -> Badge {
     match (&snapshot.link, node) {
-        (Link::Live { .. }, Some(node)) => badge::node(node),
-        (Link::NotRunning { .. }, _) => badge::NOT_A_MEMBER,
+        (StreamState::Live { .. }, Some(node)) => badge::node(node),
+        (StreamState::NotRunning { .. }, _) => badge::NOT_A_MEMBER,
         _ => badge::UNKNOWN,
     }
 }

@@ -2,7 +2,7 @@
 //! the engine.
 
 use askama::Template;
-use backend::app::predictions::Told;
+use backend::app::predictions::MemberResponse;
 use backend::language::filters;
 use shared::conf::delta::{Delta, ServiceChange, ServiceDelta};
 use shared::ids::NodeName;
@@ -63,31 +63,31 @@ impl NodeVerdict {
 
 /// The member that answered, and when.
 #[derive(Debug, Clone)]
-pub struct Source {
+pub struct PredictionSource {
     pub by: String,
     pub at: String,
 }
 
-impl Source {
-    fn of<T>(told: &Told<T>) -> Self {
+impl PredictionSource {
+    fn of<T>(told: &MemberResponse<T>) -> Self {
         Self { by: told.by.to_string(), at: time(told.at) }
     }
 }
 
 /// The explanation for one service.
 #[derive(Debug)]
-pub struct ServiceWhy {
+pub struct ServiceExplanationView {
     pub service: String,
     pub state: Badge,
     pub owner: Option<String>,
     pub reason: Text,
     pub tests: Vec<TestLine>,
     pub nodes: Vec<NodeVerdict>,
-    pub source: Source,
+    pub source: PredictionSource,
 }
 
-impl ServiceWhy {
-    pub fn new(told: &Told<Explanation>) -> Self {
+impl ServiceExplanationView {
+    pub fn new(told: &MemberResponse<Explanation>) -> Self {
         let Explanation { service, state, owner, nodes, .. } = &told.what;
         Self {
             service: service.to_string(),
@@ -96,7 +96,7 @@ impl ServiceWhy {
             reason: told.what.cause().into(),
             tests: lines(&told.what.checks()),
             nodes: nodes.iter().map(NodeVerdict::new).collect(),
-            source: Source::of(told),
+            source: PredictionSource::of(told),
         }
     }
 }
@@ -110,12 +110,12 @@ pub struct WhyPage {
     pub cluster: String,
     pub service: String,
     /// The engine's answer, or why there is none.
-    pub why: Result<ServiceWhy, Text>,
+    pub why: Result<ServiceExplanationView, Text>,
 }
 
 /// A service from the point of view of one node.
 #[derive(Debug)]
-pub struct OnNode {
+pub struct ServiceOnNode {
     pub service: String,
     pub state: Badge,
     pub owner: Option<String>,
@@ -124,23 +124,23 @@ pub struct OnNode {
 
 /// All services from the point of view of one node.
 #[derive(Debug)]
-pub struct NodeWhy {
-    pub services: Vec<OnNode>,
-    pub source: Source,
+pub struct NodeExplanationView {
+    pub services: Vec<ServiceOnNode>,
+    pub source: PredictionSource,
 }
 
-impl NodeWhy {
-    pub fn new(node: &NodeName, told: &Told<Vec<Explanation>>) -> Self {
+impl NodeExplanationView {
+    pub fn new(node: &NodeName, told: &MemberResponse<Vec<Explanation>>) -> Self {
         let services = told.what.iter().filter_map(|explanation| {
             let verdict = explanation.nodes.iter().find(|known| known.node == *node)?;
-            Some(OnNode {
+            Some(ServiceOnNode {
                 service: explanation.service.to_string(),
                 state: badge::service(explanation.state),
                 owner: explanation.owner.as_ref().map(ToString::to_string),
                 verdict: NodeVerdict::new(verdict),
             })
         });
-        Self { services: services.collect(), source: Source::of(told) }
+        Self { services: services.collect(), source: PredictionSource::of(told) }
     }
 }
 
@@ -152,7 +152,7 @@ pub struct NodeWhyPage {
     pub head: HeadPanel,
     pub cluster: String,
     pub node: String,
-    pub why: Result<NodeWhy, Text>,
+    pub why: Result<NodeExplanationView, Text>,
 }
 
 /// A service before and after.
@@ -174,15 +174,15 @@ pub struct StepLine {
 
 /// The predicted steps and their result.
 #[derive(Debug)]
-pub struct Predicted {
+pub struct PredictionView {
     pub refused: Option<Text>,
     pub steps: Vec<StepLine>,
     pub changes: Vec<ChangeLine>,
-    pub source: Source,
+    pub source: PredictionSource,
 }
 
-impl Predicted {
-    pub fn new(told: &Told<Prediction>) -> Self {
+impl PredictionView {
+    pub fn new(told: &MemberResponse<Prediction>) -> Self {
         let Prediction { refused, steps, changes } = &told.what;
         let changes = changes.iter().map(|change| ChangeLine {
             service: change.service.to_string(),
@@ -205,7 +205,7 @@ impl Predicted {
             }),
             steps: steps.collect(),
             changes: changes.collect(),
-            source: Source::of(told),
+            source: PredictionSource::of(told),
         }
     }
 }
@@ -223,7 +223,7 @@ fn place((state, owner): &(ServiceState, Option<NodeName>)) -> Text {
 pub struct WhatIf {
     /// The assumption as a sentence.
     pub assumed: Text,
-    pub predicted: Result<Predicted, Text>,
+    pub predicted: Result<PredictionView, Text>,
 }
 
 /// Possible assumptions, with the selected ones.
@@ -315,5 +315,5 @@ pub struct DraftPrediction {
     /// A changed failover domain prefers another node for a running service.
     pub prefers_other_node: bool,
     pub effects: Vec<EffectLine>,
-    pub predicted: Result<Predicted, Text>,
+    pub predicted: Result<PredictionView, Text>,
 }

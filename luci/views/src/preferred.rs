@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use askama::Template;
-use backend::app::Who;
+use backend::app::Principal;
 use backend::language::filters;
 use backend::url::part;
 use backend::watcher::Snapshot;
@@ -112,7 +112,7 @@ pub struct MovesPanel {
 
 impl MovesPanel {
     /// For one domain, or for all if `domain` is empty.
-    pub fn new(cluster: &str, snapshot: &Snapshot, conf: Option<&Conf>, domain: &str, who: &Who) -> Self {
+    pub fn new(cluster: &str, snapshot: &Snapshot, conf: Option<&Conf>, domain: &str, who: &Principal) -> Self {
         let mut moves = moves(snapshot, conf);
         moves.retain(|offer| domain.is_empty() || offer.domain.as_str().eq_ignore_ascii_case(domain));
         let moves = moves.into_iter().map(|offer| {

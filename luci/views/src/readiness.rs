@@ -1,7 +1,7 @@
 //! The answer at the top of "Is it ready?": one verdict, and the three questions for each enabled service.
 
 use askama::Template;
-use backend::app::Who;
+use backend::app::Principal;
 use backend::clock;
 use backend::language::filters;
 use backend::repo::users::Role;
@@ -37,7 +37,7 @@ fn badge(verdict: ReadinessStatus) -> Badge {
 }
 
 impl VerdictPanel {
-    pub fn new(who: &Who, cluster: &str, snapshot: &Snapshot) -> Self {
+    pub fn new(who: &Principal, cluster: &str, snapshot: &Snapshot) -> Self {
         let health = snapshot.health();
         let mut rows = snapshot.live().map(|status| health.readiness(status)).unwrap_or_default();
         let overall = snapshot.live().map(|status| health.overall(status, &rows));

@@ -1,6 +1,6 @@
 //! The steps below the headline during an outage: what has happened, what the cluster is doing, and what follows.
 
-use backend::app::memory::survival::Starts;
+use backend::app::memory::survival::PredictedStarts;
 use backend::clock;
 use backend::repo::events::Event;
 use management::judgement::health::{Problem, ProblemKind};
@@ -40,7 +40,12 @@ fn seconds_until(at: Time) -> i64 {
 }
 
 /// Empty unless the cluster works on the problem. `events` are sorted newest first.
-pub(crate) fn steps(problem: &Problem, status: &ClusterStatus, events: &[Event], starts: &Starts) -> Vec<Step> {
+pub(crate) fn steps(
+    problem: &Problem,
+    status: &ClusterStatus,
+    events: &[Event],
+    starts: &PredictedStarts,
+) -> Vec<Step> {
     if problem.kind == ProblemKind::ServiceDown {
         return retry_steps(problem, status);
     }
@@ -98,7 +103,7 @@ fn fencing_step(node: &NodeStatus, fencing: &FencingStatus, is_blocked: bool) ->
     step(Kind::Busy, sentence!("Fencing {name}", name), note)
 }
 
-fn start_step(problem: &Problem, node: &NodeStatus, events: &[Event], starts: &Starts) -> Step {
+fn start_step(problem: &Problem, node: &NodeStatus, events: &[Event], starts: &PredictedStarts) -> Step {
     let mut nodes: Vec<&str> = problem.services.iter().filter_map(|name| Some(starts.get(name)?.as_str())).collect();
     nodes.sort_unstable();
     nodes.dedup();

@@ -1,6 +1,6 @@
 //! The buttons of a problem. The first one mends it or checks again, and the last one accepts its risk.
 
-use backend::app::Who;
+use backend::app::Principal;
 use backend::remedies::destination;
 use backend::repo::users::Role;
 use backend::url::part;
@@ -52,7 +52,7 @@ pub(crate) fn lacks_all_fencing(problem: &Problem, snapshot: &Snapshot) -> bool 
 }
 
 /// Only those that this user may use and that the cluster would accept.
-pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> Vec<Remedy> {
+pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Principal) -> Vec<Remedy> {
     let mut all = Vec::from_iter(problem.remedies.iter().filter_map(|it| button(cluster, it, snapshot, who)));
     match (problem.kind, all.first_mut()) {
         (_, Some(first)) if lacks_all_fencing(problem, snapshot) => {
@@ -76,7 +76,7 @@ pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who
     all
 }
 
-fn button(cluster: &str, remedy: &health::Remedy, snapshot: &Snapshot, who: &Who) -> Option<Remedy> {
+fn button(cluster: &str, remedy: &health::Remedy, snapshot: &Snapshot, who: &Principal) -> Option<Remedy> {
     use health::Remedy::{AcceptLoss, ConfirmOff, Disable, DiscardData, MoveTo, Start, StartEmpty, TestFencing};
     let offers = |name: &ServiceName| snapshot.live().and_then(|all| Some(Offers::of(all.service(name)?, all)));
     let is_possible = match remedy {
@@ -100,7 +100,7 @@ fn button(cluster: &str, remedy: &health::Remedy, snapshot: &Snapshot, who: &Who
 }
 
 /// The page on which a problem without a remedy of its own is mended.
-fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Who) -> Option<Remedy> {
+fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Principal) -> Option<Remedy> {
     Some(match problem.kind {
         ProblemKind::NoQuorum => Remedy::page(sentence!("Show how to regain quorum"), cluster, "/diagnosis"),
         ProblemKind::Stopped if who.may(Role::Operator) => Remedy::page(sentence!("Join the nodes"), cluster, "/nodes"),
@@ -135,7 +135,7 @@ fn is_alarm(problem: &Problem, snapshot: &Snapshot) -> bool {
 }
 
 /// Repeats what has failed, or opens the settings of a repository that cannot be written.
-fn of_backups(cluster: &str, problem: &Problem, who: &Who) -> Option<Remedy> {
+fn of_backups(cluster: &str, problem: &Problem, who: &Principal) -> Option<Remedy> {
     let service = part(problem.services.first()?.as_str());
     let (role, label, path, form) = match problem.key.rsplit('/').next()? {
         "backup" | "hole" | "expiry" => (Role::Operator, "Back up now", "back-up", Some(Vec::new())),

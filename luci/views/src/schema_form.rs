@@ -12,11 +12,11 @@ use shared::conf::edit::Attributes;
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::fields::{AttributeForm, Field, Widget, Words, extras};
+use super::fields::{AgentText, AttributeForm, Field, Widget, extras};
 
 /// Where a parameter appears in the form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum FormSection {
     /// At the top, in the order of the schema, with required parameters first.
     Common,
     /// Collapsed, unless it has a value.
@@ -27,7 +27,7 @@ pub enum Place {
 
 /// The input for a form.
 #[derive(Debug, Clone, Copy)]
-pub struct Drawing<'a> {
+pub struct SchemaFormInput<'a> {
     pub schema: &'a AgentSchema,
     /// Attributes from the configuration.
     pub attributes: &'a Attributes,
@@ -39,14 +39,14 @@ pub struct Drawing<'a> {
     pub kind: Option<&'a ResourceKind>,
 }
 
-impl Drawing<'_> {
+impl SchemaFormInput<'_> {
     /// Builds the form; `place` decides where each parameter appears.
-    pub fn form(self, place: impl Fn(&Parameter) -> Place) -> AttributeForm {
+    pub fn form(self, place: impl Fn(&Parameter) -> FormSection) -> AttributeForm {
         let (mut required, mut common, mut advanced, mut older) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for parameter in &self.schema.parameters {
             let set = self.is_set(&parameter.name);
             let place = match place(parameter) {
-                Place::Absent => continue,
+                FormSection::Absent => continue,
                 // If the configuration uses a deprecated name, the form edits that attribute.
                 _ if self.has_older_name(parameter) => continue,
                 place => place,
@@ -55,7 +55,7 @@ impl Drawing<'_> {
             match place {
                 _ if parameter.deprecated && !set => older.push(field),
                 _ if parameter.required => required.push(field),
-                Place::Advanced if !set => advanced.push(field),
+                FormSection::Advanced if !set => advanced.push(field),
                 _ => common.push(field),
             }
         }
@@ -109,7 +109,7 @@ impl Drawing<'_> {
 
     /// Label and help: the agent's short description is the label if it is short enough, the long description is the
     /// help.
-    fn words(self, parameter: &Parameter) -> (String, Words) {
+    fn words(self, parameter: &Parameter) -> (String, AgentText) {
         let short = in_language(&parameter.short, self.language);
         let long = in_language(&parameter.long, self.language);
         let lang = if parameter.long.contains_key(self.language) { tag(self.language) } else { "en" };
@@ -147,28 +147,28 @@ fn one_line(text: &str) -> String {
 }
 
 /// Help text; everything after the first sentence of a long text is collapsed.
-pub fn folded(lang: &'static str, text: &str) -> Words {
+pub fn folded(lang: &'static str, text: &str) -> AgentText {
     let text = text.replace("\r\n", "\n");
     let mut paragraphs: Vec<String> =
         text.split("\n\n").map(one_line).filter(|paragraph| !paragraph.is_empty()).collect();
     if paragraphs.is_empty() {
-        return Words::default();
+        return AgentText::default();
     }
     let first = paragraphs.remove(0);
     let length = |text: &str| text.chars().count();
     if length(&first) + paragraphs.iter().map(|one| length(one)).sum::<usize>() <= HELP_CHARS_MAX {
         let first = std::iter::once(first).chain(paragraphs).collect::<Vec<_>>().join(" ");
-        return Words { lang, first, rest: Vec::new() };
+        return AgentText { lang, first, rest: Vec::new() };
     }
     match first.split_once(". ") {
         Some((sentence, rest)) if length(sentence) <= HELP_CHARS_MAX => {
             paragraphs.insert(0, rest.to_owned());
-            Words { lang, first: format!("{sentence}."), rest: paragraphs }
+            AgentText { lang, first: format!("{sentence}."), rest: paragraphs }
         }
-        _ if length(&first) <= HELP_CHARS_MAX => Words { lang, first, rest: paragraphs },
+        _ if length(&first) <= HELP_CHARS_MAX => AgentText { lang, first, rest: paragraphs },
         _ => {
             paragraphs.insert(0, first);
-            Words { lang, first: String::new(), rest: paragraphs }
+            AgentText { lang, first: String::new(), rest: paragraphs }
         }
     }
 }

@@ -7,7 +7,7 @@ use shared::conf::secret::is_secret;
 
 /// A search on the list of clusters; empty for all clusters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Sought {
+pub struct ClusterFilter {
     /// In lower case.
     pub text: String,
     /// Only clusters with problems.
@@ -35,7 +35,7 @@ impl Hit {
     }
 }
 
-impl Sought {
+impl ClusterFilter {
     pub fn new(text: &str, problems: bool) -> Self {
         Self { text: text.trim().to_lowercase(), problems }
     }

@@ -79,7 +79,7 @@ pub(crate) fn failing_devices(problem: &Problem) -> impl Iterator<Item = &str> {
 
 /// A link of the menu.
 #[derive(Debug)]
-pub struct Entry {
+pub struct MenuEntry {
     pub href: String,
     /// The value of `data-test`.
     pub marker: String,
@@ -143,11 +143,11 @@ impl SidePanel {
     }
 
     /// The entries under their headings.
-    pub fn groups(&self) -> Vec<(&'static str, Vec<Entry>)> {
+    pub fn groups(&self) -> Vec<(&'static str, Vec<MenuEntry>)> {
         let of_cluster = OF_CLUSTER.iter().filter(|page| self.reads_logs || page.1 != "logs");
         let of_cluster = of_cluster.filter_map(|page| Some((page, Some(self.here.as_deref()?))));
         let allowed = |page: &&Page| self.manages || !matches!(page.1, "notifications" | "users");
-        let mut groups: Vec<(&'static str, Vec<Entry>)> = Vec::new();
+        let mut groups: Vec<(&'static str, Vec<MenuEntry>)> = Vec::new();
         for (page, cluster) in of_cluster.chain(OF_CONSOLE.iter().filter(allowed).map(|page| (page, None))) {
             let entry = self.entry(page, cluster);
             match groups.last_mut() {
@@ -158,7 +158,7 @@ impl SidePanel {
         groups
     }
 
-    fn entry(&self, &(_, tab, icon, title): &Page, cluster: Option<&str>) -> Entry {
+    fn entry(&self, &(_, tab, icon, title): &Page, cluster: Option<&str>) -> MenuEntry {
         let (href, marker) = match cluster.map(backend::url::part) {
             Some(cluster) if tab == "overview" => (format!("/clusters/{cluster}"), format!("tab-{tab}")),
             Some(cluster) => (format!("/clusters/{cluster}/{tab}"), format!("tab-{tab}")),
@@ -172,6 +172,6 @@ impl SidePanel {
                 counts.map_or((0, 0), |&(_, count, problems)| (count, problems))
             }
         };
-        Entry { href, marker, icon, title, is_current: self.active() == tab, count, problems }
+        MenuEntry { href, marker, icon, title, is_current: self.active() == tab, count, problems }
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
-use backend::app::Who;
-use backend::app::known_storage::SeenNode;
+use backend::app::Principal;
+use backend::app::known_storage::StorageNode;
 use backend::language::filters;
 use backend::repo::users::Role;
 use management::setup::review::Finding;
@@ -115,7 +115,7 @@ pub struct StoragePanel {
 }
 
 impl StoragePanel {
-    pub fn new(cluster: &str, who: &Who, seen: &[SeenNode], conf: Option<&Conf>) -> Self {
+    pub fn new(cluster: &str, who: &Principal, seen: &[StorageNode], conf: Option<&Conf>) -> Self {
         let facts: Vec<NodeFacts> = seen.iter().map(|node| node.facts.clone()).collect();
         let awaited = seen.iter().filter(|node| node.is_awaited).map(|node| node.facts.name.to_string());
         let known = || facts.iter().filter_map(NodeFacts::known);

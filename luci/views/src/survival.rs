@@ -56,7 +56,7 @@ impl WeakPointLine {
 
 /// The result for single failures.
 #[derive(Debug)]
-pub struct Verdict {
+pub struct SurvivalSummary {
     pub badge: Badge,
     pub headline: Text,
 }
@@ -77,7 +77,7 @@ impl TimeLine {
     }
 }
 
-impl Verdict {
+impl SurvivalSummary {
     fn new(survival: &Survival) -> Self {
         let first = survival.single().next();
         let badge = match (first, survival.services) {
@@ -92,8 +92,8 @@ impl Verdict {
 
 /// The answer of a member.
 #[derive(Debug)]
-pub struct Tried {
-    pub verdict: Verdict,
+pub struct SurvivalView {
+    pub verdict: SurvivalSummary,
     pub single: Vec<WeakPointLine>,
     pub pairs: Vec<WeakPointLine>,
     pub survived_heading: Text,
@@ -102,13 +102,13 @@ pub struct Tried {
     pub times: Vec<(String, Vec<TimeLine>)>,
 }
 
-impl Tried {
+impl SurvivalView {
     pub fn new(survival: &Survival) -> Self {
         let pairs = survival.weak_points.iter().filter(|point| matches!(point.failure, Fault::Pair { .. }));
         let survived = survival.survived.iter().filter(|_| survival.services > 0);
         let by_node = survival.forecasts.chunk_by(|one, next| one.node == next.node);
         Self {
-            verdict: Verdict::new(survival),
+            verdict: SurvivalSummary::new(survival),
             single: survival.single().map(WeakPointLine::new).collect(),
             pairs: pairs.map(WeakPointLine::new).collect(),
             survived_heading: survival.survived_heading().into(),
@@ -127,7 +127,7 @@ pub struct SurvivalPage {
     pub root: String,
     /// Whether pairs of nodes were requested.
     pub with_pairs: bool,
-    pub tried: Result<Tried, Text>,
+    pub tried: Result<SurvivalView, Text>,
 }
 
 /// The weak points that a draft creates and removes.

@@ -1,8 +1,8 @@
 //! The figures above the services of the overview. They are one part, so that they are always of the same moment.
 
 use askama::Template;
-use backend::app::Who;
-use backend::app::memory::survival::Found;
+use backend::app::Principal;
+use backend::app::memory::survival::PredictionResult;
 use backend::availability::Month;
 use backend::clock;
 use backend::incidents::Incident;
@@ -75,7 +75,7 @@ pub struct Sources<'a> {
     pub conf: Option<&'a Conf>,
     pub month: &'a Month,
     /// `None`: the answer has not arrived yet.
-    pub survival: Option<Found>,
+    pub survival: Option<PredictionResult>,
     pub last_drill: Option<(String, i64, DrillResult)>,
     /// Newest first.
     pub incidents: &'a [Incident],
@@ -91,7 +91,7 @@ impl TilesPanel {
 }
 
 impl Tiles {
-    pub fn new(snapshot: &Snapshot, sources: Sources<'_>, who: &Who) -> Self {
+    pub fn new(snapshot: &Snapshot, sources: Sources<'_>, who: &Principal) -> Self {
         let Sources { conf, month, survival, last_drill, incidents, events } = sources;
         let guide = Guide::new("", snapshot, conf);
         // A failure does not undo the setup.
@@ -161,7 +161,7 @@ fn estimate(ms: i64) -> String {
 }
 
 /// Counts the nodes whose fence methods are all proven.
-fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> Tile {
+fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Tile {
     let (records, nodes) = (&snapshot.records, conf.map(|conf| conf.nodes.as_slice()).unwrap_or_default());
     let tile = |value: Text, note: Text| Tile { value, note, path: "/fence-devices".into(), is_call: false };
     let all = nodes.len();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use backend::app::Who;
+use backend::app::Principal;
 use backend::language::filters;
 use backend::repo::tasks::{Task, TaskState};
 use backend::watcher::Snapshot;
@@ -19,7 +19,7 @@ use super::tasks::TaskLine;
 
 /// A problem with its remedies.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
+pub struct ProblemView {
     pub problem: Problem,
     pub class: &'static str,
     pub text: Text,
@@ -36,7 +36,7 @@ pub struct Trouble {
 #[template(path = "overview/trouble.html")]
 pub struct TroublePanel {
     pub csrf: String,
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<ProblemView>,
     /// The problems take one line: they are many, or only warnings beside an outage.
     pub is_folded: bool,
     pub tasks: Vec<TaskLine>,
@@ -44,12 +44,12 @@ pub struct TroublePanel {
 
 impl TroublePanel {
     /// `tasks`: the open ones of this cluster.
-    pub fn new(cluster: &str, snapshot: &Snapshot, tasks: &[Task], who: &Who) -> Self {
+    pub fn new(cluster: &str, snapshot: &Snapshot, tasks: &[Task], who: &Principal) -> Self {
         let health = snapshot.health();
         let mut checked = BTreeSet::from_iter(health.leading().and_then(checked_service));
         let apart = health.others().filter(|&problem| checked_service(problem).is_none_or(|it| checked.insert(it)));
-        let troubles: Vec<Trouble> =
-            apart.map(|it| Trouble::new(cluster, it.clone(), snapshot, who).with_related(&health)).collect();
+        let troubles: Vec<ProblemView> =
+            apart.map(|it| ProblemView::new(cluster, it.clone(), snapshot, who).with_related(&health)).collect();
         let is_outage = health.severity() == Some(Severity::Error);
         let only_warnings = troubles.first().is_some_and(|first| first.problem.severity == Severity::Warning);
         let told = told_work(&health).map(|work| &work.task);
@@ -68,7 +68,7 @@ fn checked_service(problem: &Problem) -> Option<&ServiceName> {
     problem.services.first().filter(|_| problem.kind == ProblemKind::Failover)
 }
 
-impl Trouble {
+impl ProblemView {
     /// The value of `data-test`.
     pub fn marker(&self) -> &'static str {
         match self.problem.kind {
@@ -78,7 +78,7 @@ impl Trouble {
         }
     }
 
-    pub fn new(cluster: &str, problem: Problem, snapshot: &Snapshot, who: &Who) -> Self {
+    pub fn new(cluster: &str, problem: Problem, snapshot: &Snapshot, who: &Principal) -> Self {
         let (remedies, is_new) = (buttons(cluster, &problem, snapshot, who), lacks_all_fencing(&problem, snapshot));
         let about_fencing =
             problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == ProblemKind::NodeFailed);

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use askama::Template;
 use backend::language::filters;
 use backend::repo::usage::{KEPT_MS, STEP_MS, UsagePoint};
-use backend::watcher::{NodeSeen, Snapshot};
+use backend::watcher::{NodeObservation, Snapshot};
 use management::wire::usage::{LinkLatency, Load, NodeUsage};
 use shared::conf::model::Conf;
 use shared::sentence;
@@ -67,8 +67,8 @@ pub struct GraphsPanel {
 
 impl GraphsPanel {
     /// Without a known range in `hours`, the shortest one that has all data.
-    pub fn new(seen: Option<&NodeSeen>, history: &[UsagePoint], now: i64, hours: Option<i64>) -> Self {
-        let usage = seen.and_then(NodeSeen::current_usage);
+    pub fn new(seen: Option<&NodeObservation>, history: &[UsagePoint], now: i64, hours: Option<i64>) -> Self {
+        let usage = seen.and_then(NodeObservation::current_usage);
         let age = history.first().map_or(0, |oldest| now - oldest.at);
         let chosen = RANGES.into_iter().find(|range| Some(range.0) == hours);
         let (hours, tick) = chosen.or(RANGES.into_iter().find(|range| range.0 * HOUR_MS >= age)).unwrap_or(RANGES[2]);
@@ -197,7 +197,7 @@ pub struct Meters {
 }
 
 impl Meters {
-    pub fn of(seen: Option<&NodeSeen>) -> Option<Self> {
+    pub fn of(seen: Option<&NodeObservation>) -> Option<Self> {
         let load = seen?.current_usage()?.load;
         Some(Self { processor: whole_percent(load.processor_permille), memory: whole_percent(load.memory_permille) })
     }
@@ -239,7 +239,8 @@ pub struct UsagePanel {
 
 impl UsagePanel {
     pub fn new(snapshot: &Snapshot, conf: Option<&Conf>) -> Self {
-        let links_of = |seen: &NodeSeen| seen.current_usage().map(|usage| usage.links.clone()).unwrap_or_default();
+        let links_of =
+            |seen: &NodeObservation| seen.current_usage().map(|usage| usage.links.clone()).unwrap_or_default();
         let numbered = snapshot.nodes.values().flat_map(links_of).any(|link| link.number > 0);
         let view = |link: &LinkLatency| LinkView {
             number: numbered.then_some(link.number),

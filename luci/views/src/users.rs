@@ -1,7 +1,7 @@
 //! Accounts: the list, and a single account.
 
 use askama::Template;
-use backend::app::users::Listed;
+use backend::app::users::AccountSummary;
 use backend::language::filters;
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
@@ -32,8 +32,8 @@ pub struct UserLine {
 }
 
 impl UserLine {
-    pub fn new(account: &Listed, clusters: &[Cluster]) -> Self {
-        let &Listed { ref user, ref grants, ref tags, has_factor: factor } = account;
+    pub fn new(account: &AccountSummary, clusters: &[Cluster]) -> Self {
+        let &AccountSummary { ref user, ref grants, ref tags, has_factor: factor } = account;
         let named = clusters.iter().filter_map(|cluster| {
             if let Some(tags) = tags.get(&cluster.id) {
                 return Some(format!(

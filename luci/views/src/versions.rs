@@ -3,7 +3,7 @@
 use askama::Template;
 use backend::language::filters;
 use backend::repo::retention::VERSIONS_KEPT;
-use backend::repo::versions::{ConfEntry, Origin};
+use backend::repo::versions::{ConfEntry, ConfOrigin};
 use shared::sentence;
 use shared::sentence::Text;
 
@@ -31,8 +31,8 @@ impl VersionLine {
             author: conf.author.clone().unwrap_or_else(|| "–".into()),
             message: conf.message.clone(),
             origin: match conf.origin {
-                Origin::Luci => "luci",
-                Origin::Node => "changed outside luci",
+                ConfOrigin::Luci => "luci",
+                ConfOrigin::Node => "changed outside luci",
             },
             current,
             pending: !conf.accepted,

@@ -97,25 +97,25 @@ impl Key {
 pub struct Value {
     /// Placeholder in texts: `MEMBER`.
     pub name: &'static str,
-    pub completes: Completes,
+    pub completes: CompletionSource,
 }
 
 /// Source of shell completion for a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Completes {
+pub enum CompletionSource {
     Nothing,
     File,
     /// One of these words.
     Words(&'static [&'static str]),
     /// Names of the live cluster, or of this node's cluster.conf.
-    Live(Live),
+    Live(ClusterNameKind),
     /// What `PROGRAM complete WORDS…` prints for the line so far.
     Asked,
 }
 
 /// Names that are available from the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Live {
+pub enum ClusterNameKind {
     /// All nodes of cluster.conf.
     Nodes,
     Services,
@@ -127,7 +127,7 @@ pub enum Live {
     Victims,
 }
 
-impl Live {
+impl ClusterNameKind {
     /// All kinds.
     pub const ALL: [Self; 5] = [Self::Nodes, Self::Services, Self::Devices, Self::Domains, Self::Victims];
 
@@ -147,9 +147,9 @@ impl Live {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operands {
     /// All of one kind.
-    Each(Completes),
+    Each(CompletionSource),
     /// One of these words, followed by operands of the given kind.
-    Words(&'static [&'static str], Completes),
+    Words(&'static [&'static str], CompletionSource),
 }
 
 const BLANK: OptionDefinition = OptionDefinition {
@@ -181,7 +181,7 @@ pub(super) const fn version(letter: char) -> OptionDefinition {
 pub(super) const fn value(
     letter: char,
     name: &'static str,
-    completes: Completes,
+    completes: CompletionSource,
     help: &'static str,
 ) -> OptionDefinition {
     OptionDefinition { letter: Some(letter), value: Some(Value { name, completes }), help, ..BLANK }
@@ -196,7 +196,7 @@ pub(super) const fn long(long: &'static str, help: &'static str) -> OptionDefini
 pub(super) const fn long_value(
     long: &'static str,
     name: &'static str,
-    completes: Completes,
+    completes: CompletionSource,
     help: &'static str,
 ) -> OptionDefinition {
     OptionDefinition { long: Some(long), value: Some(Value { name, completes }), help, ..BLANK }

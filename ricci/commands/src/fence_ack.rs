@@ -12,9 +12,9 @@ use shared::status::{Answer, ClusterStatus, Command, Request};
 use super::VERSION;
 use super::client::{ACCEPT_LIMIT, Client, socket_path};
 use super::console::{complain, print, read_line};
-use super::definition::{Completes, Definition, HELP, Live, Operands, flag, value, version};
+use super::definition::{ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, value, version};
 use super::getopt::{self, Getopt, Item};
-use super::likeness::{Closest, closest};
+use super::likeness::{ClosestMatch, closest};
 
 const USAGE: &str = "\
 usage: fence_ack_manual [-n] NODE
@@ -32,13 +32,13 @@ pub const DEFINITION: Definition = Definition {
     program: "fence_ack_manual",
     purpose: "confirm manually that a node is off",
     options: &[
-        value('n', "NODE", Completes::Live(Live::Victims), "the node to confirm"),
+        value('n', "NODE", CompletionSource::Live(ClusterNameKind::Victims), "the node to confirm"),
         flag('O', "do not ask for confirmation"),
         version('V'),
         HELP,
         flag('?', "show this help").hidden(),
     ],
-    operands: Operands::Each(Completes::Live(Live::Victims)),
+    operands: Operands::Each(CompletionSource::Live(ClusterNameKind::Victims)),
 };
 
 struct Options {
@@ -139,8 +139,8 @@ fn ask_status(client: &mut Client) -> Result<ClusterStatus, String> {
 fn check_victim(status: &ClusterStatus, name: &NodeName) -> Result<(), String> {
     let Some(node) = status.node(name) else {
         let hint = match closest(name.as_str(), status.nodes.iter().map(|node| node.name.as_str())) {
-            Closest::One(one) => format!(" Did you mean '{one}'?"),
-            Closest::None | Closest::Several => String::new(),
+            ClosestMatch::One(one) => format!(" Did you mean '{one}'?"),
+            ClosestMatch::None | ClosestMatch::Several => String::new(),
         };
         return Err(format!("fence_ack_manual: unknown node '{name}' in cluster {}.{hint}", status.cluster));
     };

@@ -14,7 +14,7 @@ use shared::status::{Alarm, ClusterStatus, FenceProof, FenceVerdict, FencingStep
 use super::client::{AskError, Client, socket_path};
 use super::clock::{self, Zone};
 use super::console::{complain, print};
-use super::definition::{Completes, Definition, HELP, Operands, flag, version};
+use super::definition::{CompletionSource, Definition, HELP, Operands, flag, version};
 use super::fence_node::{self, Job, Report};
 use super::getopt::{self, Getopt, Item};
 use super::{VERSION, rgmanager_status};
@@ -52,7 +52,7 @@ pub const DEFINITION: Definition = Definition {
         version('V'),
         HELP,
     ],
-    operands: Operands::Each(Completes::Nothing),
+    operands: Operands::Each(CompletionSource::Nothing),
 };
 
 #[derive(Default)]

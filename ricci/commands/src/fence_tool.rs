@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::clock::Zone;
 use super::console::{complain, print};
-use super::definition::{Completes, Definition, HELP, Operands, flag, value, version};
+use super::definition::{CompletionSource, Definition, HELP, Operands, flag, value, version};
 use super::fence_domain::{render_domain, render_dump, render_nodes};
 use super::getopt::{self, Getopt, Item};
 use super::{VERSION, rgmanager_status};
@@ -29,16 +29,16 @@ pub const DEFINITION: Definition = Definition {
     purpose: "show the fence domain",
     options: &[
         flag('n', "with ls: also show how each node was last fenced"),
-        value('q', "SECONDS", Completes::Nothing, "ignored, for compatibility").hidden(),
-        value('m', "SECONDS", Completes::Nothing, "ignored, for compatibility").hidden(),
-        value('w', "SECONDS", Completes::Nothing, "ignored, for compatibility").hidden(),
+        value('q', "SECONDS", CompletionSource::Nothing, "ignored, for compatibility").hidden(),
+        value('m', "SECONDS", CompletionSource::Nothing, "ignored, for compatibility").hidden(),
+        value('w', "SECONDS", CompletionSource::Nothing, "ignored, for compatibility").hidden(),
         version('V'),
         HELP,
     ],
-    operands: Operands::Words(&["ls", "dump"], Completes::Nothing),
+    operands: Operands::Words(&["ls", "dump"], CompletionSource::Nothing),
 };
 
-enum Parsed {
+enum CliAction {
     List {
         nodes: bool,
     },
@@ -55,15 +55,15 @@ enum Parsed {
 /// Runs the command.
 pub fn main() -> ExitCode {
     let shown = match parse(getopt::process_arguments()) {
-        Parsed::List { nodes } => rgmanager_status::ask(LIMIT).map(|status| {
+        CliAction::List { nodes } => rgmanager_status::ask(LIMIT).map(|status| {
             let all = if nodes { render_nodes(&status) } else { String::new() };
             format!("{}{all}", render_domain(&status))
         }),
-        Parsed::Dump => rgmanager_status::ask(LIMIT).map(|status| render_dump(&status, Zone::local())),
-        Parsed::Version => Ok(format!("fence_tool {VERSION}\n")),
-        Parsed::Usage => Ok(USAGE.to_owned()),
-        Parsed::Refused { sentence, usage: true } => Err(format!("{sentence}\n{}", USAGE.trim_end())),
-        Parsed::Refused { sentence, usage: false } => Err(sentence),
+        CliAction::Dump => rgmanager_status::ask(LIMIT).map(|status| render_dump(&status, Zone::local())),
+        CliAction::Version => Ok(format!("fence_tool {VERSION}\n")),
+        CliAction::Usage => Ok(USAGE.to_owned()),
+        CliAction::Refused { sentence, usage: true } => Err(format!("{sentence}\n{}", USAGE.trim_end())),
+        CliAction::Refused { sentence, usage: false } => Err(sentence),
     };
     match shown {
         Ok(text) => {
@@ -77,24 +77,24 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn parse(arguments: Vec<String>) -> Parsed {
-    let refused = |sentence: String, usage| Parsed::Refused { sentence, usage };
+fn parse(arguments: Vec<String>) -> CliAction {
+    let refused = |sentence: String, usage| CliAction::Refused { sentence, usage };
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let mut nodes = false;
     for item in getopt.by_ref() {
         match item {
             Item::Flag('n') => nodes = true,
-            Item::Flag('V') | Item::Long("version", _) => return Parsed::Version,
+            Item::Flag('V') | Item::Long("version", _) => return CliAction::Version,
             // Options of `join` and `leave`.
             Item::Value(..) => {}
             Item::Unknown(sentence) => return refused(sentence, true),
-            Item::Flag(_) | Item::Long(..) => return Parsed::Usage,
+            Item::Flag(_) | Item::Long(..) => return CliAction::Usage,
         }
     }
     let operands = getopt.into_operands();
     match operands.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["ls"] => Parsed::List { nodes },
-        ["dump"] => Parsed::Dump,
+        ["ls"] => CliAction::List { nodes },
+        ["dump"] => CliAction::Dump,
         ["join"] => refused(
             "'join' is no longer needed: a node joins the fence domain when rgmanager starts (systemctl start rgmanager)".into(),
             false,

@@ -45,7 +45,7 @@ pub(super) struct Client<'a> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum FenceProgress {
     Wait,
     Fenced,
     /// rgmanager has no reason to fence it.
@@ -57,7 +57,7 @@ pub(super) fn wait_until_fenced(socket: &Path, victim: Victim, client: &Client<'
     let (begun, mut last_heard) = (Instant::now(), Instant::now());
     loop {
         match follow(socket, victim, begun, &mut last_heard) {
-            Ok(Verdict::Fence(node)) => return fence(socket, &node, client),
+            Ok(FenceProgress::Fence(node)) => return fence(socket, &node, client),
             Ok(_) => {
                 complain(&format!("node {} is fenced", victim.node));
                 return Ok(());
@@ -71,7 +71,7 @@ pub(super) fn wait_until_fenced(socket: &Path, victim: Victim, client: &Client<'
 }
 
 /// Follows the status until there is a verdict.
-fn follow(socket: &Path, victim: Victim, begun: Instant, last_heard: &mut Instant) -> Result<Verdict, AskError> {
+fn follow(socket: &Path, victim: Victim, begun: Instant, last_heard: &mut Instant) -> Result<FenceProgress, AskError> {
     let mut client = client::Client::connect(socket, QUICK)?;
     let mut reply = client.ask(&SocketRequest::Watch { since: None }, QUICK);
     let mut known: Option<ClusterStatus> = None;
@@ -85,15 +85,15 @@ fn follow(socket: &Path, victim: Victim, begun: Instant, last_heard: &mut Instan
         }
         *last_heard = Instant::now();
         let verdict = known.as_ref().map(|status| verdict_of(status, victim, begun.elapsed() >= SETTLED));
-        if let Some(verdict) = verdict.filter(|verdict| *verdict != Verdict::Wait) {
+        if let Some(verdict) = verdict.filter(|verdict| *verdict != FenceProgress::Wait) {
             return Ok(verdict);
         }
         reply = client.next_reply(SETTLED);
     }
 }
 
-fn verdict_of(status: &ClusterStatus, victim: Victim, is_settled: bool) -> Verdict {
-    let Some(node) = status.nodes.iter().find(|node| node.id == victim.node) else { return Verdict::Wait };
+fn verdict_of(status: &ClusterStatus, victim: Victim, is_settled: bool) -> FenceProgress {
+    let Some(node) = status.nodes.iter().find(|node| node.id == victim.node) else { return FenceProgress::Wait };
     let is_due = node.fencing.is_some()
         || status.waits_for_fencing_of.contains(&node.name)
         || matches!(node.member, Membership::Grace | Membership::Lost | Membership::Victim);
@@ -104,17 +104,17 @@ fn verdict_of(status: &ClusterStatus, victim: Victim, is_settled: bool) -> Verdi
         rebooted => outcome.at.0 + NOTICED_LATER_MS >= victim.failed.0 && rebooted != Some(false),
     };
     if is_due || status.phase != Phase::Member {
-        return Verdict::Wait;
+        return FenceProgress::Wait;
     }
     if node.last_fenced.as_ref().filter(is_of_now).is_some() {
-        return Verdict::Fenced;
+        return FenceProgress::Fenced;
     }
     let is_for_client = match node.member {
         // It had left rgmanager before it failed.
         Membership::Absent if !node.online => true,
         _ => node.online && is_settled && is_in_corosync(node.id),
     };
-    if is_for_client { Verdict::Fence(node.name.clone()) } else { Verdict::Wait }
+    if is_for_client { FenceProgress::Fence(node.name.clone()) } else { FenceProgress::Wait }
 }
 
 /// On a busy node, rgmanager may notice a failure later.

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use super::definition::{Completes, Definition, OptionDefinition};
+use super::definition::{CompletionSource, Definition, OptionDefinition};
 use super::likeness::suggestion;
 
 /// Characters that web pages and word processors substitute for `-`. No name that a command takes begins with one.
@@ -122,7 +122,7 @@ impl Getopt {
     fn suggest(&self, typed: &str) -> Option<String> {
         let offered = || self.options.iter().filter(|option| !option.hidden);
         let with_value = offered().find_map(|option| match (option.letter?, option.value?.completes) {
-            (letter, Completes::Words(words)) if words.contains(&typed) => Some(format!("-{letter} {typed}")),
+            (letter, CompletionSource::Words(words)) if words.contains(&typed) => Some(format!("-{letter} {typed}")),
             _ => None,
         });
         with_value
@@ -193,15 +193,15 @@ mod tests {
         purpose: "",
         options: &[
             flag('f', ""),
-            value('s', "SERVICE", Completes::Nothing, ""),
-            value('m', "MEMBER", Completes::Nothing, ""),
+            value('s', "SERVICE", CompletionSource::Nothing, ""),
+            value('m', "MEMBER", CompletionSource::Nothing, ""),
             flag('x', ""),
             flag('?', ""),
-            long_value("why", "SERVICE", Completes::Nothing, ""),
+            long_value("why", "SERVICE", CompletionSource::Nothing, ""),
             long("plan", ""),
             long("place", ""),
         ],
-        operands: Operands::Each(Completes::Nothing),
+        operands: Operands::Each(CompletionSource::Nothing),
     };
 
     fn read(arguments: &[&str]) -> (Vec<Item>, Vec<String>) {

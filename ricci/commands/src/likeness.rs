@@ -5,26 +5,26 @@ use shared::spelling::distance;
 
 /// Result of the search.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Closest<'a> {
+pub enum ClosestMatch<'a> {
     One(&'a str),
     None,
     Several,
 }
 
 /// Prefers names that start with `typed` (`node1` for `node1.example.com`), then names with typing errors.
-pub fn closest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Closest<'a> {
+pub fn closest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> ClosestMatch<'a> {
     let known: Vec<&str> = known.into_iter().collect();
     let beginnings: Vec<&str> =
         known.iter().copied().filter(|name| !typed.is_empty() && name.starts_with(typed)).collect();
     match beginnings[..] {
-        [one] => return Closest::One(one),
+        [one] => return ClosestMatch::One(one),
         [] => {}
-        _ => return Closest::Several,
+        _ => return ClosestMatch::Several,
     }
     // `node1.example.com` for `node1`.
     let hosts: Vec<&str> = known.iter().copied().filter(|name| is_host_of(name, typed)).collect();
     if let [one] = hosts[..] {
-        return Closest::One(one);
+        return ClosestMatch::One(one);
     }
     let slips_allowed = typed.chars().count() / 3;
     let mut slips: Vec<(usize, &str)> = known
@@ -34,18 +34,18 @@ pub fn closest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Clo
         .collect();
     slips.sort_unstable();
     match slips[..] {
-        [] => Closest::None,
-        [(_, one)] => Closest::One(one),
-        [(first, one), (second, _), ..] if first < second => Closest::One(one),
-        _ => Closest::Several,
+        [] => ClosestMatch::None,
+        [(_, one)] => ClosestMatch::One(one),
+        [(first, one), (second, _), ..] if first < second => ClosestMatch::One(one),
+        _ => ClosestMatch::Several,
     }
 }
 
 /// The word of a command line that was probably meant, whatever its letter case.
 pub fn suggestion<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     match closest(&typed.to_lowercase(), known) {
-        Closest::One(one) => Some(one),
-        Closest::None | Closest::Several => None,
+        ClosestMatch::One(one) => Some(one),
+        ClosestMatch::None | ClosestMatch::Several => None,
     }
 }
 
@@ -60,8 +60,8 @@ pub fn closest_service<'a>(
 ) -> Option<&'a str> {
     let same_bare = known.clone().find(|name| name.bare() == typed.bare());
     same_bare.map(ServiceName::as_str).or_else(|| match closest(typed.as_str(), known.map(ServiceName::as_str)) {
-        Closest::One(one) => Some(one),
-        Closest::None | Closest::Several => None,
+        ClosestMatch::One(one) => Some(one),
+        ClosestMatch::None | ClosestMatch::Several => None,
     })
 }
 
@@ -73,19 +73,19 @@ mod tests {
 
     #[test]
     fn short_host_name_matches_full_name() {
-        assert_eq!(closest("node1", KNOWN), Closest::One("node1.example.com"));
+        assert_eq!(closest("node1", KNOWN), ClosestMatch::One("node1.example.com"));
     }
 
     #[test]
     fn full_host_name_matches_short_name() {
-        assert_eq!(closest("n1.example.com", ["n1", "n2"]), Closest::One("n1"));
-        assert_eq!(closest("n12.example.com", ["n1", "n2"]), Closest::None);
+        assert_eq!(closest("n1.example.com", ["n1", "n2"]), ClosestMatch::One("n1"));
+        assert_eq!(closest("n12.example.com", ["n1", "n2"]), ClosestMatch::None);
     }
 
     #[test]
     fn typing_errors_are_matched() {
-        assert_eq!(closest("stroage", KNOWN), Closest::One("storage"));
-        assert_eq!(closest("storag3", KNOWN), Closest::One("storage"));
+        assert_eq!(closest("stroage", KNOWN), ClosestMatch::One("storage"));
+        assert_eq!(closest("storag3", KNOWN), ClosestMatch::One("storage"));
     }
 
     #[test]
@@ -98,8 +98,8 @@ mod tests {
 
     #[test]
     fn ambiguous_and_unrelated_names_do_not_match() {
-        assert_eq!(closest("node", KNOWN), Closest::Several);
-        assert_eq!(closest("mailhub", KNOWN), Closest::None);
-        assert_eq!(closest("", KNOWN), Closest::None);
+        assert_eq!(closest("node", KNOWN), ClosestMatch::Several);
+        assert_eq!(closest("mailhub", KNOWN), ClosestMatch::None);
+        assert_eq!(closest("", KNOWN), ClosestMatch::None);
     }
 }

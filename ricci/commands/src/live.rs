@@ -10,26 +10,28 @@ use shared::status::ClusterStatus;
 
 use super::client::ask_once;
 use super::conf_file::{default_path, read};
-use super::definition::Live;
+use super::definition::ClusterNameKind;
 use super::rgmanager_status;
 
 /// Time limit: the user is waiting for the completion.
 const LIMIT: Duration = Duration::from_millis(500);
 
 /// All names of this kind, one per line.
-pub(super) fn names(kind: Live) -> String {
+pub(super) fn names(kind: ClusterNameKind) -> String {
     let names = match kind {
-        Live::Nodes => match rgmanager_status::ask(LIMIT) {
+        ClusterNameKind::Nodes => match rgmanager_status::ask(LIMIT) {
             Ok(status) => status.nodes.iter().map(|node| node.name.0.clone()).collect(),
             Err(_) => of_conf(|conf| conf.nodes.iter().map(|node| node.name.0.clone()).collect()),
         },
-        Live::Services => match rgmanager_status::ask(LIMIT) {
+        ClusterNameKind::Services => match rgmanager_status::ask(LIMIT) {
             Ok(status) => status.services.iter().map(|service| as_typed(&service.name)).collect(),
             Err(_) => of_conf(|conf| conf.services.iter().map(|service| as_typed(&service.name)).collect()),
         },
-        Live::Victims => rgmanager_status::ask(LIMIT).map(|status| victims(&status)).unwrap_or_default(),
-        Live::Devices => of_conf(|conf| conf.fence_devices.iter().map(|device| device.name.clone()).collect()),
-        Live::Domains => of_conf(|conf| conf.domains.iter().map(|domain| domain.name.to_string()).collect()),
+        ClusterNameKind::Victims => rgmanager_status::ask(LIMIT).map(|status| victims(&status)).unwrap_or_default(),
+        ClusterNameKind::Devices => {
+            of_conf(|conf| conf.fence_devices.iter().map(|device| device.name.clone()).collect())
+        }
+        ClusterNameKind::Domains => of_conf(|conf| conf.domains.iter().map(|domain| domain.name.to_string()).collect()),
     };
     names.iter().map(|name| format!("{name}\n")).collect()
 }

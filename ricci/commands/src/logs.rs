@@ -32,13 +32,13 @@ pub enum LogError {
 
 /// The cluster.conf of this node and all secrets that it knows.
 #[derive(Default)]
-pub struct Local {
+pub struct LocalConf {
     /// With its secrets.
     conf: Option<String>,
     pub mask: Mask,
 }
 
-impl Local {
+impl LocalConf {
     /// Blocks. Fails if cluster.conf exists and cannot be read, because its secrets could then not be masked.
     pub fn read(conf: &Path) -> Result<Self, ConfFileError> {
         let text = match conf_file::read(conf) {

@@ -16,7 +16,7 @@ use node::fingerprint::{Fingerprint, sha256_hex};
 use pinning::Trust;
 use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;
 
-use crate::root_ticket::{Purpose, Ticket};
+use crate::root_ticket::{Ticket, TicketPurpose};
 
 /// Names the ticket of a call. Earlier releases ignore it.
 pub const NONCE_HEADER: &str = "x-cluster-call";
@@ -61,7 +61,7 @@ impl PeerClient {
         let run_dir = run_dir.to_owned();
         let certificate = self.certificate.clone();
         // Only root can write a ticket. Without one, the response says what is refused.
-        let _ticket = off_loop(move || Ticket::create(&run_dir, Purpose::PeerCall, &certificate, &nonce)).await;
+        let _ticket = off_loop(move || Ticket::create(&run_dir, TicketPurpose::PeerCall, &certificate, &nonce)).await;
         request.send().await
     }
 

@@ -37,7 +37,7 @@ const RESULT_UNKNOWN: &str =
 const RETURN_PAUSE: Duration = Duration::from_millis(250);
 
 /// Result of a request.
-pub(super) struct Finished {
+pub(super) struct RequestResult {
     pub(super) code: ResultCode,
     pub(super) owner: Option<NodeName>,
     /// Explanation for stderr. Can be empty.
@@ -45,35 +45,38 @@ pub(super) struct Finished {
 }
 
 /// Response of the cluster to a request.
-pub(super) struct Answered {
+pub(super) struct RequestResponse {
     pub(super) accepted: bool,
     /// `None` if the command does not wait.
-    pub(super) finished: Option<Finished>,
+    pub(super) finished: Option<RequestResult>,
 }
 
 /// Error message if there is no result.
-pub(super) struct Failed(pub(super) String);
+pub(super) struct RequestError(pub(super) String);
 
 /// Why the connection to rgmanager failed.
-pub(super) enum Unreachable {
+pub(super) enum ConnectError {
     Forbidden,
-    Other(Failed),
+    Other(RequestError),
 }
 
-pub(super) fn connect() -> Result<Client, Unreachable> {
+pub(super) fn connect() -> Result<Client, ConnectError> {
     Client::connect(&socket_path(), QUICK).map_err(|error| match error {
-        AskError::NoPermission { .. } => Unreachable::Forbidden,
+        AskError::NoPermission { .. } => ConnectError::Forbidden,
         AskError::NotRunning { .. } if conf_file::is_missing() || !members::corosync_runs(QUICK) => {
-            Unreachable::Other(Failed(format!("Could not connect to cluster service\n{}", conf_file::not_running())))
+            ConnectError::Other(RequestError(format!(
+                "Could not connect to cluster service\n{}",
+                conf_file::not_running()
+            )))
         }
-        error => Unreachable::Other(Failed(format!(
+        error => ConnectError::Other(RequestError(format!(
             "Could not connect to resource group manager\n{}",
             shared::chain(&error)
         ))),
     })
 }
 
-pub(super) fn ask_status(client: &mut Client) -> Result<ClusterStatus, Failed> {
+pub(super) fn ask_status(client: &mut Client) -> Result<ClusterStatus, RequestError> {
     match client.ask(&SocketRequest::Status, QUICK) {
         Ok(Reply::Status { status }) => Ok(*status),
         Ok(other) => Err(unexpected(other)),
@@ -91,13 +94,20 @@ pub(super) fn request(status: &ClusterStatus, command: Command) -> Request {
 }
 
 /// Sends the request of `program` and, if `wait` is set, waits for the result.
-pub(super) fn carry_out(program: &str, mut client: Client, request: Request, wait: bool) -> Result<Answered, Failed> {
+pub(super) fn carry_out(
+    program: &str,
+    mut client: Client,
+    request: Request,
+    wait: bool,
+) -> Result<RequestResponse, RequestError> {
     let id = request.id.clone();
-    let refused =
-        |code, explanation| Answered { accepted: false, finished: Some(Finished { code, owner: None, explanation }) };
+    let refused = |code, explanation| RequestResponse {
+        accepted: false,
+        finished: Some(RequestResult { code, owner: None, explanation }),
+    };
     match interruption::explained(MAYBE_ACCEPTED, || client.ask(&SocketRequest::Request { request }, ACCEPT_LIMIT)) {
         Ok(Reply::Answer { answer: Answer::Accepted }) if !wait => {
-            return Ok(Answered { accepted: true, finished: None });
+            return Ok(RequestResponse { accepted: true, finished: None });
         }
         Ok(Reply::Answer { answer: Answer::Accepted }) => {}
         Ok(Reply::Answer { answer: Answer::Refused(Refusal { code, text }) }) => {
@@ -110,22 +120,22 @@ pub(super) fn carry_out(program: &str, mut client: Client, request: Request, wai
         }
         Ok(other) => return Err(unexpected(other)),
         Err(error) => {
-            let Failed(text) = no_reply(&error);
-            return Err(Failed(format!("{text}\n{MAYBE_ACCEPTED}")));
+            let RequestError(text) = no_reply(&error);
+            return Err(RequestError(format!("{text}\n{MAYBE_ACCEPTED}")));
         }
     }
     let finished = await_result(client, &id)?;
-    Ok(Answered { accepted: true, finished: Some(finished) })
+    Ok(RequestResponse { accepted: true, finished: Some(finished) })
 }
 
 /// Waits for the result of an accepted request.
-pub(super) fn await_result(client: Client, id: &RequestId) -> Result<Finished, Failed> {
+pub(super) fn await_result(client: Client, id: &RequestId) -> Result<RequestResult, RequestError> {
     match interruption::explained(CONTINUES, || await_outcome(client, id)) {
         Ok(Reply::Outcome { outcome: Outcome { code, owner, text } }) => {
-            Ok(Finished { code, owner, explanation: text })
+            Ok(RequestResult { code, owner, explanation: text })
         }
         Ok(other) => Err(unexpected(other)),
-        Err(error) => Err(Failed(format!(
+        Err(error) => Err(RequestError(format!(
             "Error receiving reply!\nThe request was accepted and is still in progress. Check it with clustat ({}).",
             shared::chain(&error)
         ))),
@@ -176,16 +186,16 @@ fn connect_again() -> Result<Client, AskError> {
     }
 }
 
-pub(super) fn unexpected(reply: Reply) -> Failed {
-    Failed(match reply {
+pub(super) fn unexpected(reply: Reply) -> RequestError {
+    RequestError(match reply {
         Reply::Error { text } => format!("Error receiving reply!\n{}", waiting::after(text)),
         Reply::PermissionDenied => "Permission denied".to_owned(),
         _ => "Error receiving reply!\nunexpected response from rgmanager; check that rgmanager and this command have the same version".to_owned(),
     })
 }
 
-pub(super) fn no_reply(error: &AskError) -> Failed {
-    Failed(format!("Error receiving reply!\n{}", shared::chain(error)))
+pub(super) fn no_reply(error: &AskError) -> RequestError {
+    RequestError(format!("Error receiving reply!\n{}", shared::chain(error)))
 }
 
 /// Prints the failed trials on the nodes to which these requests can move services.

@@ -12,14 +12,14 @@ pub const LOGIN_TOPIC: &str = "root login";
 
 /// What a ticket allows. Each purpose has its own folder, so that the node that gets a call cannot log in with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub enum TicketPurpose {
     /// A session for the client with the ticket's certificate.
     Login,
     /// A call to the ricci with the ticket's certificate.
     PeerCall,
 }
 
-impl Purpose {
+impl TicketPurpose {
     fn folder(self, run_dir: &Path) -> PathBuf {
         run_dir.join(match self {
             Self::Login => "root-logins",
@@ -39,7 +39,7 @@ pub(crate) struct Ticket(PathBuf);
 impl Ticket {
     pub(crate) fn create(
         run_dir: &Path,
-        purpose: Purpose,
+        purpose: TicketPurpose,
         certificate: &Fingerprint,
         nonce: &str,
     ) -> Result<Self, FileError> {
@@ -59,7 +59,7 @@ impl Drop for Ticket {
 }
 
 /// Uses up a ticket. It counts only in a folder that is closed to all other users.
-pub fn take(run_dir: &Path, purpose: Purpose, certificate: &Fingerprint, nonce: &str) -> bool {
+pub fn take(run_dir: &Path, purpose: TicketPurpose, certificate: &Fingerprint, nonce: &str) -> bool {
     let own = rustix::process::geteuid().as_raw();
     let is_private = |it: std::fs::Metadata| it.is_dir() && it.uid() == own && it.mode() & 0o777 == 0o700;
     let folder = purpose.folder(run_dir);

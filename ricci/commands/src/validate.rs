@@ -9,7 +9,7 @@ use shared::conf::{Severity, load};
 use super::VERSION;
 use super::conf_file::{default_path, read, render_findings};
 use super::console::{complain, print};
-use super::definition::{Completes, Definition, HELP, Operands, flag, value, version};
+use super::definition::{CompletionSource, Definition, HELP, Operands, flag, value, version};
 use super::getopt::{self, Getopt, Item};
 use node::secrets::{Secrets, findings as secret_findings};
 
@@ -28,8 +28,8 @@ pub const DEFINITION: Definition = Definition {
     program: "ccs_config_validate",
     purpose: "check a cluster.conf",
     options: &[
-        value('f', "FILE", Completes::File, "the file to check"),
-        value('l', "FILE", Completes::File, "the file to check"),
+        value('f', "FILE", CompletionSource::File, "the file to check"),
+        value('l', "FILE", CompletionSource::File, "the file to check"),
         flag('v', "also show notes and a summary"),
         version('V'),
         HELP,
@@ -37,10 +37,10 @@ pub const DEFINITION: Definition = Definition {
         flag('r', "ignored, for compatibility").hidden(),
         flag('n', "ignored, for compatibility").hidden(),
         flag('o', "ignored, for compatibility").hidden(),
-        value('C', "LOADER", Completes::Nothing, "ignored, for compatibility").hidden(),
-        value('t', "FILE", Completes::Nothing, "ignored, for compatibility").hidden(),
+        value('C', "LOADER", CompletionSource::Nothing, "ignored, for compatibility").hidden(),
+        value('t', "FILE", CompletionSource::Nothing, "ignored, for compatibility").hidden(),
     ],
-    operands: Operands::Each(Completes::File),
+    operands: Operands::Each(CompletionSource::File),
 };
 
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ struct Options {
     verbose: bool,
 }
 
-enum Parsed {
+enum CliAction {
     Check(Options),
     Version,
     Usage,
@@ -59,46 +59,46 @@ enum Parsed {
 /// Runs the command.
 pub fn main() -> ExitCode {
     match parse(getopt::process_arguments()) {
-        Parsed::Check(options) => {
+        CliAction::Check(options) => {
             let path = options.file.unwrap_or_else(default_path);
             ExitCode::from(check(&path, options.verbose))
         }
-        Parsed::Version => {
+        CliAction::Version => {
             print(&format!("ccs_config_validate version {VERSION}\n"));
             ExitCode::SUCCESS
         }
-        Parsed::Usage => {
+        CliAction::Usage => {
             print(USAGE);
             ExitCode::SUCCESS
         }
-        Parsed::Unknown(sentence) => {
+        CliAction::Unknown(sentence) => {
             complain(&format!("ccs_config_validate: {sentence}\n{USAGE}"));
             ExitCode::FAILURE
         }
     }
 }
 
-fn parse(arguments: Vec<String>) -> Parsed {
+fn parse(arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let mut options = Options::default();
     for item in getopt.by_ref() {
         match item {
             Item::Flag('v') => options.verbose = true,
-            Item::Flag('V') | Item::Long("version", _) => return Parsed::Version,
+            Item::Flag('V') | Item::Long("version", _) => return CliAction::Version,
             Item::Flag('u' | 'r' | 'n' | 'o') | Item::Value('C' | 't', _) => {}
             Item::Value('f' | 'l', file) if options.file.is_none() => options.file = Some(file.into()),
-            Item::Value('f' | 'l', _) => return Parsed::Unknown("only one file is allowed".into()),
-            Item::Unknown(sentence) => return Parsed::Unknown(sentence),
-            Item::Flag(_) | Item::Value(..) | Item::Long(..) => return Parsed::Usage,
+            Item::Value('f' | 'l', _) => return CliAction::Unknown("only one file is allowed".into()),
+            Item::Unknown(sentence) => return CliAction::Unknown(sentence),
+            Item::Flag(_) | Item::Value(..) | Item::Long(..) => return CliAction::Usage,
         }
     }
     for operand in getopt.into_operands() {
         if options.file.is_some() {
-            return Parsed::Unknown(format!("unexpected argument '{operand}'"));
+            return CliAction::Unknown(format!("unexpected argument '{operand}'"));
         }
         options.file = Some(operand.into());
     }
-    Parsed::Check(options)
+    CliAction::Check(options)
 }
 
 fn check(path: &Path, verbose: bool) -> u8 {

@@ -21,9 +21,9 @@ pub const DIRECTORY: &str = "com.docker.compose.project.working_dir";
 /// Exists from before the first container is created until the last one is removed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Record {
+pub struct ComposeRecord {
     /// By the name of the service in the Compose file.
-    pub parts: BTreeMap<String, Expected>,
+    pub parts: BTreeMap<String, ExpectedContainers>,
     /// The container or service of each recent repair, and its time in seconds since the boot.
     pub repairs: Vec<(String, u64)>,
     /// The containers at the last check, if somebody was changing them.
@@ -129,7 +129,7 @@ pub enum Notice {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Expected {
+pub struct ExpectedContainers {
     pub replicas: u64,
     pub may_end: bool,
 }
@@ -144,7 +144,7 @@ pub fn write_note(application: &Application, kind: &str, text: &str) -> Result<(
     files::write_atomic(&note(application, kind), text.as_bytes(), 0o600)
 }
 
-impl Record {
+impl ComposeRecord {
     /// `None`: the cluster has not started the application here.
     pub fn read(application: &Application) -> Option<Self> {
         std::fs::read(note(application, "record")).ok().map(|bytes| serde_json::from_slice(&bytes).unwrap_or_default())
@@ -167,7 +167,7 @@ impl Record {
 /// Whether new containers have not answered a client yet, and still have time. They may be migrating the data.
 pub fn is_warming_up(application: &Application, silence_ms: Option<u64>) -> bool {
     let limit = application.start_wait().min(silence_ms.map_or(Duration::MAX, Duration::from_millis));
-    Record::read(application).is_some_and(|it| it.phase != Phase::Running || it.age() < limit)
+    ComposeRecord::read(application).is_some_and(|it| it.phase != Phase::Running || it.age() < limit)
 }
 
 /// The clock of the notes, which does not jump.

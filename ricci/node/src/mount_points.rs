@@ -21,7 +21,7 @@ const RENAME_WAIT: Duration = Duration::from_secs(60);
 /// What is known about the directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Record {
+pub enum MountPointRecord {
     /// It had the same files as a folder or a disk when it had this fingerprint.
     Copied(i64),
     /// It must stay empty.
@@ -33,11 +33,11 @@ fn record_file(directory: &Path) -> PathBuf {
     Path::new(RECORDS).join(shared::conf::digest(&plain.to_string_lossy()).0)
 }
 
-pub fn record(directory: &Path) -> Option<Record> {
+pub fn record(directory: &Path) -> Option<MountPointRecord> {
     serde_json::from_slice(&fs::read(record_file(directory)).ok()?).ok()
 }
 
-fn keep(directory: &Path, record: Record) -> Result<(), FileError> {
+fn keep(directory: &Path, record: MountPointRecord) -> Result<(), FileError> {
     files::create_folder(Path::new(RECORDS), 0o755)?;
     files::write_atomic(&record_file(directory), &serde_json::to_vec(&record).unwrap_or_default(), 0o600)
 }
@@ -60,12 +60,12 @@ async fn fingerprint(directory: &Path) -> Result<i64, FileError> {
 }
 
 pub async fn record_copy(directory: &Path) -> Result<(), FileError> {
-    keep(directory, Record::Copied(fingerprint(directory).await?))
+    keep(directory, MountPointRecord::Copied(fingerprint(directory).await?))
 }
 
 /// Whether the files have changed since their copy. `None`: no copy is recorded.
 pub async fn has_changed(directory: &Path) -> Option<bool> {
-    let Record::Copied(copied) = record(directory)? else { return None };
+    let MountPointRecord::Copied(copied) = record(directory)? else { return None };
     Some(fingerprint(directory).await.ok() != Some(copied))
 }
 
@@ -91,7 +91,7 @@ pub fn beside(directory: &Path, word: &str) -> String {
 
 /// A directory with files that were written to the mount point, and that the folder lacks.
 pub fn stray_files(directory: &Path) -> Option<PathBuf> {
-    if record(directory) == Some(Record::Emptied) && !is_mounted(directory) && has_files(directory) {
+    if record(directory) == Some(MountPointRecord::Emptied) && !is_mounted(directory) && has_files(directory) {
         return Some(directory.to_owned());
     }
     let stem = format!("{}.stray", directory.file_name()?.display());
@@ -108,7 +108,7 @@ pub async fn set_aside(directory: &Path) -> Result<Option<String>, FileError> {
     if is_mounted(directory) || directory.is_symlink() {
         return Ok(None);
     }
-    let (was_emptied, mut kept) = (record(directory) == Some(Record::Emptied), None);
+    let (was_emptied, mut kept) = (record(directory) == Some(MountPointRecord::Emptied), None);
     if has_files(directory) {
         let is_stray = was_emptied || has_changed(directory).await == Some(true);
         let target = beside(directory, if is_stray { "stray" } else { "original" });
@@ -117,7 +117,7 @@ pub async fn set_aside(directory: &Path) -> Result<Option<String>, FileError> {
     }
     if !was_emptied {
         let directory = directory.to_owned();
-        off_loop(move || keep(&directory, Record::Emptied)).await?;
+        off_loop(move || keep(&directory, MountPointRecord::Emptied)).await?;
     }
     Ok(kept)
 }

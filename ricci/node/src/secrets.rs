@@ -149,8 +149,8 @@ impl Secrets {
 
     /// The arguments of an agent with every reference replaced by its secret, and those secrets, for masking what
     /// the agent prints.
-    pub fn resolve(&self, arguments: &[(String, String)]) -> Result<Resolved, SecretError> {
-        let mut resolved = Resolved::default();
+    pub fn resolve(&self, arguments: &[(String, String)]) -> Result<ResolvedArguments, SecretError> {
+        let mut resolved = ResolvedArguments::default();
         for (name, value) in arguments {
             let value = match referred(value) {
                 Some(secret) => {
@@ -184,15 +184,15 @@ pub fn findings(secrets: &Secrets, document: &Document) -> Vec<Finding> {
 
 /// The arguments as passed to an agent.
 #[derive(Clone, Default)]
-pub struct Resolved {
+pub struct ResolvedArguments {
     pub arguments: Vec<(String, String)>,
     /// The values of the resolved references.
     pub secrets: Vec<String>,
 }
 
-impl std::fmt::Debug for Resolved {
+impl std::fmt::Debug for ResolvedArguments {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Resolved(secrets not shown)")
+        f.write_str("ResolvedArguments(secrets not shown)")
     }
 }
 

@@ -8,15 +8,15 @@ use std::io;
 use rustix::ioctl::{Getter, Opcode, Updater, ioctl, opcode};
 
 /// `struct watchdog_info`: the options, the firmware version and 32 bytes of identity.
-type Info = [u32; 10];
+type WatchdogInfo = [u32; 10];
 
-const GETSUPPORT: Opcode = opcode::read::<Info>(b'W', 0);
+const GETSUPPORT: Opcode = opcode::read::<WatchdogInfo>(b'W', 0);
 const SETTIMEOUT: Opcode = opcode::read_write::<c_int>(b'W', 6);
 
 /// The `WDIOF_` flags of an open watchdog.
 pub fn options(device: &File) -> io::Result<u32> {
-    // SAFETY: the opcode contains the size of `Info`, which the kernel fills completely.
-    let info = unsafe { ioctl(device, Getter::<GETSUPPORT, Info>::new()) }?;
+    // SAFETY: the opcode contains the size of `WatchdogInfo`, which the kernel fills completely.
+    let info = unsafe { ioctl(device, Getter::<GETSUPPORT, WatchdogInfo>::new()) }?;
     Ok(info[0])
 }
 

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::agents::{OCF_ERR_GENERIC, OCF_NOT_RUNNING, OCF_SUCCESS, RunSpec, Runner, essentials};
 use super::links;
 use node::corosync::query;
-use node::process::{self, Finished, How, Program};
+use node::process::{self, ProcessResult, Program, Termination};
 
 /// `ping -w 1` ends after a second.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,7 +38,7 @@ pub(super) async fn is_taken(ping: &Path, address: IpAddr, abort: CancellationTo
         return false;
     }
     let ended = run(ping, &["-n", "-q", "-c", "1", "-w", "1"], address, abort).await;
-    matches!(ended.how, How::Exited(0))
+    matches!(ended.how, Termination::Exited(0))
 }
 
 /// Pings the address. A machine whose firewall drops pings still answers the ARP request or neighbor solicitation that
@@ -56,7 +56,7 @@ async fn probe(ping: &Path, address: IpAddr, used: AddressUse) -> Option<Finding
 }
 
 /// Runs a program with the address as its last argument.
-async fn run(path: &Path, words: &[&str], address: IpAddr, abort: CancellationToken) -> Finished {
+async fn run(path: &Path, words: &[&str], address: IpAddr, abort: CancellationToken) -> ProcessResult {
     let program = Program {
         path: path.to_owned(),
         arguments: words.iter().map(OsString::from).chain([address.to_string().into()]).collect(),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use node::corosync::query::{self, QueryError};
-use node::corosync::{Running, Value};
+use node::corosync::{RuntimeConf, Value};
 use node::corosync_conf::{self, Purpose, hostname};
 use node::files::{self, off_loop};
 use node::managers;
@@ -135,8 +135,8 @@ async fn replace_packaged(options: &Options, (conf, text): (&Conf, &str), now: T
 /// Waits until corosync responds with a configuration that `is_wanted`, or with any at the last attempt.
 async fn wait_for_corosync(
     options: &Options,
-    is_wanted: fn(&Running) -> bool,
-) -> Result<(NodeId, Running), StartError> {
+    is_wanted: fn(&RuntimeConf) -> bool,
+) -> Result<(NodeId, RuntimeConf), StartError> {
     let mut attempt = 1;
     loop {
         match ask().await {
@@ -159,6 +159,6 @@ async fn wait_for_corosync(
 }
 
 /// The ID of this node and the configuration of its corosync.
-pub(super) async fn ask() -> Result<(NodeId, Running), QueryError> {
-    Ok((query::local_node(DEADLINE).await?, Running::query(DEADLINE).await?))
+pub(super) async fn ask() -> Result<(NodeId, RuntimeConf), QueryError> {
+    Ok((query::local_node(DEADLINE).await?, RuntimeConf::query(DEADLINE).await?))
 }

@@ -24,20 +24,20 @@ use super::clock::millis;
 use super::file_system_check;
 use super::known_passwords::KnownPasswords;
 use super::leftover;
-use super::leftover_processes::{self, Ending};
+use super::leftover_processes::{self, ProcessCleanup};
 use super::links;
 use super::masking::{mask, mask_log};
-pub use super::places::{OCF_ROOT, Places};
+pub use super::places::{OCF_ROOT, SystemPaths};
 pub(crate) use super::run::{
     NOT_MOVED, OCF_DEGRADED, OCF_DEGRADED_PROMOTED, OCF_ERR_ARGS, OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_ERR_PERM,
     OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OCF_SUCCESS, SEARCH_PATH, essentials, lock,
 };
-pub use super::run::{RunFinished, RunSpec, Runner};
+pub use super::run::{RunResult, RunSpec, Runner};
 use super::settings::Settings;
 use super::withheld::withhold_quotes;
 use super::{address_probe, mounts, ports, systemd};
 use node::guests::choose_definition;
-use node::process::{self, Finished, How, Program};
+use node::process::{self, ProcessResult, Program, Termination};
 use node::secrets::SecretError;
 
 /// Where agents keep small state files that must not survive a boot. The packaged agents expect it to exist.
@@ -61,14 +61,14 @@ const ENTER: &str = "{ echo $$ > \"$RGMANAGER_RUN\"; [ \"$0\" = none ] || echo 0
 /// All runs of this daemon.
 #[derive(Debug, Clone)]
 pub struct Runs {
-    inner: Arc<Inner>,
+    inner: Arc<AgentsState>,
 }
 
 #[derive(Debug)]
-struct Inner {
-    places: Places,
+struct AgentsState {
+    places: SystemPaths,
     cgroups: Option<Cgroups>,
-    results: mpsc::Sender<RunFinished>,
+    results: mpsc::Sender<RunResult>,
     aborts: Mutex<BTreeMap<RunId, CancellationToken>>,
     tasks: Mutex<JoinSet<()>>,
     checks: Semaphore,
@@ -77,7 +77,7 @@ struct Inner {
     passwords: KnownPasswords,
 }
 
-impl Places {
+impl SystemPaths {
     /// Has the last output of this action that quoted settings. Deleted by a reboot.
     pub(crate) fn output_file(&self, service: &ServiceName, resource: &ResourceName, action: &str) -> PathBuf {
         self.records.with_file_name("output").join(format!("{}.{action}", instance(service, resource)))
@@ -86,9 +86,9 @@ impl Places {
 
 impl Runs {
     /// Results are sent to `results`. A full channel delays finished runs, never running ones.
-    pub fn new(places: Places, cgroups: Option<Cgroups>, results: mpsc::Sender<RunFinished>) -> Self {
+    pub fn new(places: SystemPaths, cgroups: Option<Cgroups>, results: mpsc::Sender<RunResult>) -> Self {
         Self {
-            inner: Arc::new(Inner {
+            inner: Arc::new(AgentsState {
                 places,
                 cgroups,
                 results,
@@ -102,7 +102,7 @@ impl Runs {
         }
     }
 
-    /// Starts a run and returns immediately. Exactly one `RunFinished` with its ID follows.
+    /// Starts a run and returns immediately. Exactly one `RunResult` with its ID follows.
     pub fn start(&self, spec: RunSpec) {
         let runs = self.clone();
         self.start_with((spec.id, spec.is_probe()), Settings::of_run(&spec), |abort| async move {
@@ -117,7 +117,7 @@ impl Runs {
         settings: Settings,
         work: impl FnOnce(CancellationToken) -> F,
     ) where
-        F: Future<Output = RunFinished> + Send + 'static,
+        F: Future<Output = RunResult> + Send + 'static,
     {
         let abort = CancellationToken::new();
         lock(&self.inner.aborts).insert(id, abort.clone());
@@ -143,7 +143,7 @@ impl Runs {
     }
 
     /// Runs an agent and returns its result to the caller only.
-    pub(crate) async fn call(&self, spec: RunSpec, abort: CancellationToken) -> RunFinished {
+    pub(crate) async fn call(&self, spec: RunSpec, abort: CancellationToken) -> RunResult {
         Box::pin(self.inner.run(spec, abort)).await
     }
 
@@ -157,7 +157,7 @@ impl Runs {
         Ok(Some(Program { path, arguments, environment, stdin: None, timeout: None }))
     }
 
-    /// Kills the process group of a run; its `RunFinished` is still delivered. Unknown IDs belong to runs that have
+    /// Kills the process group of a run; its `RunResult` is still delivered. Unknown IDs belong to runs that have
     /// just finished.
     pub fn abort(&self, id: RunId) {
         if let Some(abort) = lock(&self.inner.aborts).get(&id) {
@@ -186,14 +186,14 @@ impl Runs {
 
 /// Creates the directory for agents' state files, as the agents' package does at boot, and the directory for run
 /// records.
-pub fn prepare(places: &Places) -> std::io::Result<()> {
+pub fn prepare(places: &SystemPaths) -> std::io::Result<()> {
     std::fs::create_dir_all(&places.records)?;
     std::fs::create_dir_all(AGENT_STATE)?;
     std::fs::set_permissions(AGENT_STATE, std::fs::Permissions::from_mode(0o1755))
 }
 
-impl Inner {
-    async fn run(&self, mut spec: RunSpec, abort: CancellationToken) -> RunFinished {
+impl AgentsState {
+    async fn run(&self, mut spec: RunSpec, abort: CancellationToken) -> RunResult {
         let lane = if spec.operation == Operation::Monitor { &self.checks } else { &self.changes };
         let Ok(_place) = lane.acquire().await else {
             unreachable!("the lanes are never closed");
@@ -216,10 +216,7 @@ impl Inner {
         if self.places.sets_addresses {
             let begun = Instant::now();
             if spec.hands_over && address::hand_over(&spec).await {
-                return RunFinished {
-                    duration_ms: millis(begun.elapsed()),
-                    ..spec.refused(OCF_SUCCESS, String::new())
-                };
+                return RunResult { duration_ms: millis(begun.elapsed()), ..spec.refused(OCF_SUCCESS, String::new()) };
             }
             if spec.operation == Operation::Start {
                 address::place(&spec);
@@ -262,7 +259,7 @@ impl Inner {
     }
 
     /// After the stop of a script.
-    async fn end_leftovers(&self, spec: &RunSpec, stopped: RunFinished) -> RunFinished {
+    async fn end_leftovers(&self, spec: &RunSpec, stopped: RunResult) -> RunResult {
         let (Runner::Script { path }, Operation::Stop, Some(cgroups), false) =
             (&spec.runner, spec.operation, &self.cgroups, spec.allows_leftovers)
         else {
@@ -270,7 +267,7 @@ impl Inner {
         };
         let (owner, cgroup) = (&path.to_string_lossy(), cgroups.of_resource(&spec.instance, &spec.resource));
         let grace = Duration::from_millis(spec.timeout_told_ms.saturating_sub(stopped.duration_ms));
-        match (Ending { owner, cgroup, grace, may_kill: true }).run().await.as_slice() {
+        match (ProcessCleanup { owner, cgroup, grace, may_kill: true }).run().await.as_slice() {
             [] => stopped,
             left => spec.refused(OCF_ERR_GENERIC, leftover_processes::text(owner, left)),
         }
@@ -283,7 +280,7 @@ impl Inner {
             Runner::Script { path } if systemd::is_running() && systemd::redirects(path) => {
                 let name = systemd::unit_of_script(path.to_str()?)?;
                 // A new script has no unit yet, and makes systemd generate one.
-                let is_new = !systemd::Record::load(&self.places.servers, &name).is_started()
+                let is_new = !systemd::ServerRecord::load(&self.places.servers, &name).is_started()
                     && systemd::Bus::at(&self.places.systemd).unit(&name).await.is_ok_and(|unit| unit.is_missing());
                 (!is_new).then_some(name)
             }
@@ -291,7 +288,7 @@ impl Inner {
         }
     }
 
-    async fn run_unit(&self, spec: &RunSpec, unit: &str, abort: &CancellationToken) -> RunFinished {
+    async fn run_unit(&self, spec: &RunSpec, unit: &str, abort: &CancellationToken) -> RunResult {
         let systemctl = &self.places.systemctl;
         if let Err(refused) = check_word(unit).and_then(|()| check_executable(systemctl)) {
             return refused.finished(spec);
@@ -302,7 +299,7 @@ impl Inner {
     }
 
     /// Prepares the output of a failure for other members and for people.
-    async fn explain(&self, failed: RunFinished, settings: &Settings) -> RunFinished {
+    async fn explain(&self, failed: RunResult, settings: &Settings) -> RunResult {
         let secrets = &self.places.secrets;
         let of_node: Vec<String> = secrets.names().iter().filter_map(|name| secrets.read(name).ok()).collect();
         let mut output = mask_log(&failed.output, &of_node);
@@ -313,12 +310,12 @@ impl Inner {
         }
         let file = self.places.output_file(&failed.service, &failed.resource, failed.operation.name());
         let passwords = self.passwords.for_failure(settings).await;
-        RunFinished { output: withhold_quotes(&output, passwords.as_ref(), &file), ..failed }
+        RunResult { output: withhold_quotes(&output, passwords.as_ref(), &file), ..failed }
     }
 
     /// VirtualDomain reports every failed migration in the same way. Whether the virtual machine still runs here
     /// determines what the cluster may do, so its status is checked.
-    async fn find_guest(&self, spec: RunSpec, failed: RunFinished, abort: CancellationToken) -> RunFinished {
+    async fn find_guest(&self, spec: RunSpec, failed: RunResult, abort: CancellationToken) -> RunResult {
         let mut check = RunSpec { operation: Operation::Monitor, peer: None, interval_ms: 0, depth: 0, ..spec };
         // These scripts check the service inside the VM, not whether the VM is running.
         check.parameters.remove("monitor_scripts");
@@ -330,7 +327,7 @@ impl Inner {
             Some(OCF_NOT_RUNNING) => Some(OCF_NOT_RUNNING),
             _ => failed.code,
         };
-        RunFinished { code, ..failed }
+        RunResult { code, ..failed }
     }
 
     /// The running processes of a resource that is about to start. An agent's stop can leave some of them, for
@@ -341,7 +338,7 @@ impl Inner {
     }
 
     /// Replaces references with their secrets, and returns the secrets.
-    fn resolve(&self, spec: &mut RunSpec) -> Result<Vec<String>, Refused> {
+    fn resolve(&self, spec: &mut RunSpec) -> Result<Vec<String>, LaunchError> {
         let mut secrets = Vec::new();
         let operation = spec.operation;
         let mut lacking = None;
@@ -365,16 +362,16 @@ impl Inner {
                 }
             }
         });
-        lacking.map_or(Ok(secrets), |error| Err(Refused::Secret(error)))
+        lacking.map_or(Ok(secrets), |error| Err(LaunchError::Secret(error)))
     }
 
-    fn program(&self, spec: &RunSpec) -> Result<Program, Refused> {
+    fn program(&self, spec: &RunSpec) -> Result<Program, LaunchError> {
         let invocation = match &spec.runner {
             Runner::Ocf { provider, kind } => self.place(spec, self.ocf(spec, provider, kind)?),
             Runner::Script { path } => self.place(spec, script(spec, path)?),
             // systemd keeps its units in their own cgroups, and their starts outlive any systemctl: see `run_unit`.
-            Runner::Systemd { .. } => return Err(Refused::NothingToRun(OCF_ERR_UNIMPLEMENTED)),
-            Runner::Grouping => return Err(Refused::NothingToRun(self.grouping(spec))),
+            Runner::Systemd { .. } => return Err(LaunchError::NothingToRun(OCF_ERR_UNIMPLEMENTED)),
+            Runner::Grouping => return Err(LaunchError::NothingToRun(self.grouping(spec))),
         };
         let Invocation { path, arguments, environment } = invocation;
         let timeout = spec.timeout_ms.map(Duration::from_millis);
@@ -422,7 +419,7 @@ impl Inner {
         self.places.records.join(id.0.to_string())
     }
 
-    fn ocf(&self, spec: &RunSpec, provider: &str, kind: &str) -> Result<Invocation, Refused> {
+    fn ocf(&self, spec: &RunSpec, provider: &str, kind: &str) -> Result<Invocation, LaunchError> {
         check_word(provider)?;
         check_word(kind)?;
         let path = self.places.ocf_root.join("resource.d").join(provider).join(kind);
@@ -479,13 +476,13 @@ struct Invocation {
     environment: Vec<(String, String)>,
 }
 
-fn script(spec: &RunSpec, path: &Path) -> Result<Invocation, Refused> {
+fn script(spec: &RunSpec, path: &Path) -> Result<Invocation, LaunchError> {
     check_executable(path)?;
     let verb = match spec.operation {
         Operation::Start => "start",
         Operation::Stop => "stop",
         Operation::Monitor => "status",
-        Operation::MigrateTo | Operation::MigrateFrom => return Err(Refused::NothingToRun(OCF_ERR_UNIMPLEMENTED)),
+        Operation::MigrateTo | Operation::MigrateFrom => return Err(LaunchError::NothingToRun(OCF_ERR_UNIMPLEMENTED)),
     };
     Ok(Invocation { path: path.to_owned(), arguments: vec![verb.into()], environment: essentials() })
 }
@@ -516,7 +513,7 @@ pub(crate) fn instance(service: &ServiceName, resource: &ResourceName) -> String
 
 /// Why no process was started.
 #[derive(Debug, thiserror::Error)]
-enum Refused {
+enum LaunchError {
     #[error("{} is not installed on this node", path.display())]
     Missing { path: PathBuf },
     #[error("{} is not executable; give it mode 755", path.display())]
@@ -531,8 +528,8 @@ enum Refused {
     Secret(SecretError),
 }
 
-impl Refused {
-    fn finished(&self, spec: &RunSpec) -> RunFinished {
+impl LaunchError {
+    fn finished(&self, spec: &RunSpec) -> RunResult {
         let code = match self {
             Self::Missing { .. } => OCF_ERR_INSTALLED,
             Self::NotExecutable { .. } => OCF_ERR_PERM,
@@ -544,39 +541,39 @@ impl Refused {
 }
 
 /// Names become parts of paths and arguments.
-fn check_word(word: &str) -> Result<(), Refused> {
+fn check_word(word: &str) -> Result<(), LaunchError> {
     let fine = !word.is_empty() && !word.starts_with(['.', '-']) && !word.contains(['/', '\0']);
-    if fine { Ok(()) } else { Err(Refused::Word(word.to_owned())) }
+    if fine { Ok(()) } else { Err(LaunchError::Word(word.to_owned())) }
 }
 
-fn check_parameter(name: &str, value: &str) -> Result<(), Refused> {
-    if node::parameters::is_passable(name, value) { Ok(()) } else { Err(Refused::Parameter(name.to_owned())) }
+fn check_parameter(name: &str, value: &str) -> Result<(), LaunchError> {
+    if node::parameters::is_passable(name, value) { Ok(()) } else { Err(LaunchError::Parameter(name.to_owned())) }
 }
 
-fn check_executable(path: &Path) -> Result<(), Refused> {
+fn check_executable(path: &Path) -> Result<(), LaunchError> {
     match std::fs::metadata(path) {
         Ok(file) if file.is_file() && file.permissions().mode() & 0o111 != 0 => Ok(()),
-        Ok(_) => Err(Refused::NotExecutable { path: path.to_owned() }),
-        Err(_) => Err(Refused::Missing { path: path.to_owned() }),
+        Ok(_) => Err(LaunchError::NotExecutable { path: path.to_owned() }),
+        Err(_) => Err(LaunchError::Missing { path: path.to_owned() }),
     }
 }
 
-fn finished(spec: &RunSpec, ended: Finished, secrets: &[String]) -> RunFinished {
-    let Finished { how, output, duration } = ended;
+fn finished(spec: &RunSpec, ended: ProcessResult, secrets: &[String]) -> RunResult {
+    let ProcessResult { how, output, duration } = ended;
     let mut output =
         mask(&output, spec.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())), secrets);
-    let timed_out = matches!(how, How::TimedOut);
+    let timed_out = matches!(how, Termination::TimedOut);
     let (code, remark) = match how {
-        How::Exited(code) if spec.action.is_some() => (Some(code), None),
-        How::Exited(code) => (Some(ocf_code(&spec.runner, spec.operation, code)), None),
+        Termination::Exited(code) if spec.action.is_some() => (Some(code), None),
+        Termination::Exited(code) => (Some(ocf_code(&spec.runner, spec.operation, code)), None),
         // Use the shell's exit code convention. This is an ordinary failure.
-        How::Signalled(signal) => (Some(128 + signal), Some(format!("killed by signal {signal}"))),
-        How::TimedOut => {
+        Termination::Signalled(signal) => (Some(128 + signal), Some(format!("killed by signal {signal}"))),
+        Termination::TimedOut => {
             let seconds = duration.as_secs_f64();
             (None, Some(format!("{} timed out after {seconds:.1} seconds and was killed", spec.action())))
         }
-        How::Aborted => (None, Some(format!("{} was canceled and killed", spec.action()))),
-        How::NotStarted(error) => (None, Some(format!("cannot be run: {error}"))),
+        Termination::Aborted => (None, Some(format!("{} was canceled and killed", spec.action()))),
+        Termination::NotStarted(error) => (None, Some(format!("cannot be run: {error}"))),
     };
     if let Some(remark) = remark {
         if !output.is_empty() {
@@ -584,7 +581,7 @@ fn finished(spec: &RunSpec, ended: Finished, secrets: &[String]) -> RunFinished 
         }
         output.push_str(&remark);
     }
-    RunFinished {
+    RunResult {
         id: spec.id,
         service: spec.service.clone(),
         resource: spec.resource.clone(),
@@ -597,7 +594,7 @@ fn finished(spec: &RunSpec, ended: Finished, secrets: &[String]) -> RunFinished 
 }
 
 /// `monitor_link`: an address whose link is down is unreachable.
-fn with_link(spec: &RunSpec, mut finished: RunFinished) -> RunFinished {
+fn with_link(spec: &RunSpec, mut finished: RunResult) -> RunResult {
     if finished.code == Some(0)
         && let Some(fault) = spec.link_of.and_then(links::fault)
     {
@@ -609,11 +606,7 @@ fn with_link(spec: &RunSpec, mut finished: RunFinished) -> RunFinished {
 
 /// Adds leftover processes from an earlier start to a start failure. They may hold its port or files, and no agent
 /// reports them.
-fn with_earlier(
-    mut finished: RunFinished,
-    earlier: &BTreeMap<u32, String>,
-    now: &BTreeMap<u32, String>,
-) -> RunFinished {
+fn with_earlier(mut finished: RunResult, earlier: &BTreeMap<u32, String>, now: &BTreeMap<u32, String>) -> RunResult {
     let left: Vec<String> = earlier
         .iter()
         .filter(|(number, _)| now.contains_key(number))

@@ -14,7 +14,7 @@ use shared::ids::{NodeName, ResourceName, ServiceName, Time};
 use shared::status::Failure;
 use tokio::sync::mpsc;
 
-use super::agents::{Places, RunFinished, RunSpec, Runs};
+use super::agents::{RunResult, RunSpec, Runs, SystemPaths};
 use super::plan;
 use super::replicas::{Replicas, View};
 use super::systemd::{self, permits};
@@ -62,7 +62,7 @@ pub async fn run(
 
 /// Stops the server of a unit that belongs to no service yet. `Err`: what is left of it.
 pub async fn stop_server(unit: &str) -> Result<(), String> {
-    stop_unit(&Runs::new(Places::default(), None, mpsc::channel(1).0), unit, false).await
+    stop_unit(&Runs::new(SystemPaths::default(), None, mpsc::channel(1).0), unit, false).await
 }
 
 /// A stop that the engine has not ordered.
@@ -109,8 +109,8 @@ pub async fn probe(conf: &Conf) -> Vec<(ResourceName, Step)> {
     found
 }
 
-async fn prepare(conf: &Conf) -> (Runs, Times, mpsc::Receiver<RunFinished>) {
-    let places = Places { records: PathBuf::from("/run/cluster/by-hand"), ..Places::default() };
+async fn prepare(conf: &Conf) -> (Runs, Times, mpsc::Receiver<RunResult>) {
+    let places = SystemPaths { records: PathBuf::from("/run/cluster/by-hand"), ..SystemPaths::default() };
     // Agents still run without the directory, and report it if they need it.
     let _ = super::agents::prepare(&places);
     let mut times = Times::default();
@@ -123,7 +123,7 @@ async fn prepare(conf: &Conf) -> (Runs, Times, mpsc::Receiver<RunFinished>) {
 }
 
 async fn run_with(
-    (runs, times, results): (&Runs, &Times, &mut mpsc::Receiver<RunFinished>),
+    (runs, times, results): (&Runs, &Times, &mut mpsc::Receiver<RunResult>),
     conf: &Conf,
     (service, order): (&ServiceName, &[&Resource]),
     verb: Verb,
@@ -163,7 +163,7 @@ async fn run_with(
     all_worked
 }
 
-fn step(resource: &Resource, operation: Operation, finished: Option<RunFinished>) -> Step {
+fn step(resource: &Resource, operation: Operation, finished: Option<RunResult>) -> Step {
     let (code, output) = finished.map_or((None, String::new()), |finished| (finished.code, finished.output));
     // If the software is not installed, there is nothing to stop.
     let worked = code == Some(0) || (operation == Operation::Stop && code == Some(5));

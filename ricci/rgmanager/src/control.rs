@@ -152,8 +152,13 @@ pub fn bind(path: &Path) -> io::Result<UnixListener> {
 
 /// Serves until `stop`. Pending responses are still sent.
 pub async fn serve(listener: UnixListener, feed: Feed, questions: mpsc::Sender<Question>, stop: CancellationToken) {
-    let house =
-        Arc::new(House { feed, questions, stop: stop.clone(), all: AtomicUsize::new(0), users: AtomicUsize::new(0) });
+    let house = Arc::new(ControlState {
+        feed,
+        questions,
+        stop: stop.clone(),
+        all: AtomicUsize::new(0),
+        users: AtomicUsize::new(0),
+    });
     let mut clients = JoinSet::new();
     loop {
         let taken = tokio::select! {
@@ -178,7 +183,7 @@ pub async fn serve(listener: UnixListener, feed: Feed, questions: mpsc::Sender<Q
     }
 }
 
-struct House {
+struct ControlState {
     feed: Feed,
     questions: mpsc::Sender<Question>,
     stop: CancellationToken,
@@ -187,11 +192,11 @@ struct House {
 }
 
 /// A connection slot, released on drop.
-struct Place<'a> {
+struct ConnectionSlot<'a> {
     counters: Vec<&'a AtomicUsize>,
 }
 
-impl<'a> Place<'a> {
+impl<'a> ConnectionSlot<'a> {
     fn take(counters: Vec<(&'a AtomicUsize, usize)>) -> Option<Self> {
         let mut full = false;
         for (counter, max) in &counters {
@@ -203,7 +208,7 @@ impl<'a> Place<'a> {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for ConnectionSlot<'_> {
     fn drop(&mut self) {
         for counter in &self.counters {
             counter.fetch_sub(1, Ordering::Relaxed);
@@ -213,7 +218,7 @@ impl Drop for Place<'_> {
 
 /// Why a connection ends.
 #[derive(Debug, thiserror::Error)]
-enum End {
+enum DisconnectReason {
     #[error("closed by the client")]
     Closed,
     #[error("request longer than {0} bytes")]
@@ -230,7 +235,7 @@ struct Client {
     may_change: bool,
 }
 
-impl House {
+impl ControlState {
     async fn serve_client(self: Arc<Self>, stream: UnixStream) {
         let may_change = stream.peer_cred().is_ok_and(|peer| may_change(peer.uid()));
         let (reader, writer) = stream.into_split();
@@ -239,7 +244,7 @@ impl House {
         if !may_change {
             limits.push((&self.users, CONNECTIONS_OF_USERS_MAX));
         }
-        let ended = match Place::take(limits) {
+        let ended = match ConnectionSlot::take(limits) {
             Some(_place) => self.converse(&mut client).await,
             None => {
                 let text = "too many connections to rgmanager; try again in a moment".to_owned();
@@ -247,9 +252,9 @@ impl House {
             }
         };
         match ended {
-            Ok(()) | Err(End::Closed) => {}
-            Err(End::TooLong(_)) => {
-                let text = format!("{}; closing the connection", End::TooLong(client.line_max()));
+            Ok(()) | Err(DisconnectReason::Closed) => {}
+            Err(DisconnectReason::TooLong(_)) => {
+                let text = format!("{}; closing the connection", DisconnectReason::TooLong(client.line_max()));
                 // The client may have disconnected.
                 let _ = client.say(&Reply::Error { text }).await;
             }
@@ -257,7 +262,7 @@ impl House {
         }
     }
 
-    async fn converse(&self, client: &mut Client) -> Result<(), End> {
+    async fn converse(&self, client: &mut Client) -> Result<(), DisconnectReason> {
         loop {
             let line = tokio::select! {
                 line = client.read_line() => line?,
@@ -287,7 +292,7 @@ impl House {
         }
     }
 
-    async fn answer(&self, client: &mut Client, ask: SocketRequest) -> Result<Reply, End> {
+    async fn answer(&self, client: &mut Client, ask: SocketRequest) -> Result<Reply, DisconnectReason> {
         let (soon, late) = (Some(ANSWER_DEADLINE), None);
         match ask {
             SocketRequest::Status | SocketRequest::Watch { .. } => unreachable!("answered by the feed"),
@@ -391,7 +396,7 @@ impl House {
         &self,
         client: &mut Client,
         node: &NodeName,
-    ) -> Result<Option<Option<Vec<Explanation>>>, End> {
+    ) -> Result<Option<Option<Vec<Explanation>>>, DisconnectReason> {
         let soon = Some(ANSWER_DEADLINE);
         let services = match self.ask(client, soon, |reply| Question::Services { reply }).await? {
             Some(Some(services)) => services,
@@ -419,7 +424,7 @@ impl House {
         client: &mut Client,
         deadline: Option<Duration>,
         question: impl FnOnce(oneshot::Sender<T>) -> Question,
-    ) -> Result<Option<T>, End> {
+    ) -> Result<Option<T>, DisconnectReason> {
         let (reply, answer) = oneshot::channel();
         let question = question(reply);
         let asked = async {
@@ -454,7 +459,7 @@ impl House {
         }
     }
 
-    async fn stream(&self, client: &mut Client, since: Option<&StreamPosition>) -> Result<(), End> {
+    async fn stream(&self, client: &mut Client, since: Option<&StreamPosition>) -> Result<(), DisconnectReason> {
         let mut newest = self.feed.follow();
         let mut batch = self.feed.resume(since);
         loop {
@@ -521,25 +526,25 @@ impl Client {
     }
 
     /// Reads one line without its newline. Waits indefinitely for the first byte.
-    async fn read_line(&mut self) -> Result<Vec<u8>, End> {
+    async fn read_line(&mut self) -> Result<Vec<u8>, DisconnectReason> {
         if self.reader.fill_buf().await?.is_empty() {
-            return Err(End::Closed);
+            return Err(DisconnectReason::Closed);
         }
-        tokio::time::timeout(LINE_DEADLINE, self.read_rest()).await.unwrap_or(Err(End::TooSlow))
+        tokio::time::timeout(LINE_DEADLINE, self.read_rest()).await.unwrap_or(Err(DisconnectReason::TooSlow))
     }
 
-    async fn read_rest(&mut self) -> Result<Vec<u8>, End> {
+    async fn read_rest(&mut self) -> Result<Vec<u8>, DisconnectReason> {
         let max = self.line_max();
         let mut line = Vec::new();
         loop {
             let there = self.reader.fill_buf().await?;
             if there.is_empty() {
-                return Err(End::Closed);
+                return Err(DisconnectReason::Closed);
             }
             let end = there.iter().position(|byte| *byte == b'\n');
             let count = end.unwrap_or(there.len());
             if line.len() + count > max {
-                return Err(End::TooLong(max));
+                return Err(DisconnectReason::TooLong(max));
             }
             line.extend_from_slice(&there[..count]);
             self.reader.consume(count + usize::from(end.is_some()));
@@ -550,24 +555,24 @@ impl Client {
     }
 
     /// Resolves when the client disconnects. A client that has already sent its next request counts as connected.
-    async fn closed(&mut self) -> End {
+    async fn closed(&mut self) -> DisconnectReason {
         match self.reader.fill_buf().await {
-            Ok([]) => End::Closed,
+            Ok([]) => DisconnectReason::Closed,
             Ok(_) => std::future::pending().await,
-            Err(error) => End::Broken(error),
+            Err(error) => DisconnectReason::Broken(error),
         }
     }
 
-    async fn say(&mut self, reply: &Reply) -> Result<(), End> {
+    async fn say(&mut self, reply: &Reply) -> Result<(), DisconnectReason> {
         let mut line = serde_json::to_vec(reply).map_err(io::Error::from)?;
         line.push(b'\n');
         self.write(&line).await
     }
 
-    async fn write(&mut self, line: &[u8]) -> Result<(), End> {
+    async fn write(&mut self, line: &[u8]) -> Result<(), DisconnectReason> {
         match tokio::time::timeout(WRITE_DEADLINE, self.writer.write_all(line)).await {
             Ok(written) => Ok(written?),
-            Err(_) => Err(End::TooSlow),
+            Err(_) => Err(DisconnectReason::TooSlow),
         }
     }
 }

@@ -25,7 +25,7 @@ const INTENTS_RETRY: Duration = Duration::from_secs(5);
 
 /// The result of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Done {
+pub(super) enum DiskResult {
     Stored {
         version: ConfVersion,
         digest: ConfDigest,
@@ -65,7 +65,7 @@ pub(super) struct Disk {
 
 impl Disk {
     /// Starts the thread.
-    pub(super) fn start(files: Files, done: mpsc::Sender<Done>) -> std::io::Result<Self> {
+    pub(super) fn start(files: Files, done: mpsc::Sender<DiskResult>) -> std::io::Result<Self> {
         let (jobs, queue) = sync_channel(JOBS_MAX);
         let intents = Arc::new(Mutex::new(None));
         let slot = Arc::clone(&intents);
@@ -117,7 +117,7 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn work(files: &Files, queue: &Receiver<Job>, intents: &Mutex<Option<Vec<u8>>>, done: &mpsc::Sender<Done>) {
+fn work(files: &Files, queue: &Receiver<Job>, intents: &Mutex<Option<Vec<u8>>>, done: &mpsc::Sender<DiskResult>) {
     loop {
         let job = queue.recv_timeout(INTENTS_RETRY);
         let told = match job {
@@ -137,14 +137,14 @@ fn work(files: &Files, queue: &Receiver<Job>, intents: &Mutex<Option<Vec<u8>>>, 
     }
 }
 
-fn store(files: &Files, conf: ConfText) -> Done {
+fn store(files: &Files, conf: ConfText) -> DiskResult {
     let stored =
         files.store_conf(conf.version, &conf.digest, conf.text.as_bytes()).map_err(|error| shared::chain(&error));
     let stored = stored.and_then(|()| match unresolved_name(files, &conf) {
         Some(name) => Err(format!("cannot resolve {name}; add it to DNS or to /etc/hosts on every node")),
         None => Ok(()),
     });
-    Done::Stored { version: conf.version, digest: conf.digest, stored }
+    DiskResult::Stored { version: conf.version, digest: conf.digest, stored }
 }
 
 /// A new node's name is resolved before the configuration is activated, and never needed again.
@@ -154,12 +154,12 @@ fn unresolved_name(files: &Files, next: &ConfText) -> Option<String> {
     corosync_conf::resolve_new_names(&active, &next, files.paths().corosync_dir())
 }
 
-fn switch(files: &Files, conf: &ConfText, model: &Conf, reload_corosync: bool) -> Done {
+fn switch(files: &Files, conf: &ConfText, model: &Conf, reload_corosync: bool) -> DiskResult {
     FenceAddresses::in_folder(files.paths().corosync_dir()).remember(model);
     let corosync_conf = corosync_conf::render(model, files.paths().corosync_dir(), None, Purpose::Reload);
     match files.switch_conf(conf.version, &conf.digest, conf.text.as_bytes(), &corosync_conf) {
-        Ok(()) => Done::Switched { version: conf.version, reload_corosync },
-        Err(error) => Done::NotSwitched { version: conf.version, why: shared::chain(&error) },
+        Ok(()) => DiskResult::Switched { version: conf.version, reload_corosync },
+        Err(error) => DiskResult::NotSwitched { version: conf.version, why: shared::chain(&error) },
     }
 }
 
@@ -191,8 +191,8 @@ mod tests {
         }
         disk.switch(conf.clone(), model, true).unwrap();
         disk.finish();
-        assert!(matches!(done.blocking_recv(), Some(Done::Stored { stored: Ok(()), .. })));
-        assert_eq!(done.blocking_recv(), Some(Done::Switched { version: ConfVersion(2), reload_corosync: true }));
+        assert!(matches!(done.blocking_recv(), Some(DiskResult::Stored { stored: Ok(()), .. })));
+        assert_eq!(done.blocking_recv(), Some(DiskResult::Switched { version: ConfVersion(2), reload_corosync: true }));
         assert_eq!(files.intents().unwrap().as_deref(), Some(&b"999"[..]));
         assert_eq!(files.cluster_conf().unwrap().as_deref(), Some(conf.text.as_bytes()));
     }
@@ -208,7 +208,7 @@ mod tests {
         let text = "<cluster/>".to_owned();
         disk.store(ConfText { version: ConfVersion(2), digest: digest(text.as_bytes()), text }).unwrap();
         disk.finish();
-        let Some(Done::Stored { stored: Err(why), .. }) = done.blocking_recv() else { panic!() };
+        let Some(DiskResult::Stored { stored: Err(why), .. }) = done.blocking_recv() else { panic!() };
         assert!(why.contains("var/lib/cluster/conf"), "{why}");
     }
 }

@@ -22,7 +22,7 @@ use shared::task_marks::TaskMark;
 use shared::text::ServiceState;
 
 use crate::failed_runs::FailedRuns;
-use crate::trial::{Needs, Outcome, Role};
+use crate::trial::{Role, ServiceNeeds, TrialOutcome};
 
 /// Only the best standbys of a service try it unasked.
 const STANDBYS_MAX: usize = 3;
@@ -41,11 +41,11 @@ const RETRY_ALL_MAX: usize = 50;
 
 /// The result of a trial, as members exchange it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Report {
+pub(crate) struct TrialReport {
     pub(crate) at: Time,
     pub(crate) version: ConfVersion,
     pub(crate) is_owner: bool,
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: TrialOutcome,
     /// From a standby.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) served: Option<LastServed>,
@@ -55,7 +55,7 @@ pub(crate) struct Report {
 #[derive(Debug, Default)]
 pub(crate) struct Member {
     /// Each with the time of its arrival.
-    pub(crate) trials: BTreeMap<ServiceName, (Report, Time)>,
+    pub(crate) trials: BTreeMap<ServiceName, (TrialReport, Time)>,
     pub(crate) failed_runs: BTreeMap<ServiceName, Text>,
     pub(crate) fencing: Vec<FenceEvidence>,
     /// From `hazards::gather`.
@@ -65,7 +65,7 @@ pub(crate) struct Member {
 }
 
 #[derive(Debug, Default)]
-struct Tracked {
+struct TrackedService {
     /// Earlier trials were about other resources.
     changed_in: ConfVersion,
     /// The last trial on this node.
@@ -80,18 +80,18 @@ struct Tracked {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
+pub(crate) struct EvidenceLedger {
     pub(crate) members: BTreeMap<NodeName, Member>,
     pub(crate) outlooks: BTreeMap<ServiceName, FailoverPrediction>,
     /// Of this node.
     pub(crate) failed_runs: FailedRuns,
-    services: BTreeMap<ServiceName, Tracked>,
+    services: BTreeMap<ServiceName, TrackedService>,
     /// A status with services has been completed before.
     has_begun: bool,
     has_task: bool,
 }
 
-impl Ledger {
+impl EvidenceLedger {
     /// Applies a newly activated configuration.
     pub(crate) fn follow(&mut self, before: Option<&Conf>, conf: &Conf) {
         self.services.retain(|name, _| conf.service(name).is_some());
@@ -136,7 +136,7 @@ impl Ledger {
         self.candidates(service).iter().take(STANDBYS_MAX)
     }
 
-    pub(crate) fn report(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Option<&Report> {
+    pub(crate) fn report(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Option<&TrialReport> {
         let (report, arrived) = self.members.get(node)?.trials.get(&service.name)?;
         let is_valid = report.version >= self.services.get(&service.name)?.changed_in
             && report.is_owner == (service.owner.as_ref() == Some(node))
@@ -144,7 +144,7 @@ impl Ledger {
         is_valid.then_some(report)
     }
 
-    fn of_owner(&self, service: &ServiceStatus, now: Time) -> Option<&Outcome> {
+    fn of_owner(&self, service: &ServiceStatus, now: Time) -> Option<&TrialOutcome> {
         Some(&self.report(service, service.owner.as_ref()?, now)?.outcome)
     }
 
@@ -158,7 +158,7 @@ impl Ledger {
     }
 
     /// The report of a node, if it and that of the owner are complete.
-    fn compared(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Option<&Report> {
+    fn compared(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> Option<&TrialReport> {
         let owner = self.of_owner(service, now)?;
         self.report(service, node, now).filter(|report| report.outcome.is_complete() && owner.is_complete())
     }
@@ -197,7 +197,7 @@ impl Ledger {
 
     pub(crate) fn role(&self, service: &ServiceStatus, me: &NodeName, now: Time) -> Role {
         if service.owner.as_ref() != Some(me) {
-            return Role::Standby(self.of_owner(service, now).map_or_else(Needs::default, |it| it.needs_of(me)));
+            return Role::Standby(self.of_owner(service, now).map_or_else(ServiceNeeds::default, |it| it.needs_of(me)));
         }
         // The address in an outdated report is still right.
         let address = |node: &NodeName| {

@@ -27,7 +27,7 @@ pub(crate) struct FailedRun {
 
 /// The time since a service came to this node.
 #[derive(Debug, Default)]
-struct Stay {
+struct OwnershipPeriod {
     has_served: bool,
     /// A task, such as a drill, has run since before it first served.
     is_in_task: bool,
@@ -38,7 +38,7 @@ struct Stay {
 #[derive(Debug, Default)]
 pub(crate) struct FailedRuns {
     pub(crate) all: BTreeMap<ServiceName, FailedRun>,
-    stays: BTreeMap<ServiceName, Stay>,
+    stays: BTreeMap<ServiceName, OwnershipPeriod>,
 }
 
 impl FailedRuns {

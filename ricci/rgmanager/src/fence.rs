@@ -25,8 +25,8 @@ use super::masking::mask;
 use super::output::telling;
 use node::fence_addresses::FenceAddresses;
 use node::ipmi_password::{self, AgentInput};
-use node::process::{self, Finished, How, Program};
-use node::secrets::{Resolved, Secrets};
+use node::process::{self, ProcessResult, Program, Termination};
+use node::secrets::{ResolvedArguments, Secrets};
 
 /// Where distributions put fence agents.
 const AGENT_DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/usr/local/sbin"];
@@ -51,13 +51,13 @@ const EARLY_LIFE: Duration = Duration::from_secs(5);
 
 /// An agent that has loaded its modules, which takes most of its time, and waits for its arguments.
 #[derive(Debug)]
-struct Early {
+struct PreloadedAgent {
     path: PathBuf,
     environment: Vec<(String, String)>,
     since: Instant,
     input: oneshot::Sender<Vec<u8>>,
     stop: CancellationToken,
-    ended: JoinHandle<Finished>,
+    ended: JoinHandle<ProcessResult>,
 }
 
 /// The operation of the fence agents.
@@ -80,7 +80,7 @@ pub struct FenceAgents {
     deadline: Duration,
     secrets: Secrets,
     addresses: Option<FenceAddresses>,
-    early: Arc<Mutex<Option<Early>>>,
+    early: Arc<Mutex<Option<PreloadedAgent>>>,
 }
 
 impl Default for FenceAgents {
@@ -132,13 +132,13 @@ impl FenceAgents {
             async { tokio::time::timeout(EARLY_LIFE, arguments).await.ok().and_then(Result::ok).unwrap_or_default() };
         let stop = CancellationToken::new();
         let ended = tokio::spawn(process::run_with_input(program, arguments, stop.clone()));
-        let early = Early { path, environment, since: Instant::now(), input, stop, ended };
+        let early = PreloadedAgent { path, environment, since: Instant::now(), input, stop, ended };
         *self.early.lock().unwrap_or_else(PoisonError::into_inner) = Some(early);
     }
 
     /// Runs an agent, or continues the one that was started early.
-    async fn run_agent(&self, program: Program, may_be_early: bool, stop: CancellationToken) -> Finished {
-        let is_usable = |early: &mut Early| {
+    async fn run_agent(&self, program: Program, may_be_early: bool, stop: CancellationToken) -> ProcessResult {
+        let is_usable = |early: &mut PreloadedAgent| {
             let is_same = early.path == program.path && early.environment == program.environment;
             may_be_early && is_same && early.since.elapsed() < EARLY_LIFE / 2 && !early.ended.is_finished()
         };
@@ -154,8 +154,8 @@ impl FenceAgents {
                 early.ended.await
             }
         };
-        let (how, output) = ended.map_or((How::Aborted, String::new()), |ended| (ended.how, ended.output));
-        Finished { how, output, duration: begun.elapsed() }
+        let (how, output) = ended.map_or((Termination::Aborted, String::new()), |ended| (ended.how, ended.output));
+        ProcessResult { how, output, duration: begun.elapsed() }
     }
 
     /// Runs the devices in order until one fails. All succeeded if the last run has code 0 and no device is missing
@@ -179,7 +179,7 @@ impl FenceAgents {
     }
 
     /// The arguments with their secrets, and with an address for a name that does not resolve.
-    pub(crate) async fn resolve(&self, mut arguments: Vec<(String, String)>) -> Result<Resolved, String> {
+    pub(crate) async fn resolve(&self, mut arguments: Vec<(String, String)>) -> Result<ResolvedArguments, String> {
         if let Some(addresses) = &self.addresses {
             addresses.replace_unresolved(&mut arguments).await;
         }
@@ -193,10 +193,11 @@ impl FenceAgents {
         abort: &CancellationToken,
     ) -> FenceDeviceRun {
         let resolved = abort.run_until_cancelled(self.resolve(arguments(device, action))).await;
-        let (Resolved { arguments, secrets }, lacking) = match resolved.unwrap_or_else(|| Err("canceled".to_owned())) {
-            Ok(resolved) => (resolved, None),
-            Err(why) => (Resolved::default(), Some(why)),
-        };
+        let (ResolvedArguments { arguments, secrets }, lacking) =
+            match resolved.unwrap_or_else(|| Err("canceled".to_owned())) {
+                Ok(resolved) => (resolved, None),
+                Err(why) => (ResolvedArguments::default(), Some(why)),
+            };
         let told = |code, output: String, duration| FenceDeviceRun {
             device: device.device.clone(),
             agent: device.agent.clone(),
@@ -236,11 +237,11 @@ impl FenceAgents {
             }
         };
         let (code, remark) = match (ended.how, limit) {
-            (How::Exited(code), _) => (Some(code), None),
+            (Termination::Exited(code), _) => (Some(code), None),
             (_, Some(limit)) => (None, Some(format!("no response within {} seconds; killed", limit.as_secs()))),
-            (How::Signalled(signal), None) => (None, Some(format!("killed by signal {signal}"))),
-            (How::Aborted | How::TimedOut, None) => (None, Some("canceled".to_owned())),
-            (How::NotStarted(error), None) => (None, Some(format!("cannot be run: {error}"))),
+            (Termination::Signalled(signal), None) => (None, Some(format!("killed by signal {signal}"))),
+            (Termination::Aborted | Termination::TimedOut, None) => (None, Some("canceled".to_owned())),
+            (Termination::NotStarted(error), None) => (None, Some(format!("cannot be run: {error}"))),
         };
         let output = [Some(ended.output).filter(|text| !text.is_empty()), remark];
         told(code, output.into_iter().flatten().collect::<Vec<_>>().join("\n"), ended.duration)

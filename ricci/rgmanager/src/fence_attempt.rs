@@ -11,9 +11,9 @@ use shared::status::FenceDeviceRun;
 use tokio_util::sync::CancellationToken;
 
 use crate::fence::{self, FenceAction, FenceAgents};
-use crate::fence_note::Note;
+use crate::fence_note::FenceNote;
 use crate::power_on::Steps;
-use crate::presence::{AFTER_COMMAND, AFTER_OFF, Presence};
+use crate::presence::{AFTER_COMMAND, AFTER_OFF, RingPresence};
 
 /// A fence method that is ready to run.
 pub(crate) struct Attempt {
@@ -23,15 +23,15 @@ pub(crate) struct Attempt {
     pub(crate) method: FenceMethod,
     pub(crate) steps: Steps,
     /// Set if the node must leave the ring before the method counts as successful.
-    pub(crate) presence: Option<Presence>,
-    pub(crate) note: Option<(Note, PathBuf)>,
+    pub(crate) presence: Option<RingPresence>,
+    pub(crate) note: Option<(FenceNote, PathBuf)>,
     /// Called when power devices, and nothing else, have switched a running node off.
     pub(crate) on_off: Box<dyn Fn() + Send + Sync>,
 }
 
 /// The result of the steps that fence the node.
 #[derive(Debug, Clone)]
-pub(crate) struct Outcome {
+pub(crate) struct AttemptOutcome {
     pub(crate) succeeded: bool,
     pub(crate) devices: Vec<FenceDeviceRun>,
     /// The agents reported success, and the node kept running.
@@ -39,7 +39,7 @@ pub(crate) struct Outcome {
 }
 
 impl Attempt {
-    pub(crate) async fn fence(&self, abort: CancellationToken) -> Outcome {
+    pub(crate) async fn fence(&self, abort: CancellationToken) -> AttemptOutcome {
         let delays = self.steps.fence.iter().filter_map(|device| device.argument("delay")?.parse::<u32>().ok());
         let delay = Duration::from_secs(delays.map(u64::from).sum());
         let note = self.note.clone().map(|(note, path)| note.keep(path, delay));
@@ -61,12 +61,12 @@ impl Attempt {
             let (target, boot) = (self.method.target(), self.boot.clone());
             disproof = Some(MethodFinding { node: *node, target, boot, cause: Some(DoubtCause::NoReboot) });
         }
-        Outcome { succeeded, devices, disproof }
+        AttemptOutcome { succeeded, devices, disproof }
     }
 
     /// Tries every device: one power supply is enough to start the node. A method that has missed its node may have
     /// switched off another machine. Returns the runs that cluster.conf lists.
-    pub(crate) async fn switch_on(&self, outcome: &Outcome) -> Vec<FenceDeviceRun> {
+    pub(crate) async fn switch_on(&self, outcome: &AttemptOutcome) -> Vec<FenceDeviceRun> {
         let (_, victim) = &self.victim;
         if outcome.devices.iter().any(FenceDeviceRun::may_be_suspended) {
             tracing::warn!("{victim} was already off and may be suspended; it is not switched on");

@@ -15,7 +15,7 @@ const FILE_MODE: u32 = 0o600;
 
 /// The content of the file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Note {
+pub(crate) struct FenceNote {
     pub(crate) at: Time,
     /// Of this node.
     pub(crate) boot: BootId,
@@ -25,7 +25,7 @@ pub(crate) struct Note {
     pub(crate) is_race: bool,
 }
 
-impl Note {
+impl FenceNote {
     /// Keeps the note until the result is dropped. Fencing does not wait for the disk.
     pub(crate) fn keep(self, path: PathBuf, delay: Duration) -> mpsc::Sender<()> {
         let (guard, dropped) = mpsc::channel();

@@ -9,7 +9,7 @@ use engine::Operation;
 use shared::agents::mapping;
 use shared::ids::ResourceName;
 
-use super::agents::{OCF_SUCCESS, RunFinished, RunSpec};
+use super::agents::{OCF_SUCCESS, RunResult, RunSpec};
 
 const SCRIPT: &str = include_str!("file_system_check.sh");
 const READ_TEST_DEPTH: u32 = 10;
@@ -37,9 +37,9 @@ pub(super) fn timeout_ms(run: &engine::Run) -> Option<u64> {
 }
 
 /// GFS2 blocks on healthy nodes until a failed node is fenced. A test that times out meanwhile has not failed.
-pub(super) fn with_locks(spec: &RunSpec, finished: RunFinished) -> RunFinished {
+pub(super) fn with_locks(spec: &RunSpec, finished: RunResult) -> RunResult {
     let is_waiting = finished.timed_out
         && tested_kind(&spec.resource, spec.operation, spec.depth) == Some("clusterfs")
         && node::lock_managers::read().lockspaces.iter().any(|lockspace| lockspace.blocked);
-    if is_waiting { RunFinished { code: Some(OCF_SUCCESS), timed_out: false, ..finished } } else { finished }
+    if is_waiting { RunResult { code: Some(OCF_SUCCESS), timed_out: false, ..finished } } else { finished }
 }

@@ -16,7 +16,7 @@ const BURST_PAUSE: Duration = Duration::from_secs(10);
 
 /// Members, as reported to the engine.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Change {
+pub(super) struct MembershipChange {
     pub(super) members: Vec<GroupMember>,
     pub(super) left: Vec<(GroupMember, LeftReason)>,
     pub(super) joined: Vec<GroupMember>,
@@ -52,7 +52,7 @@ impl Group {
         members: &[corosync::Member],
         left: &[(corosync::Member, corosync::LeftReason)],
         joined: &[corosync::Member],
-    ) -> Change {
+    ) -> MembershipChange {
         let is_speaker = |speakers: &BTreeMap<NodeId, u32>, member: &corosync::Member| {
             speakers.get(&member.node) == Some(&member.pid)
         };
@@ -74,7 +74,7 @@ impl Group {
             }
         }
         let speaks = |member: &&corosync::Member| is_speaker(&self.speakers, member);
-        Change {
+        MembershipChange {
             members: members.iter().filter(speaks).map(group_member).collect(),
             left: gone.iter().map(|(member, reason)| (group_member(member), left_reason(*reason))).collect(),
             joined: joined.iter().filter(speaks).map(group_member).collect(),

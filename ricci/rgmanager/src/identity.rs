@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use node::corosync::{Listed, Running};
+use node::corosync::{NodeListEntry, RuntimeConf};
 use node::corosync_conf::is_host;
 use shared::conf::corosync::{DIGEST_KEY, MADE};
 use shared::conf::model::{Conf, Node};
@@ -28,7 +28,7 @@ pub(super) enum Difference {
 }
 
 /// The most serious difference. Timeouts, links and logging may differ: they do not decide who has quorum.
-pub(super) fn difference(conf: &Conf, running: &Running, local: NodeId) -> Option<Difference> {
+pub(super) fn difference(conf: &Conf, running: &RuntimeConf, local: NodeId) -> Option<Difference> {
     if running.name() != conf.name.trim() {
         return Some(Difference::Name);
     }
@@ -62,7 +62,7 @@ pub(super) fn difference(conf: &Conf, running: &Running, local: NodeId) -> Optio
 }
 
 /// A handwritten corosync.conf may have a name where cluster.conf has an address, or the reverse. Then the ID decides.
-fn is_same(entry: &Listed, node: &Node) -> bool {
+fn is_same(entry: &NodeListEntry, node: &Node) -> bool {
     let is_address = |text: &str| text.parse::<IpAddr>().is_ok();
     let known = entry.name.iter().chain([&entry.address]);
     let mut comparable = known.filter(|text| is_address(text) == is_address(node.name.as_str())).peekable();
@@ -73,7 +73,7 @@ fn is_same(entry: &Listed, node: &Node) -> bool {
 impl Difference {
     /// Whether the node can join nevertheless. While a change of nodes or votes is in progress, corosync and
     /// cluster.conf are one version apart. That is safe if the current members are a majority by cluster.conf, too.
-    pub(super) fn is_tolerable(self, conf: &Conf, running: &Running) -> bool {
+    pub(super) fn is_tolerable(self, conf: &Conf, running: &RuntimeConf) -> bool {
         let members = conf.nodes.iter().filter(|node| running.has_member(node.id));
         let present: u64 = members.map(|node| u64::from(node.votes)).sum();
         let all: u64 = conf.nodes.iter().map(|node| u64::from(node.votes)).sum();
@@ -81,7 +81,13 @@ impl Difference {
     }
 
     /// The alarm of `node`. Reads corosync.conf to choose the remedy.
-    pub(super) fn alarm(self, node: &str, (conf, running): (&Conf, &Running), corosync_conf: &Path, at: Time) -> Alarm {
+    pub(super) fn alarm(
+        self,
+        node: &str,
+        (conf, running): (&Conf, &RuntimeConf),
+        corosync_conf: &Path,
+        at: Time,
+    ) -> Alarm {
         let cause = match self {
             Self::Name => sentence!(
                 "corosync on {node} runs the cluster \"{running}\", but cluster.conf describes \"{configured}\"",
@@ -129,7 +135,7 @@ pub(super) fn remedy(node: &str, corosync_conf: &Path) -> Sentence {
 
 /// The alarm for a timeout that differs from cluster.conf. Without watchdogs, only the token timeout in a generated file
 /// counts: a corosync that was taken over keeps its own file.
-pub(super) fn other_times(node: &str, conf: &Conf, running: &Running, at: Time) -> Option<Alarm> {
+pub(super) fn other_times(node: &str, conf: &Conf, running: &RuntimeConf, at: Time) -> Option<Alarm> {
     let (wanted, found) = (CorosyncTimes::configured(conf), running.times());
     let all = [
         ("token", found.token_ms, wanted.token_ms),
@@ -155,7 +161,7 @@ pub(super) fn other_times(node: &str, conf: &Conf, running: &Running, at: Time) 
 }
 
 /// Whether corosync reads its key from `authkey` beside corosync.conf.
-pub(super) fn uses_key_file(running: &Running) -> bool {
+pub(super) fn uses_key_file(running: &RuntimeConf) -> bool {
     running.is_encrypted() && running.text("totem.keyfile").is_none() && running.text("totem.key").is_none()
 }
 
@@ -213,21 +219,21 @@ mod tests {
             ("quorum.device.model=net", Some(Difference::Votes("device"))),
             ("quorum.provider=none", Some(Difference::Votes("provider"))),
         ] {
-            let running = Running::of(&format!("{OURS}{THIRD}{changed}"));
+            let running = RuntimeConf::of(&format!("{OURS}{THIRD}{changed}"));
             assert_eq!(difference(&conf(""), &running, NodeId(1)), expected, "{changed}");
         }
     }
 
     #[test]
     fn expected_votes_that_the_first_release_passed_on_are_no_difference() {
-        let running = Running::of(&format!("{OURS}{THIRD}quorum.expected_votes=1"));
+        let running = RuntimeConf::of(&format!("{OURS}{THIRD}quorum.expected_votes=1"));
         assert_eq!(difference(&conf("<cman expected_votes='1'/>"), &running, NodeId(1)), None);
     }
 
     #[test]
     fn older_node_list_is_tolerated_only_with_a_majority_of_the_new_one() {
-        let (conf, alone) = (conf(""), Running::of(OURS));
-        let two = Running::of(&format!("{OURS}runtime.members.2.status=joined"));
+        let (conf, alone) = (conf(""), RuntimeConf::of(OURS));
+        let two = RuntimeConf::of(&format!("{OURS}runtime.members.2.status=joined"));
         assert_eq!(difference(&conf, &two, NodeId(1)), Some(Difference::Nodes));
         assert!(Difference::Nodes.is_tolerable(&conf, &two));
         assert!(!Difference::Nodes.is_tolerable(&conf, &alone) && !Difference::Name.is_tolerable(&conf, &two));

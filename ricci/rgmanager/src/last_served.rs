@@ -14,7 +14,7 @@ pub(crate) const FILE: &str = "served.json";
 const SAVE_EVERY_MS: u64 = 3_600_000;
 
 #[derive(Debug, Default)]
-pub(crate) struct Served {
+pub(crate) struct LastServedTimes {
     /// By the first name of the service.
     times: BTreeMap<ServiceName, LastServed>,
     running: Vec<(ServiceName, bool)>,
@@ -22,7 +22,7 @@ pub(crate) struct Served {
     is_unsaved: bool,
 }
 
-impl Served {
+impl LastServedTimes {
     pub(crate) fn load(path: &Path) -> Self {
         let bytes = std::fs::read(path).unwrap_or_default();
         Self { times: serde_json::from_slice(&bytes).unwrap_or_default(), ..Self::default() }

@@ -18,13 +18,13 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-pub(super) struct Leaving {
+pub(super) struct LeaveReporter {
     next: Instant,
     /// The time since which the only services left here are ones that failed to stop.
     stuck: Option<Instant>,
 }
 
-impl Leaving {
+impl LeaveReporter {
     pub(super) fn begin(now: Instant) -> Self {
         Self { next: now + REPORT_INTERVAL, stuck: None }
     }
@@ -181,7 +181,7 @@ mod tests {
     fn shutdown_waits_a_minute_for_a_stuck_service_and_indefinitely_for_a_stopping_one() {
         let begin = Instant::now();
         let after = |seconds| begin + Duration::from_secs(seconds);
-        let mut leaving = Leaving::begin(begin);
+        let mut leaving = LeaveReporter::begin(begin);
         let mut report = |seconds, state| {
             let mut service = web(state);
             service.failure = (seconds > 500).then(stop_failed);

@@ -14,7 +14,7 @@ const KILL_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(20);
 const NAMED_MAX: usize = 5;
 
-pub(crate) struct Ending<'a> {
+pub(crate) struct ProcessCleanup<'a> {
     /// The unit or script, for the log.
     pub(crate) owner: &'a str,
     pub(crate) cgroup: PathBuf,
@@ -23,7 +23,7 @@ pub(crate) struct Ending<'a> {
     pub(crate) may_kill: bool,
 }
 
-impl Ending<'_> {
+impl ProcessCleanup<'_> {
     /// Returns the processes that are still left.
     pub(crate) async fn run(self) -> Vec<u32> {
         let found = cgroup::processes(&self.cgroup);

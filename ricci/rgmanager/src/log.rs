@@ -16,7 +16,7 @@ use node::journal::{self, JournalLine};
 /// `RGMANAGER_LOG` sets the log level, e.g. `debug`.
 pub const LEVEL_VARIABLE: &str = "RGMANAGER_LOG";
 
-enum Line {
+enum LineFormat {
     Journal,
     Plain {
         /// Read once while there is a single thread; reading it later is not safe on Unix.
@@ -53,8 +53,8 @@ fn word(level: usize) -> &'static str {
 /// Starts logging to standard error. Call this before starting any thread.
 pub fn start() {
     let line = match journal::is_connected() {
-        true => Line::Journal,
-        false => Line::Plain { offset: UtcOffset::current_local_offset().unwrap_or(UtcOffset::UTC) },
+        true => LineFormat::Journal,
+        false => LineFormat::Plain { offset: UtcOffset::current_local_offset().unwrap_or(UtcOffset::UTC) },
     };
     let chosen = tracing_subscriber::EnvFilter::try_from_env(LEVEL_VARIABLE);
     let is_chosen = chosen.is_ok();
@@ -79,7 +79,7 @@ pub fn start() {
     log.init();
 }
 
-impl<S, N> FormatEvent<S, N> for Line
+impl<S, N> FormatEvent<S, N> for LineFormat
 where
     S: Subscriber + for<'lookup> LookupSpan<'lookup>,
     N: for<'writer> FormatFields<'writer> + 'static,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use engine::Operation;
 use management::setup::storage::drbd::resource_of;
 use node::files::off_loop;
-use node::process::{Finished, How};
+use node::process::{ProcessResult, Termination};
 use node::{folder_parts, mount_points, open_files};
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -24,8 +24,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub(super) async fn around(
     spec: &RunSpec,
     cgroups: Option<&Cgroups>,
-    agent: impl Future<Output = Finished>,
-) -> Finished {
+    agent: impl Future<Output = ProcessResult>,
+) -> ProcessResult {
     let is_mount = matches!(&spec.runner, Runner::Ocf { kind, .. } if kind == "Filesystem");
     let Some(directory) = spec.parameters.get("directory").filter(|_| is_mount).map(Path::new) else {
         return agent.await;
@@ -41,7 +41,7 @@ pub(super) async fn around(
                 // The service would write to the bare mount point.
                 Err(error) => {
                     let output = format!("ocf-exit-reason:{}", shared::chain(&error));
-                    Finished { how: How::Exited(OCF_ERR_GENERIC), output, ..ended }
+                    ProcessResult { how: Termination::Exited(OCF_ERR_GENERIC), output, ..ended }
                 }
             };
         }

@@ -7,7 +7,7 @@ use shared::conf::encoding::NotText;
 use shared::ids::NodeName;
 use shared::status::Alarm;
 
-use super::agents::Places;
+use super::agents::SystemPaths;
 use super::cgroup::Cgroups;
 use super::fence::FenceAgents;
 use super::files::{FileError, Paths};
@@ -22,7 +22,7 @@ pub struct Options {
     pub root: PathBuf,
     /// The cgroups, or why they are unavailable.
     pub cgroups: Result<Cgroups, String>,
-    pub places: Places,
+    pub places: SystemPaths,
     pub fence_agents: FenceAgents,
     /// Writing `b` to it resets the machine: `/proc/sysrq-trigger`, or a file in tests.
     pub sysrq: PathBuf,

@@ -13,7 +13,7 @@ use shared::pauses::Pauses;
 
 use super::clock::millis;
 use super::files::write_atomic;
-use node::corosync::{CallError, Steady, TokenSeen, TokenWatch};
+use node::corosync::{CallError, LastToken, TokenSample, TokenWatch};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const LOOKS_A_MINUTE: u32 = 600;
@@ -26,7 +26,7 @@ const WRITE_MINUTES: u32 = 10;
 const FILE_MODE: u32 = 0o644;
 
 /// What the thread reports.
-pub(super) enum Seen {
+pub(super) enum TokenReport {
     /// The delay in milliseconds, at every sample while the token is overdue.
     Late(u64),
     /// The timeouts of corosync, at first and after each change.
@@ -36,9 +36,9 @@ pub(super) enum Seen {
 /// Records to `path` until the process ends. Keeps `steady` up to date.
 pub(super) fn record(
     path: PathBuf,
-    steady: Arc<Mutex<Option<Steady>>>,
+    steady: Arc<Mutex<Option<LastToken>>>,
     has_network_work: Arc<AtomicBool>,
-    report: impl Fn(Seen) + Send + 'static,
+    report: impl Fn(TokenReport) + Send + 'static,
 ) {
     let recorder = Recorder { path, steady, has_network_work, ..Recorder::default() };
     let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(recorder, &report));
@@ -52,7 +52,7 @@ pub fn read(path: &std::path::Path) -> Option<Pauses> {
     serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
 
-fn run(mut recorder: Recorder, report: &dyn Fn(Seen)) {
+fn run(mut recorder: Recorder, report: &dyn Fn(TokenReport)) {
     recorder.pauses = read(&recorder.path).unwrap_or_default();
     recorder.pauses.virtual_machine = is_virtual_machine();
     loop {
@@ -67,7 +67,7 @@ fn run(mut recorder: Recorder, report: &dyn Fn(Seen)) {
 }
 
 /// Takes one sample of each delay and waits until the next is due.
-fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, report: &dyn Fn(Seen)) -> Result<(), CallError> {
+fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, report: &dyn Fn(TokenReport)) -> Result<(), CallError> {
     if watch.is_membership_changing()? {
         recorder.before = None;
         std::thread::sleep(LOOK_EVERY);
@@ -78,12 +78,12 @@ fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, report: &dyn Fn(Seen)
     recorder.delays.corosync.add(millis(asked.elapsed()));
     *recorder.steady.lock().unwrap_or_else(PoisonError::into_inner) = watch.steady();
     if seen.late_ms >= OVERDUE_MS {
-        report(Seen::Late(seen.late_ms));
+        report(TokenReport::Late(seen.late_ms));
     }
     if recorder.looks.is_multiple_of(LOOKS_PER_TIMES) {
         let times = watch.times()?;
         if std::mem::replace(&mut recorder.times, times) != times {
-            report(Seen::Times(times));
+            report(TokenReport::Times(times));
         }
     }
     if recorder.looks == 0
@@ -112,11 +112,11 @@ fn is_virtual_machine() -> bool {
 struct Recorder {
     path: PathBuf,
     pauses: Pauses,
-    steady: Arc<Mutex<Option<Steady>>>,
+    steady: Arc<Mutex<Option<LastToken>>>,
     has_network_work: Arc<AtomicBool>,
     /// The samples of the current minute.
     delays: Delays,
-    before: Option<TokenSeen>,
+    before: Option<TokenSample>,
     times: CorosyncTimes,
     looks: u32,
     minutes: u32,
@@ -124,13 +124,13 @@ struct Recorder {
 }
 
 impl Recorder {
-    fn take(&mut self, seen: TokenSeen, day: u32) {
+    fn take(&mut self, seen: TokenSample, day: u32) {
         match self.before {
             // A planned interruption is no reason for a longer token timeout.
             _ if self.has_network_work.load(Ordering::Relaxed) => self.before = None,
             // The token is still outstanding. A ring change in the meantime is detected when it arrives.
             Some(before) if seen.late_ms > before.late_ms => {
-                self.before = Some(TokenSeen { late_ms: seen.late_ms, ..before })
+                self.before = Some(TokenSample { late_ms: seen.late_ms, ..before })
             }
             before => {
                 // A wait that ended in a new ring is not a pause: a node failed or joined.
@@ -167,7 +167,7 @@ mod tests {
     fn a_late_token_is_a_pause_and_a_lost_one_is_not() {
         let folder = tempfile::tempdir().unwrap();
         let mut recorder = Recorder { path: folder.path().join("pauses.json"), ..Recorder::default() };
-        let seen = |late_ms, rings| TokenSeen { late_ms, rings };
+        let seen = |late_ms, rings| TokenSample { late_ms, rings };
         for look in [seen(0, 1), seen(40, 1), seen(140, 1), seen(0, 1), seen(240, 1), seen(490, 2), seen(0, 2)] {
             recorder.take(look, 3);
         }
@@ -187,7 +187,7 @@ mod tests {
         for (has_work, delays) in [(true, [30_000, 0, 20_000]), (false, [0, 140, 0])] {
             recorder.has_network_work.store(has_work, Ordering::Relaxed);
             for late_ms in delays {
-                recorder.take(TokenSeen { late_ms, rings: 1 }, 3);
+                recorder.take(TokenSample { late_ms, rings: 1 }, 3);
             }
         }
         assert_eq!(recorder.pauses.days[0].longest_ms, 140);

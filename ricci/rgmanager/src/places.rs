@@ -11,7 +11,7 @@ pub const OCF_ROOT: &str = "/usr/lib/ocf";
 
 /// Paths. They differ from the defaults only in tests.
 #[derive(Debug, Clone)]
-pub struct Places {
+pub struct SystemPaths {
     pub ocf_root: PathBuf,
     pub systemctl: PathBuf,
     /// Where systemd reads temporary unit settings.
@@ -38,7 +38,7 @@ pub struct Places {
     pub sets_addresses: bool,
 }
 
-impl Default for Places {
+impl Default for SystemPaths {
     fn default() -> Self {
         Self {
             ocf_root: OCF_ROOT.into(),

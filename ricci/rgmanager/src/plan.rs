@@ -8,7 +8,7 @@ use shared::agents::footprint::{FootprintItem, things};
 use shared::agents::mapping::{self, DEFAULT_TIMES, MappingError};
 use shared::conf::model::Resource;
 
-use super::agents::{RunFinished, RunSpec, Runner};
+use super::agents::{RunResult, RunSpec, Runner};
 use super::times::Times;
 use super::{crm_tools, file_system_check};
 
@@ -25,7 +25,7 @@ const SCRIPT_TIMEOUT_MS: u64 = 300_000;
 
 /// Builds the run specification. `Err`: the result of a run that cannot be attempted. `probing`: the daemon is
 /// detecting what runs here.
-pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result<RunSpec, RunFinished> {
+pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result<RunSpec, RunResult> {
     let resource = &run.resource;
     let mapped = mapping::map(resource).map_err(|error| unmapped(id, run, &error))?;
     let declared = declared(resource, run.operation, run.depth, default_ms(&mapped.runner, run, times));
@@ -65,9 +65,9 @@ pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
 }
 
 /// A resource that no longer has an agent cannot start or be running, so stopping it is a no-op.
-fn unmapped(id: RunId, run: &Run, error: &MappingError) -> RunFinished {
+fn unmapped(id: RunId, run: &Run, error: &MappingError) -> RunResult {
     let code = if run.operation == Operation::Start { OCF_ERR_CONFIGURED } else { OCF_ERR_INSTALLED };
-    RunFinished {
+    RunResult {
         id,
         service: run.service.clone(),
         resource: run.resource.name.clone(),
@@ -81,7 +81,7 @@ fn unmapped(id: RunId, run: &Run, error: &MappingError) -> RunFinished {
 
 /// Timeout and interval of one operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Declared {
+struct OperationTimes {
     /// `None`: systemd has its own limit for the unit.
     timeout_ms: Option<u64>,
     interval_ms: u64,
@@ -113,8 +113,8 @@ fn default_ms(runner: &mapping::Runner, run: &Run, times: &Times) -> Option<u64>
     }))
 }
 
-fn declared(resource: &Resource, operation: Operation, depth: u32, default_ms: Option<u64>) -> Declared {
-    let mut declared = Declared { timeout_ms: default_ms, interval_ms: DEFAULT_TIMES.monitor_interval_ms };
+fn declared(resource: &Resource, operation: Operation, depth: u32, default_ms: Option<u64>) -> OperationTimes {
+    let mut declared = OperationTimes { timeout_ms: default_ms, interval_ms: DEFAULT_TIMES.monitor_interval_ms };
     // Apply the override for all depths first, then the one for this exact depth.
     for exact in [false, true] {
         let fitting = resource

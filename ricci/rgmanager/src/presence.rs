@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use node::corosync::{Steady, forced_gather, query, token_rotates};
+use node::corosync::{LastToken, forced_gather, query, token_rotates};
 use shared::ids::NodeId;
 use tokio::sync::watch;
 
@@ -35,22 +35,22 @@ impl Ring {
     }
 
     /// Called before the device is used. `None`: the node is not in the ring.
-    pub(crate) fn presence(&self, node: NodeId, steady: &Arc<Mutex<Option<Steady>>>) -> Option<Presence> {
+    pub(crate) fn presence(&self, node: NodeId, steady: &Arc<Mutex<Option<LastToken>>>) -> Option<RingPresence> {
         let since = *self.0.borrow().get(&node)?;
-        Some(Presence { node, since, ring: self.0.subscribe(), steady: Arc::clone(steady) })
+        Some(RingPresence { node, since, ring: self.0.subscribe(), steady: Arc::clone(steady) })
     }
 }
 
 /// A node that was in the ring.
 #[derive(Debug, Clone)]
-pub(crate) struct Presence {
+pub(crate) struct RingPresence {
     node: NodeId,
     since: u64,
     ring: watch::Receiver<BTreeMap<NodeId, u64>>,
-    steady: Arc<Mutex<Option<Steady>>>,
+    steady: Arc<Mutex<Option<LastToken>>>,
 }
 
-impl Presence {
+impl RingPresence {
     /// Waits until the node has left the ring, or has passed the token on after `grace`.
     pub(crate) async fn still_runs_after(&self, grace: Duration) -> bool {
         let mut ring = self.ring.clone();
@@ -79,7 +79,7 @@ impl Presence {
         }
     }
 
-    async fn next_token(&self, after: Instant) -> Steady {
+    async fn next_token(&self, after: Instant) -> LastToken {
         loop {
             let steady = *self.steady.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(steady) = steady.filter(|steady| steady.token_at > after) {

@@ -19,11 +19,11 @@ const FACTS_KEPT: usize = 200;
 /// The stream. Clones share the same stream.
 #[derive(Debug, Clone)]
 pub struct Feed {
-    shared: Arc<Shared>,
+    shared: Arc<FeedState>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct FeedState {
     state: Mutex<State>,
     /// Sequence of the newest item.
     newest: watch::Sender<u64>,
@@ -74,7 +74,7 @@ impl Feed {
             items: VecDeque::new(),
             bytes: 0,
         };
-        Self { shared: Arc::new(Shared { state: Mutex::new(state), newest: watch::channel(0).0 }) }
+        Self { shared: Arc::new(FeedState { state: Mutex::new(state), newest: watch::channel(0).0 }) }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

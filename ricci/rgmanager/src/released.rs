@@ -8,8 +8,8 @@ use serde::Serialize;
 use shared::ids::{ServiceName, Time};
 
 use crate::failed_runs::{self, FailedRun};
-use crate::last_served::{self, Served};
-use crate::systemd::Record;
+use crate::last_served::{self, LastServedTimes};
+use crate::systemd::ServerRecord;
 
 #[path = "../../../engine/tests/it/kept_json.rs"]
 mod kept_json;
@@ -26,7 +26,7 @@ fn assert_whole(path: &Path, read: &impl Serialize) {
 #[test]
 fn unit_record_of_53b4085d_is_read_whole() {
     let folder = fixture("run/cluster/servers");
-    let record = Record::load(&folder, "nginx.service");
+    let record = ServerRecord::load(&folder, "nginx.service");
     assert_eq!(record.units, ["nginx.service"]);
     assert_whole(&folder.join("nginx.service"), &record);
 }
@@ -43,7 +43,7 @@ fn failed_start_of_53b4085d_is_read_whole() {
 fn last_run_of_53b4085d_is_known() {
     let text = std::fs::read_to_string(fixture("etc/cluster/cluster.conf")).unwrap();
     let conf = shared::conf::load_view(&text).unwrap();
-    let served = Served::load(&fixture("var/lib/cluster").join(last_served::FILE));
+    let served = LastServedTimes::load(&fixture("var/lib/cluster").join(last_served::FILE));
     let web = served.of(conf.service(&ServiceName::parse("web")).unwrap()).unwrap();
     assert_eq!((web.at, web.had_clients), (Time(1_798_982_130_700), true));
 }

@@ -100,8 +100,8 @@ impl RunSpec {
     }
 
     /// The result of a run for which no process is started.
-    pub(crate) fn refused(&self, code: i32, output: String) -> RunFinished {
-        RunFinished {
+    pub(crate) fn refused(&self, code: i32, output: String) -> RunResult {
+        RunResult {
             id: self.id,
             service: self.service.clone(),
             resource: self.resource.clone(),
@@ -116,7 +116,7 @@ impl RunSpec {
 
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RunFinished {
+pub struct RunResult {
     pub id: RunId,
     pub service: ServiceName,
     pub resource: ResourceName,

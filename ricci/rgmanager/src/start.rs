@@ -13,24 +13,24 @@ use tokio_util::sync::CancellationToken;
 use super::admission;
 use super::clock::Clock;
 use super::control;
-pub use super::driver::End;
-use super::driver::{Booted, Driver, log_devices};
+pub use super::driver::DaemonExit;
+use super::driver::{BootData, Driver, log_devices};
 use super::fence::{self, FenceAction, FenceAgents};
 use super::files::Files;
 pub use super::options::{Options, StartError};
-use super::started::Started;
-use super::take_over::{self, Mark};
+use super::started::StartRecords;
+use super::take_over::{self, TakeOverMarker};
 use super::watchdog::Watchdog;
 use node::corosync_conf::hostname;
 use node::fence_addresses::FenceAddresses;
 use node::refusal;
 
 /// Runs the daemon until it exits.
-pub async fn run(options: Options) -> Result<End, StartError> {
+pub async fn run(options: Options) -> Result<DaemonExit, StartError> {
     let socket = options.socket.clone();
     let ended = Box::pin(serve(options)).await;
     match &ended {
-        Ok(End::Done(ExitReason::Left | ExitReason::ConfUnusable { .. })) => admission::leave().await,
+        Ok(DaemonExit::Done(ExitReason::Left | ExitReason::ConfUnusable { .. })) => admission::leave().await,
         // The socket belongs to a running daemon.
         Ok(_) | Err(StartError::Socket { .. }) => {}
         // The log has the reason, too.
@@ -49,18 +49,18 @@ fn reason(error: &StartError) -> Alarm {
     Alarm::new(AlarmKind::Other, cause, remedy, Clock::start().now())
 }
 
-async fn serve(options: Options) -> Result<End, StartError> {
+async fn serve(options: Options) -> Result<DaemonExit, StartError> {
     let files = Files::open(options.paths.clone());
     let boot = files.boot_id()?;
     let conf = conf_on_disk(&files)?;
     let intents = intents_on_disk(&files)?;
     let listener =
         control::bind(&options.socket).map_err(|source| StartError::Socket { path: options.socket.clone(), source })?;
-    if Mark::Release.is_set(&options) {
+    if TakeOverMarker::Release.is_set(&options) {
         take_over::release(&options);
         crate::systemd::drop_ins::remove_guards(&options.places).await;
         drop(node::files::remove(&options.socket));
-        return Ok(End::Done(ExitReason::Left));
+        return Ok(DaemonExit::Done(ExitReason::Left));
     }
     // Only now: the socket shows that no other daemon runs.
     let mut watchdog = Watchdog::resume(&options.root, options.socket.with_file_name("watchdog-lease"));
@@ -74,11 +74,11 @@ async fn serve(options: Options) -> Result<End, StartError> {
     // The socket answers from here on, while corosync may still be starting.
     let (driver, mut reports) = Driver::start(options.clone(), files, listener)?;
     watchdog.feed_during(super::leftover::end_all(&options.places.records)).await;
-    let started = Started::new(options.places.started.clone()).read();
+    let started = StartRecords::new(options.places.started.clone()).read();
     let has_signs = options.follows_reload || !started.is_empty();
     let is_successor = watchdog.feed_during(Box::pin(admission::is_successor(has_signs))).await;
     if options.leaves && !is_successor {
-        return Ok(End::Done(ExitReason::Left));
+        return Ok(DaemonExit::Done(ExitReason::Left));
     }
     let model = shared::conf::load_view(&conf.text);
     let admit =
@@ -86,16 +86,20 @@ async fn serve(options: Options) -> Result<End, StartError> {
     let node = tokio::select! {
         node = watchdog.feed_during(Box::pin(admit)) => node?,
         // This daemon has started nothing that would have to be stopped. A successor handles the signal in its loop.
-        _ = reports.terminate.recv(), if !is_successor => return Ok(End::Done(ExitReason::Left)),
+        _ = reports.terminate.recv(), if !is_successor => return Ok(DaemonExit::Done(ExitReason::Left)),
     };
     if let Some(model) = &model {
         FenceAddresses::in_folder(options.paths.corosync_dir()).remember(model);
     }
     watchdog.feed_during(Box::pin(unfence(node, model.as_ref(), &options.fence_agents))).await?;
-    Mark::AwaitAllNodes.clear(&options);
+    TakeOverMarker::AwaitAllNodes.clear(&options);
     let incarnation = Incarnation(uuid::Uuid::new_v4().as_u64_pair().0);
-    Box::pin(driver.drive(reports, watchdog, Booted { node, incarnation, boot, conf, intents, started, is_successor }))
-        .await
+    Box::pin(driver.drive(
+        reports,
+        watchdog,
+        BootData { node, incarnation, boot, conf, intents, started, is_successor },
+    ))
+    .await
 }
 
 fn conf_on_disk(files: &Files) -> Result<ConfText, StartError> {

@@ -21,18 +21,18 @@ const MODE: u32 = 0o600;
 const UNFINISHED: &str = ".unfinished";
 
 #[derive(Serialize, Deserialize)]
-struct Kept<'a> {
+struct StartRecord<'a> {
     service: std::borrow::Cow<'a, ServiceName>,
     trees: Vec<Arc<Service>>,
 }
 
 /// The files.
 #[derive(Debug, Clone)]
-pub struct Started {
+pub struct StartRecords {
     directory: PathBuf,
 }
 
-impl Started {
+impl StartRecords {
     /// Stores the files in `directory`, which is created on demand.
     pub fn new(directory: PathBuf) -> Self {
         Self { directory }
@@ -48,7 +48,7 @@ impl Started {
                 _ => Ok(()),
             };
         }
-        let content = serde_json::to_vec(&Kept { service: std::borrow::Cow::Borrowed(service), trees })?;
+        let content = serde_json::to_vec(&StartRecord { service: std::borrow::Cow::Borrowed(service), trees })?;
         std::fs::create_dir_all(&self.directory)?;
         let mut unfinished = path.clone().into_os_string();
         unfinished.push(UNFINISHED);
@@ -79,7 +79,8 @@ impl Started {
 
 fn read(path: &Path) -> Option<(ServiceName, Vec<Service>)> {
     let content = std::fs::read(path).map_err(|error| error.to_string());
-    let kept = content.and_then(|content| serde_json::from_slice::<Kept<'_>>(&content).map_err(|e| e.to_string()));
+    let kept =
+        content.and_then(|content| serde_json::from_slice::<StartRecord<'_>>(&content).map_err(|e| e.to_string()));
     match kept {
         Ok(kept) => {
             let trees = kept.trees.into_iter().map(Arc::unwrap_or_clone).collect();
@@ -107,7 +108,7 @@ mod tests {
     #[test]
     fn started_record_persists_until_removed() {
         let root = tempfile::tempdir().unwrap();
-        let started = Started::new(root.path().join("started"));
+        let started = StartRecords::new(root.path().join("started"));
         assert!(started.read().is_empty());
         let (web, odd) = (service("web"), service("../a b"));
         for service in [&web, &odd] {
@@ -125,7 +126,7 @@ mod tests {
     #[test]
     fn a_damaged_file_does_not_hide_the_others() {
         let root = tempfile::tempdir().unwrap();
-        let started = Started::new(root.path().to_owned());
+        let started = StartRecords::new(root.path().to_owned());
         let web = service("web");
         started.keep(&web.name, vec![Arc::new(web.clone())]).unwrap();
         std::fs::write(root.path().join("service:mail"), "{").unwrap();

@@ -14,7 +14,7 @@ use super::{admission, identity};
 
 /// What the next daemon is to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mark {
+pub enum TakeOverMarker {
     /// Form the cluster only together with all nodes.
     AwaitAllNodes,
     /// Forget the services, which keep running, and exit.
@@ -23,7 +23,7 @@ pub enum Mark {
     Attributes,
 }
 
-impl Mark {
+impl TakeOverMarker {
     pub fn path(self, socket: &Path) -> PathBuf {
         socket.with_file_name(match self {
             Self::AwaitAllNodes => "await-all-nodes",
@@ -41,10 +41,10 @@ impl Mark {
     }
 }
 
-/// Reads and deletes `Mark::Attributes`.
+/// Reads and deletes `TakeOverMarker::Attributes`.
 pub(crate) fn take_attributes(options: &Options) -> Vec<AttributeChange> {
-    let Ok(Some(bytes)) = files::read(&Mark::Attributes.path(&options.socket)) else { return Vec::new() };
-    Mark::Attributes.clear(options);
+    let Ok(Some(bytes)) = files::read(&TakeOverMarker::Attributes.path(&options.socket)) else { return Vec::new() };
+    TakeOverMarker::Attributes.clear(options);
     serde_json::from_slice(&bytes).unwrap_or_else(|error| {
         tracing::warn!("cannot read the attributes from Pacemaker: {error}");
         Vec::new()
@@ -55,7 +55,7 @@ pub(crate) fn take_attributes(options: &Options) -> Vec<AttributeChange> {
 pub(crate) fn release(options: &Options) {
     tracing::info!("the services are handed back to another cluster manager; they keep running");
     remove(&options.places.started);
-    Mark::Release.clear(options);
+    TakeOverMarker::Release.clear(options);
 }
 
 fn remove(path: &Path) {

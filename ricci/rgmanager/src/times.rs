@@ -15,8 +15,8 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::agents::Places;
-use node::process::{self, How, Program};
+use super::agents::SystemPaths;
+use node::process::{self, Program, Termination};
 
 /// Timeout for one agent to print its metadata. Agents recommend 5 seconds, but on a busy node an agent that needs
 /// longer for that also needs longer than the default timeout to start.
@@ -47,7 +47,7 @@ impl AgentTimes {
 }
 
 /// The result of querying one agent.
-pub(super) type Answer = (String, Result<AgentTimes, String>);
+pub(super) type TimesResponse = (String, Result<AgentTimes, String>);
 
 impl Times {
     /// The recommended timeouts of one agent.
@@ -66,7 +66,7 @@ impl Times {
     }
 
     /// Queries every agent that the configuration needs. Pass each result to `learn`.
-    pub(super) fn ask(&mut self, conf: &Conf, places: &Places) -> JoinSet<Answer> {
+    pub(super) fn ask(&mut self, conf: &Conf, places: &SystemPaths) -> JoinSet<TimesResponse> {
         let resources = conf.services.iter().flat_map(shared::tree::start_order);
         let runners: BTreeMap<String, Runner> =
             resources.filter_map(ocf_runner).map(|runner| (runner.name(), runner)).collect();
@@ -84,7 +84,7 @@ impl Times {
     }
 
     /// Applies a result. `None`: all queries have finished, and no run needs to wait.
-    pub(super) fn learn(&mut self, answer: Option<Answer>) {
+    pub(super) fn learn(&mut self, answer: Option<TimesResponse>) {
         let Some((name, answer)) = answer else { return self.pending.clear() };
         self.pending.remove(&name);
         match answer {
@@ -100,7 +100,7 @@ fn ocf_runner(resource: &Resource) -> Option<Runner> {
     mapping::map(resource).ok().map(|mapped| mapped.runner).filter(|runner| matches!(runner, Runner::Ocf { .. }))
 }
 
-async fn ask_agent(places: &Places, runner: &Runner) -> Result<AgentTimes, String> {
+async fn ask_agent(places: &SystemPaths, runner: &Runner) -> Result<AgentTimes, String> {
     let Runner::Ocf { provider, agent } = runner else { return Err("it has none".into()) };
     let path = places.ocf_root.join("resource.d").join(provider).join(agent);
     if !path.exists() {
@@ -111,10 +111,10 @@ async fn ask_agent(places: &Places, runner: &Runner) -> Result<AgentTimes, Strin
     let program = Program::new(path, &["meta-data"], environment, METADATA_DEADLINE);
     let ended = process::run(program, CancellationToken::new()).await;
     match ended.how {
-        How::Exited(0) => read_times(&ended.output),
-        How::Exited(code) => Err(format!("exit code {code}")),
-        How::TimedOut => Err(format!("no response within {} s", METADATA_DEADLINE.as_secs())),
-        How::Signalled(_) | How::Aborted | How::NotStarted(_) => Err("it cannot be run".into()),
+        Termination::Exited(0) => read_times(&ended.output),
+        Termination::Exited(code) => Err(format!("exit code {code}")),
+        Termination::TimedOut => Err(format!("no response within {} s", METADATA_DEADLINE.as_secs())),
+        Termination::Signalled(_) | Termination::Aborted | Termination::NotStarted(_) => Err("it cannot be run".into()),
     }
 }
 

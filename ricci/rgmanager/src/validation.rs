@@ -27,8 +27,8 @@ use crate::masking::mask;
 use crate::{crm_tools, systemd, watchdog};
 use node::distribution;
 use node::guests::choose_definition;
-use node::process::{self, How, Program};
-use node::secrets::{Resolved, Secrets};
+use node::process::{self, Program, Termination};
+use node::secrets::{ResolvedArguments, Secrets};
 
 /// Timeout for one metadata query or one validation. They normally take 0.1 s, and a user is waiting.
 const AGENT_DEADLINE: Duration = Duration::from_secs(4);
@@ -200,7 +200,7 @@ async fn schema(ocf_root: &Path, question: &Question) -> Result<Arc<AgentSchema>
     }
     let (how, output) = run(ocf_root, question, path, "meta-data", BTreeMap::new()).await;
     match how {
-        How::Exited(0) => match metadata::parse(AgentClass::Resource, &output) {
+        Termination::Exited(0) => match metadata::parse(AgentClass::Resource, &output) {
             Ok(schema) => Ok(Arc::new(schema)),
             Err(error) => Err(ValidationOutcome::NoMetadata(error.to_string())),
         },
@@ -217,7 +217,7 @@ async fn run_validate_all(
     if !schema.has_action("validate-all") {
         return ValidationOutcome::NotOffered;
     }
-    let Resolved { arguments, secrets } = match secrets.resolve(&question.given()) {
+    let ResolvedArguments { arguments, secrets } = match secrets.resolve(&question.given()) {
         Ok(resolved) => resolved,
         Err(error) => return ValidationOutcome::NoAnswer(shared::chain(&error)),
     };
@@ -225,7 +225,7 @@ async fn run_validate_all(
     let mut parameters = arguments.into_iter().collect();
     choose_definition(&question.definitions, &mut parameters).await;
     match run(ocf_root, question, path, "validate-all", parameters).await {
-        (How::Exited(code), output) => {
+        (Termination::Exited(code), output) => {
             ValidationOutcome::Said { code, output: quotes::hide(&mask(&output, std::iter::empty(), &secrets)) }
         }
         (how, _) => ValidationOutcome::NoAnswer(why(&how)),
@@ -242,7 +242,7 @@ async fn run(
     path: PathBuf,
     action: &str,
     parameters: BTreeMap<String, String>,
-) -> (How, String) {
+) -> (Termination, String) {
     let mut environment = essentials();
     for (name, value) in [
         ("OCF_ROOT", ocf_root.to_string_lossy().into_owned()),
@@ -274,13 +274,13 @@ async fn run(
     (ended.how, ended.output)
 }
 
-fn why(how: &How) -> String {
+fn why(how: &Termination) -> String {
     match how {
-        How::Exited(code) => format!("exit code {code}"),
-        How::Signalled(signal) => format!("it was killed by signal {signal}"),
-        How::TimedOut => format!("no response within {AGENT_DEADLINE:?}; it was killed"),
-        How::Aborted => "it was killed".to_owned(),
-        How::NotStarted(error) => format!("it cannot be run: {error}"),
+        Termination::Exited(code) => format!("exit code {code}"),
+        Termination::Signalled(signal) => format!("it was killed by signal {signal}"),
+        Termination::TimedOut => format!("no response within {AGENT_DEADLINE:?}; it was killed"),
+        Termination::Aborted => "it was killed".to_owned(),
+        Termination::NotStarted(error) => format!("it cannot be run: {error}"),
     }
 }
 

@@ -20,14 +20,14 @@ const OUTCOMES_MAX: usize = 1024;
 
 /// An activated configuration whose response is still pending.
 #[derive(Debug)]
-pub(super) struct Accepted {
+pub(super) struct ActivatedConf {
     version: ConfVersion,
     digest: ConfDigest,
     findings: Vec<Finding>,
     reply: oneshot::Sender<PutConfResult>,
 }
 
-impl Accepted {
+impl ActivatedConf {
     /// `fault`: why corosync did not apply it.
     pub(super) fn answer(mut self, fault: Option<&str>) {
         if let Some(fault) = fault {
@@ -47,20 +47,20 @@ impl Accepted {
 
 /// See the module documentation.
 #[derive(Debug, Default)]
-pub(super) struct Waiting {
+pub(super) struct PendingReplies {
     answers: BTreeMap<RequestId, Vec<oneshot::Sender<Answer>>>,
     outcomes: BTreeMap<RequestId, Vec<oneshot::Sender<Outcome>>>,
     /// Includes the agents' findings.
     offers: BTreeMap<OfferId, (oneshot::Sender<PutConfResult>, Vec<Finding>)>,
     /// Accepted offers, answered once corosync has applied the configuration or failed to.
-    accepted: Vec<Accepted>,
+    accepted: Vec<ActivatedConf>,
     ended: BTreeMap<RequestId, Outcome>,
     /// Ids of `ended`, oldest first.
     order: VecDeque<RequestId>,
     offered: u64,
 }
 
-impl Waiting {
+impl PendingReplies {
     /// Registers a client that waits for the response to a request. Over the limit, the client gets no response.
     pub(super) fn for_answer(&mut self, id: RequestId, reply: oneshot::Sender<Answer>) {
         wait(&mut self.answers, id, reply);
@@ -115,7 +115,7 @@ impl Waiting {
         let Some((reply, findings)) = self.offers.remove(&id) else { return };
         match result {
             PutConfResult::Accepted { version, digest, .. } => {
-                self.accepted.push(Accepted { version, digest, findings, reply });
+                self.accepted.push(ActivatedConf { version, digest, findings, reply });
             }
             // The client may have disconnected.
             refused @ PutConfResult::Refused { .. } => drop(reply.send(refused)),
@@ -123,7 +123,7 @@ impl Waiting {
     }
 
     /// Takes the clients that wait for this version, or an earlier one, to reach this node's disk and corosync.
-    pub(super) fn take_accepted(&mut self, version: ConfVersion) -> Vec<Accepted> {
+    pub(super) fn take_accepted(&mut self, version: ConfVersion) -> Vec<ActivatedConf> {
         self.accepted.extract_if(.., |accepted| accepted.version <= version).collect()
     }
 }
@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn outcome_reaches_clients_that_ask_before_or_after_completion() {
-        let mut waiting = Waiting::default();
+        let mut waiting = PendingReplies::default();
         let (give, mut before) = oneshot::channel();
         waiting.for_outcome(RequestId::from("1"), give);
         waiting.finish(RequestId::from("1"), outcome("done"));
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn waiting_clients_and_outcomes_are_bounded() {
-        let mut waiting = Waiting::default();
+        let mut waiting = PendingReplies::default();
         for number in 0..5_000 {
             waiting.finish(RequestId(number.to_string()), outcome(""));
             let (give, gone) = oneshot::channel();

@@ -24,7 +24,7 @@ const STATUS_OFF: i32 = 2;
 const INTERVAL: Duration = Duration::from_secs(60);
 
 /// What this node knows while the token is late.
-pub(super) struct Silence {
+pub(super) struct LateToken {
     pub(super) conf: Arc<Conf>,
     pub(super) me: NodeId,
     /// Sorted by ID.
@@ -43,7 +43,7 @@ impl WarmUp {
     /// Called repeatedly while the token is late.
     pub(super) fn start(
         &mut self,
-        silence: Silence,
+        silence: LateToken,
         agents: FenceAgents,
         on_off: impl FnOnce(NodeId) + Send + 'static,
     ) {
@@ -71,8 +71,8 @@ impl WarmUp {
 }
 
 /// `None` if this node has nothing to query.
-async fn silent_member<'a>(silence: &'a Silence, abort: &CancellationToken) -> Option<&'a Node> {
-    let Silence { conf, me, members, late_ms } = silence;
+async fn silent_member<'a>(silence: &'a LateToken, abort: &CancellationToken) -> Option<&'a Node> {
+    let LateToken { conf, me, members, late_ms } = silence;
     // With two members, only the other one can hold the token up. The links may be reported as down much later.
     if let [first, second] = members[..] {
         let other = if first == *me { second } else { first };

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use super::app::{self, App};
 use super::clock::now_ms;
-use super::conf::Head;
+use super::conf::ConfHeader;
 use super::host::Daemon;
 use super::log::OwnLines;
 use super::options::{Options, Switch};
@@ -97,7 +97,7 @@ pub async fn status(options: Options) -> anyhow::Result<()> {
     writeln!(out, "Fingerprint   {}", identity.fingerprint().pairs())?;
     match conf::read(&app).await {
         Ok(None) => writeln!(out, "Cluster       none")?,
-        Ok(Some((Head { cluster: Some(name), version, .. }, _))) => {
+        Ok(Some((ConfHeader { cluster: Some(name), version, .. }, _))) => {
             writeln!(out, "Cluster       {name}, version {version}")?;
         }
         Ok(Some(_)) => writeln!(

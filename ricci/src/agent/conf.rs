@@ -31,13 +31,13 @@ const TEXT_MAX: usize = 1024 * 1024;
 
 /// The attributes of the root element.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct ConfHeader {
     pub(super) cluster: Option<String>,
     pub(super) version: ConfVersion,
     pub(super) digest: ConfDigest,
 }
 
-impl Head {
+impl ConfHeader {
     /// Accepts any text. Malformed text has no name and version 0.
     fn of(text: &str) -> Self {
         let (document, _) = Document::parse(text);
@@ -51,13 +51,13 @@ impl Head {
 }
 
 /// The cluster.conf on disk, unmodified.
-pub(super) async fn read(app: &App) -> Result<Option<(Head, String)>, ApiError> {
+pub(super) async fn read(app: &App) -> Result<Option<(ConfHeader, String)>, ApiError> {
     let path = app.options.conf.clone();
     let bytes = files::off_loop(move || files::read(&path)).await?;
     Ok(bytes.map(|bytes| {
         // Show as much of an undecodable file as possible. Its findings explain the problem.
         let text = decode(bytes.clone()).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
-        (Head::of(&text), text)
+        (ConfHeader::of(&text), text)
     }))
 }
 
@@ -116,7 +116,7 @@ pub(super) async fn put_offline(app: &App, who: &str, put: &PutConf) -> Result<C
     refuse_while_running(app, "send the configuration without `offline`, so that all members receive it").await?;
     let (present_head, present) = read(app).await?.unzip();
     let text = shared::conf::data_id::keep(present.as_deref().unwrap_or_default(), &put.text);
-    let head = Head::of(&text);
+    let head = ConfHeader::of(&text);
     let (corosync, mut findings) = render(app, &text, present.as_deref()).await?;
     if let Some(present) = &present_head {
         check_successor(present, &head)?;
@@ -156,11 +156,11 @@ async fn render(app: &App, text: &str, present: Option<&str>) -> Result<(String,
 /// Whether this text can replace the one on disk.
 pub(super) async fn may_follow(app: &App, next: &str) -> Result<bool, ApiError> {
     let present = read(app).await?;
-    Ok(present.is_none_or(|(present, _)| check_successor(&present, &Head::of(next)).is_ok()))
+    Ok(present.is_none_or(|(present, _)| check_successor(&present, &ConfHeader::of(next)).is_ok()))
 }
 
 /// Checks that `next` may replace the version on disk.
-fn check_successor(present: &Head, next: &Head) -> Result<(), ApiError> {
+fn check_successor(present: &ConfHeader, next: &ConfHeader) -> Result<(), ApiError> {
     if let Some(cluster) = &present.cluster
         && Some(cluster) != next.cluster.as_ref()
     {
@@ -211,14 +211,14 @@ async fn write(app: &App, corosync: String, text: String) -> Result<(), FileErro
 }
 
 /// Information needed to start the cluster with a configuration.
-pub(super) struct Prepared {
+pub(super) struct StartRequirements {
     /// corosync-qdevice must run, too.
     pub(super) has_qdevice: bool,
 }
 
 /// Ensures before a start that corosync is not running for another cluster, that a usable cluster.conf and a key exist,
 /// and that corosync.conf matches cluster.conf.
-pub(super) async fn prepare_start(app: &App) -> Result<Prepared, String> {
+pub(super) async fn prepare_start(app: &App) -> Result<StartRequirements, String> {
     let _one_at_a_time = app.changing_files.lock().await;
     other_cluster::make_room(app, "start of the cluster").await.map_err(|error| error.told())?;
     let told = |error: &FileError| shared::chain(error);
@@ -263,7 +263,7 @@ pub(super) async fn prepare_start(app: &App) -> Result<Prepared, String> {
     })
     .await
     .map_err(|error| told(&error))?;
-    Ok(Prepared { has_qdevice: conf.is_some_and(|conf| conf.qdevice.is_some()) })
+    Ok(StartRequirements { has_qdevice: conf.is_some_and(|conf| conf.qdevice.is_some()) })
 }
 
 /// Generates corosync.conf if it is missing or was generated before: cluster.conf may have been replaced since, and
@@ -298,7 +298,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
     super::tasks::forget(app).await?;
     if matches!(app.host, Host::Systemd(_)) {
         super::storage::remove_sbd().await?;
-        rgmanager::systemd::drop_ins::remove_guards(&rgmanager::agents::Places::default()).await;
+        rgmanager::systemd::drop_ins::remove_guards(&rgmanager::agents::SystemPaths::default()).await;
     }
     // Delete cluster.conf last. While it exists, the node belongs to the cluster and the request can be retried.
     let of_rgmanager = &app.options.cluster_state_dir;

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use axum::Json;
 use management::wire::api::RunningTimes;
-use node::corosync::Running;
+use node::corosync::RuntimeConf;
 
 use super::problem::ApiError;
 
 pub(super) async fn show() -> Result<Json<RunningTimes>, ApiError> {
     let running =
-        Running::query(Duration::from_secs(5)).await.map_err(|error| ApiError::refused(shared::chain(&error)))?;
+        RuntimeConf::query(Duration::from_secs(5)).await.map_err(|error| ApiError::refused(shared::chain(&error)))?;
     Ok(Json(RunningTimes { token_ms: running.times().token_ms }))
 }

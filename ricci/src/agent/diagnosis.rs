@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
-use commands::clustat::diagnosis::{Places, gather, peers};
+use commands::clustat::diagnosis::{NodePaths, gather, peers};
 use management::judgement::diagnosis::facts::{PeerAnswer, PeerQuestion};
 use management::judgement::diagnosis::{Diagnosis, diagnose};
 use management::wire::api::ProblemCode;
@@ -24,13 +24,13 @@ use super::request_body::JsonBody;
 use super::tls::CERTIFICATE;
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Subject {
+pub(super) struct DiagnosisQuery {
     service: Option<String>,
 }
 
-pub(super) fn places(app: &App) -> Places {
+pub(super) fn places(app: &App) -> NodePaths {
     let options = &app.options;
-    Places {
+    NodePaths {
         conf: options.conf.clone(),
         corosync_dir: options.corosync_dir.clone(),
         socket: options.socket.clone(),
@@ -43,7 +43,7 @@ pub(super) fn places(app: &App) -> Places {
 
 pub(super) async fn diagnosis(
     State(app): State<Arc<App>>,
-    subject: Result<Query<Subject>, QueryRejection>,
+    subject: Result<Query<DiagnosisQuery>, QueryRejection>,
 ) -> Result<Json<Diagnosis>, ApiError> {
     let Query(subject) = subject.map_err(|error| ApiError::bad_request(error.body_text()))?;
     let service = subject.service.as_deref().map(ServiceName::parse);

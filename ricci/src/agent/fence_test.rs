@@ -27,7 +27,7 @@ use super::socket::unexpected;
 use node::catalogue::mask;
 use node::files::off_loop;
 use node::process::{Run, capture};
-use node::secrets::Resolved;
+use node::secrets::ResolvedArguments;
 
 /// The slowest agents log in to the web interface of a switch.
 const WAIT: Duration = Duration::from_secs(60);
@@ -46,7 +46,7 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     // Validate before resolving secrets, so that an error message cannot reveal anything about them.
     render_arguments(test)?;
     let (secrets, arguments) = (app.secrets.clone(), test.arguments.clone());
-    let Resolved { arguments, secrets } = off_loop(move || secrets.resolve(&arguments)).await?;
+    let ResolvedArguments { arguments, secrets } = off_loop(move || secrets.resolve(&arguments)).await?;
     let (agent, given) = (program.clone(), rgmanager::fence::corrected(&test.agent, &program, &arguments).await);
     let hidden = off_loop(move || node::ipmi_password::hide(&agent, &given)).await;
     let input = render_arguments(&FenceTest { arguments: hidden.arguments, ..test.clone() })?;

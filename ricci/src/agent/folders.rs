@@ -348,7 +348,7 @@ async fn put_in_place(copy: &str, mountpoint: &str, in_place: bool) -> Result<(S
     let directory = Path::new(mountpoint);
     let target = if in_place { mountpoint.to_owned() } else { mount_points::beside(directory, "replicated") };
     let is_taken = std::fs::read_dir(&target).is_ok_and(|mut entries| entries.next().is_some());
-    let is_stray = mount_points::record(directory) == Some(mount_points::Record::Emptied);
+    let is_stray = mount_points::record(directory) == Some(mount_points::MountPointRecord::Emptied);
     let originals = is_taken.then(|| mount_points::beside(directory, if is_stray { "stray" } else { "original" }));
     if let Some(originals) = &originals {
         run("mv", &["-T", &target, originals]).await?;

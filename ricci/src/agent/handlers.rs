@@ -36,7 +36,7 @@ use super::host::Daemon;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::{Caller, Manager};
-use super::socket::{SocketError, Watch, unexpected};
+use super::socket::{SocketError, StatusWatch, unexpected};
 use super::{
     balancer, conf, corosync_key, fence_key, fence_test, health, heartbeat, metrics, openapi, other_cluster, pairing,
     secrets, storage,
@@ -59,14 +59,14 @@ const RESUME_WAIT: Duration = Duration::from_secs(1);
 /// rgmanager sends data every few seconds; a gap this long means that it is hung.
 const STREAM_SILENCE: Duration = Duration::from_secs(12);
 
-type Answered<T> = Result<Json<T>, ApiError>;
-type Shared = State<Arc<App>>;
+type JsonResult<T> = Result<Json<T>, ApiError>;
+type AppState = State<Arc<App>>;
 
 pub(super) async fn alive() -> Json<RicciInfo> {
     Json(RicciInfo { program: "ricci".into(), version: release::VERSION.into() })
 }
 
-pub(super) async fn claim(State(app): Shared, JsonBody(request): JsonBody<LeaseRequest>) -> Answered<Vec<Lease>> {
+pub(super) async fn claim(State(app): AppState, JsonBody(request): JsonBody<LeaseRequest>) -> JsonResult<Vec<Lease>> {
     let ahead = app.claims.handle(&request)?;
     if ahead.is_empty() || request.action == calls::claims::LeaseAction::End {
         super::claims::publish(&app, app.claims.marks(&request, shared::ids::Time(now_ms())));
@@ -75,10 +75,10 @@ pub(super) async fn claim(State(app): Shared, JsonBody(request): JsonBody<LeaseR
 }
 
 pub(super) async fn pair(
-    State(app): Shared,
+    State(app): AppState,
     Extension(caller): Extension<Caller>,
     JsonBody(request): JsonBody<PairRequest>,
-) -> Answered<PairResponse> {
+) -> JsonResult<PairResponse> {
     let certificate = caller
         .certificate
         .ok_or_else(|| ApiError::bad_request("pairing requires a client certificate, and this connection has none"))?;
@@ -87,13 +87,16 @@ pub(super) async fn pair(
     Ok(Json(PairResponse { hostname: app.hostname.clone(), boot_id: app.boot_id.clone(), cluster }))
 }
 
-pub(super) async fn unpair(State(app): Shared, Extension(manager): Extension<Manager>) -> Result<StatusCode, ApiError> {
+pub(super) async fn unpair(
+    State(app): AppState,
+    Extension(manager): Extension<Manager>,
+) -> Result<StatusCode, ApiError> {
     app.pins.remove(&manager.0.fingerprint).await?;
     tracing::info!(who = %manager, "unpaired");
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn node(State(app): Shared) -> Answered<NodeReport> {
+pub(super) async fn node(State(app): AppState) -> JsonResult<NodeReport> {
     let (corosync, rgmanager) = tokio::join!(app.host.state(Daemon::Corosync), app.host.state(Daemon::Rgmanager));
     let mut corosync = corosync.map_err(|error| ApiError::internal(&error))?;
     let mut rgmanager = rgmanager.map_err(|error| ApiError::internal(&error))?;
@@ -129,11 +132,11 @@ pub(super) async fn node(State(app): Shared) -> Answered<NodeReport> {
     }))
 }
 
-pub(super) async fn node_health(State(app): Shared) -> Json<NodeHealth> {
+pub(super) async fn node_health(State(app): AppState) -> Json<NodeHealth> {
     Json(health::read(&app).await)
 }
 
-pub(super) async fn metrics(State(app): Shared) -> Result<Response, ApiError> {
+pub(super) async fn metrics(State(app): AppState) -> Result<Response, ApiError> {
     let (report, health, status) = tokio::join!(
         node(State(Arc::clone(&app))),
         health::read(&app),
@@ -145,7 +148,7 @@ pub(super) async fn metrics(State(app): Shared) -> Result<Response, ApiError> {
         _ => None,
     };
     let conf = if status.is_none() { metrics::conf_on_disk(&app).await } else { None };
-    let text = metrics::render(&metrics::Known { now_ms: now_ms(), report, health, status, conf });
+    let text = metrics::render(&metrics::MetricsInput { now_ms: now_ms(), report, health, status, conf });
     Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response())
 }
 
@@ -158,7 +161,7 @@ async fn watches(app: &App) -> Vec<shared::watch::Watch> {
     .unwrap_or_default()
 }
 
-pub(super) async fn status(State(app): Shared) -> Answered<Box<ClusterStatus>> {
+pub(super) async fn status(State(app): AppState) -> JsonResult<Box<ClusterStatus>> {
     match app.rgmanager.ask(&SocketRequest::Status, ASK_WAIT).await? {
         Reply::Status { status } => Ok(Json(status)),
         other => Err(unexpected(&other).into()),
@@ -166,15 +169,15 @@ pub(super) async fn status(State(app): Shared) -> Answered<Box<ClusterStatus>> {
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Since {
+pub(super) struct StreamQuery {
     stream: Option<String>,
     sequence: Option<u64>,
 }
 
 pub(super) async fn stream_status(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
-    since: Result<Query<Since>, QueryRejection>,
+    since: Result<Query<StreamQuery>, QueryRejection>,
 ) -> Result<Response, ApiError> {
     let Query(since) = since.map_err(|error| ApiError::bad_request(error.body_text()))?;
     let since = match (since.stream, since.sequence) {
@@ -208,7 +211,7 @@ pub(super) async fn stream_status(
 }
 
 /// The next line of a stream. `None` ends the stream; the client can resume from its position.
-async fn next_item(app: &App, manager: &Manager, watch: &mut Watch) -> Option<StreamItem> {
+async fn next_item(app: &App, manager: &Manager, watch: &mut StatusWatch) -> Option<StreamItem> {
     let mut stopping = app.stopping.clone();
     let item = tokio::select! {
         item = watch.next(STREAM_SILENCE) => item,
@@ -226,7 +229,7 @@ async fn next_item(app: &App, manager: &Manager, watch: &mut Watch) -> Option<St
 }
 
 pub(super) async fn request(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(request): JsonBody<Request>,
 ) -> Result<Response, ApiError> {
@@ -245,7 +248,7 @@ pub(super) async fn request(
     }
 }
 
-pub(super) async fn outcome(State(app): Shared, Path(id): Path<String>) -> Result<Response, ApiError> {
+pub(super) async fn outcome(State(app): AppState, Path(id): Path<String>) -> Result<Response, ApiError> {
     let ask = SocketRequest::Await { id: RequestId(id) };
     match app.rgmanager.ask(&ask, OUTCOME_WAIT).await {
         Ok(Reply::Outcome { outcome }) => Ok(Json::<Outcome>(outcome).into_response()),
@@ -256,7 +259,7 @@ pub(super) async fn outcome(State(app): Shared, Path(id): Path<String>) -> Resul
     }
 }
 
-pub(super) async fn conf(State(app): Shared) -> Answered<ConfDocument> {
+pub(super) async fn conf(State(app): AppState) -> JsonResult<ConfDocument> {
     match app.rgmanager.ask(&SocketRequest::Conf, ASK_WAIT).await {
         Ok(Reply::Conf { version, digest, text }) => Ok(Json(ConfDocument { version, digest, text })),
         // A node that waits for the others has no active configuration yet.
@@ -267,7 +270,7 @@ pub(super) async fn conf(State(app): Shared) -> Answered<ConfDocument> {
 }
 
 pub(super) async fn put_conf(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(put): JsonBody<PutConf>,
 ) -> Result<(StatusCode, Json<ConfAccepted>), ApiError> {
@@ -292,9 +295,9 @@ pub(super) async fn put_conf(
 }
 
 pub(super) async fn check_conf(
-    State(app): Shared,
+    State(app): AppState,
     JsonBody(check): JsonBody<CheckConf>,
-) -> Answered<CheckConfResponse> {
+) -> JsonResult<CheckConfResponse> {
     conf::check_length(&check.text)?;
     let said = if check.agents { conf::ask_agents(&app, &check.text, None).await } else { Vec::new() };
     let secrets = app.secrets.clone();
@@ -308,7 +311,10 @@ pub(super) async fn check_conf(
     Ok(Json(CheckConfResponse { findings }))
 }
 
-pub(super) async fn try_conf(State(app): Shared, JsonBody(check): JsonBody<CheckConf>) -> Answered<CheckConfResponse> {
+pub(super) async fn try_conf(
+    State(app): AppState,
+    JsonBody(check): JsonBody<CheckConf>,
+) -> JsonResult<CheckConfResponse> {
     conf::check_length(&check.text)?;
     match app.rgmanager.ask(&SocketRequest::CheckConf { text: check.text }, shared::socket::CHECK_LIMIT).await {
         Ok(Reply::Findings { findings }) => Ok(Json(CheckConfResponse { findings })),
@@ -319,13 +325,16 @@ pub(super) async fn try_conf(State(app): Shared, JsonBody(check): JsonBody<Check
     }
 }
 
-pub(super) async fn preview_conf(State(app): Shared, JsonBody(check): JsonBody<CheckConf>) -> Answered<ConfPreview> {
+pub(super) async fn preview_conf(
+    State(app): AppState,
+    JsonBody(check): JsonBody<CheckConf>,
+) -> JsonResult<ConfPreview> {
     conf::check_length(&check.text)?;
     let Json(present) = conf(State(app)).await?;
     node::files::off_loop(move || conf::preview(&present, &check.text)).await.map(Json)
 }
 
-pub(super) async fn explain(State(app): Shared, Path(service): Path<String>) -> Answered<Box<Explanation>> {
+pub(super) async fn explain(State(app): AppState, Path(service): Path<String>) -> JsonResult<Box<Explanation>> {
     let service = ServiceName::parse(&service);
     match app.rgmanager.ask(&SocketRequest::Explain { service }, ASK_WAIT).await {
         Ok(Reply::Explanation { explanation }) => Ok(Json(explanation)),
@@ -336,7 +345,7 @@ pub(super) async fn explain(State(app): Shared, Path(service): Path<String>) -> 
     }
 }
 
-pub(super) async fn explain_node(State(app): Shared, Path(node): Path<String>) -> Answered<Vec<Explanation>> {
+pub(super) async fn explain_node(State(app): AppState, Path(node): Path<String>) -> JsonResult<Vec<Explanation>> {
     match app.rgmanager.ask(&SocketRequest::ExplainNode { node: NodeName(node) }, ASK_WAIT).await {
         Ok(Reply::Explanations { explanations }) => Ok(Json(explanations)),
         Ok(other) => Err(unexpected(&other).into()),
@@ -347,9 +356,9 @@ pub(super) async fn explain_node(State(app): Shared, Path(node): Path<String>) -
 }
 
 pub(super) async fn predict(
-    State(app): Shared,
+    State(app): AppState,
     JsonBody(assumption): JsonBody<Assumption>,
-) -> Answered<Box<Prediction>> {
+) -> JsonResult<Box<Prediction>> {
     if let Assumption::Conf { text } = &assumption {
         conf::check_length(text)?;
     }
@@ -360,27 +369,27 @@ pub(super) async fn predict(
 }
 
 pub(super) async fn leave_cluster(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
 ) -> Result<StatusCode, ApiError> {
     conf::leave(&app, &manager.to_string()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn secret_names(State(app): Shared) -> Answered<SecretNames> {
+pub(super) async fn secret_names(State(app): AppState) -> JsonResult<SecretNames> {
     secrets::names(&app).await.map(Json)
 }
 
 pub(super) async fn secret(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     Path(name): Path<String>,
-) -> Answered<Secret> {
+) -> JsonResult<Secret> {
     secrets::read(&app, &manager.to_string(), &name).await.map(Json)
 }
 
 pub(super) async fn put_secret(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     Path(name): Path<String>,
     JsonBody(secret): JsonBody<Secret>,
@@ -390,7 +399,7 @@ pub(super) async fn put_secret(
 }
 
 pub(super) async fn remove_secret(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     Path(name): Path<String>,
 ) -> Result<StatusCode, ApiError> {
@@ -398,12 +407,12 @@ pub(super) async fn remove_secret(
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn fence_key(State(app): Shared, Extension(manager): Extension<Manager>) -> Answered<FenceKey> {
+pub(super) async fn fence_key(State(app): AppState, Extension(manager): Extension<Manager>) -> JsonResult<FenceKey> {
     fence_key::read(&app, &manager.to_string()).await.map(Json)
 }
 
 pub(super) async fn put_fence_key(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(key): JsonBody<FenceKey>,
 ) -> Result<StatusCode, ApiError> {
@@ -412,20 +421,20 @@ pub(super) async fn put_fence_key(
 }
 
 pub(super) async fn make_fence_key(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(wanted): JsonBody<MakeFenceKey>,
-) -> Answered<FenceKey> {
+) -> JsonResult<FenceKey> {
     fence_key::make(&app, &manager.to_string(), &wanted).await.map(Json)
 }
 
-pub(super) async fn corosync_key(State(app): Shared) -> Answered<CorosyncKey> {
+pub(super) async fn corosync_key(State(app): AppState) -> JsonResult<CorosyncKey> {
     let key = corosync_key::read(&app).await?;
     key.map(Json).ok_or_else(|| ApiError::new(ProblemCode::NotFound, "this node has no corosync key yet"))
 }
 
 pub(super) async fn put_corosync_key(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(key): JsonBody<CorosyncKey>,
 ) -> Result<StatusCode, ApiError> {
@@ -434,14 +443,14 @@ pub(super) async fn put_corosync_key(
 }
 
 pub(super) async fn make_corosync_key(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
-) -> Answered<CorosyncKey> {
+) -> JsonResult<CorosyncKey> {
     corosync_key::make(&app, &manager.to_string()).await.map(Json)
 }
 
 pub(super) async fn start_cluster(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(start): JsonBody<StartCluster>,
 ) -> Result<StatusCode, ApiError> {
@@ -451,7 +460,7 @@ pub(super) async fn start_cluster(
 }
 
 pub(super) async fn stop_cluster(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(stop): JsonBody<StopCluster>,
 ) -> Result<StatusCode, ApiError> {
@@ -459,47 +468,50 @@ pub(super) async fn stop_cluster(
     Ok(StatusCode::ACCEPTED)
 }
 
-pub(super) async fn reboot(State(app): Shared, Extension(manager): Extension<Manager>) -> Result<StatusCode, ApiError> {
+pub(super) async fn reboot(
+    State(app): AppState,
+    Extension(manager): Extension<Manager>,
+) -> Result<StatusCode, ApiError> {
     app.operations.begin(&app, HostOperationKind::Reboot, false, &manager.to_string()).await?;
     Ok(StatusCode::ACCEPTED)
 }
 
 pub(super) async fn test_fence(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(test): JsonBody<FenceTest>,
-) -> Answered<FenceTestResponse> {
+) -> JsonResult<FenceTestResponse> {
     fence_test::run(&app, &manager.to_string(), &test).await.map(Json)
 }
 
-pub(super) async fn storage(State(app): State<Arc<App>>) -> Answered<NodeStorage> {
+pub(super) async fn storage(State(app): State<Arc<App>>) -> JsonResult<NodeStorage> {
     storage::read(&app).await.map(Json)
 }
 
-pub(super) async fn heartbeat_files(Extension(manager): Extension<Manager>) -> Answered<HeartbeatFiles> {
+pub(super) async fn heartbeat_files(Extension(manager): Extension<Manager>) -> JsonResult<HeartbeatFiles> {
     let files = heartbeat::read().await?;
     tracing::info!(who = %manager, "configuration of Heartbeat read");
     Ok(Json(files))
 }
 
-pub(super) async fn pacemaker_files(Extension(manager): Extension<Manager>) -> Answered<PacemakerFiles> {
+pub(super) async fn pacemaker_files(Extension(manager): Extension<Manager>) -> JsonResult<PacemakerFiles> {
     let files = super::pacemaker::read().await?;
     tracing::info!(who = %manager, "configuration of Pacemaker read");
     Ok(Json(files))
 }
 
-pub(super) async fn load_balancer() -> Answered<KernelTable> {
+pub(super) async fn load_balancer() -> JsonResult<KernelTable> {
     balancer::table().await.map(Json)
 }
 
-pub(super) async fn load_balancer_network() -> Answered<NodeNetwork> {
+pub(super) async fn load_balancer_network() -> JsonResult<NodeNetwork> {
     balancer::network().await.map(Json)
 }
 
 pub(super) async fn test_load_balancer(
-    State(app): Shared,
+    State(app): AppState,
     JsonBody(request): JsonBody<TestBalancer>,
-) -> Answered<Vec<TestedServer>> {
+) -> JsonResult<Vec<TestedServer>> {
     balancer::test_servers(&app, &request.config).await.map(Json)
 }
 
@@ -508,55 +520,58 @@ pub(super) struct PortalQuery {
     portal: String,
 }
 
-pub(super) async fn storage_targets(query: Result<Query<PortalQuery>, QueryRejection>) -> Answered<Vec<String>> {
+pub(super) async fn storage_targets(query: Result<Query<PortalQuery>, QueryRejection>) -> JsonResult<Vec<String>> {
     let Query(query) = query.map_err(|error| ApiError::bad_request(error.body_text()))?;
     storage::targets(&query.portal).await.map(Json)
 }
 
 pub(super) async fn inspect_storage(
-    State(app): Shared,
+    State(app): AppState,
     JsonBody(subjects): JsonBody<InspectionRequest>,
-) -> Answered<Inspection> {
+) -> JsonResult<Inspection> {
     storage::inspect(&app, subjects).await.map(Json)
 }
 
 pub(super) async fn storage_step(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(request): JsonBody<StepRequest>,
-) -> Answered<StorageStepResult> {
+) -> JsonResult<StorageStepResult> {
     storage::perform(&app, &manager.to_string(), request).await.map(Json)
 }
 
-pub(super) async fn resource_agents(State(app): Shared) -> Json<Vec<AgentSummary>> {
+pub(super) async fn resource_agents(State(app): AppState) -> Json<Vec<AgentSummary>> {
     Json(app.catalogue.list(AgentClass::Resource).await)
 }
 
-pub(super) async fn fence_agents(State(app): Shared) -> Json<Vec<AgentSummary>> {
+pub(super) async fn fence_agents(State(app): AppState) -> Json<Vec<AgentSummary>> {
     Json(app.catalogue.list(AgentClass::Fence).await)
 }
 
-pub(super) async fn resource_agent_metadata(State(app): Shared, Path(name): Path<String>) -> Answered<AgentMetadata> {
+pub(super) async fn resource_agent_metadata(
+    State(app): AppState,
+    Path(name): Path<String>,
+) -> JsonResult<AgentMetadata> {
     Ok(Json(app.catalogue.metadata(AgentClass::Resource, &name).await?))
 }
 
-pub(super) async fn fence_agent_metadata(State(app): Shared, Path(name): Path<String>) -> Answered<AgentMetadata> {
+pub(super) async fn fence_agent_metadata(State(app): AppState, Path(name): Path<String>) -> JsonResult<AgentMetadata> {
     Ok(Json(app.catalogue.metadata(AgentClass::Fence, &name).await?))
 }
 
-pub(super) async fn resource_agent_schema(State(app): Shared, Path(name): Path<String>) -> Answered<AgentSchema> {
+pub(super) async fn resource_agent_schema(State(app): AppState, Path(name): Path<String>) -> JsonResult<AgentSchema> {
     Ok(Json(app.catalogue.schema(AgentClass::Resource, &name).await?))
 }
 
-pub(super) async fn fence_agent_schema(State(app): Shared, Path(name): Path<String>) -> Answered<AgentSchema> {
+pub(super) async fn fence_agent_schema(State(app): AppState, Path(name): Path<String>) -> JsonResult<AgentSchema> {
     Ok(Json(app.catalogue.schema(AgentClass::Fence, &name).await?))
 }
 
 pub(super) async fn validate_resource_agent(
-    State(app): Shared,
+    State(app): AppState,
     Path(name): Path<String>,
     JsonBody(asked): JsonBody<ValidateAgent>,
-) -> Answered<ValidateAgentResponse> {
+) -> JsonResult<ValidateAgentResponse> {
     Ok(Json(app.catalogue.validate(&name, &asked.parameters).await?))
 }
 
@@ -565,7 +580,10 @@ pub(super) struct LogQuery {
     lines: Option<usize>,
 }
 
-pub(super) async fn log(State(app): Shared, query: Result<Query<LogQuery>, QueryRejection>) -> Answered<Vec<LogLine>> {
+pub(super) async fn log(
+    State(app): AppState,
+    query: Result<Query<LogQuery>, QueryRejection>,
+) -> JsonResult<Vec<LogLine>> {
     let Query(query) = query.map_err(|error| ApiError::bad_request(error.body_text()))?;
     app.log.lines(query.lines.unwrap_or(200)).await.map(Json)
 }

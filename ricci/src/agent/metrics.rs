@@ -31,7 +31,7 @@ pub(super) async fn is_monitoring(app: &Arc<App>, certificate: &Fingerprint) -> 
 }
 
 /// The source data of the metrics.
-pub(super) struct Known {
+pub(super) struct MetricsInput {
     pub(super) now_ms: u64,
     pub(super) report: NodeReport,
     pub(super) health: NodeHealth,
@@ -47,7 +47,7 @@ pub(super) async fn conf_on_disk(app: &App) -> Option<Conf> {
     off_loop(move || shared::conf::load_view(&text)).await
 }
 
-impl Known {
+impl MetricsInput {
     fn nodes(&self) -> BTreeSet<&str> {
         let reported = self.status.iter().flat_map(|status| &status.nodes).map(|node| node.name.as_str());
         let configured = self.conf.iter().flat_map(|conf| &conf.nodes).map(|node| node.name.as_str());
@@ -62,7 +62,7 @@ impl Known {
 }
 
 /// All metrics.
-pub(super) fn render(known: &Known) -> String {
+pub(super) fn render(known: &MetricsInput) -> String {
     let mut metrics = Metrics::default();
     programs(&mut metrics, known);
     cluster(&mut metrics, known);
@@ -71,7 +71,7 @@ pub(super) fn render(known: &Known) -> String {
     metrics.finish()
 }
 
-fn programs(metrics: &mut Metrics, Known { report, .. }: &Known) {
+fn programs(metrics: &mut Metrics, MetricsInput { report, .. }: &MetricsInput) {
     metrics.family("ricci_build_info", "Version of ricci.");
     metrics.sample(&[("version", &report.ricci_version)], 1.0);
     let daemons: [(&str, &DaemonState); 2] = [("corosync", &report.corosync), ("rgmanager", &report.rgmanager)];
@@ -87,7 +87,7 @@ fn programs(metrics: &mut Metrics, Known { report, .. }: &Known) {
     metrics.sample(&[("cluster", report.conf.as_ref().map_or("", |conf| &conf.cluster))], 1.0);
 }
 
-fn cluster(metrics: &mut Metrics, known: &Known) {
+fn cluster(metrics: &mut Metrics, known: &MetricsInput) {
     let status = known.status.as_deref();
     let age_ms = status.map(|status| i64::try_from(known.now_ms.saturating_sub(status.at.0)).unwrap_or(i64::MAX));
     let quorum = status.map(|status| status.quorum);
@@ -120,7 +120,7 @@ fn cluster(metrics: &mut Metrics, known: &Known) {
     }
 }
 
-fn links(metrics: &mut Metrics, known: &Known) {
+fn links(metrics: &mut Metrics, known: &MetricsInput) {
     let links = known.health.links.as_deref();
     metrics.family("ricci_links_connected", "Working corosync links to another node.");
     let linked = links.into_iter().flatten().map(|link| link.node.as_str());
@@ -137,7 +137,7 @@ fn links(metrics: &mut Metrics, known: &Known) {
     metrics.single("ricci_longest_pause_seconds", help, longest_ms.map_or(f64::NAN, |ms| seconds(ms.into())));
 }
 
-fn files(metrics: &mut Metrics, Known { report, health, .. }: &Known) {
+fn files(metrics: &mut Metrics, MetricsInput { report, health, .. }: &MetricsInput) {
     let paths = || health.disks.iter().flat_map(|disk| disk.paths.iter().map(move |path| (path.as_str(), disk)));
     metrics.family("ricci_disk_size_bytes", "Size of the file system of a directory.");
     for (path, disk) in paths() {

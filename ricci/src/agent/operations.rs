@@ -29,7 +29,7 @@ pub(super) const LISTEN_POLL: Duration = Duration::from_millis(50);
 
 /// One operation as stored on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Record {
+struct OperationRecord {
     operation: HostOperation,
     /// Also change whether the cluster starts at boot.
     at_boot: bool,
@@ -46,7 +46,7 @@ pub(super) struct Operations {
 
 #[derive(Debug)]
 struct State {
-    last: Option<Record>,
+    last: Option<OperationRecord>,
     task: Option<JoinHandle<()>>,
 }
 
@@ -88,7 +88,7 @@ impl Operations {
         }
         let operation =
             HostOperation { kind, origin: origin.to_owned(), since_ms: now_ms(), ended_ms: None, failure: None };
-        let record = Record { operation, at_boot, boot_id: app.boot_id.clone() };
+        let record = OperationRecord { operation, at_boot, boot_id: app.boot_id.clone() };
         self.store(&record).await?;
         tracing::info!(origin, at_boot, "{} of this node accepted", name(kind));
         if let Some(task) = state.task.take() {
@@ -126,7 +126,7 @@ impl Operations {
         Ok(())
     }
 
-    fn launch(&self, state: &mut State, app: &Arc<App>, record: Record) {
+    fn launch(&self, state: &mut State, app: &Arc<App>, record: OperationRecord) {
         state.last = Some(record.clone());
         let app = Arc::clone(app);
         state.task = Some(tokio::spawn(async move {
@@ -135,7 +135,7 @@ impl Operations {
         }));
     }
 
-    async fn end(&self, mut record: Record, outcome: Result<(), String>) {
+    async fn end(&self, mut record: OperationRecord, outcome: Result<(), String>) {
         match &outcome {
             Ok(()) => tracing::info!("{} of this node finished", name(record.operation.kind)),
             Err(why) => tracing::error!(error = why, "{} of this node failed", name(record.operation.kind)),
@@ -154,7 +154,7 @@ impl Operations {
         state.last = Some(record);
     }
 
-    async fn store(&self, record: &Record) -> Result<(), FileError> {
+    async fn store(&self, record: &OperationRecord) -> Result<(), FileError> {
         let bytes = serde_json::to_vec_pretty(record).map_err(|error| FileError {
             doing: "encode",
             path: self.path.clone(),
@@ -166,7 +166,7 @@ impl Operations {
 }
 
 impl State {
-    fn running(&self) -> Option<&Record> {
+    fn running(&self) -> Option<&OperationRecord> {
         self.last.as_ref().filter(|record| record.operation.ended_ms.is_none())
     }
 }
@@ -180,7 +180,7 @@ fn name(kind: HostOperationKind) -> &'static str {
 }
 
 /// The error is a message for the administrator.
-async fn carry_out(app: &App, record: &Record) -> Result<(), String> {
+async fn carry_out(app: &App, record: &OperationRecord) -> Result<(), String> {
     let host = &app.host;
     let told = |error: &dyn std::error::Error| shared::chain(error);
     match record.operation.kind {

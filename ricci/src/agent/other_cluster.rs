@@ -12,7 +12,7 @@ use super::app::App;
 use super::conf;
 use super::host::{Daemon, Host};
 use super::problem::ApiError;
-use node::corosync::Running;
+use node::corosync::RuntimeConf;
 use node::{files, managers};
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -40,7 +40,7 @@ pub(super) async fn find(app: &App, wait: Duration) -> Result<Option<CorosyncClu
     if !state.running {
         return Ok(None);
     }
-    let running = Running::query(wait).await.map_err(|error| {
+    let running = RuntimeConf::query(wait).await.map_err(|error| {
         ApiError::refused(sentence!(
             "corosync runs on {hostname} but does not respond ({error}). Restart it with: systemctl restart corosync",
             hostname = app.hostname,

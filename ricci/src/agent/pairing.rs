@@ -8,7 +8,7 @@ use management::wire::api::{PairRequest, ProblemCode};
 
 use super::app::App;
 use super::clock::now_ms;
-use super::pam::{self, Verdict};
+use super::pam::{self, PasswordResult};
 use super::problem::ApiError;
 use node::files;
 use node::fingerprint::Fingerprint;
@@ -52,10 +52,10 @@ pub(super) async fn pair(
 async fn prove(app: &App, request: PairRequest) -> Result<Result<(), String>, ApiError> {
     match request {
         PairRequest::Password { password, .. } => Ok(match pam::check(&app.passwords, password).await {
-            Verdict::Right => Ok(()),
-            Verdict::Wrong => Err("it is not the password of the user ricci on this node".into()),
-            Verdict::NoUser => Err("there is no user ricci on this node".into()),
-            Verdict::Unknown(why) => Err(why),
+            PasswordResult::Right => Ok(()),
+            PasswordResult::Wrong => Err("it is not the password of the user ricci on this node".into()),
+            PasswordResult::NoUser => Err("there is no user ricci on this node".into()),
+            PasswordResult::Unknown(why) => Err(why),
         }),
         PairRequest::Token { token, .. } => {
             let tokens = std::sync::Arc::clone(&app.tokens);

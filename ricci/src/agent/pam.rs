@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-pub(super) use ::pam::{PasswordChecks, Verdict};
+pub(super) use ::pam::{PasswordChecks, PasswordResult};
 
 /// The account whose password is used for pairing.
 const USER: &str = "ricci";
@@ -19,7 +19,7 @@ pub(super) fn checks() -> PasswordChecks {
 }
 
 /// Checks the password.
-pub(super) async fn check(checks: &PasswordChecks, password: String) -> Verdict {
+pub(super) async fn check(checks: &PasswordChecks, password: String) -> PasswordResult {
     checks.check(service(), USER, password).await
 }
 

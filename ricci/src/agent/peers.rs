@@ -13,7 +13,7 @@ use axum::extract::{Extension, FromRequestParts, State};
 use axum::http::request::Parts;
 use commands::clustat::diagnosis::corosync_nodes;
 use commands::peer_client::{NONCE_HEADER, PeerClient, address_of, admit, body};
-use commands::root_ticket::{self, Purpose};
+use commands::root_ticket::{self, TicketPurpose};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -53,16 +53,16 @@ pub(super) enum Fallback {
 
 /// A ticket that another node should have.
 pub(super) struct TicketQuery<'a> {
-    pub(super) purpose: Purpose,
+    pub(super) purpose: TicketPurpose,
     pub(super) certificate: &'a Fingerprint,
     pub(super) nonce: &'a str,
 }
 
 /// The topic of the proofs, and the route.
-fn protocol(purpose: Purpose) -> (&'static str, &'static str) {
+fn protocol(purpose: TicketPurpose) -> (&'static str, &'static str) {
     match purpose {
-        Purpose::Login => ("root confirmation", calls::PEER_ROOT.spec.path),
-        Purpose::PeerCall => ("call confirmation", calls::PEER_CALL.spec.path),
+        TicketPurpose::Login => ("root confirmation", calls::PEER_ROOT.spec.path),
+        TicketPurpose::PeerCall => ("call confirmation", calls::PEER_CALL.spec.path),
     }
 }
 
@@ -95,7 +95,11 @@ pub(super) async fn check_proof(app: &App, topic: &str, given: &str) -> Result<(
 }
 
 /// Answers a `TicketQuery`, and uses the ticket up.
-pub(super) async fn confirm(app: &App, purpose: Purpose, question: RootQuestion) -> Result<Json<KeyProof>, ApiError> {
+pub(super) async fn confirm(
+    app: &App,
+    purpose: TicketPurpose,
+    question: RootQuestion,
+) -> Result<Json<KeyProof>, ApiError> {
     let (topic, _) = protocol(purpose);
     let (_, proof) = check_proof(app, topic, &question.proof).await?;
     let run_dir = app.options.run_dir.clone();
@@ -111,7 +115,7 @@ pub(super) async fn confirm_call(
     State(app): State<Arc<App>>,
     JsonBody(question): JsonBody<RootQuestion>,
 ) -> Result<Json<KeyProof>, ApiError> {
-    confirm(&app, Purpose::PeerCall, question).await
+    confirm(&app, TicketPurpose::PeerCall, question).await
 }
 
 /// A request that claims to come from a node. Check its proof of the key first, so that strangers cause no calls.
@@ -203,7 +207,7 @@ impl PeerCall {
     async fn call_back(&self, node: &NodeName, address: SocketAddr) -> Confirmation {
         let Ok(certificate) = own_certificate(&self.app).await else { return Confirmation::Denied };
         let Some(key) = places(&self.app).corosync_key().await else { return Confirmation::Denied };
-        let query = TicketQuery { purpose: Purpose::PeerCall, certificate: &certificate, nonce: &self.nonce };
+        let query = TicketQuery { purpose: TicketPurpose::PeerCall, certificate: &certificate, nonce: &self.nonce };
         let confirmation = query.send(address, &key).await;
         if confirmation == Confirmation::Given {
             self.caller.node.get_or_init(|| node.clone());

@@ -30,7 +30,7 @@ const EVERY: Duration = Duration::from_secs(2);
 const ATTRIBUTES_WAIT: Duration = Duration::from_secs(5);
 
 /// Pairings up to these times have ended. A later one has needed the password or a token.
-type Revoked = BTreeMap<Fingerprint, u64>;
+type RevocationTimes = BTreeMap<Fingerprint, u64>;
 
 pub(super) async fn list(State(app): State<Arc<App>>, Extension(caller): Extension<Manager>) -> Json<PairedManagers> {
     let managers = app.pins.all().into_iter().map(|pin| PairedManager {
@@ -68,7 +68,7 @@ pub(super) async fn follow(app: Arc<App>) {
         app.options.state_dir.join(REVOKED),
     ];
     let mut last_read = None;
-    let mut shared = Revoked::new();
+    let mut shared = RevocationTimes::new();
     let mut is_complete = false;
     loop {
         let mut has_failed = false;
@@ -92,10 +92,10 @@ pub(super) async fn follow(app: Arc<App>) {
 }
 
 /// `None`, with a line in the log, if rgmanager does not respond and its saved state cannot be read.
-async fn of_cluster(app: &App) -> Option<Revoked> {
+async fn of_cluster(app: &App) -> Option<RevocationTimes> {
     let state_dir = app.options.cluster_state_dir.clone();
     if tokio::fs::try_exists(state_dir.join(INTENTS)).await.is_ok_and(|exists| !exists) {
-        return Some(Revoked::new());
+        return Some(RevocationTimes::new());
     }
     let values = match app.rgmanager.ask(&SocketRequest::Attributes, ATTRIBUTES_WAIT).await {
         Ok(Reply::Attributes { attributes }) => attributes.kept.cluster,
@@ -114,11 +114,12 @@ async fn of_cluster(app: &App) -> Option<Revoked> {
 
 /// Gives the pins, the record and the cluster every revocation that one of them has. Returns whether `shared`, the
 /// revocations of the cluster, had them all.
-async fn reconcile(app: &App, shared: &Revoked, new: Option<Fingerprint>) -> Result<bool, ApiError> {
+async fn reconcile(app: &App, shared: &RevocationTimes, new: Option<Fingerprint>) -> Result<bool, ApiError> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
     let _turn = ONE_AT_A_TIME.lock().await;
     let record = app.options.state_dir.join(REVOKED);
-    let own: Revoked = serde_json::from_slice(&tokio::fs::read(&record).await.unwrap_or_default()).unwrap_or_default();
+    let own: RevocationTimes =
+        serde_json::from_slice(&tokio::fs::read(&record).await.unwrap_or_default()).unwrap_or_default();
     let (mut all, mut result) = (own.clone(), Ok(()));
     for (fingerprint, at_ms) in shared.clone().into_iter().chain(new.map(|it| (it, now_ms()))) {
         all.entry(fingerprint).and_modify(|known| *known = at_ms.max(*known)).or_insert(at_ms);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Extension, State};
 use commands::peer_client::address_of;
-use commands::root_ticket::{LOGIN_TOPIC, Purpose};
+use commands::root_ticket::{LOGIN_TOPIC, TicketPurpose};
 use management::wire::api::ProblemCode;
 use management::wire::managers::{KeyProof, RootLogin, RootQuestion};
 use node::fingerprint::Fingerprint;
@@ -41,7 +41,7 @@ pub(super) async fn confirm(
     State(app): State<Arc<App>>,
     JsonBody(question): JsonBody<RootQuestion>,
 ) -> Result<Json<KeyProof>, ApiError> {
-    peers::confirm(&app, Purpose::Login, question).await
+    peers::confirm(&app, TicketPurpose::Login, question).await
 }
 
 /// Ends the sessions of deleted nodes. Runs as long as ricci.
@@ -76,7 +76,7 @@ async fn verify(app: &App, key: &[u8], client: &Fingerprint, login: &RootLogin) 
     }
     let silent = || format!("it cannot reach ricci on {node}");
     let address = address_of(&app.options.corosync_dir, node, app.options.listen.port()).await.ok_or_else(silent)?;
-    let query = TicketQuery { purpose: Purpose::Login, certificate: client, nonce: &login.nonce };
+    let query = TicketQuery { purpose: TicketPurpose::Login, certificate: client, nonce: &login.nonce };
     match query.send(address, key).await {
         Confirmation::Given => Ok(()),
         Confirmation::Unreachable => Err(silent()),

@@ -74,7 +74,7 @@ fn bind_exactly(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// State shared by all connections.
-struct Doors {
+struct ListenerState {
     app: Arc<App>,
     router: Router,
     acceptor: TlsAcceptor,
@@ -83,7 +83,7 @@ struct Doors {
     per_address: Mutex<HashMap<IpAddr, usize>>,
 }
 
-impl Doors {
+impl ListenerState {
     fn is_paired(&self, certificate: &Option<Fingerprint>) -> bool {
         certificate.as_ref().is_some_and(|certificate| self.app.pins.find(certificate).is_some())
     }
@@ -96,7 +96,7 @@ pub(super) async fn serve(
     tls: Arc<ServerConfig>,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let doors = Arc::new(Doors {
+    let doors = Arc::new(ListenerState {
         router: router(&app),
         app,
         acceptor: TlsAcceptor::from(tls),
@@ -130,9 +130,9 @@ pub(super) async fn serve(
 }
 
 /// Assigns a slot for unpaired clients to the connection, or closes it.
-fn admit(doors: &Arc<Doors>, connections: &mut JoinSet<()>, stream: TcpStream, address: SocketAddr) {
+fn admit(doors: &Arc<ListenerState>, connections: &mut JoinSet<()>, stream: TcpStream, address: SocketAddr) {
     let place = Arc::clone(&doors.strangers).try_acquire_owned().ok();
-    let Some((place, seat)) = place.zip(Seat::take(doors, address.ip())) else {
+    let Some((place, seat)) = place.zip(ConnectionSlot::take(doors, address.ip())) else {
         tracing::debug!(%address, "connection refused: too many connections from unpaired clients");
         return;
     };
@@ -145,13 +145,13 @@ fn admit(doors: &Arc<Doors>, connections: &mut JoinSet<()>, stream: TcpStream, a
 }
 
 /// One of an address's few slots for unpaired connections.
-struct Seat {
-    doors: Arc<Doors>,
+struct ConnectionSlot {
+    doors: Arc<ListenerState>,
     address: IpAddr,
 }
 
-impl Seat {
-    fn take(doors: &Arc<Doors>, address: IpAddr) -> Option<Self> {
+impl ConnectionSlot {
+    fn take(doors: &Arc<ListenerState>, address: IpAddr) -> Option<Self> {
         let mut taken = doors.per_address.lock().unwrap_or_else(PoisonError::into_inner);
         let count = taken.entry(address).or_default();
         if *count >= STRANGERS_PER_ADDRESS {
@@ -162,7 +162,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut taken = self.doors.per_address.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(count) = taken.get_mut(&self.address) {
@@ -176,11 +176,11 @@ impl Drop for Seat {
 
 /// Handles a connection from handshake to close.
 async fn converse(
-    doors: &Arc<Doors>,
+    doors: &Arc<ListenerState>,
     stream: TcpStream,
     address: SocketAddr,
     place: OwnedSemaphorePermit,
-    seat: Seat,
+    seat: ConnectionSlot,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let speaks_legacy = doors.app.options.legacy_protocol == Switch::On;
@@ -202,11 +202,11 @@ async fn converse(
 
 /// `slots`: those of an unpaired connection.
 async fn answer(
-    doors: &Arc<Doors>,
+    doors: &Arc<ListenerState>,
     tls: tokio_rustls::server::TlsStream<StallGuard<TcpStream>>,
     address: SocketAddr,
     certificate: Option<Fingerprint>,
-    slots: (OwnedSemaphorePermit, Seat),
+    slots: (OwnedSemaphorePermit, ConnectionSlot),
 ) -> io::Result<()> {
     let session = tls.get_ref().1;
     if doors.app.options.legacy_protocol == Switch::On && session.alpn_protocol().is_none() {

@@ -73,10 +73,14 @@ impl Rgmanager {
     }
 
     /// Opens the stream of changes.
-    pub(super) async fn watch(&self, since: Option<StreamPosition>, wait: Duration) -> Result<Watch, SocketError> {
+    pub(super) async fn watch(
+        &self,
+        since: Option<StreamPosition>,
+        wait: Duration,
+    ) -> Result<StatusWatch, SocketError> {
         let ask = SocketRequest::Watch { since };
         let connection = within(wait, self.connect(&ask)).await?;
-        Ok(Watch { connection })
+        Ok(StatusWatch { connection })
     }
 
     async fn connect(&self, ask: &SocketRequest) -> Result<Connection, SocketError> {
@@ -95,11 +99,11 @@ impl Rgmanager {
 }
 
 /// The open stream of changes.
-pub(super) struct Watch {
+pub(super) struct StatusWatch {
     connection: Connection,
 }
 
-impl Watch {
+impl StatusWatch {
     /// The next item, which must arrive within `wait`. Waiting again after `TooSlow` loses nothing.
     pub(super) async fn next(&mut self, wait: Duration) -> Result<StreamItem, SocketError> {
         within(wait, self.item()).await

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use commands::clustat::bundle::{part, peers};
-use commands::logs::Local;
+use commands::logs::LocalConf;
 use management::formats::period::Period;
 use management::wire::bundle::{BundlePart, PeerBundleAnswer, PeerBundleQuestion};
 use management::wire::logs::{LogQuery, NodeLog};
@@ -23,7 +23,7 @@ pub(super) async fn logs(
 ) -> Result<Json<NodeLog>, ApiError> {
     let _turn = app.log_readers.acquire().await;
     let conf = app.options.conf.clone();
-    let selection = off_loop(move || Local::read(&conf).map(|local| local.selection(&query))).await;
+    let selection = off_loop(move || LocalConf::read(&conf).map(|local| local.selection(&query))).await;
     app.log.select(selection.map_err(|error| ApiError::internal(&error))?).await.map(Json)
 }
 

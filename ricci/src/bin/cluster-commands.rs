@@ -4,9 +4,9 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-type Main = fn() -> ExitCode;
+type EntryPoint = fn() -> ExitCode;
 
-const COMMANDS: [(&str, Main); 14] = [
+const COMMANDS: [(&str, EntryPoint); 14] = [
     ("ccs", commands::ccs::main),
     ("ccs_config_validate", commands::validate::main),
     ("cl_status", commands::heartbeat::cl_status::main),

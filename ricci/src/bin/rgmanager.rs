@@ -8,12 +8,12 @@ use std::time::Duration;
 use clap::Parser;
 use engine::ExitReason;
 use node::secrets::Secrets;
-use rgmanager::agents::Places;
+use rgmanager::agents::SystemPaths;
 use rgmanager::cgroup::Cgroups;
 use rgmanager::fence::FenceAgents;
 use rgmanager::files::Paths;
 use rgmanager::log;
-use rgmanager::start::{self, End, Options, StartError};
+use rgmanager::start::{self, DaemonExit, Options, StartError};
 
 /// The loop runs on the main thread; these do the reading, writing and waiting beside it.
 const WORKER_THREADS: usize = 2;
@@ -67,8 +67,8 @@ fn main() -> ExitCode {
     let ended = runtime.block_on(start::run(options));
     runtime.shutdown_timeout(SHUTDOWN_PATIENCE);
     match ended {
-        Ok(End::Done(reason)) => tell_end(reason),
-        Ok(End::Stuck(services)) => {
+        Ok(DaemonExit::Done(reason)) => tell_end(reason),
+        Ok(DaemonExit::Stuck(services)) => {
             for service in services {
                 tracing::error!(
                     "{service} did not stop, and this machine is shutting down: the other nodes will fence it"
@@ -108,7 +108,7 @@ fn options(arguments: Arguments) -> Options {
         socket: arguments.socket,
         root: arguments.root,
         cgroups,
-        places: Places { unit_guards, secrets, ping, sets_addresses, ..Places::default() },
+        places: SystemPaths { unit_guards, secrets, ping, sets_addresses, ..SystemPaths::default() },
         fence_agents,
         sysrq: arguments.sysrq,
         protocol: arguments.protocol,

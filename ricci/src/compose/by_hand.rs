@@ -4,19 +4,19 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use node::compose::{self, Record, SERVICE};
+use node::compose::{self, ComposeRecord, SERVICE};
 use shared::conf::compose::Application;
 
-use super::memory::Memory;
-use super::states::{Seen, State};
-use super::trial::Prepared;
+use super::memory::ProjectRecord;
+use super::states::{ContainerObservation, State};
+use super::trial::PreparedProject;
 use super::{images, tool, volumes};
 
 /// For a container that does not listen on the ports of its image, and publishes none. It may be a worker.
 const UNSURE_WAIT: Duration = Duration::from_secs(600);
 
 /// It stands for a container of the cluster. Tools and jobs are left alone.
-pub(super) fn is_replacement(seen: &Seen, record: &Record) -> bool {
+pub(super) fn is_replacement(seen: &ContainerObservation, record: &ComposeRecord) -> bool {
     compose::is_by_hand(&seen.container)
         && match &seen.part {
             Some(part) => seen.is_needed || !part.may_end,
@@ -25,13 +25,18 @@ pub(super) fn is_replacement(seen: &Seen, record: &Record) -> bool {
 }
 
 /// Notes in the data folder what clients have seen, so that no node returns to what ran before.
-pub(super) async fn remember(application: &Application, record: &Record, all: &[Seen]) -> Result<()> {
+pub(super) async fn remember(
+    application: &Application,
+    record: &ComposeRecord,
+    all: &[ContainerObservation],
+) -> Result<()> {
     let own = all.iter().filter(|it| compose::is_by_hand(&it.container) && it.has_started());
     let own = Vec::from_iter(own.filter(|it| !application.skip.iter().any(|name| name == it.container.label(SERVICE))));
     let mut project = record.project.clone().unwrap_or_default();
     let adopted = images::adopt(application, &Vec::from_iter(own.iter().map(|it| &it.container))).await;
     if own.iter().any(|it| it.part.is_some() || is_replacement(it, record)) {
-        let (present, mut memory) = (Prepared::of_files(application).await.ok(), Memory::read(application));
+        let (present, mut memory) =
+            (PreparedProject::of_files(application).await.ok(), ProjectRecord::read(application));
         memory.config = present.as_ref().map(|it| it.config.clone());
         memory.names.extend(own.iter().map(|it| (it.container.label(SERVICE).to_owned(), it.details.image.clone())));
         memory.write(application);
@@ -42,9 +47,13 @@ pub(super) async fn remember(application: &Application, record: &Record, all: &[
 }
 
 /// Whether a restart would interrupt a migration, a job, or the user's command.
-pub(super) async fn is_at_work(application: &Application, record: &Record, all: &[Seen]) -> Result<bool> {
+pub(super) async fn is_at_work(
+    application: &Application,
+    record: &ComposeRecord,
+    all: &[ContainerObservation],
+) -> Result<bool> {
     let stops: Duration = all.iter().filter(|it| it.details.runs()).map(|it| it.details.stop_grace).sum();
-    let is_busy = |seen: &Seen| match &seen.part {
+    let is_busy = |seen: &ContainerObservation| match &seen.part {
         // Compose starts it when the former container has stopped.
         _ if !seen.has_started() => record.age() < stops,
         _ if !is_replacement(seen, record) => seen.details.runs(),

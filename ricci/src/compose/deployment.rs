@@ -7,13 +7,13 @@ use std::path::Path;
 use anyhow::Result;
 use management::setup::applications::project::Project;
 use management::setup::applications::{InspectedProject, bound_to_node};
-use node::compose::Record;
+use node::compose::ComposeRecord;
 use node::mount_points::SHARED_FILE_SYSTEMS;
 use shared::conf::compose::Application;
 
 use super::launch::Action;
-use super::memory::Memory;
-use super::states::{Seen, State};
+use super::memory::ProjectRecord;
+use super::states::{ContainerObservation, State};
 use super::{by_hand, images, tool};
 
 /// The first project that the cluster has run counts as reviewed.
@@ -26,7 +26,8 @@ async fn additions(application: &Application, project: &Project) -> BTreeSet<Str
         links,
         ..InspectedProject::default()
     });
-    let (mut memory, directory) = (Memory::read(application), node::files::resolved(Path::new(&application.directory)));
+    let (mut memory, directory) =
+        (ProjectRecord::read(application), node::files::resolved(Path::new(&application.directory)));
     let mut added = &used - memory.reviewed.get_or_insert_with(|| used.clone());
     memory.write(application);
     added.retain(|it| !Path::new(it).starts_with(&directory));
@@ -39,7 +40,11 @@ async fn additions(application: &Application, project: &Project) -> BTreeSet<Str
     added
 }
 
-pub(super) async fn examine(action: &Action<'_>, record: &mut Record, all: &[Seen]) -> Result<()> {
+pub(super) async fn examine(
+    action: &Action<'_>,
+    record: &mut ComposeRecord,
+    all: &[ContainerObservation],
+) -> Result<()> {
     let (application, Some(project)) = (action.application, &record.project) else { return Ok(()) };
     if record.additions.is_none() {
         record.additions = Some(additions(application, project).await);
@@ -49,7 +54,9 @@ pub(super) async fn examine(action: &Action<'_>, record: &mut Record, all: &[See
         return Ok(());
     }
     images::note_others(application, project)?;
-    let is_ready = |it: &Seen| !it.is_needed || matches!(it.state, State::Running | State::Healthy | State::Finished);
+    let is_ready = |it: &ContainerObservation| {
+        !it.is_needed || matches!(it.state, State::Running | State::Healthy | State::Finished)
+    };
     if node::compose::has_other_images(application) && !all.is_empty() && all.iter().all(is_ready) {
         record.deployed = Some(images::settle(application, project, &action.updates).await?);
     }

@@ -12,12 +12,12 @@ use node::files;
 use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, Images, REPOSITORY, short_id};
 
-use super::memory::Memory;
+use super::memory::ProjectRecord;
 use super::notes;
-use super::states::Seen;
+use super::states::ContainerObservation;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-struct ByHand {
+struct ImageOverride {
     /// The note ends with the next update.
     instead_of: Images,
     images: Images,
@@ -34,22 +34,22 @@ fn note(application: &Application) -> PathBuf {
     notes::path(application, notes::IMAGES)
 }
 
-fn read_note(application: &Application) -> Result<ByHand> {
-    let Some(bytes) = files::read(&note(application))? else { return Ok(ByHand::default()) };
-    let found: ByHand =
+fn read_note(application: &Application) -> Result<ImageOverride> {
+    let Some(bytes) = files::read(&note(application))? else { return Ok(ImageOverride::default()) };
+    let found: ImageOverride =
         serde_json::from_slice(&bytes).with_context(|| format!("cannot read {}", note(application).display()))?;
     if found.instead_of == application.images || found.updates.is_some() {
         return Ok(found);
     }
     files::remove(&note(application))?;
-    Ok(ByHand::default())
+    Ok(ImageOverride::default())
 }
 
-fn write_note(application: &Application, next: ByHand) -> Result<()> {
+fn write_note(application: &Application, next: ImageOverride) -> Result<()> {
     if next == read_note(application)? {
         return Ok(());
     }
-    notes::write(application, notes::IMAGES, &ByHand { instead_of: application.images.clone(), ..next })
+    notes::write(application, notes::IMAGES, &ImageOverride { instead_of: application.images.clone(), ..next })
 }
 
 /// Those that differ from cluster.conf.
@@ -71,7 +71,7 @@ pub(super) fn follow_update(application: &Application, updates: &str) -> Result<
     let (noted, count) = (read_note(application)?, |text: &str| text.trim().parse::<u32>().unwrap_or_default());
     match noted.updates.as_deref().map(count) {
         Some(before) if before < count(updates) => forget(application),
-        Some(_) => write_note(application, ByHand { updates: Some(updates.to_owned()), ..noted }),
+        Some(_) => write_note(application, ImageOverride { updates: Some(updates.to_owned()), ..noted }),
         None => Ok(()),
     }
 }
@@ -79,7 +79,7 @@ pub(super) fn follow_update(application: &Application, updates: &str) -> Result<
 /// Gives deployed images the names that they had on the last owner. Otherwise `docker compose up` here would return to
 /// what this node last had as `latest`.
 pub(super) async fn take_names(application: &Application) -> Result<()> {
-    let ByHand { images, names, .. } = read_note(application)?;
+    let ImageOverride { images, names, .. } = read_note(application)?;
     for (part, id) in &images {
         if let Some(name) = names.get(part).filter(|name| is_tag(name)) {
             drop(docker::tag(&application.tag(part, id), name).await);
@@ -100,11 +100,11 @@ pub(super) async fn settle(application: &Application, project: &Project, updates
         }
         all.extend(noted.images.get(&part).or(application.images.get(&part)).map(|id| (part.clone(), id.clone())));
     }
-    write_note(application, ByHand { updates: Some(updates.to_owned()), ..noted }).map(|()| all)
+    write_note(application, ImageOverride { updates: Some(updates.to_owned()), ..noted }).map(|()| all)
 }
 
 /// Whether `images` in cluster.conf was changed to another one than a container of the cluster has.
-pub(super) fn is_outdated(application: &Application, all: &[Seen]) -> bool {
+pub(super) fn is_outdated(application: &Application, all: &[ContainerObservation]) -> bool {
     let mut differing = all
         .iter()
         .filter(|it| !compose::is_by_hand(&it.container) && it.details.image.starts_with(REPOSITORY))
@@ -175,7 +175,7 @@ pub(crate) fn is_tag(name: &str) -> bool {
 pub(super) async fn restore_names(application: &Application, project: &Project, chosen: &BTreeMap<String, String>) {
     for (part, name) in project.images().into_iter().filter(|(_, name)| is_tag(name)) {
         if let (Ok(None), Some(tag)) = (docker::image(&name).await, chosen.get(&part))
-            && Memory::read(application).names.get(&part).is_none_or(|known| *known == name)
+            && ProjectRecord::read(application).names.get(&part).is_none_or(|known| *known == name)
         {
             drop(docker::tag(tag, &name).await);
         }

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use management::setup::applications::project::managed;
 use management::setup::applications::selection::{self, Names};
-use node::compose::{self, Expected, FileCheck, Phase, Record, SERVICE, uptime};
+use node::compose::{self, ComposeRecord, ExpectedContainers, FileCheck, Phase, SERVICE, uptime};
 use node::docker;
 use shared::conf::compose::Application;
 
 use super::budget::Budget;
-use super::memory::Memory;
-use super::states::{Seen, State, observe};
+use super::memory::ProjectRecord;
+use super::states::{ContainerObservation, State, observe};
 use super::tool::{self, COPY_WAIT, HOOK_WAIT, QUERY_WAIT};
-use super::trial::{self, Prepared};
+use super::trial::{self, PreparedProject};
 use super::{images, repairs, volumes};
 
 /// Compose gives up if a container that another one waits for fails once.
@@ -36,7 +36,7 @@ pub(super) struct Action<'a> {
 
 impl Action<'_> {
     /// Stops the containers in the reverse order of their dependencies, and removes them with their networks.
-    pub(super) async fn take_down(&self, record: &Record) -> Result<()> {
+    pub(super) async fn take_down(&self, record: &ComposeRecord) -> Result<()> {
         let (application, words) = (self.application, ["down", "--remove-orphans"]);
         // Only the file has the hooks. If one fails, Compose leaves its container running.
         if record.project.iter().flat_map(|it| &it.parts).any(|part| part.has_stop_hook)
@@ -53,12 +53,12 @@ impl Action<'_> {
 
     /// Replaces all containers. If the present files are refused before anything of theirs has run, the project that
     /// last ran takes their place, with the present images.
-    pub(super) async fn launch(&self, record: &mut Record) -> Result<()> {
+    pub(super) async fn launch(&self, record: &mut ComposeRecord) -> Result<()> {
         let application = self.application;
-        let (last, stamp) = (Memory::read(application).config, trial::stamp(application));
+        let (last, stamp) = (ProjectRecord::read(application).config, trial::stamp(application));
         record.files = FileCheck::default();
         images::follow_update(application, &self.updates)?;
-        let (error, is_from_start) = match Prepared::of_files(application).await {
+        let (error, is_from_start) = match PreparedProject::of_files(application).await {
             Ok(present) => {
                 let is_same = last.as_ref() == Some(&present.config);
                 let mut services = present.config["services"].as_object().into_iter().flatten();
@@ -73,7 +73,7 @@ impl Action<'_> {
             Err(error) => (error, false),
         };
         let Some(last) = last else { return Err(error) };
-        let (last, why) = (Prepared::of(application, last).await?, trial::refusal(&error));
+        let (last, why) = (PreparedProject::of(application, last).await?, trial::refusal(&error));
         tool::log(application, &format!("{why}; starting the project that last ran")).await;
         record.files = FileCheck {
             stamp,
@@ -91,7 +91,11 @@ impl Action<'_> {
         Ok(all.iter().any(|it| it.state != "created") || !tool::running(self.application).await?.is_empty())
     }
 
-    async fn run(&self, record: &mut Record, Prepared { config, project, images }: Prepared) -> Result<()> {
+    async fn run(
+        &self,
+        record: &mut ComposeRecord,
+        PreparedProject { config, project, images }: PreparedProject,
+    ) -> Result<()> {
         let (application, mut kept) = (self.application, project.kept());
         volumes::note_newer(application, &kept, !record.parts.is_empty()).await?;
         volumes::require_data(application, &kept).await?;
@@ -102,7 +106,7 @@ impl Action<'_> {
         self.store_volumes().await?;
         // The newer volume may have been removed meanwhile.
         volumes::require_data(application, &kept).await?;
-        let mut memory = Memory::read(application);
+        let mut memory = ProjectRecord::read(application);
         if memory.node != node::corosync_conf::hostname() {
             images::take_names(application).await?;
         }
@@ -113,8 +117,9 @@ impl Action<'_> {
         let (is_update, usual) =
             (memory.updates.as_ref().is_some_and(|it| *it != self.updates), selection::started(&project, application));
         let started = project.parts.iter().filter(|part| is_update || usual.contains(&part.name));
-        record.parts =
-            started.map(|it| (it.name.clone(), Expected { replicas: it.replicas, may_end: it.may_end })).collect();
+        record.parts = started
+            .map(|it| (it.name.clone(), ExpectedContainers { replicas: it.replicas, may_end: it.may_end }))
+            .collect();
         if is_update || memory.names.is_empty() {
             memory.names = project.images();
         }
@@ -150,7 +155,7 @@ impl Action<'_> {
         let env_files = Vec::from_iter(env_files.map(|it| it.display().to_string()));
         let mut all = vec!["--project-directory", directory];
         // Only secrets and configs still take variables from these files, which may have the typo.
-        let config = Memory::read(self.application).config.unwrap_or_default();
+        let config = ProjectRecord::read(self.application).config.unwrap_or_default();
         let mut sources = ["secrets", "configs"].into_iter().filter_map(|it| config[it].as_object()).flatten();
         match config.is_null() || sources.any(|(_, it)| it.get("environment").is_some()) {
             true => all.extend(env_files.iter().flat_map(|file| ["--env-file", file])),
@@ -162,7 +167,7 @@ impl Action<'_> {
     }
 
     /// Returns when the containers that clients need are ready. `up --wait` would refuse jobs, and wait for the others.
-    pub(super) async fn bring_up(&self, record: &mut Record) -> Result<()> {
+    pub(super) async fn bring_up(&self, record: &mut ComposeRecord) -> Result<()> {
         let (application, project) = (self.application, record.project.clone().unwrap_or_default());
         let (all, needed) = (Names::from_iter(record.parts.keys().cloned()), selection::needed(&project, application));
         let vital = selection::with_dependencies(&project, |it| needed.contains(&it.name) && all.contains(&it.name));
@@ -190,14 +195,14 @@ impl Action<'_> {
             start.start_rest(&(&all - &vital)).await?;
         }
         // Its health check may be wrong. The checks give it the rest of its time.
-        let serves = |it: &Seen| it.state == State::Unhealthy && it.details.listens() == Some(true);
+        let serves = |it: &ContainerObservation| it.state == State::Unhealthy && it.details.listens() == Some(true);
         start.wait(|it| it.is_needed && is_pending(it) && !serves(it)).await?;
         record.phase = Phase::Running;
         Ok(record.write(application)?)
     }
 }
 
-fn is_pending(seen: &Seen) -> bool {
+fn is_pending(seen: &ContainerObservation) -> bool {
     matches!(seen.state, State::Starting | State::Unhealthy)
         || (seen.state == State::Failed && seen.is_needed && seen.has_started())
 }
@@ -205,7 +210,7 @@ fn is_pending(seen: &Seen) -> bool {
 /// Containers that are starting.
 struct Start<'a> {
     action: &'a Action<'a>,
-    record: &'a mut Record,
+    record: &'a mut ComposeRecord,
     deadline: Instant,
     /// For each needed container: its restarts, and since when it is down.
     troubles: BTreeMap<String, (u32, Option<Instant>)>,
@@ -241,7 +246,7 @@ impl Start<'_> {
     }
 
     /// Restarts what has exited, and reports what is slow.
-    async fn tend(&mut self) -> Result<Vec<Seen>> {
+    async fn tend(&mut self) -> Result<Vec<ContainerObservation>> {
         let (application, before) = (self.action.application, self.record.clone());
         let all = observe(application, self.record).await?;
         // A crash may be due to a database that is still recovering.
@@ -268,7 +273,7 @@ impl Start<'_> {
         Ok(all)
     }
 
-    async fn wait(&mut self, blocks: impl Fn(&Seen) -> bool) -> Result<()> {
+    async fn wait(&mut self, blocks: impl Fn(&ContainerObservation) -> bool) -> Result<()> {
         let begun = Instant::now();
         loop {
             self.action.budget.allow(Duration::ZERO);

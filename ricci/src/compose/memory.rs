@@ -17,7 +17,7 @@ use super::notes;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Memory {
+pub(crate) struct ProjectRecord {
     /// The resolved project that last ran with the data.
     pub(super) config: Option<Value>,
     /// The host name of that node.
@@ -40,7 +40,7 @@ pub(super) fn path(application: &Application) -> PathBuf {
     notes::path(application, notes::LAST_RUN)
 }
 
-impl Memory {
+impl ProjectRecord {
     /// For an adoption, which lists jobs and tools in cluster.conf.
     pub(crate) fn reviewed() -> Self {
         Self { doubtful: Some(Names::new()), ..Self::default() }

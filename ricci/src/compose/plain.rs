@@ -11,9 +11,9 @@ use management::setup::applications::selection;
 use node::{compose, docker, files};
 use shared::conf::compose::Application;
 
-use super::memory::{self, Memory};
+use super::memory::{self, ProjectRecord};
 use super::tool::{self, QUERY_WAIT};
-use super::trial::Prepared;
+use super::trial::PreparedProject;
 use super::{images, notes, volumes};
 use crate::tree_copy::{self, Pass};
 
@@ -53,7 +53,7 @@ async fn stored(application: &Application, project: &Project) -> Result<Vec<Mana
 
 /// Finds what would keep the project from starting, and copies its volumes while it runs.
 pub(crate) async fn prepare(application: &Application, addresses: &[IpAddr]) -> Result<()> {
-    let project = Prepared::of_files(application).await?.project;
+    let project = PreparedProject::of_files(application).await?.project;
     for part in &project.parts {
         if let Some(address) = part.ports.iter().filter_map(|it| it.address).find(|it| addresses.contains(it)) {
             bail!(
@@ -72,7 +72,7 @@ pub(crate) async fn prepare(application: &Application, addresses: &[IpAddr]) -> 
 /// A project that leaves a running service vanishes from the status before its containers have stopped.
 pub(crate) async fn await_stop(application: &Application) -> Result<()> {
     let (begun, limit) = (Instant::now(), tool::stop_time(application).await?.unwrap_or(QUERY_WAIT) + tool::HOOK_WAIT);
-    while compose::Record::read(application).is_some() {
+    while compose::ComposeRecord::read(application).is_some() {
         ensure!(begun.elapsed() < limit, "the cluster has not stopped {}", application.project);
         tokio::time::sleep(STOP_POLL).await;
     }
@@ -123,7 +123,7 @@ pub(crate) async fn move_out(application: &Application, to: &Application) -> Res
         files::write_atomic(&notes::path(&staged, ORIGIN), directory.as_bytes(), 0o600)?;
         volumes::rename(Path::new(&staged.directory), Path::new(&to.directory))?;
     }
-    for ManagedVolume { name, .. } in Prepared::of_files(to).await?.project.kept() {
+    for ManagedVolume { name, .. } in PreparedProject::of_files(to).await?.project.kept() {
         if docker::volume(&name).await?.is_some_and(|it| it.device == volumes::folder(application, &name)) {
             docker::remove_volume(&name).await?;
         }
@@ -144,11 +144,11 @@ async fn up(application: &Application, project: &Project, option: &str) -> Resul
 
 /// Gives the images that ran the names in the files.
 async fn provide(application: &Application) -> Result<Project> {
-    let Prepared { project, images, .. } = Prepared::of_files(application).await?;
+    let PreparedProject { project, images, .. } = PreparedProject::of_files(application).await?;
     for (part, name) in project.images().iter().filter(|(_, name)| images::is_tag(name)) {
         docker::tag(images.get(part).unwrap_or(name), name).await?;
     }
-    Memory::read(application).provide_networks(&project.external_networks).await?;
+    ProjectRecord::read(application).provide_networks(&project.external_networks).await?;
     Ok(project)
 }
 

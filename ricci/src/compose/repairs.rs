@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use management::setup::applications::project::{ComposeService, Restart};
-use node::compose::{Notice, Record, uptime};
+use node::compose::{ComposeRecord, Notice, uptime};
 use node::docker;
 use shared::conf::compose::Application;
 
 use super::budget::Budget;
-use super::states::{Seen, State};
+use super::states::{ContainerObservation, State};
 use super::tool;
 
 /// The time in which `max_repairs` count.
@@ -25,12 +25,12 @@ const CALM_S: u64 = 60;
 const SLOW_AFTER: Duration = Duration::from_secs(20);
 
 /// For each recent repair of a container or service, the seconds since then.
-pub(crate) fn recent(record: &Record, name: &str) -> Vec<u64> {
+pub(crate) fn recent(record: &ComposeRecord, name: &str) -> Vec<u64> {
     let own = record.repairs.iter().filter(|(of, _)| of == name);
     own.map(|(_, at_s)| uptime().as_secs().saturating_sub(*at_s)).filter(|age_s| *age_s < WINDOW_S).collect()
 }
 
-async fn note(application: &Application, record: &mut Record, name: &str, cause: &str) -> Result<()> {
+async fn note(application: &Application, record: &mut ComposeRecord, name: &str, cause: &str) -> Result<()> {
     let now_s = uptime().as_secs();
     record.repairs.retain(|(_, at_s)| now_s.saturating_sub(*at_s) < WINDOW_S);
     record.repairs.push((name.to_owned(), now_s));
@@ -40,26 +40,35 @@ async fn note(application: &Application, record: &mut Record, name: &str, cause:
 }
 
 /// Fails with the cause if the container has used up its repairs.
-pub(super) async fn count(application: &Application, record: &mut Record, name: &str, cause: &str) -> Result<()> {
+pub(super) async fn count(
+    application: &Application,
+    record: &mut ComposeRecord,
+    name: &str,
+    cause: &str,
+) -> Result<()> {
     let count = recent(record, name).len();
     ensure!(u32::try_from(count).is_ok_and(|count| count < application.max_repairs), "{cause}, after {count} repairs");
     note(application, record, name, cause).await
 }
 
-fn is_due(record: &Record, name: &str) -> bool {
+fn is_due(record: &ComposeRecord, name: &str) -> bool {
     let ages = recent(record, name);
     ages.last().is_none_or(|age_s| *age_s >= (PAUSE * (1_u32 << ages.len().min(DOUBLINGS_MAX))).as_secs())
 }
 
 /// A failure shows at the next check.
-async fn restart(application: &Application, seen: &Seen) {
+async fn restart(application: &Application, seen: &ContainerObservation) {
     if let Err(error) = docker::restart(&seen.container.id, seen.details.stop_grace).await {
         tool::log(application, &error.to_string()).await;
     }
 }
 
 /// For a container that clients do not need.
-pub(super) async fn follow_policy(application: &Application, record: &mut Record, seen: &Seen) -> Result<()> {
+pub(super) async fn follow_policy(
+    application: &Application,
+    record: &mut ComposeRecord,
+    seen: &ContainerObservation,
+) -> Result<()> {
     let name = seen.container.name();
     let count = record.restarts.get(name).copied().unwrap_or_default();
     let restarts = match seen.part.as_ref().map(|part| part.restart).unwrap_or_default() {
@@ -81,7 +90,7 @@ pub(super) async fn follow_policy(application: &Application, record: &mut Record
 /// Whether to create the removed container of a service that clients do not need.
 pub(super) async fn may_recreate(
     application: &Application,
-    record: &mut Record,
+    record: &mut ComposeRecord,
     part: &ComposeService,
 ) -> Result<bool> {
     let is_wanted = part.restart == Restart::Always && is_due(record, &part.name);
@@ -91,7 +100,12 @@ pub(super) async fn may_recreate(
     Ok(is_wanted)
 }
 
-pub(super) async fn repair(application: &Application, record: &mut Record, seen: &Seen, budget: &Budget) -> Result<()> {
+pub(super) async fn repair(
+    application: &Application,
+    record: &mut ComposeRecord,
+    seen: &ContainerObservation,
+    budget: &Budget,
+) -> Result<()> {
     if !seen.is_needed {
         return follow_policy(application, record, seen).await;
     }
@@ -104,7 +118,7 @@ pub(super) async fn repair(application: &Application, record: &mut Record, seen:
     Ok(())
 }
 
-pub(super) fn note_pids(record: &mut Record, all: &[Seen]) {
+pub(super) fn note_pids(record: &mut ComposeRecord, all: &[ContainerObservation]) {
     record.pids = all.iter().map(|it| (it.container.id.clone(), it.details.pid)).collect();
 }
 
@@ -112,12 +126,13 @@ pub(super) fn note_pids(record: &mut Record, all: &[Seen]) {
 /// they restart too.
 pub(super) async fn follow_restarts(
     application: &Application,
-    record: &mut Record,
-    all: &[Seen],
+    record: &mut ComposeRecord,
+    all: &[ContainerObservation],
     budget: &Budget,
 ) -> Result<()> {
-    let is_restarted = |it: &&Seen| record.pids.get(&it.container.id).is_some_and(|pid| *pid != it.details.pid);
-    let (restarted, others): (Vec<&Seen>, Vec<&Seen>) =
+    let is_restarted =
+        |it: &&ContainerObservation| record.pids.get(&it.container.id).is_some_and(|pid| *pid != it.details.pid);
+    let (restarted, others): (Vec<&ContainerObservation>, Vec<&ContainerObservation>) =
         all.iter().filter(|it| it.details.runs()).partition(is_restarted);
     note_pids(record, all);
     for seen in restarted {
@@ -139,10 +154,15 @@ pub(super) async fn follow_restarts(
 }
 
 /// Also notes which containers are healthy.
-pub(super) fn notices(application: &Application, record: &mut Record, all: &[Seen]) -> Vec<Notice> {
-    let was_healthy = |it: &&Seen| it.state == State::Healthy || record.were_healthy.contains(&it.container.id);
+pub(super) fn notices(
+    application: &Application,
+    record: &mut ComposeRecord,
+    all: &[ContainerObservation],
+) -> Vec<Notice> {
+    let was_healthy =
+        |it: &&ContainerObservation| it.state == State::Healthy || record.were_healthy.contains(&it.container.id);
     record.were_healthy = all.iter().filter(was_healthy).map(|it| it.container.id.clone()).collect();
-    let notice = |seen: &Seen| {
+    let notice = |seen: &ContainerObservation| {
         let (part, container) = (seen.part.as_ref().filter(|_| seen.has_started())?, seen.container.name().to_owned());
         // Many workers have the image of a server, with its ports.
         let is_expected = part.is_awaited

@@ -8,14 +8,14 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use node::compose::{self, Notice, Phase, Record, SERVICE, uptime};
+use node::compose::{self, ComposeRecord, Notice, Phase, SERVICE, uptime};
 use node::docker;
 use shared::conf::compose::Application;
 
 use super::budget::Budget;
 use super::launch::Action;
-use super::memory::Memory;
-use super::states::{Seen, State, expected, observe};
+use super::memory::ProjectRecord;
+use super::states::{ContainerObservation, State, expected, observe};
 use super::tool::{self, QUERY_WAIT};
 use super::{by_hand, deployment, images, repairs, store, trial, volumes};
 
@@ -65,7 +65,7 @@ fn explain(reason: &str) {
 }
 
 async fn act(name: &str, action: &Action<'_>) -> Result<u8> {
-    match (name, Record::read(action.application)) {
+    match (name, ComposeRecord::read(action.application)) {
         ("start", record) => Box::pin(start(action, record)).await.map(|()| SUCCESS),
         ("stop", record) => Box::pin(stop(action, record)).await.map(|()| SUCCESS),
         ("monitor", Some(record)) => Box::pin(monitor(action, record)).await.map(|()| SUCCESS),
@@ -83,19 +83,19 @@ async fn start_docker(action: &Action<'_>) -> Result<()> {
     if docker::is_running() { Ok(()) } else { tool::start_docker(action.budget.allow(DOCKER_WAIT)).await }
 }
 
-async fn start(action: &Action<'_>, record: Option<Record>) -> Result<()> {
+async fn start(action: &Action<'_>, record: Option<ComposeRecord>) -> Result<()> {
     start_docker(action).await?;
     if let Some(record) = record.filter(|record| !record.parts.is_empty()) {
         return Box::pin(monitor(action, record)).await;
     }
-    let mut record = Record::default();
+    let mut record = ComposeRecord::default();
     record.write(action.application)?;
     Box::pin(store::enter(action.application, action.budget)).await?;
     action.launch(&mut record).await
 }
 
 /// Fails only if containers still run.
-async fn stop(action: &Action<'_>, record: Option<Record>) -> Result<()> {
+async fn stop(action: &Action<'_>, record: Option<ComposeRecord>) -> Result<()> {
     let (application, record) = (action.application, record.unwrap_or_default());
     if docker::is_running() || docker::has_any_process() {
         start_docker(action).await?;
@@ -111,7 +111,7 @@ async fn stop(action: &Action<'_>, record: Option<Record>) -> Result<()> {
             drop(action.store_volumes().await);
         }
     }
-    Ok(Record::remove(application)?)
+    Ok(ComposeRecord::remove(application)?)
 }
 
 /// Containers that the cluster did not start count as a failed resource, so that they are stopped and never adopted.
@@ -124,7 +124,7 @@ async fn probe(application: &Application) -> Result<()> {
     Ok(())
 }
 
-async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
+async fn monitor(action: &Action<'_>, mut record: ComposeRecord) -> Result<()> {
     let application = action.application;
     ensure!(!record.parts.is_empty(), "the start was interrupted");
     start_docker(action).await?;
@@ -159,11 +159,11 @@ async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
     let differences = trial::notices(&record, &all);
     record.notices.extend(differences);
     if let Some(why) = record.files.refusal.clone() {
-        let has_last_run = Memory::read(application).config.is_some_and(|it| trial::missing_file(&it).is_none());
+        let has_last_run = ProjectRecord::read(application).config.is_some_and(|it| trial::missing_file(&it).is_none());
         record.notices.push(Notice::FilesRefused { why, has_last_run, is_timeout: record.files.is_timeout });
     }
     if !application.profiles.is_empty() {
-        let names = Memory::read(application).withheld(application).join(",");
+        let names = ProjectRecord::read(application).withheld(application).join(",");
         record.notices.extend((!names.is_empty()).then_some(Notice::Withheld { names }));
     }
     if record != before {
@@ -173,7 +173,7 @@ async fn monitor(action: &Action<'_>, mut record: Record) -> Result<()> {
 }
 
 /// Repairs single containers. Returns whether all must be created again.
-async fn correct(action: &Action<'_>, record: &mut Record, all: &[Seen]) -> Result<bool> {
+async fn correct(action: &Action<'_>, record: &mut ComposeRecord, all: &[ContainerObservation]) -> Result<bool> {
     let application = action.application;
     let mut missing = expected(application, record);
     missing.retain(|(it, _)| {
@@ -220,7 +220,7 @@ async fn correct(action: &Action<'_>, record: &mut Record, all: &[Seen]) -> Resu
         }
     }
     // A container that has never started waits for its dependencies.
-    let is_unready = |it: &Seen| {
+    let is_unready = |it: &ContainerObservation| {
         !matches!(it.state, State::Healthy | State::Finished)
             && (it.state != State::Running || it.part.as_ref().is_some_and(|it| it.is_awaited))
     };

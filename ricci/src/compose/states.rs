@@ -4,7 +4,7 @@ use anyhow::Result;
 use management::formats::masking::Mask;
 use management::setup::applications::project::{ComposeService, Restart};
 use management::setup::applications::selection;
-use node::compose::{self, Expected, Record, SERVICE};
+use node::compose::{self, ComposeRecord, ExpectedContainers, SERVICE};
 use node::docker::{self, Container, Details};
 use shared::conf::compose::Application;
 use shared::conf::secret::is_secret;
@@ -49,7 +49,7 @@ impl State {
     }
 }
 
-pub(crate) struct Seen {
+pub(crate) struct ContainerObservation {
     pub(crate) container: Container,
     pub(crate) details: Details,
     pub(crate) state: State,
@@ -59,9 +59,9 @@ pub(crate) struct Seen {
 }
 
 /// The services that were started, and whether clients need each to keep running.
-pub(super) fn expected(application: &Application, record: &Record) -> Vec<(ComposeService, bool)> {
+pub(super) fn expected(application: &Application, record: &ComposeRecord) -> Vec<(ComposeService, bool)> {
     let needed = record.project.as_ref().map(|project| selection::needed(project, application));
-    let all = record.parts.iter().map(|(name, &Expected { replicas, may_end })| {
+    let all = record.parts.iter().map(|(name, &ExpectedContainers { replicas, may_end })| {
         let part = record.project.as_ref().and_then(|it| it.part(name)).cloned().unwrap_or_default();
         let is_job = part.is_awaited || application.jobs.contains(name);
         let is_needed = !is_job && needed.as_ref().is_none_or(|needed| needed.contains(name));
@@ -72,14 +72,14 @@ pub(super) fn expected(application: &Application, record: &Record) -> Vec<(Compo
 }
 
 /// The containers of the application, without those of `docker compose run`.
-pub(crate) async fn observe(application: &Application, record: &Record) -> Result<Vec<Seen>> {
+pub(crate) async fn observe(application: &Application, record: &ComposeRecord) -> Result<Vec<ContainerObservation>> {
     let (expected, mut all) = (expected(application, record), Vec::new());
     for container in super::tool::containers(application).await?.into_iter().filter(|it| !compose::is_one_off(it)) {
         let Some(details) = docker::details(&container.id).await? else { continue };
         let (part, is_needed) = expected.iter().find(|(it, _)| it.name == container.label(SERVICE)).cloned().unzip();
         let state = State::of(&details, part.as_ref().is_none_or(|part| part.may_end));
-        let seen = Seen { container, details, state, part, is_needed: is_needed == Some(true) };
-        all.push(if seen.is_between_rounds() { Seen { state: State::Finished, ..seen } } else { seen });
+        let seen = ContainerObservation { container, details, state, part, is_needed: is_needed == Some(true) };
+        all.push(if seen.is_between_rounds() { ContainerObservation { state: State::Finished, ..seen } } else { seen });
     }
     Ok(all)
 }
@@ -93,7 +93,7 @@ fn secret_of(variable: &str) -> Option<&str> {
     (is_named && !is_switch).then_some(value)
 }
 
-impl Seen {
+impl ContainerObservation {
     pub(super) fn has_started(&self) -> bool {
         self.details.state != "created"
     }
@@ -105,7 +105,7 @@ impl Seen {
     }
 
     /// It lives, and has not been ready yet.
-    pub(super) fn is_warming_up(&self, record: &Record) -> bool {
+    pub(super) fn is_warming_up(&self, record: &ComposeRecord) -> bool {
         match self.state {
             State::Starting | State::Unhealthy => !record.were_healthy.contains(&self.container.id),
             State::Running => {

@@ -55,7 +55,7 @@ async fn copy(application: &Application, store: &str, pass: Pass) -> Result<Path
 /// Finds what would make the move fail, and does all that is possible while the containers run.
 pub(crate) async fn prepare(application: &Application) -> Result<()> {
     let (store, present) = (application.store_path().context("no store is given")?, application.without_store());
-    let record = compose::Record::read(application).context("the application does not run on this node")?;
+    let record = compose::ComposeRecord::read(application).context("the application does not run on this node")?;
     volumes::require_data(&present, &record.project.unwrap_or_default().kept()).await?;
     let (source, target) = (present.data_folder(), application.volumes_folder());
     ensure!(volumes::is_empty(&target), "{target} has other data; move it away");

@@ -8,7 +8,7 @@ use management::setup::applications::project::Project;
 use management::setup::applications::selection;
 use node::compose::{self, belongs_to};
 use node::docker::{self, Container, Details};
-use node::process::{Ended, ProcessError, Run};
+use node::process::{ProcessError, ProgramOutput, Run};
 use serde_json::Value;
 use shared::conf::compose::Application;
 
@@ -22,11 +22,16 @@ pub(crate) const HOOK_WAIT: Duration = Duration::from_secs(300);
 pub(crate) const FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 
 /// Runs a program that must succeed.
-pub(crate) async fn run(program: &str, arguments: &[&str], wait: Duration) -> Result<Ended> {
+pub(crate) async fn run(program: &str, arguments: &[&str], wait: Duration) -> Result<ProgramOutput> {
     run_with_input(program, arguments, b"", wait).await
 }
 
-pub(super) async fn run_with_input(program: &str, arguments: &[&str], stdin: &[u8], wait: Duration) -> Result<Ended> {
+pub(super) async fn run_with_input(
+    program: &str,
+    arguments: &[&str],
+    stdin: &[u8],
+    wait: Duration,
+) -> Result<ProgramOutput> {
     // Docker finds the logins for registries there.
     let environment = [("HOME", "/root".into()), ("COMPOSE_ANSI", "never".into())];
     let run = Run { program: Path::new(program), arguments, environment: &environment, stdin, wait };
@@ -43,7 +48,7 @@ pub(super) fn is_timeout(error: &anyhow::Error) -> bool {
 }
 
 /// Compose prints its progress first, and the cause last.
-fn last_words(program: &str, ended: &Ended) -> String {
+fn last_words(program: &str, ended: &ProgramOutput) -> String {
     let is_cause = |line: &&str| !line.trim().is_empty() && !line.starts_with(' ') && !line.contains("level=warning");
     let lines: Vec<&str> = ended.stderr.lines().filter(is_cause).collect();
     match lines[lines.len().saturating_sub(3)..].join("; ") {
@@ -59,7 +64,7 @@ pub(crate) fn has_default_file(directory: &Path) -> bool {
 }
 
 /// Runs Compose on the user's files, as if in their directory. With an empty project, Compose chooses the name.
-pub(crate) async fn on_files(application: &Application, words: &[&str], wait: Duration) -> Result<Ended> {
+pub(crate) async fn on_files(application: &Application, words: &[&str], wait: Duration) -> Result<ProgramOutput> {
     let Application { directory, project, files, env_files, profiles, .. } = application;
     if files.is_empty() && !has_default_file(Path::new(directory)) {
         bail!("there is no Compose file in {directory}");
@@ -85,7 +90,7 @@ pub(super) async fn on_generated(application: &Application, words: &[&str], wait
 }
 
 /// The project as Compose resolves it, without the skipped services.
-pub(crate) struct Resolved {
+pub(crate) struct ResolvedProject {
     /// Contains the environment.
     pub(crate) config: Value,
     pub(crate) project: Project,
@@ -93,12 +98,12 @@ pub(crate) struct Resolved {
 }
 
 /// `options`: of `docker compose config`.
-pub(crate) async fn resolve(application: &Application, options: &[&str]) -> Result<Resolved> {
+pub(crate) async fn resolve(application: &Application, options: &[&str]) -> Result<ResolvedProject> {
     let ended = on_files(application, &[&["config", "--format", "json"], options].concat(), QUERY_WAIT).await?;
     let mut config =
         serde_json::from_str(&ended.stdout).context("the resolved project is no JSON, or larger than 512 KiB")?;
     selection::remove_skipped(&mut config, application);
-    Ok(Resolved { project: Project::read(&config), config, warnings: ended.stderr })
+    Ok(ResolvedProject { project: Project::read(&config), config, warnings: ended.stderr })
 }
 
 pub(crate) async fn start_docker(wait: Duration) -> Result<()> {

@@ -10,12 +10,12 @@ use management::formats::masking::Mask;
 use management::formats::quotes;
 use management::setup::applications::project::{Project, managed};
 use management::setup::applications::selection;
-use node::compose::{FileCheck, Notice, Record, SERVICE, uptime};
+use node::compose::{ComposeRecord, FileCheck, Notice, SERVICE, uptime};
 use serde_json::Value;
 use shared::conf::compose::Application;
 
-use super::memory::Memory;
-use super::states::Seen;
+use super::memory::ProjectRecord;
+use super::states::ContainerObservation;
 use super::{by_hand, images, tool};
 
 /// The stamp does not cover files that are included from other folders.
@@ -25,16 +25,16 @@ const AGAIN_AFTER_REFUSAL_S: u64 = 30;
 const REFUSAL_MAX: usize = 400;
 
 /// A project whose images this node has.
-pub(super) struct Prepared {
+pub(super) struct PreparedProject {
     pub(super) config: Value,
     pub(super) project: Project,
     pub(super) images: BTreeMap<String, String>,
 }
 
-impl Prepared {
+impl PreparedProject {
     pub(super) async fn of(application: &Application, mut config: Value) -> Result<Self> {
         let mut reduced = application.clone();
-        reduced.skip.extend(Box::pin(Memory::examined(application, &config)).await?.withheld(application));
+        reduced.skip.extend(Box::pin(ProjectRecord::examined(application, &config)).await?.withheld(application));
         selection::remove_skipped(&mut config, &reduced);
         let mut project = Project::read(&config);
         ensure!(!project.parts.is_empty(), "the Compose file has no service for these profiles");
@@ -86,9 +86,9 @@ pub(super) fn missing_file(config: &Value) -> Option<String> {
     Project::read(config).files.into_iter().find(|it| Path::new(it).is_absolute() && !Path::new(it).exists())
 }
 
-async fn try_files(application: &Application, record: &mut Record) -> Result<()> {
-    let (Prepared { config, project, images }, mut memory) =
-        (Prepared::of_files(application).await?, Memory::read(application));
+async fn try_files(application: &Application, record: &mut ComposeRecord) -> Result<()> {
+    let (PreparedProject { config, project, images }, mut memory) =
+        (PreparedProject::of_files(application).await?, ProjectRecord::read(application));
     if memory.config.as_ref() != Some(&config) {
         try_generated(application, &config).await?;
     }
@@ -112,7 +112,7 @@ async fn try_files(application: &Application, record: &mut Record) -> Result<()>
 }
 
 /// Where the next start would differ from what runs.
-pub(super) fn notices(record: &Record, all: &[Seen]) -> Vec<Notice> {
+pub(super) fn notices(record: &ComposeRecord, all: &[ContainerObservation]) -> Vec<Notice> {
     let runs = |part: &&String| all.iter().any(|it| it.details.runs() && it.container.label(SERVICE) == part.as_str());
     let skipped = record.files.skipped_servers.iter().filter(runs).map(|part| Notice::Skipped { part: part.clone() });
     // After `docker compose up`, the containers follow the files already.
@@ -122,7 +122,7 @@ pub(super) fn notices(record: &Record, all: &[Seen]) -> Vec<Notice> {
 }
 
 /// Tests the files if they have changed, and from time to time.
-pub(super) async fn check(application: &Application, record: &mut Record) {
+pub(super) async fn check(application: &Application, record: &mut ComposeRecord) {
     let (stamp, at_s, last) = (stamp(application), uptime().as_secs(), &record.files);
     let pause_s = if last.refusal.is_some() { AGAIN_AFTER_REFUSAL_S } else { AGAIN_S };
     if stamp != last.stamp || (!last.is_from_start && at_s.saturating_sub(last.at_s) >= pause_s) {

@@ -14,9 +14,9 @@ use node::files;
 use serde::{Deserialize, Serialize};
 use shared::conf::compose::{Application, VOLUMES};
 
-use super::memory::Memory;
+use super::memory::ProjectRecord;
 use super::notes::{self, NEWER_VOLUMES};
-use super::states::Seen;
+use super::states::ContainerObservation;
 use super::tool;
 use crate::tree_copy::{self, Pass};
 
@@ -25,7 +25,7 @@ const REPLACED: &str = "replaced";
 
 /// Volumes of one node that have newer data than the data folder.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Newer {
+struct NewerVolumes {
     node: String,
     /// For the name in the data folder, that in Docker.
     volumes: BTreeMap<String, String>,
@@ -119,7 +119,7 @@ pub(crate) async fn replace(application: &Application, volume: &ManagedVolume) -
 pub(super) fn newer(application: &Application) -> Result<BTreeMap<String, String>> {
     let path = notes::path(application, NEWER_VOLUMES);
     let Some(bytes) = files::read(&path)? else { return Ok(BTreeMap::new()) };
-    let Newer { node, volumes } =
+    let NewerVolumes { node, volumes } =
         serde_json::from_slice(&bytes).with_context(|| format!("cannot read {}", path.display()))?;
     let names = Vec::from_iter(volumes.keys().map(String::as_str)).join(", ");
     ensure!(
@@ -134,14 +134,14 @@ pub(crate) fn write_newer(application: &Application, volumes: BTreeMap<String, S
     if volumes.is_empty() {
         return Ok(files::remove(&notes::path(application, NEWER_VOLUMES)).map(drop)?);
     }
-    notes::write(application, NEWER_VOLUMES, &Newer { node: hostname(), volumes })
+    notes::write(application, NEWER_VOLUMES, &NewerVolumes { node: hostname(), volumes })
 }
 
 /// Finds the volumes that somebody has created in Docker's own folder, as `down -v` and `up` do. They count only if no
 /// other node has run the application since. `is_owner`: this node runs it now.
 pub(super) async fn note_newer(application: &Application, kept: &[ManagedVolume], is_owner: bool) -> Result<()> {
     let (before, memory, mut containers) =
-        (newer(application)?, Memory::read(application), tool::containers(application).await?);
+        (newer(application)?, ProjectRecord::read(application), tool::containers(application).await?);
     containers.retain(|it| it.state != "created" && !compose::is_one_off(it));
     let (mut all, was_last) = (before.clone(), memory.node == hostname());
     for volume in kept {
@@ -170,7 +170,7 @@ pub(super) async fn store(application: &Application, name: &str) -> Result<()> {
         copied.inspect_err(|_| drop(files::remove_all(&incomplete)))?;
         set_aside(application, name, REPLACED)?;
         rename(&incomplete, Path::new(&target))?;
-        let mut memory = Memory::read(application);
+        let mut memory = ProjectRecord::read(application);
         memory.bound.remove(&own);
         memory.write(application);
         write_newer(application, all)?;
@@ -191,7 +191,7 @@ pub(crate) async fn bound_to(name: &str) -> Result<Option<String>> {
 }
 
 /// For a volume without a folder. The notes may have been deleted with it.
-async fn has_had_data(application: &Application, memory: &Memory, name: &str) -> Result<bool> {
+async fn has_had_data(application: &Application, memory: &ProjectRecord, name: &str) -> Result<bool> {
     if !memory.node.is_empty() {
         return Ok(memory.bound.contains(name) || memory.bound.contains(&alias(application, name)));
     }
@@ -206,7 +206,7 @@ async fn deleted(application: &Application, kept: &[ManagedVolume]) -> Result<Ve
     for ManagedVolume { name, .. } in kept {
         if !Path::new(&folder(application, name)).exists()
             && !newer(application)?.contains_key(name)
-            && has_had_data(application, &Memory::read(application), name).await?
+            && has_had_data(application, &ProjectRecord::read(application), name).await?
         {
             all.push(name.clone());
         }
@@ -261,7 +261,11 @@ pub(super) async fn provide(application: &Application, volume: &ManagedVolume) -
 }
 
 /// Where no data or two sets of it exist. Takes the true name of a volume back as soon as it is free.
-pub(super) async fn notices(application: &Application, kept: &[ManagedVolume], all: &[Seen]) -> Result<Vec<Notice>> {
+pub(super) async fn notices(
+    application: &Application,
+    kept: &[ManagedVolume],
+    all: &[ContainerObservation],
+) -> Result<Vec<Notice>> {
     let mut notices = Vec::from_iter(newer(application)?.into_keys().map(|volume| Notice::NotStored { volume }));
     for former in
         std::fs::read_dir(notes::path(application, REPLACED)).into_iter().flatten().flatten().map(|it| it.path())

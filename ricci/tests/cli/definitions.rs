@@ -9,7 +9,7 @@ use crate::pages::Shown;
 use crate::shells::spellings;
 use clap::CommandFactory as _;
 use commands::ALL;
-use commands::definition::{Completes, Definition, OptionDefinition};
+use commands::definition::{CompletionSource, Definition, OptionDefinition};
 use expect_test::expect_file;
 use ricci::agent::arguments::Arguments;
 use shared::ids::{ConfDigest, ConfVersion, NodeName};
@@ -124,7 +124,7 @@ fn usage_lists_all_visible_options_and_no_unknown_ones() {
 
 fn shown(option: &OptionDefinition) -> Shown {
     let value = option.value.map(|value| match value.completes {
-        Completes::Words(words) => format!("Cm {}", words.join(" | ")),
+        CompletionSource::Words(words) => format!("Cm {}", words.join(" | ")),
         _ => format!("Ar {}", value.name.to_lowercase()),
     });
     let (then, help) = (option.then.to_owned(), option.help.to_owned());

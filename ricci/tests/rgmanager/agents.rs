@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use engine::{Operation, RunId};
 use node::secrets::Secrets;
-use rgmanager::agents::{Places, RunFinished, RunSpec, Runner, Runs};
+use rgmanager::agents::{RunResult, RunSpec, Runner, Runs, SystemPaths};
 use rgmanager::cgroup::Cgroups;
 use shared::ids::{ResourceName, ServiceName};
 use tokio::sync::mpsc;
@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 struct Stage {
     directory: tempfile::TempDir,
     runs: Runs,
-    results: mpsc::Receiver<RunFinished>,
+    results: mpsc::Receiver<RunResult>,
 }
 
 impl Stage {
@@ -26,7 +26,7 @@ impl Stage {
     fn with(cgroups: Option<Cgroups>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let (give, results) = mpsc::channel(16);
-        let places = Places {
+        let places = SystemPaths {
             ocf_root: directory.path().join("ocf"),
             systemctl: directory.path().join("systemctl"),
             unit_drop_ins: directory.path().join("units"),
@@ -69,7 +69,7 @@ impl Stage {
         self.program("ocf/resource.d/test/Agent", body);
     }
 
-    async fn run(&mut self, spec: RunSpec) -> RunFinished {
+    async fn run(&mut self, spec: RunSpec) -> RunResult {
         let id = spec.id;
         self.runs.start(spec);
         let finished = self.result().await;
@@ -77,7 +77,7 @@ impl Stage {
         finished
     }
 
-    async fn result(&mut self) -> RunFinished {
+    async fn result(&mut self) -> RunResult {
         tokio::time::timeout(Duration::from_secs(120), self.results.recv()).await.expect("no result").unwrap()
     }
 }
@@ -165,7 +165,7 @@ async fn migration_passes_the_peer_to_each_side() {
 async fn the_packaged_dummy_agent_starts_is_seen_running_and_stops() {
     let directory = tempfile::tempdir().unwrap();
     let (give, mut results) = mpsc::channel(16);
-    let runs = Runs::new(Places::default(), None, give);
+    let runs = Runs::new(SystemPaths::default(), None, give);
     for (operation, expected) in [
         (Operation::Monitor, 7),
         (Operation::Start, 0),

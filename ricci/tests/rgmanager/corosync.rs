@@ -9,7 +9,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use node::corosync::{Corosync, Event, Handle, JoinReason, MAX_MESSAGE_BYTES, MulticastError, Outcome, Value, query};
+use node::corosync::{
+    Corosync, Event, Handle, JoinReason, MAX_MESSAGE_BYTES, MulticastError, ThreadExit, Value, query,
+};
 use rustix::process::{Pid, Signal, kill_process};
 use shared::ids::NodeId;
 use tokio::sync::mpsc::Receiver;
@@ -92,7 +94,7 @@ async fn story(mut daemon: Child) {
         }
     };
     assert_eq!(events.recv().await, None, "Lost is the last event");
-    assert_eq!(handle.join(), Some(Outcome::Lost { reason }));
+    assert_eq!(handle.join(), Some(ThreadExit::Lost { reason }));
     assert_eq!(handle.multicast(b"late".to_vec()), Err(MulticastError::Gone));
     assert!(Corosync::spawn("nobody-there").is_err());
     assert!(query::cluster_name(DEADLINE).await.is_err());
@@ -218,7 +220,7 @@ async fn a_second_connection_that_leaves_ends_its_stream() {
         told.iter().any(|event| matches!(event, Event::Delivered { payload, .. } if payload == b"goodbye"));
     assert!(said_goodbye, "what was accepted before leaving is sent: {told:?}");
     assert!(matches!(told.last(), Some(Event::MembershipChanged { members, .. }) if members.is_empty()), "{told:?}");
-    assert_eq!(handle.join(), Some(Outcome::Left));
+    assert_eq!(handle.join(), Some(ThreadExit::Left));
 }
 
 /// A process can be in a group only once, so a successful rejoin proves that the first membership has ended.

@@ -13,7 +13,7 @@ use rgmanager::files::{Files, Paths};
 use rgmanager::service_files::replica::Replica;
 use rgmanager::service_files::store::Store;
 use rgmanager::service_files::version::Content;
-use rgmanager::started::Started;
+use rgmanager::started::StartRecords;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use shared::agents::servers;
@@ -57,7 +57,7 @@ fn configurations_and_intents_of_each_release_are_read_whole() {
 #[test]
 fn services_started_by_each_release_are_known_to_their_successor() {
     for release in RELEASES {
-        let started = Started::new(fixture(release, "node/run/cluster/started")).read();
+        let started = StartRecords::new(fixture(release, "node/run/cluster/started")).read();
         let tops = |name: &str| -> Vec<String> {
             let trees = &started[&ServiceName::parse(name)];
             trees.iter().flat_map(|service| &service.tree).map(|resource| resource.name.to_string()).collect()
@@ -94,7 +94,7 @@ fn node_of_0_3_0_is_read_whole() {
     let intents: Intents = serde_json::from_slice(&files.intents().unwrap().unwrap()).unwrap();
     assert!(intents.services[&ServiceName::parse("api")].disabled && intents.standby.contains(&NodeId(3)));
     assert_eq!(intents.proofs[&NodeId(2)]["power"].devices, ["bmc-node2"]);
-    let started = Started::new(fixture("0.3.0", "node/run/cluster/started")).read();
+    let started = StartRecords::new(fixture("0.3.0", "node/run/cluster/started")).read();
     assert_eq!(started.keys().map(ServiceName::as_str).collect::<Vec<_>>(), ["service:reports", "service:web"]);
 
     let read = |name: &str| std::fs::read_to_string(fixture("0.3.0", name)).unwrap();
@@ -119,7 +119,7 @@ fn node_of_d291225a_is_read_whole() {
     let release = "d291225a";
     assert_node_is_read_whole(release, &["files", "reports", "shop", "web"]);
     assert_folder_is_read(release, "/var/opt/files");
-    read_whole::<node::compose::Record>(release, "node/run/cluster/compose/shop.record");
+    read_whole::<node::compose::ComposeRecord>(release, "node/run/cluster/compose/shop.record");
 
     let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
     let risks = AcceptedRisk::all(&intents.attributes.cluster, Time(0));
@@ -202,7 +202,7 @@ fn application_of_53b4085d_keeps_its_store_and_record() {
     let shop = Application::all_of(conf.service(&ServiceName::parse("shop")).unwrap()).next().unwrap();
     assert_eq!(shop.volumes_folder(), "/srv/shop.cluster/shop/volumes");
     assert_eq!(read("53b4085d", &format!("application{}/shop_uploads/1", shop.volumes_folder())), "1\n");
-    let record: node::compose::Record = read_whole("53b4085d", "application/run/cluster/compose/shop.record");
+    let record: node::compose::ComposeRecord = read_whole("53b4085d", "application/run/cluster/compose/shop.record");
     assert_eq!(Vec::from_iter(record.parts.keys()), ["web", "worker"]);
 }
 
@@ -221,7 +221,7 @@ fn assert_node_is_read_whole(release: &str, running: &[&str]) {
     read_whole::<ClusterStatus>(release, "status.json");
 
     let conf = conf_of(release, "node");
-    let started = Started::new(fixture(release, "node/run/cluster/started")).read();
+    let started = StartRecords::new(fixture(release, "node/run/cluster/started")).read();
     for name in running.iter().copied().map(ServiceName::parse) {
         let tops = |service: &Service| Vec::from_iter(service.tree.iter().map(|resource| resource.name.to_string()));
         assert_eq!(tops(&started[&name][0]), tops(conf.service(&name).unwrap()));

@@ -120,7 +120,7 @@ pub enum Scope {
 
 /// The authenticated user or token.
 #[derive(Debug, Clone)]
-pub struct Who {
+pub struct Principal {
     pub id: UserId,
     pub name: String,
     pub access: Access,
@@ -132,7 +132,7 @@ pub struct Who {
     pub preferences: Preferences,
 }
 
-impl Who {
+impl Principal {
     /// The role on the subject.
     pub fn role(&self) -> Option<Role> {
         match self.scope {

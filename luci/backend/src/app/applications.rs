@@ -18,14 +18,14 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::databases::Accepted;
+use super::databases::AcceptedReview;
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 
 /// A change that is reviewed first.
 #[derive(Debug, Clone)]
-pub enum Reviewed {
+pub enum ReviewedChange {
     AddApplication(NewApplication),
     /// With the project, which may be empty.
     UpdateApplication(ServiceName, String, ImageSource),
@@ -41,7 +41,7 @@ pub enum Reviewed {
     },
 }
 
-impl Reviewed {
+impl ReviewedChange {
     /// The action and the object in the audit log.
     fn audited(&self) -> (&'static str, &str) {
         match self {
@@ -57,34 +57,40 @@ impl Reviewed {
 }
 
 impl App {
-    async fn plan_reviewed(&self, cluster: &Cluster, change: &Reviewed) -> Result<(Review, Option<Plan>), AppError> {
+    async fn plan_reviewed(
+        &self,
+        cluster: &Cluster,
+        change: &ReviewedChange,
+    ) -> Result<(Review, Option<Plan>), AppError> {
         fn any((review, plan): (Review, Option<impl Into<Plan>>)) -> (Review, Option<Plan>) {
             (review, plan.map(Into::into))
         }
         let nodes = self.reach(cluster);
         Ok(match change {
-            Reviewed::AddApplication(entries) => any(Box::pin(AddApplication::plan(&nodes, entries)).await?),
-            Reviewed::UpdateApplication(service, project, images) => {
+            ReviewedChange::AddApplication(entries) => any(Box::pin(AddApplication::plan(&nodes, entries)).await?),
+            ReviewedChange::UpdateApplication(service, project, images) => {
                 let (review, update) = UpdateApplication::plan_project(&nodes, service, project, *images).await?;
                 (review, Some(update.into()))
             }
-            Reviewed::RemoveApplication(service, project) => {
+            ReviewedChange::RemoveApplication(service, project) => {
                 any(Box::pin(RemoveApplication::plan(&nodes, service, project)).await?)
             }
-            Reviewed::AddFolder(entries) => any(Box::pin(AddFolder::plan(&nodes, entries)).await?),
-            Reviewed::GrowFolder { name, size } => any(Box::pin(GrowFolder::plan(&nodes, name, size)).await?),
-            Reviewed::SyncFiles(service, choice) => any(Box::pin(SyncFiles::plan(&nodes, service, choice)).await?),
-            Reviewed::RemoveFolder { name } => any(Box::pin(RemoveFolder::plan(&nodes, name)).await?),
+            ReviewedChange::AddFolder(entries) => any(Box::pin(AddFolder::plan(&nodes, entries)).await?),
+            ReviewedChange::GrowFolder { name, size } => any(Box::pin(GrowFolder::plan(&nodes, name, size)).await?),
+            ReviewedChange::SyncFiles(service, choice) => {
+                any(Box::pin(SyncFiles::plan(&nodes, service, choice)).await?)
+            }
+            ReviewedChange::RemoveFolder { name } => any(Box::pin(RemoveFolder::plan(&nodes, name)).await?),
         })
     }
 
     /// Checks a change on its nodes. If the review is accepted, starts the task and also returns its ID.
     pub async fn start_reviewed(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
-        change: &Reviewed,
-        accepted: Accepted<'_>,
+        change: &ReviewedChange,
+        accepted: AcceptedReview<'_>,
     ) -> Result<(Review, Option<String>), AppError> {
         let (review, plan) = Box::pin(self.plan_reviewed(cluster, change)).await?;
         let Some(plan) = plan.filter(|_| accepted.covers(&review)) else { return Ok((review, None)) };

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::{App, AppError};
-use crate::availability::{Known, Month, Record, changes};
+use crate::availability::{AvailabilityInput, AvailabilityRecord, Month, changes};
 use crate::clock;
-use crate::repo::availability::{Changes, DOWNTIMES_MAX, Followed};
+use crate::repo::availability::{Changes, DOWNTIMES_MAX, TrackedPeriod};
 use crate::repo::clusters::Cluster;
 use crate::repo::events::Event;
 
@@ -22,7 +22,8 @@ impl App {
             // From here on the state is unknown.
             let cluster_row = followed.into_iter().find(|one| one.service.is_empty());
             if let Some(row) = cluster_row.filter(|row| row.until_at < Some(at)) {
-                let changes = Changes { followed: vec![Followed { until_at: Some(at), ..row }], ..Changes::default() };
+                let changes =
+                    Changes { followed: vec![TrackedPeriod { until_at: Some(at), ..row }], ..Changes::default() };
                 self.repo.change_downtimes(cluster.id, &changes).await?;
             }
             return Ok(());
@@ -33,7 +34,7 @@ impl App {
         for incident in &mut incidents {
             incident.outages.retain(|outage| outage.until.is_none_or(|until| until > since));
         }
-        let known = Known { status, at, events, incidents: &incidents };
+        let known = AvailabilityInput { status, at, events, incidents: &incidents };
         let stored = self.repo.downtimes(cluster.id, since).await?;
         let changes = changes(known, &followed, &stored);
         if !changes.is_empty() {
@@ -65,13 +66,13 @@ impl App {
     }
 
     /// The stored availability after `since`.
-    pub async fn availability(&self, cluster: &Cluster, since: i64) -> Result<Record, AppError> {
+    pub async fn availability(&self, cluster: &Cluster, since: i64) -> Result<AvailabilityRecord, AppError> {
         let followed = self.repo.followed(cluster.id).await?;
         let confirmed = followed.iter().find(|one| one.service.is_empty()).and_then(|one| one.until_at);
         let snapshot = self.watchers.snapshot(cluster.id);
         let is_live = snapshot.as_ref().is_some_and(|snapshot| snapshot.live().is_some());
         let last = if is_live { Some(clock::now_ms()) } else { snapshot.and_then(|snapshot| snapshot.status_at) };
         let known_until = last.max(confirmed).unwrap_or_default();
-        Ok(Record { followed, downtimes: self.repo.downtimes(cluster.id, since).await?, known_until })
+        Ok(AvailabilityRecord { followed, downtimes: self.repo.downtimes(cluster.id, since).await?, known_until })
     }
 }

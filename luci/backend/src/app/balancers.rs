@@ -19,14 +19,14 @@ const PAGE_WAIT: Duration = Duration::from_secs(2);
 
 /// The load balancer state reported by the service's owner.
 #[derive(Debug)]
-pub enum Running {
+pub enum BalancerReport {
     /// The service has no owner, or the owner is unknown.
     Nowhere,
     On(NodeName, KernelTable),
     Unknown(NodeName, String),
 }
 
-impl Running {
+impl BalancerReport {
     /// The state of the servers in a configuration.
     pub fn live(&self, config: &str) -> Option<BalancerState> {
         match self {
@@ -105,18 +105,18 @@ impl App {
     }
 
     /// Queries the owner of a service.
-    pub async fn running_balancer(&self, cluster: &Cluster, service: &ServiceName) -> Result<Running, AppError> {
+    pub async fn running_balancer(&self, cluster: &Cluster, service: &ServiceName) -> Result<BalancerReport, AppError> {
         let snapshot = self.watchers.snapshot(cluster.id);
         let status = snapshot.as_ref().and_then(|snapshot| snapshot.live()?.service(service));
-        let Some(owner) = status.and_then(|status| status.owner.clone()) else { return Ok(Running::Nowhere) };
+        let Some(owner) = status.and_then(|status| status.owner.clone()) else { return Ok(BalancerReport::Nowhere) };
         let node = self.node(cluster, owner.as_str()).await?;
         let asked = async { self.clients.paired(&node)?.call(calls::BALANCER, &()).await };
         Ok(match tokio::time::timeout(PAGE_WAIT, asked).await {
-            Ok(Ok(table)) => Running::On(owner, table),
-            Ok(Err(error)) => Running::Unknown(owner, error.to_string()),
+            Ok(Ok(table)) => BalancerReport::On(owner, table),
+            Ok(Err(error)) => BalancerReport::Unknown(owner, error.to_string()),
             Err(_) => {
                 let late = RicciError::silent(&owner, "timeout");
-                Running::Unknown(owner, late.to_string())
+                BalancerReport::Unknown(owner, late.to_string())
             }
         })
     }

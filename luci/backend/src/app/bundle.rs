@@ -8,7 +8,7 @@ use management::wire::bundle::{Bundle, BundleFile, BundlePart, LENGTH_US};
 use serde_json::json;
 use shared::sentence;
 
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::clock;
 use crate::repo::clusters::Cluster;
 
@@ -25,7 +25,7 @@ impl App {
     /// A node that does not respond is named in the archive. The period is as entered; the default is the last day.
     pub async fn support_bundle(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         since: &str,
         until: &str,

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use management::judgement::checks::{Check, Finding, Severity};
 
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::clock;
-use crate::notify::Subject;
-use crate::repo::checks::{Message, Schedule, StoredFinding, Told};
+use crate::notify::ClusterLink;
+use crate::repo::checks::{Message, NotificationState, Schedule, StoredFinding};
 use crate::repo::clusters::Cluster;
 use crate::repo::notifications;
 
@@ -87,17 +87,21 @@ fn merge(before: Vec<StoredFinding>, found: Vec<Finding>, now: i64) -> Vec<Store
         }
         merged.push(old);
     }
-    let new = |finding| StoredFinding { finding, since_at: now, ended_at: None, told: Told::Nothing };
+    let new = |finding| StoredFinding { finding, since_at: now, ended_at: None, told: NotificationState::Nothing };
     merged.extend(found.into_values().map(new));
     merged
 }
 
 /// Marks and returns the findings to include in the next notification.
-fn take_news(findings: &mut [StoredFinding], told: Told) -> Vec<Finding> {
+fn take_news(findings: &mut [StoredFinding], told: NotificationState) -> Vec<Finding> {
     let is_news = |one: &StoredFinding| match told {
-        Told::Nothing => false,
-        Told::Begun => one.told == Told::Nothing && one.ended_at.is_none() && one.finding.severity != Severity::Unknown,
-        Told::Over => one.told == Told::Begun && one.ended_at.is_some(),
+        NotificationState::Nothing => false,
+        NotificationState::Begun => {
+            one.told == NotificationState::Nothing
+                && one.ended_at.is_none()
+                && one.finding.severity != Severity::Unknown
+        }
+        NotificationState::Over => one.told == NotificationState::Begun && one.ended_at.is_some(),
     };
     let news = findings.iter_mut().filter(|one| is_news(one));
     news.map(|one| {
@@ -115,7 +119,7 @@ impl App {
     }
 
     /// Checks a cluster now.
-    pub async fn request_checks(&self, who: &Who, cluster: &Cluster) -> Result<(), AppError> {
+    pub async fn request_checks(&self, who: &Principal, cluster: &Cluster) -> Result<(), AppError> {
         self.audit(who, Some(&cluster.name), "check-cluster", &cluster.name, "", "requested").await?;
         self.repo.schedule_check(cluster.id, clock::now_ms()).await?;
         self.check_requested.notify_one();
@@ -124,7 +128,7 @@ impl App {
     }
 
     /// Has the members repeat their own checks, as `clustat --try` does. Returns whether those have finished.
-    pub async fn repeat_checks(&self, who: &Who, cluster: &Cluster) -> Result<bool, AppError> {
+    pub async fn repeat_checks(&self, who: &Principal, cluster: &Cluster) -> Result<bool, AppError> {
         self.audit(who, Some(&cluster.name), "check-cluster", &cluster.name, "", "requested").await?;
         Ok(self.ask_members(cluster, |ricci| async move { ricci.call(calls::REPEAT_CHECKS, &()).await }).await?.what)
     }
@@ -166,11 +170,11 @@ impl App {
         if !work.is_some_and(|work| (work.from_at..=work.until_at).contains(&now)) {
             let mut channels = self.repo.channels().await?;
             channels.retain(|channel| channel.covers(cluster.id) && channel.takes(notifications::Severity::Warning));
-            let subject = Subject { cluster: &cluster.name, console: &self.console };
-            for told in [Told::Begun, Told::Over] {
+            let subject = ClusterLink { cluster: &cluster.name, console: &self.console };
+            for told in [NotificationState::Begun, NotificationState::Over] {
                 let news = take_news(&mut findings, told);
                 if !news.is_empty() && !channels.is_empty() {
-                    let notice = subject.of_findings(&news, told == Told::Over);
+                    let notice = subject.of_findings(&news, told == NotificationState::Over);
                     messages.push((channels.iter().map(|channel| channel.id).collect(), notice));
                 }
             }
@@ -207,7 +211,8 @@ mod tests {
             (6, vec![unknown]),
         ] {
             stored = merge(stored, found, now);
-            let (begun, over) = (take_news(&mut stored, Told::Begun), take_news(&mut stored, Told::Over));
+            let (begun, over) =
+                (take_news(&mut stored, NotificationState::Begun), take_news(&mut stored, NotificationState::Over));
             told.push((begun.len(), over.len()));
         }
         assert_eq!(told, [(1, 0), (0, 0), (0, 0), (0, 0), (0, 1), (0, 0)]);

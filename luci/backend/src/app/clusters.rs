@@ -6,7 +6,7 @@ use shared::sentence;
 use super::memory::tasks::PairSecret;
 use super::setup::{Setup, check_host_name};
 use super::task_inputs::Input;
-use super::{App, AppError, FieldError, Who, conf};
+use super::{App, AppError, FieldError, Principal, conf};
 use crate::ids::{ClusterId, NodeRow};
 use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::nodes::NewNode;
@@ -56,7 +56,7 @@ impl App {
     /// Starts creating a cluster; returns the task ID.
     pub async fn create_cluster(
         &self,
-        who: &Who,
+        who: &Principal,
         name: &str,
         entries: Vec<NodeEntry>,
         setup: &Setup,
@@ -91,7 +91,7 @@ impl App {
     }
 
     /// Starts adding an existing cluster through one of its nodes; returns the task ID.
-    pub async fn import_cluster(&self, who: &Who, entry: NodeEntry) -> Result<String, AppError> {
+    pub async fn import_cluster(&self, who: &Principal, entry: NodeEntry) -> Result<String, AppError> {
         let wrong = check_entries(std::slice::from_ref(&entry));
         if !wrong.is_empty() {
             return Err(AppError::Invalid { fields: wrong });
@@ -102,7 +102,7 @@ impl App {
     }
 
     /// Removes a cluster from luci; the cluster itself keeps running.
-    pub async fn remove_cluster(&self, who: &Who, cluster: &Cluster) -> Result<(), AppError> {
+    pub async fn remove_cluster(&self, who: &Principal, cluster: &Cluster) -> Result<(), AppError> {
         self.watchers.stop(cluster.id);
         self.repo.remove_cluster(cluster.id).await?;
         Ok(self

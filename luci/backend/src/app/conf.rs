@@ -1,4 +1,4 @@
-//! Changes to a cluster's configuration. Every change goes through `Change::carry_out`: it checks the base version,
+//! Changes to a cluster's configuration. Every change goes through `ConfChange::carry_out`: it checks the base version,
 //! applies the edits to the lossless document, validates the result, stores the new version, and sends it to one
 //! member, or to each node if the cluster is not running.
 
@@ -13,13 +13,13 @@ use shared::ids::{ConfDigest, ConfVersion, NodeName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::{App, AppError, Who, errors_of};
+use super::{App, AppError, Principal, errors_of};
 use crate::clock;
 use crate::ids::ClusterId;
 use crate::repo::clusters::Cluster;
-use crate::repo::versions::{Origin, StoredConf};
+use crate::repo::versions::{ConfOrigin, StoredConf};
 use crate::ricci_client::{Ricci, RicciError};
-use crate::watcher::Link;
+use crate::watcher::StreamState;
 
 /// How long a page waits until all members have saved a new version. A version that becomes active later is still
 /// detected.
@@ -61,17 +61,17 @@ pub(super) fn or_edited(message: &Text) -> Text {
 
 /// A configuration as shown and edited on the pages.
 #[derive(Debug, Clone)]
-pub struct Current {
+pub struct CurrentConf {
     pub stored: StoredConf,
     pub loaded: LoadedConf,
 }
 
 /// A change to apply.
-pub struct Change<'a> {
+pub struct ConfChange<'a> {
     pub cluster: &'a Cluster,
     pub user: &'a str,
     /// The requesting user; `None` for a step of a task, whose start is in the audit log.
-    pub who: Option<&'a Who>,
+    pub who: Option<&'a Principal>,
     /// Message for the list of versions.
     pub message: Text,
     /// The version that the user has seen; `None` for the latest.
@@ -80,7 +80,7 @@ pub struct Change<'a> {
 
 /// Result of a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Changed {
+pub struct ChangeOutcome {
     pub version: ConfVersion,
     /// Nodes that could not be written to; only if the cluster is not running.
     pub missed: Vec<NodeName>,
@@ -93,7 +93,7 @@ pub struct Changed {
     pub still_wrong: usize,
 }
 
-impl Changed {
+impl ChangeOutcome {
     /// A version about which there is nothing more to say.
     pub fn only(version: ConfVersion) -> Self {
         Self { version, missed: Vec::new(), warnings: Vec::new(), draft: None, still_wrong: 0 }
@@ -101,20 +101,20 @@ impl Changed {
 }
 
 /// Derives something from the current configuration. Boxed, so that the long functions that take it are compiled once.
-pub(crate) type Derive<'a, T> = Box<dyn FnOnce(&Current) -> Result<T, AppError> + Send + 'a>;
+pub(crate) type ConfDerivation<'a, T> = Box<dyn FnOnce(&CurrentConf) -> Result<T, AppError> + Send + 'a>;
 
-impl Change<'_> {
+impl ConfChange<'_> {
     /// Creates the new text, validates and stores it, and sends it to the cluster. `edit` returns the new text with a
     /// higher version.
     pub async fn carry_out(
         self,
         app: &App,
-        edit: impl FnOnce(&Current) -> Result<String, AppError> + Send,
-    ) -> Result<Changed, AppError> {
+        edit: impl FnOnce(&CurrentConf) -> Result<String, AppError> + Send,
+    ) -> Result<ChangeOutcome, AppError> {
         self.carry_out_boxed(app, Box::new(edit)).await
     }
 
-    async fn carry_out_boxed(self, app: &App, edit: Derive<'_, String>) -> Result<Changed, AppError> {
+    async fn carry_out_boxed(self, app: &App, edit: ConfDerivation<'_, String>) -> Result<ChangeOutcome, AppError> {
         let lock = app.conf_lock.of(self.cluster.id);
         let _one_at_a_time = lock.lock().await;
         let current = app.current_conf(self.cluster).await?;
@@ -146,7 +146,7 @@ impl Change<'_> {
             text,
             author: Some(self.user.to_owned()),
             message: self.message,
-            origin: Origin::Luci,
+            origin: ConfOrigin::Luci,
             at: clock::now_ms(),
             accepted: false,
         };
@@ -175,7 +175,7 @@ impl Change<'_> {
         let missed = handed?;
         let mut warnings = app.new_agent_differences(self.cluster, &current.loaded, &loaded_now).await?;
         warnings.extend(Box::pin(app.missing_programs(self.cluster, &current.loaded, &loaded_now)).await?);
-        Ok(Changed { version: stored.version, missed, warnings, draft: None, still_wrong: wrong_before })
+        Ok(ChangeOutcome { version: stored.version, missed, warnings, draft: None, still_wrong: wrong_before })
     }
 }
 
@@ -210,7 +210,7 @@ impl App {
     }
 
     /// The latest configuration. If the cluster already uses a newer version, luci reads it from a node.
-    pub async fn current_conf(&self, cluster: &Cluster) -> Result<Current, AppError> {
+    pub async fn current_conf(&self, cluster: &Cluster) -> Result<CurrentConf, AppError> {
         let stored = self.repo.newest_conf(cluster.id).await?;
         let in_force = self.watchers.snapshot(cluster.id).and_then(|s| s.live().and_then(|status| status.conf.clone()));
         let stored = match (stored, in_force) {
@@ -229,7 +229,7 @@ impl App {
             })?,
         };
         let loaded = conf::load(&stored.text);
-        Ok(Current { stored, loaded })
+        Ok(CurrentConf { stored, loaded })
     }
 
     async fn read_conf(&self, cluster: ClusterId) -> Result<Option<StoredConf>, AppError> {
@@ -241,7 +241,7 @@ impl App {
                 text: document.text,
                 author: None,
                 message: sentence!("changed outside luci; read from {node}", node = ricci.node()).into(),
-                origin: Origin::Node,
+                origin: ConfOrigin::Node,
                 at: clock::now_ms(),
                 accepted: true,
             };
@@ -276,8 +276,10 @@ impl App {
             }
         }
         let all_answered = silent.is_none();
-        let known_stopped =
-            self.watchers.snapshot(cluster.id).is_some_and(|snapshot| matches!(snapshot.link, Link::NotRunning { .. }));
+        let known_stopped = self
+            .watchers
+            .snapshot(cluster.id)
+            .is_some_and(|snapshot| matches!(snapshot.link, StreamState::NotRunning { .. }));
         // If a node does not respond, the cluster may be running there. Writing files directly would then create two
         // different configurations.
         if not_running.is_empty() || !(all_answered || known_stopped) {
@@ -306,16 +308,17 @@ impl App {
     /// Saves an edited text or an older version as the next version.
     pub async fn put_text(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         base: ConfVersion,
         message: impl Into<Text>,
         text: String,
-    ) -> Result<Changed, AppError> {
+    ) -> Result<ChangeOutcome, AppError> {
         let message: &Text = &message.into();
         check_message(message)?;
         let message = &or_edited(message);
-        let change = Change { cluster, user: &who.name, who: Some(who), message: message.clone(), base: Some(base) };
+        let change =
+            ConfChange { cluster, user: &who.name, who: Some(who), message: message.clone(), base: Some(base) };
         let result = change.carry_out(self, |current| raise_version(&text, current.stored.version)).await;
         self.audit_failure(who, cluster, message, &result).await?;
         result
@@ -324,11 +327,11 @@ impl App {
     /// Restores an older version as a new version.
     pub async fn bring_back(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         base: ConfVersion,
         version: ConfVersion,
-    ) -> Result<Changed, AppError> {
+    ) -> Result<ChangeOutcome, AppError> {
         let old = self.repo.conf(cluster.id, version).await?;
         let old = old.ok_or_else(|| AppError::NoSuch { what: "version", name: version.to_string() })?;
         self.put_text(who, cluster, base, sentence!("version {version} restored", version), old.text).await
@@ -337,10 +340,10 @@ impl App {
     /// Audits why a change failed. Success is audited before the change is applied.
     pub(crate) async fn audit_failure(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         message: &Text,
-        result: &Result<Changed, AppError>,
+        result: &Result<ChangeOutcome, AppError>,
     ) -> Result<(), AppError> {
         let Err(error) = result else { return Ok(()) };
         Ok(self
@@ -384,7 +387,7 @@ fn told(error: RicciError) -> AppError {
 }
 
 /// The text with the edits and the next version number.
-fn edited(current: &Current, edits: &[Edit]) -> Result<String, AppError> {
+fn edited(current: &CurrentConf, edits: &[Edit]) -> Result<String, AppError> {
     let mut document = current.loaded.document.clone();
     edit::apply_all(&mut document, edits).map_err(|(_, error)| refused(error))?;
     if document.print() == current.stored.text {
@@ -443,7 +446,7 @@ pub(super) fn first_version(
         text,
         author: Some(user.to_owned()),
         message: sentence!("cluster created").into(),
-        origin: Origin::Luci,
+        origin: ConfOrigin::Luci,
         at: clock::now_ms(),
         accepted: true,
     })
@@ -470,15 +473,16 @@ impl App {
     /// Saves the changes from a form as one new version. `make` creates the edits from the current configuration.
     pub async fn edit_conf(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         base: ConfVersion,
         message: impl Into<Text>,
-        make: impl FnOnce(&Current) -> Result<Vec<Edit>, AppError> + Send,
-    ) -> Result<Changed, AppError> {
+        make: impl FnOnce(&CurrentConf) -> Result<Vec<Edit>, AppError> + Send,
+    ) -> Result<ChangeOutcome, AppError> {
         let message: &Text = &message.into();
         check_message(message)?;
-        let change = Change { cluster, user: &who.name, who: Some(who), message: message.clone(), base: Some(base) };
+        let change =
+            ConfChange { cluster, user: &who.name, who: Some(who), message: message.clone(), base: Some(base) };
         let result = change.carry_out(self, |current| edited(current, &make(current)?)).await;
         self.audit_failure(who, cluster, message, &result).await?;
         result

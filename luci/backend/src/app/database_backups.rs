@@ -10,7 +10,7 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 
 /// Pages show the times of the browser, and the nodes have their own zone. A guess could restore the wrong hour.
@@ -40,7 +40,7 @@ impl App {
     /// Unless the review has errors, starts the task and also returns its ID.
     pub async fn set_backups(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         service: &ServiceName,
         entries: &BackupEntries,
@@ -53,7 +53,12 @@ impl App {
     }
 
     /// Returns the ID of the task.
-    pub async fn back_up_now(&self, who: &Who, cluster: &Cluster, service: &ServiceName) -> Result<String, AppError> {
+    pub async fn back_up_now(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        service: &ServiceName,
+    ) -> Result<String, AppError> {
         let plan = Box::pin(BackUp::now(&self.reach(cluster), service)).await?;
         self.start(who, cluster, Start::new(plan, "back-up-database", service.as_str(), "")).await
     }
@@ -72,7 +77,7 @@ impl App {
     /// Starts what `review_restore` has planned for these entries. Returns the ID of the task.
     pub async fn start_restore(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         (review, plan): (&Review, Restore),
         entries: &RestoreEntries,

@@ -14,9 +14,9 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::Command;
 
-use super::conf::{CHANGE, Current};
+use super::conf::{CHANGE, CurrentConf};
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::tasks::{StepState, TaskState};
 
@@ -33,14 +33,14 @@ impl From<Invalid> for AppError {
 
 /// Which review the administrator has accepted.
 #[derive(Debug, Clone, Copy)]
-pub enum Accepted<'a> {
+pub enum AcceptedReview<'a> {
     Nothing,
     /// The one with this `digest`.
     Shown(&'a str),
     Any,
 }
 
-impl Accepted<'_> {
+impl AcceptedReview<'_> {
     pub(super) fn covers(self, review: &Review) -> bool {
         !review.has_errors()
             && match self {
@@ -52,7 +52,7 @@ impl Accepted<'_> {
 }
 
 /// The model of a configuration.
-pub fn model(current: &Current) -> Result<&Conf, AppError> {
+pub fn model(current: &CurrentConf) -> Result<&Conf, AppError> {
     let unreadable = || AppError::Findings(current.loaded.findings.clone());
     current.loaded.conf.as_ref().ok_or_else(unreadable)
 }
@@ -107,10 +107,10 @@ impl App {
     /// Checks a new database on its nodes. If the review is accepted, starts the task and also returns its ID.
     pub async fn add_database(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         entries: &NewDatabase,
-        accepted: Accepted<'_>,
+        accepted: AcceptedReview<'_>,
     ) -> Result<(Review, Option<String>), AppError> {
         let (review, database) = Box::pin(AddDatabase::plan(&self.reach(cluster), entries)).await?;
         let Some(database) = database.filter(|_| accepted.covers(&review)) else { return Ok((review, None)) };
@@ -123,10 +123,10 @@ impl App {
     /// typed name of the node, if its data may be set aside.
     pub async fn add_copy(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         (service, node, replace): (&ServiceName, &str, &str),
-        accepted: Accepted<'_>,
+        accepted: AcceptedReview<'_>,
     ) -> Result<(Review, Option<String>), AppError> {
         let (review, copy) = Box::pin(AddCopy::plan(&self.reach(cluster), service, node, replace)).await?;
         let Some(copy) = copy.filter(|_| accepted.covers(&review)) else { return Ok((review, None)) };
@@ -146,7 +146,7 @@ impl App {
     /// Returns the ID of the task.
     pub async fn restart_copies(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         service: &ServiceName,
     ) -> Result<String, AppError> {

@@ -3,12 +3,17 @@
 use shared::sentence;
 
 use super::task_inputs::Input;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 
 impl App {
     /// Starts the task; returns its ID. `confirmed` is the name that the user has typed.
-    pub async fn destroy_cluster(&self, who: &Who, cluster: &Cluster, confirmed: &str) -> Result<String, AppError> {
+    pub async fn destroy_cluster(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        confirmed: &str,
+    ) -> Result<String, AppError> {
         let name = &cluster.name;
         if confirmed != name {
             return Err(AppError::field("name", sentence!("type the name {name} to confirm", name)));

@@ -6,16 +6,16 @@ use shared::conf::edit::{Edit, InstanceSpec, MethodSpec, ResourceSpec, ServiceSp
 use shared::ids::DomainName;
 
 use super::AppError;
-use super::conf::Current;
+use super::conf::CurrentConf;
 
-fn conf(current: &Current) -> Result<&shared::conf::model::Conf, AppError> {
+fn conf(current: &CurrentConf) -> Result<&shared::conf::model::Conf, AppError> {
     let unreadable =
         || AppError::Conflict("cannot parse the configuration; correct it with Edit cluster.conf first".into());
     current.loaded.conf.as_ref().ok_or_else(unreadable)
 }
 
 /// Removes the failover domain from its services, which can then run on any node.
-pub fn domain(current: &Current, name: &DomainName) -> Result<Vec<Edit>, AppError> {
+pub fn domain(current: &CurrentConf, name: &DomainName) -> Result<Vec<Edit>, AppError> {
     let uses = |domain: &Option<DomainName>| {
         domain.as_ref().is_some_and(|used| used.as_str().eq_ignore_ascii_case(name.as_str()))
     };
@@ -32,7 +32,7 @@ pub fn domain(current: &Current, name: &DomainName) -> Result<Vec<Edit>, AppErro
 }
 
 /// Removes the device from fence methods, and deletes methods that become empty.
-pub fn fence_device(current: &Current, name: &str) -> Result<Vec<Edit>, AppError> {
+pub fn fence_device(current: &CurrentConf, name: &str) -> Result<Vec<Edit>, AppError> {
     let document = &current.loaded.document;
     let keep = |device: &InstanceSpec| device.device != name;
     let mut edits = Vec::new();
@@ -71,7 +71,7 @@ fn without(tree: Vec<ResourceSpec>, kind: &str, name: &str) -> Vec<ResourceSpec>
 }
 
 /// Removes the shared resource from its services; its child resources move up.
-pub fn resource(current: &Current, kind: &str, name: &str) -> Result<Vec<Edit>, AppError> {
+pub fn resource(current: &CurrentConf, kind: &str, name: &str) -> Result<Vec<Edit>, AppError> {
     let mut edits = Vec::new();
     for service in &conf(current)?.services {
         let Some(spec) = ServiceSpec::read(&current.loaded.document, &service.name) else { continue };

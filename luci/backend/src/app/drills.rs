@@ -6,7 +6,7 @@ use shared::sentence;
 
 use super::task_inputs::outline;
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::drills::{Drill, DrillReport, DrillResult, DrillTarget};
 use crate::repo::tasks::{Task, TaskState};
@@ -40,7 +40,12 @@ impl App {
     }
 
     /// Starts a drill; returns its ID. While another task has a node down, it is predicted when its turn comes.
-    pub async fn begin_drill(&self, who: &Who, cluster: &Cluster, target: &DrillTarget) -> Result<String, AppError> {
+    pub async fn begin_drill(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        target: &DrillTarget,
+    ) -> Result<String, AppError> {
         let report = match self.plan_drill(cluster, target).await {
             Err(AppError::Conflict(_)) => DrillReport::unpredicted(target.clone()),
             result => result?,
@@ -81,7 +86,7 @@ impl App {
     }
 
     /// Ends a drill at once: luci causes no failure and moves no service any more. The cluster's recovery continues.
-    pub async fn abort_drill(&self, who: &Who, cluster: &Cluster, id: &str) -> Result<(), AppError> {
+    pub async fn abort_drill(&self, who: &Principal, cluster: &Cluster, id: &str) -> Result<(), AppError> {
         let drill = self.drill(cluster, id).await?;
         if drill.ended_at.is_none() {
             self.own_task(id).await?;

@@ -12,7 +12,7 @@ use crate::clock;
 use crate::repo::clusters::ClusterState;
 use crate::repo::nodes::{NewNode, Node};
 use crate::repo::tasks::Task;
-use crate::repo::versions::{Origin, StoredConf};
+use crate::repo::versions::{ConfOrigin, StoredConf};
 use crate::ricci_client::RicciError;
 use crate::tls::spoken_fingerprint;
 
@@ -124,7 +124,7 @@ async fn adopt(app: &App, task: &Task, node: &Node, paired: &[Node]) -> Result<T
         text: document.text,
         author: None,
         message: sentence!("read from {own} when the cluster was added", own).into(),
-        origin: Origin::Node,
+        origin: ConfOrigin::Node,
         at: clock::now_ms(),
         accepted: true,
     };

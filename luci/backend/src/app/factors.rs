@@ -5,8 +5,8 @@ use shared::sentence;
 use totp_rs::{Builder, Secret, Totp};
 
 use super::access::Access;
-use super::users::Listed;
-use super::{App, AppError, Who};
+use super::users::AccountSummary;
+use super::{App, AppError, Principal};
 use crate::ids::UserId;
 use crate::repo::RepoError;
 use crate::repo::users::{Role, User};
@@ -87,7 +87,7 @@ impl App {
 
     /// Starts the setup of a second factor for the user's own account. Requires the password, so that a stolen session
     /// cannot lock the user out.
-    pub async fn begin_factor(&self, who: &Who, password: String) -> Result<Enrolment, AppError> {
+    pub async fn begin_factor(&self, who: &Principal, password: String) -> Result<Enrolment, AppError> {
         let user = self.check_own_password(who, password, "factor-password").await?;
         if self.repo.factor(user.id).await?.is_some() {
             return Err(AppError::Conflict("two-factor authentication is already on".into()));
@@ -101,12 +101,12 @@ impl App {
     }
 
     /// The setup in progress, to show it again after an invalid code.
-    pub fn pending_factor(&self, who: &Who) -> Option<Enrolment> {
+    pub fn pending_factor(&self, who: &Principal) -> Option<Enrolment> {
         Some(Enrolment::new(&who.name, self.pending.secret(who.session()?)?))
     }
 
     /// Completes the setup with the first code; returns the recovery codes, which are shown only once.
-    pub async fn confirm_factor(&self, who: &Who, code: &str) -> Result<Vec<String>, AppError> {
+    pub async fn confirm_factor(&self, who: &Principal, code: &str) -> Result<Vec<String>, AppError> {
         self.slow_codes_down(&who.name)?;
         let Some(secret) = who.session().and_then(|session| self.pending.secret(session)) else {
             return Err(AppError::Conflict("the setup timed out; start over".into()));
@@ -124,7 +124,7 @@ impl App {
     }
 
     /// Turns off the user's own second factor; requires the password and a code.
-    pub async fn remove_own_factor(&self, who: &Who, password: String, code: &str) -> Result<(), AppError> {
+    pub async fn remove_own_factor(&self, who: &Principal, password: String, code: &str) -> Result<(), AppError> {
         let user = self.check_own_password(who, password, "factor-password").await?;
         self.slow_codes_down(&who.name)?;
         if !self.take_code(&user, code, &who.address).await? {
@@ -136,7 +136,7 @@ impl App {
 
     /// Whether this session's account must set up a second factor first. API tokens are exempt, because scripts cannot
     /// use an authenticator.
-    pub async fn lacks_factor(&self, who: &Who) -> Result<bool, RepoError> {
+    pub async fn lacks_factor(&self, who: &Principal) -> Result<bool, RepoError> {
         if who.session().is_none() {
             return Ok(false);
         }
@@ -153,7 +153,7 @@ impl App {
     /// Accounts that must set up a second factor before they can do anything else.
     pub async fn without_demanded_factor(&self) -> Result<Vec<String>, RepoError> {
         let Some(from) = self.repo.factor_demanded_from().await? else { return Ok(Vec::new()) };
-        let lacks = |account: Listed| {
+        let lacks = |account: AccountSummary| {
             let access = Access::new(account.user.everywhere, account.grants, None).with_tags(account.tags);
             (access.highest() >= Some(from) && !account.has_factor).then_some(account.user.name)
         };
@@ -162,7 +162,7 @@ impl App {
 
     /// Requires a second factor for every account with at least this role on any cluster; `None` removes the
     /// requirement.
-    pub async fn demand_factor(&self, who: &Who, from: Option<Role>) -> Result<(), AppError> {
+    pub async fn demand_factor(&self, who: &Principal, from: Option<Role>) -> Result<(), AppError> {
         if from.is_some() && who.access.everywhere() >= from && self.repo.factor(who.id).await?.is_none() {
             return Err(AppError::field(
                 "from",
@@ -177,7 +177,7 @@ impl App {
 
     /// Turns off the second factor of another account and ends its sessions, because a lost device may also have been
     /// logged in.
-    pub async fn remove_factor(&self, who: &Who, name: &str) -> Result<(), AppError> {
+    pub async fn remove_factor(&self, who: &Principal, name: &str) -> Result<(), AppError> {
         let user = self.account(name).await?;
         if user.id == who.id {
             return Err(AppError::Conflict("turn off your own two-factor authentication under Preferences".into()));

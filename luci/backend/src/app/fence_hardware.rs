@@ -12,7 +12,7 @@ use shared::conf::model::Node;
 use shared::ids::NodeName;
 use shared::sentence::Text;
 
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 
 /// The form must also open while a node or its board does not respond.
@@ -45,7 +45,7 @@ impl App {
     }
 
     /// Keeps a secret of a form for ten minutes, because no page may contain it. `None` returns the kept one instead.
-    pub fn keep_form_secret(&self, who: &Who, field: &str, typed: Option<&str>) -> String {
+    pub fn keep_form_secret(&self, who: &Principal, field: &str, typed: Option<&str>) -> String {
         let key = format!("{} {} {field}", who.name, who.csrf());
         let secret = typed.map(str::to_owned).or_else(|| self.pending.secret(&key)).unwrap_or_default();
         self.pending.put_secret(&key, &secret);

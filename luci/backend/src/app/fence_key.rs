@@ -10,7 +10,7 @@ use management::wire::api::{FenceKey, MakeFenceKey, ProblemCode};
 use shared::ids::NodeName;
 use shared::sentence;
 
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::ricci_client::{Ricci, RicciError};
 
@@ -20,7 +20,7 @@ const PORT: &str = "1229";
 
 /// Result of copying the key to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeySent {
+pub struct KeyDelivery {
     pub node: NodeName,
     /// `None` if the key was stored.
     pub problem: Option<String>,
@@ -38,7 +38,12 @@ pub struct HostNeeds<'a> {
 impl App {
     /// Copies the existing key to all nodes. Creates a key if there is none or if `replace` is set. Returns the result
     /// for every node.
-    pub async fn send_fence_key(&self, who: &Who, cluster: &Cluster, replace: bool) -> Result<Vec<KeySent>, AppError> {
+    pub async fn send_fence_key(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        replace: bool,
+    ) -> Result<Vec<KeyDelivery>, AppError> {
         let action = if replace { "replace-fence-key" } else { "send-fence-key" };
         let sent = self.spread_fence_key(cluster, replace).await;
         let told = match &sent {
@@ -51,7 +56,7 @@ impl App {
         sent
     }
 
-    async fn spread_fence_key(&self, cluster: &Cluster, replace: bool) -> Result<Vec<KeySent>, AppError> {
+    async fn spread_fence_key(&self, cluster: &Cluster, replace: bool) -> Result<Vec<KeyDelivery>, AppError> {
         let members = self.members(cluster.id).await?;
         let found = if replace { None } else { self.first_key(cluster, &members).await? };
         let key = match found {
@@ -65,13 +70,13 @@ impl App {
                 Err(error) => Err(error),
             };
             let problem = stored.err().map(|error| shared::chain(&error));
-            sent.push(KeySent { node: node.name, problem });
+            sent.push(KeyDelivery { node: node.name, problem });
         }
         Ok(sent)
     }
 
     /// The key, for the virtual machine host, which luci cannot access.
-    pub async fn fence_key_for_host(&self, who: &Who, cluster: &Cluster) -> Result<Vec<u8>, AppError> {
+    pub async fn fence_key_for_host(&self, who: &Principal, cluster: &Cluster) -> Result<Vec<u8>, AppError> {
         let members = self.members(cluster.id).await?;
         let key = self.first_key(cluster, &members).await?.and_then(|key| STANDARD.decode(key.key_base64).ok());
         let told = if key.is_some() { "copied" } else { "failed: no node has a key" };
@@ -125,7 +130,7 @@ impl App {
 }
 
 /// The nodes without the key.
-pub fn missed(sent: &[KeySent]) -> String {
+pub fn missed(sent: &[KeyDelivery]) -> String {
     let nodes = sent.iter().filter(|one| one.problem.is_some()).map(|one| one.node.as_str());
     nodes.collect::<Vec<_>>().join(", ")
 }

@@ -8,7 +8,7 @@ use shared::status::FenceVerdict;
 
 use super::task_inputs::outline;
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::clock;
 use crate::repo::clusters::Cluster;
 use crate::repo::fence_tests::{ProofCard, ProofVerdict};
@@ -24,7 +24,7 @@ pub fn is_current(card_methods: &str, node: &ConfNode) -> bool {
 
 /// Test status of a fence method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum MethodTestStatus {
     /// The node was fenced and rebooted recently.
     Proven,
     /// The node was fenced and rebooted, but the test has expired.
@@ -39,7 +39,7 @@ pub enum Standing {
     Untried,
 }
 
-impl Standing {
+impl MethodTestStatus {
     pub fn is_proven(self) -> bool {
         self == Self::Proven
     }
@@ -77,7 +77,7 @@ pub struct MethodStanding {
     pub node: NodeName,
     pub method: String,
     pub devices: Vec<String>,
-    pub standing: Standing,
+    pub standing: MethodTestStatus,
     pub at: Option<i64>,
     pub by: Option<String>,
 }
@@ -88,16 +88,16 @@ fn standing(
     card: Option<&ProofCard>,
     current: bool,
     now: i64,
-) -> (Standing, Option<i64>) {
-    let expires = |at: i64| if now - at > PROOF_LIFE_MS { Standing::Expired } else { Standing::Proven };
+) -> (MethodTestStatus, Option<i64>) {
+    let expires = |at: i64| if now - at > PROOF_LIFE_MS { MethodTestStatus::Expired } else { MethodTestStatus::Proven };
     let of_card = card.and_then(|card| {
         let at = card.back_at.or(card.fenced_at).unwrap_or(card.asked_at);
         let standing = match card.verdict {
             ProofVerdict::UnderWay => return None,
-            ProofVerdict::Proven if !current => Standing::Changed,
+            ProofVerdict::Proven if !current => MethodTestStatus::Changed,
             ProofVerdict::Proven => expires(at),
-            ProofVerdict::Disproved => Standing::Disproved,
-            ProofVerdict::Failed => Standing::Failed,
+            ProofVerdict::Disproved => MethodTestStatus::Disproved,
+            ProofVerdict::Failed => MethodTestStatus::Failed,
         };
         Some((standing, at))
     });
@@ -105,9 +105,9 @@ fn standing(
         let at = at?;
         let standing = match verdict {
             FenceVerdict::Untried => return None,
-            FenceVerdict::Failed => Standing::Failed,
-            FenceVerdict::Claimed => Standing::Claimed,
-            FenceVerdict::Disproved => Standing::Disproved,
+            FenceVerdict::Failed => MethodTestStatus::Failed,
+            FenceVerdict::Claimed => MethodTestStatus::Claimed,
+            FenceVerdict::Disproved => MethodTestStatus::Disproved,
             FenceVerdict::Proven => expires(at),
         };
         Some((standing, at))
@@ -115,12 +115,12 @@ fn standing(
     match (of_members, of_card) {
         // The configuration has changed since luci's test: a report of the members about this method name refers to the
         // old method, unless it is newer.
-        (Some((_, at)), Some((Standing::Changed, proven))) if at <= proven + STEP_APART_MS => {
-            (Standing::Changed, Some(proven))
+        (Some((_, at)), Some((MethodTestStatus::Changed, proven))) if at <= proven + STEP_APART_MS => {
+            (MethodTestStatus::Changed, Some(proven))
         }
         (Some((standing, at)), Some((_, other))) if at + STEP_APART_MS >= other => (standing, Some(at)),
         (_, Some((standing, at))) | (Some((standing, at)), None) => (standing, Some(at)),
-        (None, None) => (Standing::Untried, None),
+        (None, None) => (MethodTestStatus::Untried, None),
     }
 }
 
@@ -158,7 +158,7 @@ impl App {
                 if let Some(at) = at
                     && self.is_method_changed(cluster, &digests, (&node.name, method), at).await?
                 {
-                    standing = Standing::Changed;
+                    standing = MethodTestStatus::Changed;
                 }
                 let by = proof.and_then(|proof| proof.by.as_ref()).map(ToString::to_string);
                 standings.push(MethodStanding {
@@ -205,7 +205,7 @@ impl App {
     /// Starts the fencing test of nodes; returns the task ID.
     pub async fn prove_fencing(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         names: &[&str],
         depth: Depth,
@@ -257,7 +257,7 @@ mod tests {
 
     #[test]
     fn fence_proof_is_valid_until_it_expires_or_method_changes() {
-        use Standing::{Changed, Claimed, Disproved, Expired, Proven, Untried};
+        use MethodTestStatus::{Changed, Claimed, Disproved, Expired, Proven, Untried};
         let proven = card(ProofVerdict::Proven, NOW - DAY);
         let old = card(ProofVerdict::Proven, NOW - 91 * DAY);
         let lie = card(ProofVerdict::Disproved, NOW - DAY);

@@ -11,8 +11,8 @@ use shared::conf::model::Conf;
 use shared::ids::{NodeName, Time};
 use shared::risks::{AcceptedRisk, meant};
 
-use super::fence_tests::{MethodStanding, Standing};
-use super::{App, AppError, FieldError, Who};
+use super::fence_tests::{MethodStanding, MethodTestStatus};
+use super::{App, AppError, FieldError, Principal};
 use crate::clock;
 use crate::incidents::Incident;
 use crate::repo::clusters::{Cluster, ClusterState};
@@ -94,7 +94,8 @@ impl App {
     async fn unproven_methods(&self, cluster: &Cluster, conf: &Conf) -> Result<Vec<UnprovenMethod>, AppError> {
         let mut unproven = Vec::new();
         for MethodStanding { node, method, standing, at, .. } in self.method_standings(cluster, None).await? {
-            let mut failed_at = at.filter(|_| matches!(standing, Standing::Failed | Standing::Disproved));
+            let mut failed_at =
+                at.filter(|_| matches!(standing, MethodTestStatus::Failed | MethodTestStatus::Disproved));
             let tests = self.repo.rungs(cluster.id, node.as_str()).await?;
             let failed = tests.iter().filter(|test| test.method == method && test.verdict == RungVerdict::Failed);
             let failed = failed.filter(|test| conf.node(&test.tester.as_str().into()).is_some());
@@ -137,7 +138,7 @@ impl App {
     /// Accepts a risk until a time: the problem then no longer counts.
     pub async fn accept_problem(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         key: &str,
         reason: &str,
@@ -200,7 +201,7 @@ impl App {
     }
 
     /// Withdraws the acceptance of a problem.
-    pub async fn reopen_problem(&self, who: &Who, cluster: &Cluster, key: &str) -> Result<(), AppError> {
+    pub async fn reopen_problem(&self, who: &Principal, cluster: &Cluster, key: &str) -> Result<(), AppError> {
         let keys = self.risks(cluster, key).await?;
         self.audit(who, Some(&cluster.name), "reopen-problem", key, "", "done").await?;
         for key in &keys {

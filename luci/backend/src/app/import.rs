@@ -13,7 +13,7 @@ use super::clusters::NodeEntry;
 use super::memory::tasks::PairSecret;
 use super::secrets::in_edits;
 use super::setup::check_host_name;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::tls::spoken_fingerprint;
 
 /// The cluster manager that an import comes from.
@@ -72,14 +72,14 @@ pub fn passwords(import: &Import) -> Vec<(String, String, String)> {
 
 /// The ricci of an old node.
 #[derive(Debug)]
-pub struct Source {
+pub struct ImportHost {
     pub host: String,
     pub port: u16,
 }
 
 impl App {
     /// The fingerprint that the user must confirm, as `ricci fingerprint` prints it.
-    pub async fn source_fingerprint(&self, source: &Source) -> Result<String, AppError> {
+    pub async fn source_fingerprint(&self, source: &ImportHost) -> Result<String, AppError> {
         check_host_name("host", &source.host).map_err(|error| AppError::Invalid { fields: vec![error] })?;
         let (_, fingerprint) = self.clients.look(&source.host.as_str().into(), &source.host, source.port).await?;
         Ok(spoken_fingerprint(&fingerprint))
@@ -88,13 +88,13 @@ impl App {
     /// Reads the files from a node with a confirmed fingerprint. An unpaired node is paired only for this call.
     pub async fn read_old_files(
         &self,
-        who: &Who,
+        who: &Principal,
         format: Format,
-        source: &Source,
+        source: &ImportHost,
         fingerprint: &str,
         secret: Option<PairSecret>,
     ) -> Result<Files, AppError> {
-        let Source { host, port } = source;
+        let ImportHost { host, port } = source;
         let plain = |text: &str| text.trim().replace(':', "").to_lowercase();
         let fingerprint = plain(fingerprint);
         if fingerprint != plain(&self.source_fingerprint(source).await?) {
@@ -132,7 +132,7 @@ impl App {
     /// Starts creating the cluster; returns the task ID. `ignore_errors` imports the parts that have no errors.
     pub async fn create_from_import(
         &self,
-        who: &Who,
+        who: &Principal,
         name: &str,
         entries: Vec<NodeEntry>,
         (format, import): (Format, &Import),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{App, AppError};
 use crate::clock;
-use crate::incidents::{BATCH, Found, Incident, Progress, Timing};
+use crate::incidents::{BATCH, Incident, Progress, ScanResult, Timing};
 use crate::repo::clusters::Cluster;
 use crate::repo::events::Event;
 use crate::repo::incidents::{IncidentChanges, StoredIncident};
@@ -78,7 +78,12 @@ impl App {
         Ok(())
     }
 
-    async fn store_found(&self, cluster: &Cluster, found: Found, progress: Option<&Progress>) -> Result<(), AppError> {
+    async fn store_found(
+        &self,
+        cluster: &Cluster,
+        found: ScanResult,
+        progress: Option<&Progress>,
+    ) -> Result<(), AppError> {
         let rows =
             found.settled.iter().map(|one| row(one, true)).chain(found.provisional.iter().map(|one| row(one, false)));
         let mut put = rows.collect::<Result<Vec<_>, _>>()?;

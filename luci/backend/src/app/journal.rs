@@ -12,8 +12,8 @@ use shared::ids::{ConfVersion, NodeName, RequestId, Time};
 use shared::sentence::Text;
 use shared::status::Command;
 
-use super::conf::Change;
-use super::reach::Reach;
+use super::conf::ConfChange;
+use super::reach::ClusterClient;
 use super::task_inputs::{WHOLE_CLUSTER, input};
 use super::{App, AppError, enrolment};
 use crate::clock;
@@ -25,7 +25,7 @@ use crate::repo::tasks::{Task, TaskState};
 pub(crate) struct Journal<'a> {
     app: &'a App,
     task: Task,
-    pub(crate) nodes: Reach<'a>,
+    pub(crate) nodes: ClusterClient<'a>,
 }
 
 fn to_value(value: &impl Serialize) -> Result<Value> {
@@ -43,7 +43,7 @@ impl<'a> Journal<'a> {
             None => None,
         };
         let input = input(&task)?;
-        let nodes = Reach { app, cluster, rows: input.rows() };
+        let nodes = ClusterClient { app, cluster, rows: input.rows() };
         let plan = input.plan(&nodes.known().await?);
         Ok((Self { app, task, nodes }, plan))
     }
@@ -193,8 +193,13 @@ impl procedures::Task for Journal<'_> {
 
     fn save<'a>(&'a self, message: Text, edit: EditConf<'a>) -> BoxFuture<'a, Result<ConfVersion>> {
         Box::pin(async move {
-            let change =
-                Change { cluster: self.nodes.managed()?, user: &self.task.user_name, who: None, message, base: None };
+            let change = ConfChange {
+                cluster: self.nodes.managed()?,
+                user: &self.task.user_name,
+                who: None,
+                message,
+                base: None,
+            };
             Ok(change.carry_out(self.app, |current| Ok(edit(&current.stored.text)?)).await?.version)
         })
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use management::setup::storage::NodeFacts;
 use tokio::sync::mpsc;
 
-use super::memory::storage::Known;
+use super::memory::storage::CachedStorage;
 use super::{App, AppError};
 use crate::repo::clusters::Cluster;
 
@@ -19,7 +19,7 @@ const SLOW: Duration = Duration::from_secs(10);
 
 /// A node on the page.
 #[derive(Debug, Clone)]
-pub struct SeenNode {
+pub struct StorageNode {
     pub facts: NodeFacts,
     /// The node has not responded to the latest query yet.
     pub is_awaited: bool,
@@ -53,7 +53,8 @@ impl App {
             let (app, done, id, cluster) = (self.clone(), done.clone(), node.id, cluster.id);
             self.background.spawn("storage", async move {
                 let facts = app.storage_of(node).await;
-                let known = Known { storage: Some(facts.storage), reported: Some(Instant::now()), overdue: None };
+                let known =
+                    CachedStorage { storage: Some(facts.storage), reported: Some(Instant::now()), overdue: None };
                 app.known_storage.change(id, |present| *present = known);
                 if done.is_closed() {
                     app.watchers.touch(Some(cluster));
@@ -64,12 +65,12 @@ impl App {
     }
 
     /// Returns the cached reports without querying any node.
-    pub async fn seen_storage(&self, cluster: &Cluster) -> Result<Vec<SeenNode>, AppError> {
+    pub async fn seen_storage(&self, cluster: &Cluster) -> Result<Vec<StorageNode>, AppError> {
         let seen = self.repo.nodes_of(cluster.id).await?.into_iter().map(|node| {
             let known = self.known_storage.change(node.id, |known| known.clone());
             let storage = known.storage.unwrap_or_else(|| Err("no response yet".into()));
             let is_awaited = known.overdue.is_some_and(|at| at <= Instant::now());
-            SeenNode { facts: NodeFacts { name: node.name, storage }, is_awaited }
+            StorageNode { facts: NodeFacts { name: node.name, storage }, is_awaited }
         });
         Ok(seen.collect())
     }

@@ -10,16 +10,16 @@ use std::time::Duration;
 use argon2::password_hash::PasswordHasher;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::{Algorithm, Argon2, Block, Params, Version};
-use pam::{PasswordChecks, Verdict};
+use pam::{PasswordChecks, PasswordResult};
 use shared::sentence;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::access::Proof;
 use super::memory::logins::{Attempts, PamLogin};
-use super::{App, AppError, Who};
-use crate::repo::sessions::Origin;
-use crate::repo::users::{LoginBy, User};
+use super::{App, AppError, Principal};
+use crate::repo::sessions::SessionOrigin;
+use crate::repo::users::{LoginMethod, User};
 use crate::repo::{Repo, RepoError};
 use crate::tokens;
 
@@ -30,14 +30,14 @@ const PASSWORD_MAX: usize = 1024;
 
 /// Hashes one password at a time on a dedicated thread, because the allocator retains 19 MiB for every thread that has
 /// computed a hash.
-static HASHER: LazyLock<Sender<Hashing>> = LazyLock::new(|| {
-    let (sender, hashings) = mpsc::channel::<Hashing>();
+static HASHER: LazyLock<Sender<HashJob>> = LazyLock::new(|| {
+    let (sender, hashings) = mpsc::channel::<HashJob>();
     // A panic fails one login but does not kill the thread.
     std::thread::spawn(move || hashings.into_iter().for_each(|hashing| drop(catch_unwind(AssertUnwindSafe(hashing)))));
     sender
 });
 /// A hashing job.
-type Hashing = Box<dyn FnOnce() + Send>;
+type HashJob = Box<dyn FnOnce() + Send>;
 /// Held while hashing.
 static HASHES: Semaphore = Semaphore::const_new(1);
 /// Maximum time that a password waits for its turn.
@@ -62,7 +62,7 @@ pub enum Login {
 #[derive(Debug)]
 pub struct NewSession {
     pub token: String,
-    pub who: Who,
+    pub who: Principal,
 }
 
 /// Hashes a password on a separate thread.
@@ -103,7 +103,7 @@ async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> 
     let place = tokio::time::timeout(HASH_WAIT, HASHES.acquire()).await.map_err(|_| busy())?;
     let place = place.map_err(|_| busy())?;
     let (sender, answer) = oneshot::channel();
-    let hashing: Hashing = Box::new(move || {
+    let hashing: HashJob = Box::new(move || {
         let result = work();
         // Released only now, so that a disconnected client does not free its slot early.
         drop(place);
@@ -149,7 +149,7 @@ pub async fn setup_token(repo: &Repo) -> Result<Option<String>, RepoError> {
 
 impl App {
     /// Logs in. The error does not reveal whether the name or the password was wrong.
-    pub async fn login(&self, name: &str, password: String, from: Origin<'_>) -> Result<Login, AppError> {
+    pub async fn login(&self, name: &str, password: String, from: SessionOrigin<'_>) -> Result<Login, AppError> {
         let address = from.address;
         let too_many = || AppError::TooMany("too many attempts; wait a minute and try again".into());
         if !self.logins.allows_address(address) {
@@ -172,7 +172,7 @@ impl App {
             tracing::warn!(name, address, "login refused");
             return Err(AppError::field("password", "wrong user name or password"));
         };
-        if user.login == LoginBy::Password && is_outdated(&user.password_hash) {
+        if user.login == LoginMethod::Password && is_outdated(&user.password_hash) {
             self.repo.rehash_password(user.id, &hash_password(password).await?).await?;
             tracing::info!(name, "password hash upgraded");
         }
@@ -183,7 +183,12 @@ impl App {
     }
 
     /// Completes a login with an authenticator code or a recovery code.
-    pub async fn login_with_code(&self, token: &str, code: &str, from: Origin<'_>) -> Result<NewSession, AppError> {
+    pub async fn login_with_code(
+        &self,
+        token: &str,
+        code: &str,
+        from: SessionOrigin<'_>,
+    ) -> Result<NewSession, AppError> {
         let over = || AppError::Conflict("login timed out or too many invalid codes; log in again".into());
         let half = self.pending.take_try(token).filter(|half| half.browser == from.browser).ok_or_else(over)?;
         let user = self.repo.user(half.user).await?.ok_or_else(over)?;
@@ -214,7 +219,7 @@ impl App {
             return Ok(false);
         }
         match user {
-            Some(user) if user.login == LoginBy::Pam => self.ask_pam(&user.name, password).await,
+            Some(user) if user.login == LoginMethod::Pam => self.ask_pam(&user.name, password).await,
             Some(user) => is_password(password, user.password_hash.clone()).await,
             None => is_password(password, NOBODY.to_owned()).await,
         }
@@ -226,9 +231,9 @@ impl App {
             return Ok(false);
         };
         match pam.checks.check(&pam.service, name, password).await {
-            Verdict::Right => Ok(true),
-            Verdict::Wrong | Verdict::NoUser => Ok(false),
-            Verdict::Unknown(why) => {
+            PasswordResult::Right => Ok(true),
+            PasswordResult::Wrong | PasswordResult::NoUser => Ok(false),
+            PasswordResult::Unknown(why) => {
                 tracing::error!(name, service = pam.service, why, "PAM cannot say whether a password is right");
                 Err(AppError::Unreachable("cannot verify the system password; try again or check luci's log".into()))
             }
@@ -236,7 +241,7 @@ impl App {
     }
 
     /// Counts a login attempt.
-    pub(super) fn slow_down(&self, who: &Who) -> Result<(), AppError> {
+    pub(super) fn slow_down(&self, who: &Principal) -> Result<(), AppError> {
         let (Proof::Session { token_hash, .. } | Proof::Token { token_hash, .. }) = &who.proof;
         if self.logins.allows(&Attempts::LoggedIn { token_hash }) {
             return Ok(());
@@ -255,7 +260,12 @@ impl App {
 
     /// Verifies the user's password again before sensitive actions, so that a stolen session is not sufficient; `field`
     /// is the form field for errors.
-    pub(super) async fn check_own_password(&self, who: &Who, password: String, field: &str) -> Result<User, AppError> {
+    pub(super) async fn check_own_password(
+        &self,
+        who: &Principal,
+        password: String,
+        field: &str,
+    ) -> Result<User, AppError> {
         self.slow_down(who)?;
         let user = self.own_account(who).await?;
         if !self.is_right(Some(&user), password).await? {
@@ -270,7 +280,7 @@ impl App {
         token: &str,
         name: &str,
         password: String,
-        from: Origin<'_>,
+        from: SessionOrigin<'_>,
     ) -> Result<NewSession, AppError> {
         check_user_name(name)?;
         check_password(&password)?;
@@ -291,7 +301,7 @@ impl App {
         Ok(session)
     }
 
-    async fn open_session(&self, user: User, from: Origin<'_>) -> Result<NewSession, AppError> {
+    async fn open_session(&self, user: User, from: SessionOrigin<'_>) -> Result<NewSession, AppError> {
         let (token, csrf) = (tokens::random(), tokens::random());
         let session = tokens::hash(&token);
         self.repo.open_session(&session, user.id, &csrf, from).await?;
@@ -303,7 +313,7 @@ impl App {
     }
 
     /// Ends the current session.
-    pub async fn logout(&self, who: &Who) -> Result<(), AppError> {
+    pub async fn logout(&self, who: &Principal) -> Result<(), AppError> {
         match who.session() {
             Some(session) => {
                 self.repo.close_session(session).await?;
@@ -315,9 +325,9 @@ impl App {
     }
 
     /// Changes the user's own password.
-    pub async fn change_password(&self, who: &Who, old: String, new: String) -> Result<(), AppError> {
+    pub async fn change_password(&self, who: &Principal, old: String, new: String) -> Result<(), AppError> {
         check_password(&new)?;
-        if self.own_account(who).await?.login == LoginBy::Pam {
+        if self.own_account(who).await?.login == LoginMethod::Pam {
             let text = "this account uses the system password; change it with passwd on the luci host";
             return Err(AppError::field("password", text));
         }

@@ -6,7 +6,7 @@ use shared::sentence::Text;
 
 use super::reach::view;
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::tasks::{Task, TaskKind};
 use crate::watcher::Snapshot;
@@ -38,7 +38,7 @@ impl App {
     /// Returns the task ID.
     pub async fn begin_maintenance(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         wish: &Maintenance,
     ) -> Result<String, AppError> {

@@ -3,7 +3,7 @@
 use procedures::pairings::{self, Pairings, RevocationResult};
 use shared::sentence;
 
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 
 impl App {
@@ -13,7 +13,7 @@ impl App {
 
     pub async fn revoke_manager(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         fingerprint: &str,
     ) -> Result<RevocationResult, AppError> {

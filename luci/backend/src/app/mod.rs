@@ -71,7 +71,7 @@ use self::memory::locks::{ConfLocks, OwnLeases};
 use self::memory::logins::{LoginLimits, PamLogin};
 use self::memory::storage::KnownStorage;
 use self::memory::survival::SurvivalCache;
-use self::memory::tasks::{Secrets, Woken};
+use self::memory::tasks::{RunQueue, Secrets};
 use crate::ids::ClusterId;
 use crate::proxies::Proxies;
 use crate::repo::audit::NewAudit;
@@ -82,7 +82,7 @@ use crate::ricci_client::RicciClients;
 use crate::spawn::Background;
 use crate::watcher::Watchers;
 
-pub use access::Who;
+pub use access::Principal;
 pub use error::{AppError, errors_of};
 pub use procedures::entries::FieldError;
 
@@ -111,7 +111,7 @@ pub struct App {
     pub proxies: Proxies,
     pub(crate) secrets: Secrets,
     /// Wakes `tasks`.
-    pub(crate) woken: Woken,
+    pub(crate) woken: RunQueue,
     pub(crate) leases: Arc<OwnLeases>,
     /// Held from the search for a duplicate until the new task is stored.
     pub(crate) starting: Arc<tokio::sync::Mutex<()>>,
@@ -152,7 +152,7 @@ impl App {
             check_hour: CHECK_HOUR,
             certificate: None,
             secrets: Secrets::default(),
-            woken: Woken::default(),
+            woken: RunQueue::default(),
             leases: Arc::default(),
             starting: Arc::default(),
             logins: Arc::new(LoginLimits::new()),
@@ -171,7 +171,7 @@ impl App {
     /// Writes the audit log; an operation fails if its entry cannot be written.
     pub(crate) async fn audit(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: Option<&str>,
         action: &str,
         object: &str,

@@ -3,14 +3,14 @@
 use procedures::network_work::NetworkWork;
 
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 
 impl App {
     /// `times`: the longest interruption and the duration of the work, as typed; `None` ends it. Returns the task ID.
     pub async fn set_network_work(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         times: Option<(&str, &str)>,
     ) -> Result<String, AppError> {

@@ -15,7 +15,7 @@ use super::clusters::NodeEntry;
 use super::memory::tasks::PairSecret;
 use super::setup::check_host_name;
 use super::task_inputs::Input;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::nodes::{NewNode, Node};
 
@@ -87,7 +87,13 @@ impl App {
     }
 
     /// Sends an action to a node; the result appears in the node's state.
-    pub async fn order_node(&self, who: &Who, cluster: &Cluster, name: &str, order: NodeOrder) -> Result<(), AppError> {
+    pub async fn order_node(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        name: &str,
+        order: NodeOrder,
+    ) -> Result<(), AppError> {
         let node = self.node(cluster, name).await?;
         let ricci = self.clients.paired(&node)?;
         if order != NodeOrder::Join {
@@ -128,7 +134,7 @@ impl App {
     /// also pairs all unpaired nodes.
     pub async fn pair_node(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         (name, host, port): (&str, &str, u16),
         secret: Option<PairSecret>,
@@ -155,7 +161,7 @@ impl App {
     }
 
     /// Starts adding a node to a cluster; returns the task ID.
-    pub async fn add_node(&self, who: &Who, cluster: &Cluster, entry: NodeEntry) -> Result<String, AppError> {
+    pub async fn add_node(&self, who: &Principal, cluster: &Cluster, entry: NodeEntry) -> Result<String, AppError> {
         let NodeEntry { node, secret } = entry;
         let wrong: Vec<_> = [
             check_host_name("node-0-name", node.name.as_str()).err(),
@@ -208,7 +214,7 @@ impl App {
     }
 
     /// Starts removing a node from its cluster permanently; returns the task ID.
-    pub async fn delete_node(&self, who: &Who, cluster: &Cluster, name: &str) -> Result<String, AppError> {
+    pub async fn delete_node(&self, who: &Principal, cluster: &Cluster, name: &str) -> Result<String, AppError> {
         let node = self.node(cluster, name).await?;
         self.check_deletable(cluster, name).await?;
         let out_of_reach = self.is_out_of_reach(cluster, &node);

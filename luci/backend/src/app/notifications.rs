@@ -7,11 +7,11 @@ use lettre::message::Mailbox;
 use reqwest::Url;
 use shared::sentence;
 
-use super::{App, AppError, FieldError, Who};
+use super::{App, AppError, FieldError, Principal};
 use crate::clock;
 use crate::ids::{ChannelId, NoticeId};
 use crate::incidents::Incident;
-use crate::notify::{Subject, severity};
+use crate::notify::{ClusterLink, severity};
 use crate::repo::clusters::Cluster;
 use crate::repo::notifications::{
     Channel, Mail, NewNotice, NoticeKind, PlannedWork, Security, Severity, Target, Webhook,
@@ -98,10 +98,16 @@ fn keep_secrets(new: &mut Target, old: Target) {
 }
 
 /// Notifications already queued: channel, incident, kind.
-type Written = BTreeSet<(ChannelId, i64, NoticeKind)>;
+type QueuedNotices = BTreeSet<(ChannelId, i64, NoticeKind)>;
 
 /// Whether an incident causes a message on this channel now.
-fn is_due(channel: &Channel, incident: &Incident, written: &Written, work: Option<&PlannedWork>, now: i64) -> bool {
+fn is_due(
+    channel: &Channel,
+    incident: &Incident,
+    written: &QueuedNotices,
+    work: Option<&PlannedWork>,
+    now: i64,
+) -> bool {
     let has = |kind| written.contains(&(channel.id, incident.id(), kind));
     let is_planned = |at: i64| work.is_some_and(|work| (work.from_at..=work.until_at).contains(&at));
     if !channel.takes(severity(incident)) {
@@ -135,7 +141,7 @@ impl App {
     /// Adds a channel, or replaces the one with this ID. Empty secret fields keep their stored values.
     pub async fn set_channel(
         &self,
-        who: &Who,
+        who: &Principal,
         id: Option<ChannelId>,
         mut new: NewChannel,
     ) -> Result<ChannelId, AppError> {
@@ -161,7 +167,7 @@ impl App {
         Ok(stored)
     }
 
-    pub async fn remove_channel(&self, who: &Who, id: ChannelId) -> Result<String, AppError> {
+    pub async fn remove_channel(&self, who: &Principal, id: ChannelId) -> Result<String, AppError> {
         let channel = self.channel(id).await?;
         self.repo.remove_channel(id).await?;
         self.audit(who, None, "remove-notifications", &channel.name, "", "done").await?;
@@ -170,7 +176,7 @@ impl App {
     }
 
     /// Queues a test message; its result appears with the other messages.
-    pub async fn test_channel(&self, who: &Who, id: ChannelId) -> Result<(), AppError> {
+    pub async fn test_channel(&self, who: &Principal, id: ChannelId) -> Result<(), AppError> {
         let channel = self.channel(id).await?;
         self.audit(who, None, "test-notifications", &channel.name, "", "requested").await?;
         let notice = NewNotice {
@@ -193,7 +199,7 @@ impl App {
     }
 
     /// Retries a message whose delivery was abandoned.
-    pub async fn resend_notice(&self, who: &Who, id: NoticeId) -> Result<(), AppError> {
+    pub async fn resend_notice(&self, who: &Principal, id: NoticeId) -> Result<(), AppError> {
         if !self.repo.resend_notice(id).await? {
             return Err(AppError::Conflict("this message was already sent, or is being sent".into()));
         }
@@ -204,7 +210,7 @@ impl App {
     }
 
     /// Starts planned work on a cluster; 0 hours ends it.
-    pub async fn set_planned_work(&self, who: &Who, cluster: &Cluster, hours: i64) -> Result<(), AppError> {
+    pub async fn set_planned_work(&self, who: &Principal, cluster: &Cluster, hours: i64) -> Result<(), AppError> {
         if !(0..=WORK_HOURS_MAX).contains(&hours) {
             return Err(AppError::field(
                 "hours",
@@ -238,14 +244,14 @@ impl App {
         // A failing client check is a problem, which has its own messages.
         incidents.retain(|incident| !incident.is_only_of_clients());
         let Some(first) = incidents.iter().map(Incident::id).min() else { return Ok(None) };
-        let written: Written = self.repo.noticed(&cluster.name, first).await?.into_iter().collect();
+        let written: QueuedNotices = self.repo.noticed(&cluster.name, first).await?.into_iter().collect();
         let work = self.repo.planned_work(cluster.id).await?;
         for incident in &incidents {
             let due = channels.iter().filter(|channel| is_due(channel, incident, &written, work.as_ref(), now));
             let due: Vec<ChannelId> = due.map(|channel| channel.id).collect();
             if !due.is_empty() {
                 let problems = snapshot.health().problems;
-                let subject = Subject { cluster: &cluster.name, console: &self.console };
+                let subject = ClusterLink { cluster: &cluster.name, console: &self.console };
                 self.write_notice(&due, &subject.of_incident(incident, status, &problems, now)).await?;
             }
         }
@@ -327,7 +333,7 @@ mod tests {
         assert!(due(&over, &[], 13 * MINUTE) && due(&over, &[Begun], 13 * MINUTE));
         assert!(!due(&over, &[Over], 13 * MINUTE) && !due(&over, &[Begun, Over], 13 * MINUTE));
         assert!(!due(&over, &[], 12 * MINUTE + NEWS_MS), "no news");
-        let written = Written::new();
+        let written = QueuedNotices::new();
         assert!(!is_due(&channel(Severity::Error, 13 * MINUTE), &over, &written, None, 14 * MINUTE), "a new channel");
     }
 
@@ -335,12 +341,12 @@ mod tests {
     fn planned_work_causes_no_message_unless_something_is_down_after_it() {
         let ops = channel(Severity::Warning, 0);
         let work = PlannedWork { from_at: 9 * MINUTE, until_at: 20 * MINUTE, user_name: "anna".into() };
-        let due = |incident: &Incident, written: &Written, now| is_due(&ops, incident, written, Some(&work), now);
-        let none = Written::new();
+        let due = |incident: &Incident, written: &QueuedNotices, now| is_due(&ops, incident, written, Some(&work), now);
+        let none = QueuedNotices::new();
         assert!(!due(&incident(None), &none, 15 * MINUTE) && !due(&incident(Some(12 * MINUTE)), &none, 21 * MINUTE));
         assert!(due(&incident(None), &none, 21 * MINUTE));
         // A channel that was notified of an outage is also notified of its end.
-        let told = Written::from([(ChannelId(1), 7, NoticeKind::Begun)]);
+        let told = QueuedNotices::from([(ChannelId(1), 7, NoticeKind::Begun)]);
         assert!(due(&incident(Some(12 * MINUTE)), &told, 13 * MINUTE));
     }
 

@@ -9,13 +9,18 @@ use shared::text::ServiceState;
 use shared::why::{Assumption, Prediction};
 
 use super::access::check_role;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::users::Role;
 
 impl App {
     /// Fails unless the user can operate the service.
-    pub async fn check_service(&self, who: &Who, cluster: &Cluster, service: &ServiceName) -> Result<(), AppError> {
+    pub async fn check_service(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        service: &ServiceName,
+    ) -> Result<(), AppError> {
         let Some(tags) = who.access.operator_tags(cluster.id) else {
             return check_role(who.access.on(cluster.id), Role::Operator);
         };
@@ -27,7 +32,7 @@ impl App {
     }
 
     /// Fails unless the user can send the request. `App::request` calls it for every request.
-    pub async fn check_request(&self, who: &Who, cluster: &Cluster, command: &Command) -> Result<(), AppError> {
+    pub async fn check_request(&self, who: &Principal, cluster: &Cluster, command: &Command) -> Result<(), AppError> {
         if matches!(command, Command::AcceptLoss { .. } | Command::StartEmpty { .. } | Command::DiscardData { .. }) {
             return check_role(who.access.on(cluster.id), Role::Administrator);
         }

@@ -11,18 +11,18 @@ use shared::sentence;
 use shared::why::{Assumption, Explanation, Prediction};
 
 use super::conf::refused;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::clock;
 use crate::repo::clusters::Cluster;
 use crate::ricci_client::{Ricci, RicciError};
-use crate::watcher::Link;
+use crate::watcher::StreamState;
 
 /// Deadline: long enough for one member that hangs and one that responds.
 const DEADLINE: Duration = Duration::from_secs(8);
 
 /// A member's response, with its timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Told<T> {
+pub struct MemberResponse<T> {
     pub by: NodeName,
     pub at: i64,
     pub what: T,
@@ -30,7 +30,11 @@ pub struct Told<T> {
 
 impl App {
     /// Explains the state of a service.
-    pub async fn explain(&self, cluster: &Cluster, service: &ServiceName) -> Result<Told<Explanation>, AppError> {
+    pub async fn explain(
+        &self,
+        cluster: &Cluster,
+        service: &ServiceName,
+    ) -> Result<MemberResponse<Explanation>, AppError> {
         match self
             .ask_members(cluster, |ricci| async move { ricci.call(calls::WHY.of(service.as_str()), &()).await })
             .await
@@ -49,7 +53,7 @@ impl App {
         cluster: &Cluster,
         node: &NodeName,
         services: &[ServiceName],
-    ) -> Result<Told<Vec<Explanation>>, AppError> {
+    ) -> Result<MemberResponse<Vec<Explanation>>, AppError> {
         self.ask_members(cluster, |ricci| async move {
             let mut unknown = match ricci.call(calls::NODE_WHY.of(node.as_str()), &()).await {
                 Err(error) if is_unknown(&error) => error,
@@ -70,12 +74,16 @@ impl App {
     }
 
     /// Predicts the result of an assumption, if all agents and fence devices succeed.
-    pub async fn predict(&self, cluster: &Cluster, assumption: &Assumption) -> Result<Told<Prediction>, AppError> {
+    pub async fn predict(
+        &self,
+        cluster: &Cluster,
+        assumption: &Assumption,
+    ) -> Result<MemberResponse<Prediction>, AppError> {
         self.ask_members(cluster, |ricci| async move { ricci.call(calls::PREDICT, assumption).await }).await
     }
 
     /// Predicts the moves of a rebalance.
-    pub async fn predict_rebalance(&self, cluster: &Cluster) -> Result<Told<Prediction>, AppError> {
+    pub async fn predict_rebalance(&self, cluster: &Cluster) -> Result<MemberResponse<Prediction>, AppError> {
         let is_unreadable = |error: &RicciError| {
             error.problem().is_some_and(|it| it.code == management::wire::api::ProblemCode::BadRequest)
         };
@@ -88,7 +96,11 @@ impl App {
     }
 
     /// Predicts the result of applying the user's draft now.
-    pub async fn predict_draft(&self, who: &Who, cluster: &Cluster) -> Result<Told<Prediction>, AppError> {
+    pub async fn predict_draft(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+    ) -> Result<MemberResponse<Prediction>, AppError> {
         self.open_draft(who, cluster).await?;
         self.predict_edits(who, cluster, &[]).await
     }
@@ -96,10 +108,10 @@ impl App {
     /// Predicts the result of applying these edits now, together with the user's draft.
     pub async fn predict_edits(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         edits: &[Edit],
-    ) -> Result<Told<Prediction>, AppError> {
+    ) -> Result<MemberResponse<Prediction>, AppError> {
         let unresolved = || {
             AppError::Conflict(sentence!("Your draft conflicts with a later version; update the draft first").into())
         };
@@ -110,7 +122,7 @@ impl App {
 
     /// The resources that would stop and start if the user's draft were applied; `None` if the draft or the latest
     /// version cannot be parsed, or if they conflict.
-    pub async fn draft_delta(&self, who: &Who, cluster: &Cluster) -> Result<Option<Delta>, AppError> {
+    pub async fn draft_delta(&self, who: &Principal, cluster: &Cluster) -> Result<Option<Delta>, AppError> {
         let next = self.next_conf(who, cluster).await?.and_then(|text| conf::load_view(&text));
         let now = self.current_conf(cluster).await?.loaded.conf;
         Ok(now.zip(next).map(|(now, next)| Delta::between(&now, &next)))
@@ -121,7 +133,7 @@ impl App {
         &self,
         cluster: &Cluster,
         ask: impl Fn(Ricci) -> W,
-    ) -> Result<Told<T>, AppError> {
+    ) -> Result<MemberResponse<T>, AppError> {
         self.ask_within(cluster, DEADLINE, ask).await
     }
 
@@ -131,9 +143,9 @@ impl App {
         cluster: &Cluster,
         deadline: Duration,
         ask: impl Fn(Ricci) -> W,
-    ) -> Result<Told<T>, AppError> {
+    ) -> Result<MemberResponse<T>, AppError> {
         let snapshot = self.watchers.snapshot(cluster.id);
-        if snapshot.is_some_and(|snapshot| matches!(snapshot.link, Link::NotRunning { .. })) {
+        if snapshot.is_some_and(|snapshot| matches!(snapshot.link, StreamState::NotRunning { .. })) {
             let text = sentence!("{cluster} is not running on any node; join the nodes first", cluster = cluster.name);
             return Err(AppError::Unreachable(text.into()));
         }
@@ -142,7 +154,7 @@ impl App {
             for ricci in self.members(cluster.id).await? {
                 let by = ricci.node().clone();
                 match ask(ricci).await {
-                    Ok(what) => return Ok(Some(Told { by, at: clock::now_ms(), what })),
+                    Ok(what) => return Ok(Some(MemberResponse { by, at: clock::now_ms(), what })),
                     // A member that is still joining has less information than the next one.
                     Err(error) if error.is_about_the_node() || is_unknown(&error) => last = Some(error.into()),
                     Err(error) => return Err(error.into()),

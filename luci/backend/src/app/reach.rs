@@ -17,13 +17,13 @@ use crate::repo::RepoError;
 use crate::repo::clusters::Cluster;
 use crate::repo::events::EventFilter;
 use crate::repo::nodes::Node;
-use crate::watcher::{Link, Snapshot};
+use crate::watcher::{Snapshot, StreamState};
 
 /// More than the events of the largest recovery.
 const EVENTS_MAX: i64 = 10_000;
 
 /// The nodes of one cluster.
-pub struct Reach<'a> {
+pub struct ClusterClient<'a> {
     pub(super) app: &'a App,
     /// `None` until a task has added the cluster.
     pub(super) cluster: Option<Cluster>,
@@ -32,8 +32,8 @@ pub struct Reach<'a> {
 }
 
 impl App {
-    pub fn reach(&self, cluster: &Cluster) -> Reach<'_> {
-        Reach { app: self, cluster: Some(cluster.clone()), rows: Vec::new() }
+    pub fn reach(&self, cluster: &Cluster) -> ClusterClient<'_> {
+        ClusterClient { app: self, cluster: Some(cluster.clone()), rows: Vec::new() }
     }
 }
 
@@ -78,13 +78,13 @@ impl From<RepoError> for Failure {
 pub fn view(snapshot: &Snapshot) -> View {
     View {
         status: snapshot.live().and(snapshot.status.clone()),
-        is_stopped: matches!(snapshot.link, Link::NotRunning { .. }),
+        is_stopped: matches!(snapshot.link, StreamState::NotRunning { .. }),
         problems: snapshot.health_without_work().problems,
         revision: snapshot.revision,
     }
 }
 
-impl Reach<'_> {
+impl ClusterClient<'_> {
     pub(super) fn managed(&self) -> Result<&Cluster> {
         self.cluster.as_ref().ok_or_else(|| Failure::refused("luci no longer manages this cluster"))
     }
@@ -109,7 +109,7 @@ impl Reach<'_> {
     }
 }
 
-impl procedures::Cluster for Reach<'_> {
+impl procedures::Cluster for ClusterClient<'_> {
     fn nodes(&self) -> BoxFuture<'_, Result<Vec<NodeName>>> {
         Box::pin(async { Ok(self.known().await?.into_iter().map(|node| node.name).collect()) })
     }

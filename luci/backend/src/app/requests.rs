@@ -9,14 +9,14 @@ use shared::sentence::Text;
 use shared::status::{Command, Failure, Outcome, Refusal, Request};
 use tokio::sync::oneshot;
 
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::clock;
 use crate::ids::ClusterId;
 use crate::repo::audit::NewAudit;
 use crate::repo::clusters::Cluster;
 use crate::repo::requests::{RequestState, StoredRequest};
 use crate::ricci_client::{Ricci, RicciError};
-use crate::watcher::Link;
+use crate::watcher::StreamState;
 
 /// How long a page waits for a request to be accepted or rejected; later results appear through live updates.
 const ANSWER_WAIT: Duration = Duration::from_millis(1500);
@@ -69,7 +69,12 @@ fn failure_in(text: &str) -> Option<Failure> {
 
 impl App {
     /// Sends a request to the cluster. Returns the stored request, which is updated until it finishes.
-    pub async fn request(&self, who: &Who, cluster: &Cluster, command: Command) -> Result<StoredRequest, AppError> {
+    pub async fn request(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        command: Command,
+    ) -> Result<StoredRequest, AppError> {
         self.check_request(who, cluster, &command).await?;
         let request = StoredRequest {
             id: RequestId(uuid::Uuid::new_v4().to_string()),
@@ -231,7 +236,7 @@ impl App {
             .filter_map(|node| {
                 let ricci = self.clients.paired(node).ok()?;
                 let rank = match &snapshot {
-                    Some(snapshot) if matches!(&snapshot.link, Link::Live { from } if *from == node.name) => 0,
+                    Some(snapshot) if matches!(&snapshot.link, StreamState::Live { from } if *from == node.name) => 0,
                     Some(snapshot)
                         if snapshot.nodes.get(&node.name).is_some_and(|seen| seen.silent_since.is_some()) =>
                     {
@@ -284,7 +289,7 @@ mod tests {
     use shared::text::ResultCode;
 
     use super::*;
-    use crate::language::{Language, Speech as _};
+    use crate::language::{Language, Translatable as _};
 
     #[test]
     fn failure_in_a_result_is_translated_and_keeps_its_english_text() {

@@ -12,8 +12,8 @@ use shared::conf::{Document, ElementId};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::conf::{Change, Changed};
-use super::{App, AppError, Who};
+use super::conf::{ChangeOutcome, ConfChange};
+use super::{App, AppError, Principal};
 use crate::ids::ClusterId;
 use crate::repo::clusters::Cluster;
 use crate::repo::versions::StoredConf;
@@ -21,7 +21,7 @@ use crate::ricci_client::RicciError;
 
 /// Secrets extracted from a text.
 #[derive(Debug, Default)]
-pub(crate) struct Sealed {
+pub(crate) struct ExtractedSecrets {
     pub(crate) text: String,
     /// Attribute, value and replacement reference.
     pub(crate) replaced: Vec<(String, String, String)>,
@@ -30,7 +30,7 @@ pub(crate) struct Sealed {
 }
 
 /// Attributes that the agents' metadata declares as secrets although their names do not suggest it.
-struct ByMetadata(BTreeMap<(AgentClass, String), AgentSchema>);
+struct DeclaredSecrets(BTreeMap<(AgentClass, String), AgentSchema>);
 
 /// The agent of an element in cluster.conf.
 fn agent_of(document: &Document, element: ElementId) -> Option<(AgentClass, String)> {
@@ -59,7 +59,7 @@ fn agent_of(document: &Document, element: ElementId) -> Option<(AgentClass, Stri
     }
 }
 
-impl ByMetadata {
+impl DeclaredSecrets {
     fn says(&self, document: &Document, element: ElementId, attribute: &str) -> bool {
         let schema = agent_of(document, element).and_then(|agent| self.0.get(&agent));
         let parameter = match mapping::kind(document.name(element)) {
@@ -72,9 +72,9 @@ impl ByMetadata {
 }
 
 impl App {
-    async fn metadata_of(&self, cluster: ClusterId, document: &Document) -> Result<ByMetadata, AppError> {
+    async fn metadata_of(&self, cluster: ClusterId, document: &Document) -> Result<DeclaredSecrets, AppError> {
         let mut known = BTreeMap::new();
-        let Some(root) = document.root() else { return Ok(ByMetadata(known)) };
+        let Some(root) = document.root() else { return Ok(DeclaredSecrets(known)) };
         for element in document.descendants(root) {
             let Some(agent) = agent_of(document, element) else { continue };
             if known.contains_key(&agent) {
@@ -84,15 +84,20 @@ impl App {
                 known.insert(agent, schema);
             }
         }
-        Ok(ByMetadata(known))
+        Ok(DeclaredSecrets(known))
     }
 
     /// Moves secrets that are in `after` but not in `before` to the nodes. Existing plain-text secrets stay until the
     /// user moves them.
-    pub(crate) async fn seal(&self, cluster: &Cluster, before: &str, after: &str) -> Result<Sealed, AppError> {
+    pub(crate) async fn seal(
+        &self,
+        cluster: &Cluster,
+        before: &str,
+        after: &str,
+    ) -> Result<ExtractedSecrets, AppError> {
         let mut document = Document::parse(after).0;
         if !document.is_well_formed() {
-            return Ok(Sealed { text: after.to_owned(), ..Sealed::default() });
+            return Ok(ExtractedSecrets { text: after.to_owned(), ..ExtractedSecrets::default() });
         }
         let metadata = self.metadata_of(cluster.id, &document).await?;
         let old = Document::parse(before).0;
@@ -109,7 +114,7 @@ impl App {
         text: &str,
         document: &mut Document,
         plain: Vec<SecretLocation>,
-    ) -> Result<Sealed, AppError> {
+    ) -> Result<ExtractedSecrets, AppError> {
         if let Some(found) = plain.iter().find(|found| !sealed::is_value(&found.value)) {
             return Err(AppError::field(
                 format!("a-{}", found.attribute),
@@ -127,14 +132,14 @@ impl App {
         }
         let older = if named.is_empty() { None } else { self.store_secrets(cluster, &named).await? };
         if named.is_empty() || older.is_some() {
-            return Ok(Sealed { text: text.to_owned(), older, ..Sealed::default() });
+            return Ok(ExtractedSecrets { text: text.to_owned(), older, ..ExtractedSecrets::default() });
         }
         let mut replaced = Vec::new();
         for (found, name) in named {
             sealed::replace(document, &found, &name);
             replaced.push((found.attribute, found.value, sealed::reference(&name)));
         }
-        Ok(Sealed { text: document.print(), replaced, older: None })
+        Ok(ExtractedSecrets { text: document.print(), replaced, older: None })
     }
 
     /// Stores secrets on all responding nodes. `Some` if ricci on a node is too old: the secrets then stay in
@@ -177,7 +182,7 @@ impl App {
     }
 
     /// Moves all plain-text secrets from the configuration to the nodes, as one new version.
-    pub async fn move_secrets(&self, who: &Who, cluster: &Cluster) -> Result<Changed, AppError> {
+    pub async fn move_secrets(&self, who: &Principal, cluster: &Cluster) -> Result<ChangeOutcome, AppError> {
         if self.repo.draft(cluster.id, who.id).await?.is_some() {
             return Err(AppError::Conflict("apply or discard your draft before you move passwords".into()));
         }
@@ -193,14 +198,14 @@ impl App {
         };
         let message = Text::from(message);
         let base = Some(current.stored.version);
-        let change = Change { cluster, user: &who.name, who: Some(who), message: message.clone(), base };
+        let change = ConfChange { cluster, user: &who.name, who: Some(who), message: message.clone(), base };
         let result =
             change.carry_out(self, |current| super::conf::raise_version(&sealed.text, current.stored.version)).await;
         self.audit_failure(who, cluster, &message, &result).await?;
         result
     }
 
-    async fn sealed_whole(&self, cluster: &Cluster, stored: &StoredConf) -> Result<Sealed, AppError> {
+    async fn sealed_whole(&self, cluster: &Cluster, stored: &StoredConf) -> Result<ExtractedSecrets, AppError> {
         let mut document = Document::parse(&stored.text).0;
         let metadata = self.metadata_of(cluster.id, &document).await?;
         let plain = sealed::plain(&document, |document, element, name| metadata.says(document, element, name));

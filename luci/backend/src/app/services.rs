@@ -25,7 +25,7 @@ pub type CopyValues = BTreeMap<String, Attributes>;
 
 /// A resource of which a copy needs its own: an address, a disk, a server.
 #[derive(Debug)]
-pub struct Occupied {
+pub struct ExclusiveResource {
     pub place: String,
     /// `fs data`.
     pub title: String,
@@ -46,7 +46,7 @@ pub fn rename(service: &ServiceName, to: &str) -> Result<Edit, AppError> {
 }
 
 /// The resources that a copy of the service cannot simply share with it.
-pub fn occupied(document: &Document, service: &ServiceName) -> Result<Vec<Occupied>, AppError> {
+pub fn occupied(document: &Document, service: &ServiceName) -> Result<Vec<ExclusiveResource>, AppError> {
     let mut found = Vec::new();
     walk(&mut original(document, service)?.resources, "", &mut |place, spec| {
         let mut own = defined(document, spec);
@@ -56,7 +56,11 @@ pub fn occupied(document: &Document, service: &ServiceName) -> Result<Vec<Occupi
         let is_inline = spec.reference.is_none() && spec.kind != client_check::ELEMENT;
         if (is_inline && (has_label || !used.is_empty())) || used.iter().any(FootprintItem::is_for_one_node) {
             own.attributes.retain(|key, _| !(key.starts_with("__") || is_secret(key) || (has_label && key == "name")));
-            found.push(Occupied { place: place.to_owned(), title: identity(spec), attributes: own.attributes });
+            found.push(ExclusiveResource {
+                place: place.to_owned(),
+                title: identity(spec),
+                attributes: own.attributes,
+            });
         }
         Ok(())
     })?;
@@ -135,9 +139,9 @@ fn original(document: &Document, service: &ServiceName) -> Result<ServiceSpec, A
     Ok(ServiceSpec { resources, ..spec })
 }
 
-type Visit<'a> = dyn FnMut(&str, &mut ResourceSpec) -> Result<(), AppError> + 'a;
+type ResourceVisitor<'a> = dyn FnMut(&str, &mut ResourceSpec) -> Result<(), AppError> + 'a;
 
-fn walk(tree: &mut [ResourceSpec], above: &str, visit: &mut Visit<'_>) -> Result<(), AppError> {
+fn walk(tree: &mut [ResourceSpec], above: &str, visit: &mut ResourceVisitor<'_>) -> Result<(), AppError> {
     for (index, spec) in tree.iter_mut().enumerate() {
         let place = format!("{above}{index}");
         visit(&place, spec)?;

@@ -9,7 +9,7 @@ use procedures::storage::Storage;
 use shared::sentence;
 
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::nodes::Node;
 use crate::ricci_client::RicciError;
@@ -19,7 +19,7 @@ const LISTING_S: u64 = 20;
 
 /// The result of submitting a plan.
 #[derive(Debug)]
-pub enum Begun {
+pub enum PlanOutcome {
     /// The ID of the task, and the warnings despite which it began.
     Task(String, Vec<Finding>),
     /// The checks that failed.
@@ -74,22 +74,22 @@ impl App {
     /// Checks a plan on all nodes and starts it.
     pub async fn begin_storage(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         plan: Plan,
         password: Option<String>,
         warnings: Warnings,
-    ) -> Result<Begun, AppError> {
+    ) -> Result<PlanOutcome, AppError> {
         if let (Plan::LogIn { user: Some(user), .. }, None) = (&plan, &password) {
-            return Ok(Begun::Refused(vec![password_needed(user)]));
+            return Ok(PlanOutcome::Refused(vec![password_needed(user)]));
         }
         let (findings, storage) = Box::pin(Storage::plan(&self.reach(cluster), &plan)).await?;
-        let Some(storage) = storage else { return Ok(Begun::Refused(findings)) };
+        let Some(storage) = storage else { return Ok(PlanOutcome::Refused(findings)) };
         if !findings.is_empty() && warnings == Warnings::Ask {
-            return Ok(Begun::Warned(findings));
+            return Ok(PlanOutcome::Warned(findings));
         }
         let told = serde_json::to_string(&plan).unwrap_or_default();
         let start = Start { secret: password, ..Start::new(storage, "change-storage", &cluster.name, told) };
-        self.start(who, cluster, start).await.map(|task| Begun::Task(task, findings))
+        self.start(who, cluster, start).await.map(|task| PlanOutcome::Task(task, findings))
     }
 }

@@ -11,9 +11,9 @@ use shared::text::ServiceState;
 use shared::why::Assumption;
 use tokio::time::Instant;
 
-use super::memory::survival::{Answers, Entry, Found, Starts};
-use super::predictions::Told;
-use super::{App, AppError, Who};
+use super::memory::survival::{Entry, PredictedStarts, PredictionCache, PredictionResult};
+use super::predictions::MemberResponse;
+use super::{App, AppError, Principal};
 use crate::clock;
 use crate::repo::clusters::Cluster;
 
@@ -57,7 +57,11 @@ fn fingerprint(status: &ClusterStatus) -> u64 {
 
 impl App {
     /// Queries a member. A refusal is an error.
-    pub async fn survival(&self, cluster: &Cluster, query: &SurvivalQuery) -> Result<Told<Survival>, AppError> {
+    pub async fn survival(
+        &self,
+        cluster: &Cluster,
+        query: &SurvivalQuery,
+    ) -> Result<MemberResponse<Survival>, AppError> {
         let told =
             self.ask_within(cluster, DEADLINE, |ricci| async move { ricci.call(calls::SURVIVAL, query).await }).await?;
         match told.what.refused {
@@ -67,14 +71,14 @@ impl App {
     }
 
     /// The weak points for this status, if they are cached.
-    pub fn cached_survival(&self, cluster: &Cluster, status: &ClusterStatus) -> Option<Found> {
+    pub fn cached_survival(&self, cluster: &Cluster, status: &ClusterStatus) -> Option<PredictionResult> {
         self.cached(&self.survival_cache.weak_points, cluster, status, |app, cluster| async move {
             Ok(app.survival(&cluster, &SurvivalQuery::default()).await?.what)
         })
     }
 
     /// Where the services start that wait for fencing; empty if that is not cached.
-    pub fn cached_starts(&self, cluster: &Cluster, status: &ClusterStatus) -> Arc<Starts> {
+    pub fn cached_starts(&self, cluster: &Cluster, status: &ClusterStatus) -> Arc<PredictedStarts> {
         let long_ago = clock::time(clock::now_ms() - QUICK_FENCING_MS);
         let waiting = status.nodes.iter().find(|node| node.fencing.as_ref().is_some_and(|it| it.since < long_ago));
         let Some(node) = waiting.filter(|_| status.quorum.quorate) else { return Arc::default() };
@@ -91,11 +95,11 @@ impl App {
     /// pages are updated afterwards.
     fn cached<T, W>(
         &self,
-        answers: &Arc<Answers<T>>,
+        answers: &Arc<PredictionCache<T>>,
         cluster: &Cluster,
         status: &ClusterStatus,
         ask: impl FnOnce(Self, Cluster) -> W,
-    ) -> Option<Found<T>>
+    ) -> Option<PredictionResult<T>>
     where
         T: Default + Send + Sync + 'static,
         W: Future<Output = Result<T, AppError>> + Send + 'static,
@@ -123,7 +127,11 @@ impl App {
     }
 
     /// The weak points that the user's draft creates and removes; `None` without an answer of the cluster.
-    pub async fn draft_weak_points(&self, who: &Who, cluster: &Cluster) -> Result<Option<WeakPointChanges>, AppError> {
+    pub async fn draft_weak_points(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+    ) -> Result<Option<WeakPointChanges>, AppError> {
         let conf @ Some(_) = self.next_conf(who, cluster).await? else { return Ok(None) };
         let (now, next) = (SurvivalQuery::default(), SurvivalQuery { pairs: false, conf });
         let both = async { tokio::try_join!(self.survival(cluster, &now), self.survival(cluster, &next)) };

@@ -6,8 +6,8 @@ use shared::conf::{Edit, tags};
 use shared::ids::ServiceName;
 use shared::sentence;
 
-use super::conf::Current;
-use super::{App, AppError, Who};
+use super::conf::CurrentConf;
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 
 /// The tags in a field.
@@ -20,25 +20,25 @@ pub fn matches(filter: &str, tags: &BTreeSet<String>) -> bool {
     tags::read(filter).is_subset(tags)
 }
 
-fn stored<'a>(current: &'a Current, name: &ServiceName) -> Result<&'a BTreeSet<String>, AppError> {
+fn stored<'a>(current: &'a CurrentConf, name: &ServiceName) -> Result<&'a BTreeSet<String>, AppError> {
     let service = current.loaded.conf.as_ref().and_then(|conf| conf.service(name));
     service.map(|service| &service.tags).ok_or_else(|| AppError::NoSuch { what: "service", name: name.to_string() })
 }
 
-fn edit(current: &Current, service: &ServiceName, field: &str, all: &BTreeSet<String>) -> Result<Edit, AppError> {
+fn edit(current: &CurrentConf, service: &ServiceName, field: &str, all: &BTreeSet<String>) -> Result<Edit, AppError> {
     tags::check(all, stored(current, service)?).map_err(|why| AppError::field(field, why))?;
     let attributes = [("tags".to_owned(), Some(tags::write(all)))].into();
     Ok(Edit::SetService { name: service.clone(), attributes, resources: None })
 }
 
 /// The edits that give a service exactly the tags of the field `tags`.
-pub fn set(current: &Current, service: &ServiceName, text: &str) -> Result<Vec<Edit>, AppError> {
+pub fn set(current: &CurrentConf, service: &ServiceName, text: &str) -> Result<Vec<Edit>, AppError> {
     Ok(vec![edit(current, service, "tags", &tags::read(text))?])
 }
 
 /// The edits that add tags to several services, and remove others from them.
 pub fn change(
-    current: &Current,
+    current: &CurrentConf,
     services: &[ServiceName],
     add: &BTreeSet<String>,
     remove: &BTreeSet<String>,
@@ -52,7 +52,7 @@ pub fn change(
 
 impl App {
     /// Replaces the tags of a cluster.
-    pub async fn set_cluster_tags(&self, who: &Who, cluster: &Cluster, text: &str) -> Result<(), AppError> {
+    pub async fn set_cluster_tags(&self, who: &Principal, cluster: &Cluster, text: &str) -> Result<(), AppError> {
         let text = tags::write(&parse("tags", text)?);
         self.audit(who, Some(&cluster.name), "set-tags", &cluster.name, text.as_str(), "done").await?;
         self.repo.set_cluster_tags(cluster.id, &text).await?;

@@ -7,7 +7,7 @@ use shared::ids::NodeName;
 
 use super::clusters::{NodeEntry, check_entries};
 use super::task_inputs::{Input, input};
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::tasks::{Step, StepState, Task, TaskState};
 
 /// Whether the task is a take-over that has changed the cluster, and has ended or failed.
@@ -20,7 +20,7 @@ impl App {
     /// Returns the task ID. The task refuses if the running cluster differs from `files`.
     pub async fn take_over(
         &self,
-        who: &Who,
+        who: &Principal,
         name: Option<&str>,
         entries: Vec<NodeEntry>,
         (files, answers): (PacemakerFiles, &Answers),
@@ -55,7 +55,7 @@ impl App {
     }
 
     /// Undoes the take-over of a task, whether it has ended or failed. Returns the ID of the new task.
-    pub async fn hand_back(&self, who: &Who, id: &str) -> Result<String, AppError> {
+    pub async fn hand_back(&self, who: &Principal, id: &str) -> Result<String, AppError> {
         let task = self.stored_task(id).await?;
         let (Input::TakeOver { nodes: rows, .. }, true) =
             (input(&task)?, can_hand_back(&task, &self.repo.steps(id).await?))

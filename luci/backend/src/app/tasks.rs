@@ -10,10 +10,10 @@ use shared::sentence::Text;
 use super::conf::{first_version, names_node};
 use super::journal::Journal;
 use super::memory::tasks::{PairSecret, TaskSecrets};
-use super::reach::Reach;
+use super::reach::ClusterClient;
 use super::setup::{Setup, check_host_name};
 use super::task_inputs::{Input, WHOLE_CLUSTER, input};
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
 use crate::repo::RepoError;
@@ -75,7 +75,7 @@ pub fn is_correctable(task: &Task, step: &Step) -> bool {
 }
 
 /// Administrators can cancel any task, and operators their own.
-pub fn role_to_cancel(who: &Who, task: &Task) -> Role {
+pub fn role_to_cancel(who: &Principal, task: &Task) -> Role {
     // A token with a lower role than its user must not cancel what only an administrator can start.
     if task.user_name == who.name && matches!(task.kind, TaskKind::ProveFencing | TaskKind::Backup) {
         Role::Operator
@@ -130,7 +130,7 @@ impl App {
     }
 
     /// Starts a procedure in a cluster; returns the ID of its task.
-    pub async fn start(&self, who: &Who, cluster: &Cluster, start: Start<'_>) -> Result<String, AppError> {
+    pub async fn start(&self, who: &Principal, cluster: &Cluster, start: Start<'_>) -> Result<String, AppError> {
         let Start { plan, action, object, detail, secret } = start;
         let _one_at_a_time = self.starting.lock().await;
         self.refuse_duplicate(cluster, &plan).await?;
@@ -166,7 +166,7 @@ impl App {
     /// Starts a task that changes luci's records of nodes; returns its ID.
     pub(super) async fn begin(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: Option<ClusterId>,
         input: Input,
         secrets: Vec<(NodeRow, Option<PairSecret>)>,
@@ -177,7 +177,7 @@ impl App {
 
     async fn store_task(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster_id: Option<ClusterId>,
         input: Input,
         secrets: TaskSecrets,
@@ -186,7 +186,7 @@ impl App {
             Some(id) => self.repo.cluster(id).await?,
             None => None,
         };
-        let nodes = Reach { app: self, cluster, rows: input.rows() }.known().await?;
+        let nodes = ClusterClient { app: self, cluster, rows: input.rows() }.known().await?;
         let text = serde_json::to_string(&input).map_err(|error| AppError::Internal(error.to_string()))?;
         let plan = input.plan(&nodes);
         let task = Task {
@@ -228,7 +228,7 @@ impl App {
     }
 
     /// Continues a task whose fingerprints or checks the user has seen.
-    pub async fn confirm_task(&self, who: &Who, task: &str) -> Result<(), AppError> {
+    pub async fn confirm_task(&self, who: &Principal, task: &str) -> Result<(), AppError> {
         if !self.repo.confirm_task(task).await? {
             return Err(AppError::Conflict("this task is not waiting for confirmation".into()));
         }
@@ -241,7 +241,7 @@ impl App {
     /// Corrects nodes that could not be reached or paired. After a change, the fingerprints must be confirmed again.
     pub async fn correct_nodes(
         &self,
-        who: &Who,
+        who: &Principal,
         id: &str,
         corrections: Vec<(NodeRow, NewNode)>,
     ) -> Result<(), AppError> {
@@ -295,7 +295,12 @@ impl App {
     }
 
     /// Retries the failed steps, with new passwords where entered.
-    pub async fn retry_task(&self, who: &Who, task: &str, secrets: Vec<(NodeRow, PairSecret)>) -> Result<(), AppError> {
+    pub async fn retry_task(
+        &self,
+        who: &Principal,
+        task: &str,
+        secrets: Vec<(NodeRow, PairSecret)>,
+    ) -> Result<(), AppError> {
         let not_failed = || AppError::Conflict("this task has not failed".into());
         let stored =
             Some(self.own_task(task).await?).filter(|task| task.state == TaskState::Failed).ok_or_else(not_failed)?;
@@ -313,7 +318,7 @@ impl App {
     }
 
     /// Cancels a task that cannot be completed. Completed steps are not undone; the task's page lists them.
-    pub async fn give_up_task(&self, who: &Who, task_id: &str) -> Result<(), AppError> {
+    pub async fn give_up_task(&self, who: &Principal, task_id: &str) -> Result<(), AppError> {
         let task = self.own_task(task_id).await?;
         let steps = self.repo.steps(task_id).await?;
         let is_running = is_in_line(&task, &steps) || can_cancel_running(&task, &steps);
@@ -333,7 +338,7 @@ impl App {
     }
 
     /// Lets a maintenance finish its current node and skip the others.
-    pub async fn stop_maintenance(&self, who: &Who, id: &str) -> Result<(), AppError> {
+    pub async fn stop_maintenance(&self, who: &Principal, id: &str) -> Result<(), AppError> {
         let task = self.own_task(id).await?;
         if task.kind != TaskKind::Maintenance || !self.repo.request_stop(id).await? {
             return Err(AppError::Conflict("only a running maintenance can be stopped".into()));
@@ -343,7 +348,7 @@ impl App {
         Ok(())
     }
 
-    pub(super) async fn audit_task(&self, who: &Who, action: &str, task: &str) -> Result<(), AppError> {
+    pub(super) async fn audit_task(&self, who: &Principal, action: &str, task: &str) -> Result<(), AppError> {
         let row = self.repo.task(task).await?;
         let cluster = match row.and_then(|row| row.cluster_id) {
             Some(id) => self.repo.cluster(id).await?.map(|cluster| cluster.name),

@@ -7,7 +7,7 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
 use super::login::{check_password, check_user_name, hash_password};
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::ids::{ClusterId, SessionId, TokenId, UserId};
 use crate::repo::RepoError;
 use crate::repo::access::NewApiToken;
@@ -57,7 +57,7 @@ fn role_on(role: Role, cluster: &str) -> Sentence {
 
 /// An account in a list.
 #[derive(Debug)]
-pub struct Listed {
+pub struct AccountSummary {
     pub user: User,
     /// Roles on single clusters.
     pub grants: BTreeMap<ClusterId, Role>,
@@ -67,10 +67,10 @@ pub struct Listed {
 
 impl App {
     /// All accounts by name; always four queries, regardless of their number.
-    pub async fn accounts(&self) -> Result<Vec<Listed>, RepoError> {
+    pub async fn accounts(&self) -> Result<Vec<AccountSummary>, RepoError> {
         let (mut grants, factors) = (self.repo.grants().await?, self.repo.users_with_factor().await?);
         let mut tags = self.repo.tag_grants().await?;
-        let listed = |user: User| Listed {
+        let listed = |user: User| AccountSummary {
             tags: tags.remove(&user.id).unwrap_or_default(),
             grants: grants.remove(&user.id).unwrap_or_default(),
             has_factor: factors.contains(&user.id),
@@ -113,7 +113,7 @@ impl App {
     }
 
     /// Creates an account.
-    pub async fn add_user(&self, who: &Who, name: &str, password: String, roles: &Roles) -> Result<(), AppError> {
+    pub async fn add_user(&self, who: &Principal, name: &str, password: String, roles: &Roles) -> Result<(), AppError> {
         check_user_name(name)?;
         check_password(&password)?;
         let (clusters, tags) = (self.cluster_roles(roles).await?, self.operator_tags(roles).await?);
@@ -128,7 +128,7 @@ impl App {
     }
 
     /// Creates an account that logs in with PAM. Its name must match the system user; its roles are managed in luci.
-    pub async fn add_pam_user(&self, who: &Who, name: &str, roles: &Roles) -> Result<(), AppError> {
+    pub async fn add_pam_user(&self, who: &Principal, name: &str, roles: &Roles) -> Result<(), AppError> {
         check_user_name(name)?;
         if !self.has_pam() {
             return Err(AppError::field("login", "PAM login is disabled; set LUCI_PAM_SERVICE to enable it"));
@@ -145,7 +145,7 @@ impl App {
 
     /// Sets the roles of an account; open pages are updated immediately. Users cannot change their own roles, so at
     /// least one administrator remains.
-    pub async fn set_roles(&self, who: &Who, name: &str, roles: &Roles) -> Result<(), AppError> {
+    pub async fn set_roles(&self, who: &Principal, name: &str, roles: &Roles) -> Result<(), AppError> {
         let user = self.account(name).await?;
         if user.id == who.id {
             return Err(AppError::Conflict("you cannot change the roles of your own account".into()));
@@ -158,7 +158,7 @@ impl App {
     }
 
     /// Sets the password of another account and ends its sessions.
-    pub async fn reset_password(&self, who: &Who, name: &str, password: String) -> Result<(), AppError> {
+    pub async fn reset_password(&self, who: &Principal, name: &str, password: String) -> Result<(), AppError> {
         check_password(&password)?;
         let user = self.account(name).await?;
         let hash = hash_password(password).await?;
@@ -169,7 +169,7 @@ impl App {
 
     /// Removes an account with its sessions and tokens. Users cannot remove their own account, so at least one
     /// administrator remains.
-    pub async fn remove_user(&self, who: &Who, name: &str) -> Result<(), AppError> {
+    pub async fn remove_user(&self, who: &Principal, name: &str) -> Result<(), AppError> {
         let user = self.account(name).await?;
         if user.id == who.id {
             return Err(AppError::Conflict("you cannot remove your own account".into()));
@@ -180,7 +180,7 @@ impl App {
     }
 
     /// Ends a session of an account.
-    pub async fn revoke_session(&self, who: &Who, of: &User, session: SessionId) -> Result<(), AppError> {
+    pub async fn revoke_session(&self, who: &Principal, of: &User, session: SessionId) -> Result<(), AppError> {
         if !self.repo.revoke_session(of.id, session).await? {
             return Err(AppError::Conflict("this session has already ended".into()));
         }
@@ -191,7 +191,7 @@ impl App {
     /// Creates a token for the user's own account. The secret is returned once and never stored.
     pub async fn add_api_token(
         &self,
-        who: &Who,
+        who: &Principal,
         name: &str,
         role: Role,
         cluster: Option<&str>,
@@ -233,7 +233,7 @@ impl App {
     }
 
     /// Revokes a token of an account.
-    pub async fn revoke_api_token(&self, who: &Who, of: &User, token: TokenId) -> Result<(), AppError> {
+    pub async fn revoke_api_token(&self, who: &Principal, of: &User, token: TokenId) -> Result<(), AppError> {
         let name = self.repo.revoke_api_token(of.id, token).await?;
         let name = name.ok_or_else(|| AppError::Conflict("this token is already revoked".into()))?;
         self.watchers.touch_rights();
@@ -241,7 +241,7 @@ impl App {
     }
 
     /// The user's own account.
-    pub async fn own_account(&self, who: &Who) -> Result<User, AppError> {
+    pub async fn own_account(&self, who: &Principal) -> Result<User, AppError> {
         let user = self.repo.user(who.id).await?;
         user.ok_or_else(|| AppError::NoSuch { what: "account", name: who.name.clone() })
     }

@@ -17,7 +17,7 @@ use tokio::net::{UdpSocket, UnixStream, lookup_host};
 use tokio::time::timeout;
 
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::nodes::Node;
 
@@ -82,7 +82,7 @@ impl App {
     }
 
     /// Sets up the witness, or replaces it; returns the task ID.
-    pub async fn set_witness(&self, who: &Who, cluster: &Cluster, new: &NewWitness) -> Result<String, AppError> {
+    pub async fn set_witness(&self, who: &Principal, cluster: &Cluster, new: &NewWitness) -> Result<String, AppError> {
         let is_here = new.certificate.trim().is_empty();
         let typed =
             if is_here && new.host.trim().is_empty() { self.own_address(cluster).await? } else { new.host.clone() };
@@ -103,7 +103,7 @@ impl App {
     }
 
     /// Removes the quorum device, however it was set up; returns the task ID.
-    pub async fn remove_witness(&self, who: &Who, cluster: &Cluster) -> Result<String, AppError> {
+    pub async fn remove_witness(&self, who: &Principal, cluster: &Cluster) -> Result<String, AppError> {
         let (witness, conf) = Witness::plan(&self.reach(cluster), None).await?;
         if management::setup::witness::edit(&conf, None).is_none() {
             return Err(AppError::Conflict("this cluster has no witness".into()));

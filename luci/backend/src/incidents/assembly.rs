@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::scan::{CLOCKS_APART_MS, Down, Lost, Scan};
-use super::{Incident, Loss, Outage, Part, Phase, Span};
+use super::scan::{CLOCKS_APART_MS, NodeLoss, Scan, ServiceOutage};
+use super::{Incident, Loss, Outage, OutagePart, Phase, Span};
 
 /// A shorter part is counted with the next one.
 const PART_MS_MIN: i64 = 50;
@@ -53,7 +53,7 @@ impl Scan {
     }
 
     /// The times of an outage according to the events.
-    pub(super) fn span(&self, down: &Down) -> Span {
+    pub(super) fn span(&self, down: &ServiceOutage) -> Span {
         let from = down.cause.map_or(down.from, |index| self.losses[index].down_from);
         // The loss of quorum can be reported just before that of the owner, which was down earlier.
         let of_owner = self.losses.iter().filter(|loss| Some(&loss.node) == down.owner.as_ref());
@@ -96,7 +96,7 @@ impl Scan {
     fn incident(&self, group: &Group) -> Incident {
         let lost = || group.losses.iter().map(|&index| &self.losses[index]);
         let down = || group.outages.iter().map(|&index| &self.outages[index]);
-        let loss = |one: &Lost| Loss {
+        let loss = |one: &NodeLoss| Loss {
             node: one.node.clone(),
             from: one.from,
             until: one.until,
@@ -115,7 +115,7 @@ impl Scan {
         Incident { from, until, losses: lost().map(loss).collect(), outages, events }
     }
 
-    fn outage(&self, down: &Down) -> Outage {
+    fn outage(&self, down: &ServiceOutage) -> Outage {
         let reported = self.span(down);
         let mut marks = Vec::new();
         match down.cause.map(|index| &self.losses[index]) {
@@ -151,14 +151,14 @@ fn without<T>(all: Vec<T>, indexes: &BTreeSet<usize>) -> Vec<T> {
 }
 
 /// The parts between the marks. Their durations add up to that of the outage.
-fn parts(from: i64, until: Option<i64>, mut marks: Vec<(Phase, i64)>) -> Vec<Part> {
+fn parts(from: i64, until: Option<i64>, mut marks: Vec<(Phase, i64)>) -> Vec<OutagePart> {
     let end = until.unwrap_or(i64::MAX).max(from);
     // A start that was reported after the first answer of the service is the last phase.
     marks.sort_by_key(|(_, at)| end.min(*at));
     if until.is_none() {
         marks.push((Phase::Ongoing, end));
     }
-    let mut parts: Vec<Part> = Vec::new();
+    let mut parts: Vec<OutagePart> = Vec::new();
     let mut before = from;
     for (phase, at) in marks {
         let at = at.clamp(before, end);
@@ -168,7 +168,7 @@ fn parts(from: i64, until: Option<i64>, mut marks: Vec<(Phase, i64)>) -> Vec<Par
         }
         match parts.last_mut().filter(|last| last.phase == phase) {
             Some(last) => last.until = at,
-            None => parts.push(Part { phase, from: before, until: at }),
+            None => parts.push(OutagePart { phase, from: before, until: at }),
         }
         before = at;
     }

@@ -10,7 +10,7 @@ use shared::sentence::Text;
 use shared::status::{self, ClientCheckState, ClusterStatus, ServiceStatus};
 use shared::text::ServiceState;
 
-use super::scan::{Down, Scan};
+use super::scan::{Scan, ServiceOutage};
 use super::{Phase, Span};
 use crate::clock::ms;
 use crate::repo::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
@@ -20,23 +20,23 @@ use crate::repo::events::{Event, EventData};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Gap {
     service: String,
-    times: Measured,
+    times: MeasuredOutage,
     failure: Text,
     events: BTreeSet<i64>,
 }
 
 /// What client checks know about the times of an outage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Measured {
+pub(super) struct MeasuredOutage {
     /// The outage began between these two times.
     last_answer: i64,
     first_failure: i64,
-    end: End,
+    end: OutageEnd,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum End {
+enum OutageEnd {
     Open,
     Answered(i64),
     /// The checks ended, or the time of their first answer is unknown.
@@ -46,13 +46,13 @@ enum End {
 impl Gap {
     pub(super) fn until(&self) -> Option<i64> {
         match self.times.end {
-            End::Open => None,
-            End::Answered(at) | End::AtLeast(at) => Some(at),
+            OutageEnd::Open => None,
+            OutageEnd::Answered(at) | OutageEnd::AtLeast(at) => Some(at),
         }
     }
 }
 
-impl Measured {
+impl MeasuredOutage {
     /// The cluster's estimate of the beginning stays if it lies between two requests. `marks`: the phases of the outage.
     pub(super) fn correct(self, reported: Span, marks: &[(Phase, i64)]) -> Span {
         // An answer during a start that failed hides the earlier gap, because the status has only the latest one.
@@ -60,9 +60,9 @@ impl Measured {
         let from = if is_hidden { reported.from } else { reported.from.max(self.last_answer) }.min(self.first_failure);
         let until = reported.until.and_then(|until| match self.end {
             _ if matches!(marks.last(), Some((Phase::Disabled, _))) => Some(until),
-            End::Open => None,
-            End::Answered(at) => Some(at),
-            End::AtLeast(at) => Some(at.max(until)),
+            OutageEnd::Open => None,
+            OutageEnd::Answered(at) => Some(at),
+            OutageEnd::AtLeast(at) => Some(at.max(until)),
         });
         Span { from, until: until.map(|until| until.max(from)) }
     }
@@ -72,16 +72,16 @@ impl Scan {
     /// Follows an event that `client_events` created. False for other events.
     pub(super) fn read_of_clients(&mut self, event: &Event) -> bool {
         let end = match event.kind.as_str() {
-            CLIENTS_UNSERVED => End::Open,
-            CLIENTS_SERVED => End::Answered(event.at),
-            CLIENTS_UNCHECKED => End::AtLeast(event.at),
+            CLIENTS_UNSERVED => OutageEnd::Open,
+            CLIENTS_SERVED => OutageEnd::Answered(event.at),
+            CLIENTS_UNCHECKED => OutageEnd::AtLeast(event.at),
             _ => return false,
         };
-        let open = self.gaps.iter_mut().rfind(|gap| gap.service == event.subject && gap.times.end == End::Open);
+        let open = self.gaps.iter_mut().rfind(|gap| gap.service == event.subject && gap.times.end == OutageEnd::Open);
         match (open, end) {
-            (None, End::Open) => self.gaps.push(Gap {
+            (None, OutageEnd::Open) => self.gaps.push(Gap {
                 service: event.subject.clone(),
-                times: Measured {
+                times: MeasuredOutage {
                     last_answer: event.data.last_answer.unwrap_or(event.at),
                     first_failure: event.at,
                     end,
@@ -89,13 +89,13 @@ impl Scan {
                 failure: event.said(),
                 events: BTreeSet::from([event.id]),
             }),
-            (Some(gap), End::Answered(at) | End::AtLeast(at)) => {
+            (Some(gap), OutageEnd::Answered(at) | OutageEnd::AtLeast(at)) => {
                 gap.times.end = end;
                 gap.events.insert(event.id);
                 let from = self.counts_from.entry(event.subject.clone()).or_default();
                 *from = at.max(*from);
             }
-            (None, _) | (Some(_), End::Open) => {}
+            (None, _) | (Some(_), OutageEnd::Open) => {}
         }
         true
     }
@@ -115,7 +115,7 @@ impl Scan {
 
     /// The beginnings and ends of gaps that the status shows and the events lack.
     pub(super) fn client_events(&self, status: &ClusterStatus) -> Vec<Event> {
-        let open: Vec<&Gap> = self.gaps.iter().filter(|gap| gap.times.end == End::Open).collect();
+        let open: Vec<&Gap> = self.gaps.iter().filter(|gap| gap.times.end == OutageEnd::Open).collect();
         let ended = open.iter().filter_map(|gap| end_of(gap, status));
         let others = status.services.iter().filter(|one| open.iter().all(|gap| gap.service != one.name.as_str()));
         ended.chain(others.filter_map(|service| self.beginning(service))).collect()
@@ -145,18 +145,18 @@ impl Scan {
         Some(event)
     }
 
-    fn overlaps(&self, down: &Down, service: &str, from: i64, until: i64) -> bool {
+    fn overlaps(&self, down: &ServiceOutage, service: &str, from: i64, until: i64) -> bool {
         let span = self.span(down);
         let is_planned = down.cause.is_some_and(|index| self.losses[index].planned);
         down.service == service && !is_planned && span.from <= until && span.until.is_none_or(|end| end > from)
     }
 
-    fn is_in(&self, down: &Down, gap: &Gap) -> bool {
+    fn is_in(&self, down: &ServiceOutage, gap: &Gap) -> bool {
         self.overlaps(down, &gap.service, gap.times.first_failure, gap.until().unwrap_or(i64::MAX))
     }
 
     /// Whether a gap can still change the times of an outage.
-    pub(super) fn is_in_gap(&self, down: &Down) -> bool {
+    pub(super) fn is_in_gap(&self, down: &ServiceOutage) -> bool {
         self.gaps.iter().any(|gap| self.is_in(down, gap))
     }
 
@@ -176,22 +176,22 @@ impl Scan {
         if hit.is_empty() {
             let (service, from) = (gap.service.clone(), gap.times.first_failure);
             hit.push((from, self.outages.len()));
-            self.outages.push(Down { service, from, until: gap.until(), ..Down::default() });
+            self.outages.push(ServiceOutage { service, from, until: gap.until(), ..ServiceOutage::default() });
         }
         // If restarts did not bring an answer, each outage lasts until the next one.
         let mut times = gap.times;
         for (place, &(_, index)) in hit.iter().enumerate() {
             let next = hit.get(place + 1).map(|(from, _)| *from);
-            let end = next.map_or(gap.times.end, End::AtLeast);
+            let end = next.map_or(gap.times.end, OutageEnd::AtLeast);
             let down = &mut self.outages[index];
-            down.measured = Some(Measured { end, ..down.measured.unwrap_or(times) });
+            down.measured = Some(MeasuredOutage { end, ..down.measured.unwrap_or(times) });
             if place == 0 {
                 down.trace.events.extend(&gap.events);
             }
             if down.cause.is_none() {
                 down.failure.get_or_insert_with(|| gap.failure.clone());
             }
-            times = next.map_or(times, |at| Measured { last_answer: at, first_failure: at, end });
+            times = next.map_or(times, |at| MeasuredOutage { last_answer: at, first_failure: at, end });
         }
     }
 }

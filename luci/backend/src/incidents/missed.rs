@@ -12,14 +12,14 @@ use shared::text::ServiceState;
 
 /// The time from the last status before a break of the stream, until a quorate member reports again.
 #[derive(Debug)]
-pub struct Break {
+pub struct StreamGap {
     before: ClusterStatus,
     since: Time,
     /// The nodes whose failure a member has reported since.
     reported: Vec<Subject>,
 }
 
-impl Break {
+impl StreamGap {
     /// `confirmed`: when a member last confirmed the status.
     pub fn new(before: ClusterStatus, confirmed: Time) -> Self {
         Self { since: confirmed.max(before.at), before, reported: Vec::new() }

@@ -20,8 +20,8 @@ use shared::sentence::Text;
 use crate::repo::events::Event;
 pub use crate::repo::events::Timing;
 pub use clients::has_no_failing_checks;
-pub use missed::Break;
-pub use progress::{BATCH, Found, Progress};
+pub use missed::StreamGap;
+pub use progress::{BATCH, Progress, ScanResult};
 
 /// A service that fails again within this time after its recovery is treated as down in between.
 const RELAPSE_MS: i64 = 10_000;
@@ -74,8 +74,7 @@ impl Phase {
 
 /// A part of an outage; the phase completed at its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "OutagePart")]
-pub struct Part {
+pub struct OutagePart {
     pub phase: Phase,
     pub from: i64,
     pub until: i64,
@@ -93,7 +92,7 @@ pub struct Loss {
     pub ended_by: Phase,
     /// Absent for a loss of quorum, for a node that did not fail, and in records of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub detected: Option<Detected>,
+    pub detected: Option<DetectionMethod>,
     /// How the node was fenced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced: Option<Text>,
@@ -106,7 +105,7 @@ pub struct Loss {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "LossDetected")]
 #[serde(rename_all = "kebab-case")]
-pub enum Detected {
+pub enum DetectionMethod {
     /// The timeouts of corosync ended.
     Timeout,
     /// The fence device reported that the silent node was off.
@@ -122,10 +121,10 @@ impl Loss {
     pub fn course(&self) -> Vec<Text> {
         let node = &self.node;
         let detected = self.detected.map(|detected| match detected {
-            Detected::Timeout => sentence!("The failure of {node} was detected by corosync's timeout", node),
-            Detected::PowerOff => sentence!("The fence device reported that {node} was off", node),
-            Detected::CorosyncDied => sentence!("{node} reported that its corosync had died", node),
-            Detected::RgmanagerDied => sentence!("rgmanager on {node} ended and did not restart in time", node),
+            DetectionMethod::Timeout => sentence!("The failure of {node} was detected by corosync's timeout", node),
+            DetectionMethod::PowerOff => sentence!("The fence device reported that {node} was off", node),
+            DetectionMethod::CorosyncDied => sentence!("{node} reported that its corosync had died", node),
+            DetectionMethod::RgmanagerDied => sentence!("rgmanager on {node} ended and did not restart in time", node),
         });
         detected.map(Text::from).into_iter().chain(self.fenced.clone()).collect()
     }
@@ -137,7 +136,7 @@ pub struct Outage {
     pub service: String,
     pub from: i64,
     pub until: Option<i64>,
-    pub parts: Vec<Part>,
+    pub parts: Vec<OutagePart>,
     /// The first failure of a resource or client check during the outage, with its cause.
     pub failure: Option<Text>,
     /// Whether client checks gave the times.

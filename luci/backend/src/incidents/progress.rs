@@ -29,7 +29,7 @@ pub struct Progress {
 
 /// The result of one pass.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct ScanResult {
     /// Incidents that never change again. Each is found once.
     pub settled: Vec<Incident>,
     /// All other incidents; they replace those of the pass before.
@@ -46,7 +46,7 @@ impl Progress {
 
     /// `events`: the next by ID, at most `BATCH`. `live`: the status, if a member confirms it; it ends what no event
     /// ended, for example because luci followed a node that was cut off.
-    pub fn advance(&mut self, events: &[Event], live: Option<&ClusterStatus>, now: i64) -> Found {
+    pub fn advance(&mut self, events: &[Event], live: Option<&ClusterStatus>, now: i64) -> ScanResult {
         let newest = events.iter().map(|event| event.id).max().unwrap_or(self.last_event);
         if newest != self.newest_event {
             (self.newest_event, self.newest_since) = (newest, now);
@@ -55,7 +55,7 @@ impl Progress {
         in_order.sort_by_key(|event| (event.at, event.id));
         let mut scan = self.scan.clone();
         in_order.iter().for_each(|event| scan.read(event));
-        let mut found = Found::default();
+        let mut found = ScanResult::default();
         let mut horizon = in_order.last().filter(|_| events.len() >= BATCH).map(|last| last.at - QUIET_MS);
         if let Some(status) = live.filter(|_| horizon.is_none()) {
             scan.compare(status);
@@ -69,6 +69,6 @@ impl Progress {
             found.settled = scan.settle(horizon);
             (self.last_event, self.scan) = (newest, scan.clone());
         }
-        Found { provisional: scan.incidents(), ..found }
+        ScanResult { provisional: scan.incidents(), ..found }
     }
 }

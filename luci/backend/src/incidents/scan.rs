@@ -10,8 +10,8 @@ use shared::sentence::{Sentence, Text, Value};
 use shared::status::{ClusterStatus, Membership, Reason};
 use shared::text::ServiceState;
 
-use super::clients::{Gap, Measured};
-use super::{Detected, Phase, RELAPSE_MS};
+use super::clients::{Gap, MeasuredOutage};
+use super::{DetectionMethod, Phase, RELAPSE_MS};
 use crate::clock::ms;
 use crate::repo::event_kinds;
 use crate::repo::events::Event;
@@ -26,8 +26,8 @@ pub(super) const CLOCKS_APART_MS: i64 = 1_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Scan {
-    pub(super) losses: Vec<Lost>,
-    pub(super) outages: Vec<Down>,
+    pub(super) losses: Vec<NodeLoss>,
+    pub(super) outages: Vec<ServiceOutage>,
     pub(super) gaps: Vec<Gap>,
     /// From when failed client checks of a service count: not while it is off on purpose, and none twice.
     pub(super) counts_from: BTreeMap<String, i64>,
@@ -43,7 +43,7 @@ pub(super) struct Scan {
 
 /// A node that failed, or the cluster without quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Lost {
+pub(super) struct NodeLoss {
     /// Empty for a loss of quorum.
     pub(super) node: String,
     /// The last sign of life.
@@ -60,7 +60,7 @@ pub(super) struct Lost {
     pub(super) requested: bool,
     fence_delay_ms: i64,
     #[serde(default)]
-    pub(super) detected: Option<Detected>,
+    pub(super) detected: Option<DetectionMethod>,
     #[serde(default)]
     pub(super) fenced: Option<Text>,
     pub(super) trace: Trace,
@@ -69,7 +69,7 @@ pub(super) struct Lost {
 /// A service that is or was down although it should have run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Down {
+pub(super) struct ServiceOutage {
     pub(super) service: String,
     /// With a cause, the time of that loss applies instead.
     pub(super) from: i64,
@@ -86,7 +86,7 @@ pub(super) struct Down {
     pub(super) reported: bool,
     /// The cluster has given up; an operator must act.
     pub(super) given_up: Option<i64>,
-    pub(super) measured: Option<Measured>,
+    pub(super) measured: Option<MeasuredOutage>,
     pub(super) trace: Trace,
 }
 
@@ -213,9 +213,9 @@ impl Scan {
             self.open_loss(&event.subject).filter(|index| !self.losses[*index].requested && unseen_ms.is_none())
         {
             self.losses[index].detected = Some(match early.map(|early| early.evidence) {
-                None => Detected::Timeout,
-                Some(Evidence::PowerOff) => Detected::PowerOff,
-                Some(Evidence::CorosyncDied) => Detected::CorosyncDied,
+                None => DetectionMethod::Timeout,
+                Some(Evidence::PowerOff) => DetectionMethod::PowerOff,
+                Some(Evidence::CorosyncDied) => DetectionMethod::CorosyncDied,
             });
         }
     }
@@ -243,8 +243,8 @@ impl Scan {
         loss.decided = Some(event.at);
         // Only rgmanager had stopped: the services ran until the node was fenced.
         let grace = event.at - loss.noticed >= GRACE_MS - CLOCKS_APART_MS && loss.fence_delay_ms < GRACE_MS;
-        if grace && !waited_for_quorum && matches!(loss.detected, None | Some(Detected::Timeout)) {
-            loss.detected = loss.detected.and(Some(Detected::RgmanagerDied));
+        if grace && !waited_for_quorum && matches!(loss.detected, None | Some(DetectionMethod::Timeout)) {
+            loss.detected = loss.detected.and(Some(DetectionMethod::RgmanagerDied));
             (loss.from, loss.down_from) = (loss.noticed, event.at);
         }
     }
@@ -259,7 +259,7 @@ impl Scan {
         let node = if event.subject_kind == "node" { event.subject.as_str() } else { "" };
         let mut trace = Trace::default();
         trace.add(event);
-        self.losses.push(Lost {
+        self.losses.push(NodeLoss {
             node: node.to_owned(),
             from,
             until: None,
@@ -316,22 +316,22 @@ impl Scan {
         let loss = &mut self.losses[index];
         (loss.from, loss.down_from) = (loss.noticed, loss.noticed);
         // The event is the same if only rgmanager had ended.
-        loss.detected = loss.detected.filter(|detected| *detected != Detected::Timeout);
+        loss.detected = loss.detected.filter(|detected| *detected != DetectionMethod::Timeout);
         self.outages.retain(|outage| outage.cause != Some(index) || outage.reported || outage.until.is_some());
     }
 
-    pub(super) fn open(&mut self, service: &str) -> Option<&mut Down> {
+    pub(super) fn open(&mut self, service: &str) -> Option<&mut ServiceOutage> {
         self.outages.iter_mut().rev().find(|outage| outage.service == service && outage.until.is_none())
     }
 
-    fn begin(&mut self, service: &str, from: i64, cause: Option<usize>) -> &mut Down {
+    fn begin(&mut self, service: &str, from: i64, cause: Option<usize>) -> &mut ServiceOutage {
         let place = self.outages.len();
-        self.outages.push(Down { service: service.to_owned(), from, cause, ..Down::default() });
+        self.outages.push(ServiceOutage { service: service.to_owned(), from, cause, ..ServiceOutage::default() });
         &mut self.outages[place]
     }
 
     /// The open outage of the event's service, or a new one that begins with the event.
-    fn fail(&mut self, event: &Event) -> &mut Down {
+    fn fail(&mut self, event: &Event) -> &mut ServiceOutage {
         if self.open(&event.subject).is_none() {
             self.begin(&event.subject, event.at, None);
         }
@@ -468,7 +468,7 @@ impl Scan {
     fn taken(&mut self, event: &Event, state: &str, owner: &str) {
         self.owners.remove(event.subject.as_str());
         if self.open(&event.subject).is_none() {
-            let recent = |loss: &Lost| loss.until.is_none_or(|until| event.at - until < CLOCKS_APART_MS);
+            let recent = |loss: &NodeLoss| loss.until.is_none_or(|until| event.at - until < CLOCKS_APART_MS);
             let index = self.losses.iter().rposition(|loss| loss.node == owner && recent(loss));
             let from = index.map_or(event.at, |index| self.losses[index].down_from);
             self.begin(&event.subject, from, index);

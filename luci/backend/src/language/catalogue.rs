@@ -8,7 +8,7 @@ use rust_embed::RustEmbed;
 use shared::sentence::{Sentence, Value, fill};
 
 use super::Language;
-use super::finished::{self, Source};
+use super::finished::{self, TextOrigin};
 
 #[derive(RustEmbed)]
 #[folder = "../../locales"]
@@ -119,7 +119,7 @@ impl Catalogue {
             Value::Sentence(part) => Some(spaced(&text, place, &self.tell(part, language)?)),
             Value::Text(text) if place.starts_with('~') => {
                 let known = |source| finished::translate(text, source, language);
-                known(Source::Console).or_else(|| known(Source::Nodes)).or_else(|| Some(text.clone()))
+                known(TextOrigin::Console).or_else(|| known(TextOrigin::Nodes)).or_else(|| Some(text.clone()))
             }
             Value::Text(name) => Some(name.clone()),
         })

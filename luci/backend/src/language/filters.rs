@@ -6,7 +6,7 @@ use std::fmt::Display;
 use askama::{Result, Values};
 use shared::sentence::Text;
 
-use super::{Audited, Html, Speech, plain_told, spoken};
+use super::{AuditText, Html, Translatable, plain_told, spoken};
 
 /// Translates a catalogue text. A line break in the literal, with the indentation after it, is one space.
 #[askama::filter_fn]
@@ -20,13 +20,13 @@ pub fn t<T: AsRef<str>>(english: T, _: &dyn Values) -> Result<Html> {
 
 /// Translates a text from the engine, a node, the database or a view.
 #[askama::filter_fn]
-pub fn translate<T: Speech>(text: T, _: &dyn Values) -> Result<Html> {
+pub fn translate<T: Translatable>(text: T, _: &dyn Values) -> Result<Html> {
     Ok(Html::told(&text))
 }
 
 /// Like `translate`, but without language markup, for attributes and options, which cannot contain tags.
 #[askama::filter_fn]
-pub fn translate_plain<T: Speech>(text: T, _: &dyn Values) -> Result<String> {
+pub fn translate_plain<T: Translatable>(text: T, _: &dyn Values) -> Result<String> {
     Ok(plain_told(&text))
 }
 
@@ -52,7 +52,7 @@ pub fn starter<T: AsRef<str>>(origin: T, _: &dyn Values) -> Result<String> {
 /// Translates the detail or the result of an audit entry.
 #[askama::filter_fn]
 pub fn audited<T: Into<Text>>(text: T, _: &dyn Values) -> Result<Html> {
-    Ok(Html::told(&Audited(&text.into())))
+    Ok(Html::told(&AuditText(&text.into())))
 }
 
 /// Fills a placeholder.

@@ -16,7 +16,7 @@ use super::{Language, catalogue};
 
 /// Where a finished text comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum TextOrigin {
     /// This luci. Its patterns are the keys in `locales/formatted.txt`.
     Console,
     /// Nodes of earlier releases, and the events, requests and task steps that those releases stored.
@@ -79,7 +79,7 @@ impl Patterns {
 
 /// Translates a text as a whole or part by part. `None` if any part is unknown, because a partial translation would be
 /// confusing.
-pub(super) fn translate(english: &str, source: Source, language: Language) -> Option<String> {
+pub(super) fn translate(english: &str, source: TextOrigin, language: Language) -> Option<String> {
     if language == Language::English {
         return Some(english.to_owned());
     }
@@ -89,7 +89,7 @@ pub(super) fn translate(english: &str, source: Source, language: Language) -> Op
 /// Translates a version's message if an earlier release generated it. User input stays unchanged even if it is a key of
 /// the catalogue. A draft's message joins several messages.
 pub(super) fn message(english: &str, language: Language) -> Option<String> {
-    let matcher = Matcher { patterns: Patterns::of(language), source: Source::Audit, language, depth: 0 };
+    let matcher = Matcher { patterns: Patterns::of(language), source: TextOrigin::Audit, language, depth: 0 };
     let one = |english: &str| {
         matcher.patterns.messages.0.iter().find_map(|(pattern, text)| {
             // luci filled each placeholder with one word; several words indicate user input.
@@ -107,7 +107,7 @@ pub(super) fn message(english: &str, language: Language) -> Option<String> {
 #[derive(Clone, Copy)]
 struct Matcher<'a> {
     patterns: &'a Patterns,
-    source: Source,
+    source: TextOrigin,
     language: Language,
     depth: u8,
 }
@@ -126,9 +126,9 @@ impl Matcher<'_> {
         }
         let Patterns { nodes, audit, messages, console, .. } = self.patterns;
         let lists: &[&List] = match self.source {
-            Source::Console => &[console],
-            Source::Nodes => &[nodes],
-            Source::Audit => &[audit, nodes, messages],
+            TextOrigin::Console => &[console],
+            TextOrigin::Nodes => &[nodes],
+            TextOrigin::Audit => &[audit, nodes, messages],
         };
         let mut patterns = lists.iter().flat_map(|list| &list.0);
         patterns.find_map(|(pattern, text)| self.fill(text, pattern, &pattern.values(english)?))
@@ -190,7 +190,7 @@ impl Matcher<'_> {
 mod tests {
     use super::*;
 
-    fn sample(english: &str, source: Source) -> Option<String> {
+    fn sample(english: &str, source: TextOrigin) -> Option<String> {
         let file = r#"
             [punctuation]
             " " = ""
@@ -216,23 +216,23 @@ mod tests {
             ("lost node1; lost node2", "失去 node1；失去 node2"),
             ("lost node1. Lost node2", "失去 node1。失去 node2。"),
         ] {
-            assert_eq!(sample(english, Source::Nodes).as_deref(), Some(chinese));
+            assert_eq!(sample(english, TextOrigin::Nodes).as_deref(), Some(chinese));
         }
     }
 
     #[test]
     fn partly_known_text_is_not_translated() {
-        assert_eq!(sample("shred requested by anna", Source::Nodes), None);
-        assert_eq!(sample("lost node1; and then some", Source::Nodes), None);
-        assert_eq!(sample(&format!("{}x", "failed: ".repeat(100)), Source::Nodes), None);
+        assert_eq!(sample("shred requested by anna", TextOrigin::Nodes), None);
+        assert_eq!(sample("lost node1; and then some", TextOrigin::Nodes), None);
+        assert_eq!(sample(&format!("{}x", "failed: ".repeat(100)), TextOrigin::Nodes), None);
     }
 
     #[test]
     fn pattern_meets_only_texts_of_its_source() {
-        assert_eq!(sample("to node1", Source::Audit).as_deref(), Some("到 node1"));
-        assert_eq!(sample("to be or not to be", Source::Nodes), None);
-        assert_eq!(sample("lost node1", Source::Console), None);
-        for source in [Source::Console, Source::Nodes, Source::Audit] {
+        assert_eq!(sample("to node1", TextOrigin::Audit).as_deref(), Some("到 node1"));
+        assert_eq!(sample("to be or not to be", TextOrigin::Nodes), None);
+        assert_eq!(sample("lost node1", TextOrigin::Console), None);
+        for source in [TextOrigin::Console, TextOrigin::Nodes, TextOrigin::Audit] {
             assert_eq!(translate("Stop the cluster before lunch", source, Language::Simplified), None);
         }
     }

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use super::wording::reworded;
-use super::{Language, Speech, catalogue, spoken};
+use super::{Language, Translatable, catalogue, spoken};
 
 /// HTML that is safe in text content and, if it has no markup, in double-quoted attributes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,7 +23,7 @@ impl Html {
     }
 
     /// A text in the language of the request, or in English and marked as such.
-    pub fn told(text: &(impl Speech + ?Sized)) -> Self {
+    pub fn told(text: &(impl Translatable + ?Sized)) -> Self {
         match text.translated(spoken()) {
             Some(text) => Self(escaped(&reworded(&text))),
             None => Self(format!("<span lang=\"en\">{}</span>", escaped(&reworded(text.english())))),

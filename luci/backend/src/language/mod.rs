@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use shared::sentence::Text;
 
 pub use catalogue::{Catalogue, Entry, catalogue};
-use finished::Source;
+use finished::TextOrigin;
 pub use html::Html;
 pub use wording::without_lines;
 
@@ -130,21 +130,21 @@ pub fn plain(english: &str) -> String {
 }
 
 /// A text in the language of the request, without markup; in English if it is not in the catalogue.
-pub fn plain_told(text: &(impl Speech + ?Sized)) -> String {
+pub fn plain_told(text: &(impl Translatable + ?Sized)) -> String {
     wording::reworded(text.translated(spoken()).as_deref().unwrap_or(text.english())).into_owned()
 }
 
 /// A text that is displayed in the user's language.
-pub trait Speech {
+pub trait Translatable {
     /// `None` if the text is not in the catalogue.
     fn translated(&self, language: Language) -> Option<String>;
 
     fn english(&self) -> &str;
 }
 
-impl Speech for str {
+impl Translatable for str {
     fn translated(&self, language: Language) -> Option<String> {
-        finished::translate(self, Source::Console, language)
+        finished::translate(self, TextOrigin::Console, language)
     }
 
     fn english(&self) -> &str {
@@ -152,7 +152,7 @@ impl Speech for str {
     }
 }
 
-impl Speech for String {
+impl Translatable for String {
     fn translated(&self, language: Language) -> Option<String> {
         self.as_str().translated(language)
     }
@@ -162,7 +162,7 @@ impl Speech for String {
     }
 }
 
-impl Speech for Cow<'_, str> {
+impl Translatable for Cow<'_, str> {
     fn translated(&self, language: Language) -> Option<String> {
         self.as_ref().translated(language)
     }
@@ -172,14 +172,14 @@ impl Speech for Cow<'_, str> {
     }
 }
 
-impl Speech for Text {
+impl Translatable for Text {
     fn translated(&self, language: Language) -> Option<String> {
         let reworded = self.sentence().and_then(wording::without_codes);
         match reworded.as_ref().or(self.sentence()) {
             Some(sentence) if language != Language::English || reworded.is_some() => {
                 catalogue().tell(sentence, language)
             }
-            _ => self.as_str().translated(language).or_else(|| finished::translate(self, Source::Nodes, language)),
+            _ => self.as_str().translated(language).or_else(|| finished::translate(self, TextOrigin::Nodes, language)),
         }
     }
 
@@ -190,13 +190,13 @@ impl Speech for Text {
 
 /// The detail or the result of an audit entry.
 #[derive(Debug)]
-pub struct Audited<'a>(pub &'a Text);
+pub struct AuditText<'a>(pub &'a Text);
 
-impl Speech for Audited<'_> {
+impl Translatable for AuditText<'_> {
     fn translated(&self, language: Language) -> Option<String> {
         match self.0.sentence() {
             Some(_) => self.0.translated(language),
-            None => finished::translate(self.0, Source::Audit, language),
+            None => finished::translate(self.0, TextOrigin::Audit, language),
         }
     }
 
@@ -214,7 +214,7 @@ pub fn message(text: &Text, language: Language) -> String {
     translated.map_or_else(|| text.to_string(), |text| wording::reworded(&text).into_owned())
 }
 
-impl<T: Speech + ?Sized> Speech for &T {
+impl<T: Translatable + ?Sized> Translatable for &T {
     fn translated(&self, language: Language) -> Option<String> {
         (**self).translated(language)
     }

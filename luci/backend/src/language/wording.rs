@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn causes_of_rgmanager_are_translated_and_lines_of_a_log_are_not() {
-        use crate::language::{Language, Speech as _};
+        use crate::language::{Language, Translatable as _};
         for (cause, chinese) in [
             ("port 80 is in use by apache2", "端口 80 已被 apache2 占用"),
             (
@@ -210,7 +210,7 @@ mod tests {
 
     #[test]
     fn origins_are_translated_and_a_first_quorum_is_not_regained() {
-        use crate::language::{Language, Speech as _};
+        use crate::language::{Language, Translatable as _};
         let text = Text::from(sentence!("{title}, started by {origin}", title = "x", origin = "root with ccs on desk"));
         assert!(text.translated(Language::Simplified).unwrap().contains("root（通过 desk 上的 ccs）"));
         assert_eq!(plain_told(&Text::from(sentence!("Quorum Regained"))), "The cluster has quorum");

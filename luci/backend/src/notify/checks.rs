@@ -2,11 +2,11 @@
 
 use management::judgement::checks::Finding;
 
-use super::Subject;
+use super::ClusterLink;
 use crate::repo::notifications::{NewNotice, NoticeKind, Severity};
 use crate::url::part;
 
-impl Subject<'_> {
+impl ClusterLink<'_> {
     /// One message for all new problems of a check, or for all resolved ones.
     pub fn of_findings(self, findings: &[Finding], over: bool) -> NewNotice {
         let title = match (findings, over) {

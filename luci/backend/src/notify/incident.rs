@@ -5,7 +5,7 @@ use shared::ids::ServiceName;
 use shared::status::ClusterStatus;
 use shared::text::ServiceState;
 
-use super::Subject;
+use super::ClusterLink;
 use crate::clock::{self, seconds};
 use crate::incidents::{Incident, Outage, Phase};
 use crate::repo::notifications::{NewNotice, NoticeKind, Severity};
@@ -19,7 +19,7 @@ pub fn severity(incident: &Incident) -> Severity {
     if incident.outages.is_empty() { Severity::Warning } else { Severity::Error }
 }
 
-impl Subject<'_> {
+impl ClusterLink<'_> {
     /// The message for an incident. `problems`: those of the cluster at this time.
     pub fn of_incident(self, incident: &Incident, status: &ClusterStatus, problems: &[Problem], now: i64) -> NewNotice {
         let title = title(incident, now);
@@ -150,7 +150,8 @@ mod tests {
         let status: ClusterStatus = serde_json::from_value(status).unwrap();
         let problems = health(&Observation::Live(&status), &[], records, Time(0)).problems;
         let incident = &incidents(events, Timing::default(), None, 920_000)[0];
-        Subject { cluster: "alpha", console: "https://luci:8084" }.of_incident(incident, &status, &problems, 920_000)
+        ClusterLink { cluster: "alpha", console: "https://luci:8084" }
+            .of_incident(incident, &status, &problems, 920_000)
     }
 
     #[test]

@@ -33,13 +33,13 @@ pub(crate) async fn send(target: &Target, notice: &Notice, delivered: &mut Vec<S
 
 /// A cluster, and where to find it in luci.
 #[derive(Debug, Clone, Copy)]
-pub struct Subject<'a> {
+pub struct ClusterLink<'a> {
     pub cluster: &'a str,
     /// Address of luci; empty if unknown.
     pub console: &'a str,
 }
 
-impl Subject<'_> {
+impl ClusterLink<'_> {
     fn link(self, path: &str) -> String {
         if self.console.is_empty() { String::new() } else { format!("{}{path}", self.console) }
     }

@@ -2,7 +2,7 @@
 
 use management::judgement::health::{self, Problem};
 
-use super::Subject;
+use super::ClusterLink;
 use crate::repo::notifications::{NewNotice, NoticeKind, Severity};
 use crate::url::part;
 
@@ -23,11 +23,11 @@ pub fn of_failing_channel(name: &str, error: &str, console: &str) -> NewNotice {
         severity: Severity::Warning,
         title: format!("luci: notifications do not reach {name}"),
         text: format!("Cause: {error}\n\nWhat to do:\n- Correct the channel, then send a test message."),
-        link: Subject { cluster: "", console }.link("/notifications"),
+        link: ClusterLink { cluster: "", console }.link("/notifications"),
     }
 }
 
-impl Subject<'_> {
+impl ClusterLink<'_> {
     /// One message for these new problems, if there are any.
     pub fn of_problems(self, problems: &[&Problem]) -> Option<NewNotice> {
         let first = problems.first()?;

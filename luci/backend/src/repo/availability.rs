@@ -11,10 +11,9 @@ pub const DOWNTIMES_MAX: i64 = 20_000;
 
 /// Why a service did not run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, sqlx::Type, serde::Serialize, JsonSchema)]
-#[schemars(rename = "DowntimeKind")]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
 #[serde(rename_all = "lowercase")]
-pub enum Kind {
+pub enum DowntimeKind {
     /// A failure.
     Unplanned,
     /// An operator stopped, moved or disabled the service.
@@ -27,7 +26,7 @@ pub enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow, serde::Serialize, JsonSchema)]
 pub struct Downtime {
     pub service: String,
-    pub kind: Kind,
+    pub kind: DowntimeKind,
     pub from_at: i64,
     /// `None` while ongoing.
     pub until_at: Option<i64>,
@@ -35,7 +34,7 @@ pub struct Downtime {
 
 /// The period in which luci tracks a service. Without a service: the cluster, up to the last time its state was known.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
-pub struct Followed {
+pub struct TrackedPeriod {
     pub service: String,
     pub since_at: i64,
     pub until_at: Option<i64>,
@@ -44,7 +43,7 @@ pub struct Followed {
 /// Changes to store.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    pub followed: Vec<Followed>,
+    pub followed: Vec<TrackedPeriod>,
     pub gone: Vec<Downtime>,
     pub put: Vec<Downtime>,
 }
@@ -56,7 +55,7 @@ impl Changes {
 }
 
 impl Repo {
-    pub async fn followed(&self, cluster: ClusterId) -> Result<Vec<Followed>> {
+    pub async fn followed(&self, cluster: ClusterId) -> Result<Vec<TrackedPeriod>> {
         let sql = "SELECT service, since_at, until_at FROM followed WHERE cluster_id = $1";
         Ok(self.query_as(sql).bind(cluster).fetch_all(&self.pool).await?)
     }

@@ -22,7 +22,7 @@ pub struct Schedule {
 /// Which notifications were queued for a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
-pub enum Told {
+pub enum NotificationState {
     Nothing,
     /// The finding was reported.
     Begun,
@@ -37,7 +37,7 @@ pub struct StoredFinding {
     pub since_at: i64,
     /// `None` while unresolved.
     pub ended_at: Option<i64>,
-    pub told: Told,
+    pub told: NotificationState,
 }
 
 impl StoredFinding {
@@ -52,7 +52,7 @@ struct Row {
     finding: String,
     since_at: i64,
     ended_at: Option<i64>,
-    told: Told,
+    told: NotificationState,
 }
 
 /// A message and the channels that get it.

@@ -42,18 +42,18 @@ pub(super) enum Tx {
 }
 
 /// Where a statement runs.
-pub(super) enum On<'a> {
+pub(super) enum StatementTarget<'a> {
     Pool(&'a Pool),
     Tx(&'a mut Tx),
 }
 
-impl<'a> From<&'a Pool> for On<'a> {
+impl<'a> From<&'a Pool> for StatementTarget<'a> {
     fn from(pool: &'a Pool) -> Self {
         Self::Pool(pool)
     }
 }
 
-impl<'a> From<&'a mut Tx> for On<'a> {
+impl<'a> From<&'a mut Tx> for StatementTarget<'a> {
     fn from(tx: &'a mut Tx) -> Self {
         Self::Tx(tx)
     }
@@ -158,18 +158,18 @@ pub(super) struct QueryAs<T> {
 }
 
 /// The result of a statement.
-pub(super) struct Done {
+pub(super) struct StatementResult {
     rows: u64,
 }
 
-impl Done {
+impl StatementResult {
     pub(super) fn rows_affected(&self) -> u64 {
         self.rows
     }
 }
 
 /// A running statement.
-type Running<'a, T> = Pin<Box<dyn Future<Output = sqlx::Result<T>> + Send + 'a>>;
+type StatementFuture<'a, T> = Pin<Box<dyn Future<Output = sqlx::Result<T>> + Send + 'a>>;
 
 /// A value that can be bound in both databases.
 pub(super) trait Bind<'q>: Encode<'q, Sqlite> + Type<Sqlite> + Encode<'q, Postgres> + Type<Postgres> {}
@@ -187,7 +187,7 @@ enum Rows {
 
 /// How many rows to fetch.
 #[derive(Clone, Copy)]
-enum Wanted {
+enum FetchMode {
     All,
     First,
 }
@@ -197,19 +197,19 @@ macro_rules! on {
     ($query:expr, $on:expr, |$bound:ident, $where:ident| $sqlite:expr, $postgres:expr) => {{
         let Query { sql, values } = $query;
         match (values?, $on) {
-            (Values::Sqlite(values), On::Pool(Pool::Sqlite($where))) => {
+            (Values::Sqlite(values), StatementTarget::Pool(Pool::Sqlite($where))) => {
                 let $bound = sqlx::query_with(sql, values);
                 $sqlite
             }
-            (Values::Sqlite(values), On::Tx(Tx::Sqlite(tx))) => {
+            (Values::Sqlite(values), StatementTarget::Tx(Tx::Sqlite(tx))) => {
                 let ($bound, $where) = (sqlx::query_with(sql, values), &mut **tx);
                 $sqlite
             }
-            (Values::Postgres(values), On::Pool(Pool::Postgres($where))) => {
+            (Values::Postgres(values), StatementTarget::Pool(Pool::Postgres($where))) => {
                 let $bound = sqlx::query_with(sql, values);
                 $postgres
             }
-            (Values::Postgres(values), On::Tx(Tx::Postgres(tx))) => {
+            (Values::Postgres(values), StatementTarget::Tx(Tx::Postgres(tx))) => {
                 let ($bound, $where) = (sqlx::query_with(sql, values), &mut **tx);
                 $postgres
             }
@@ -231,13 +231,13 @@ impl Query {
         self
     }
 
-    pub(super) fn execute<'a>(self, on: impl Into<On<'a>>) -> Running<'a, Done> {
+    pub(super) fn execute<'a>(self, on: impl Into<StatementTarget<'a>>) -> StatementFuture<'a, StatementResult> {
         self.execute_on(on.into())
     }
 
     /// All statements run here or in `rows_on`. Both are compiled once instead of per caller and row type, which would
     /// multiply luci's build time.
-    fn execute_on(self, on: On<'_>) -> Running<'_, Done> {
+    fn execute_on(self, on: StatementTarget<'_>) -> StatementFuture<'_, StatementResult> {
         Box::pin(async move {
             let rows = on!(
                 self,
@@ -245,20 +245,20 @@ impl Query {
                 |query, on| query.execute(on).await.map(|done| done.rows_affected()),
                 query.execute(on).await.map(|done| done.rows_affected())
             )?;
-            Ok(Done { rows })
+            Ok(StatementResult { rows })
         })
     }
 
-    fn rows_on(self, on: On<'_>, wanted: Wanted) -> Running<'_, Rows> {
+    fn rows_on(self, on: StatementTarget<'_>, wanted: FetchMode) -> StatementFuture<'_, Rows> {
         Box::pin(async move {
             match wanted {
-                Wanted::All => on!(
+                FetchMode::All => on!(
                     self,
                     on,
                     |query, on| query.fetch_all(on).await.map(Rows::Sqlite),
                     query.fetch_all(on).await.map(Rows::Postgres)
                 ),
-                Wanted::First => on!(
+                FetchMode::First => on!(
                     self,
                     on,
                     |query, on| query.fetch_optional(on).await.map(|row| Rows::Sqlite(Vec::from_iter(row))),
@@ -283,15 +283,15 @@ impl<T: Row> QueryAs<T> {
         Self { query: self.query.bind(value), row: PhantomData }
     }
 
-    pub(super) async fn fetch_all<'a>(self, on: impl Into<On<'a>>) -> sqlx::Result<Vec<T>> {
-        self.query.rows_on(on.into(), Wanted::All).await?.read()
+    pub(super) async fn fetch_all<'a>(self, on: impl Into<StatementTarget<'a>>) -> sqlx::Result<Vec<T>> {
+        self.query.rows_on(on.into(), FetchMode::All).await?.read()
     }
 
-    pub(super) async fn fetch_optional<'a>(self, on: impl Into<On<'a>>) -> sqlx::Result<Option<T>> {
-        Ok(self.query.rows_on(on.into(), Wanted::First).await?.read()?.pop())
+    pub(super) async fn fetch_optional<'a>(self, on: impl Into<StatementTarget<'a>>) -> sqlx::Result<Option<T>> {
+        Ok(self.query.rows_on(on.into(), FetchMode::First).await?.read()?.pop())
     }
 
-    pub(super) async fn fetch_one<'a>(self, on: impl Into<On<'a>>) -> sqlx::Result<T> {
+    pub(super) async fn fetch_one<'a>(self, on: impl Into<StatementTarget<'a>>) -> sqlx::Result<T> {
         self.fetch_optional(on).await?.ok_or(sqlx::Error::RowNotFound)
     }
 }
@@ -300,7 +300,7 @@ impl<T: Row> QueryAs<T> {
 mod tests {
     use super::*;
 
-    async fn set(on: impl Into<On<'_>>, pool: &Pool, length: usize) -> sqlx::Result<Done> {
+    async fn set(on: impl Into<StatementTarget<'_>>, pool: &Pool, length: usize) -> sqlx::Result<StatementResult> {
         let sql = "INSERT INTO settings (name, value) VALUES ('x', $1) ON CONFLICT (name) DO UPDATE SET value = $1";
         pool.query(sql).bind("x".repeat(length)).execute(on).await
     }

@@ -29,7 +29,7 @@ pub struct Drill {
 }
 
 #[derive(sqlx::FromRow)]
-struct Stored {
+struct StoredDrill {
     id: String,
     cluster_id: ClusterId,
     user_name: String,
@@ -41,7 +41,7 @@ struct Stored {
     report: String,
 }
 
-impl Stored {
+impl StoredDrill {
     fn drill(self) -> Result<Drill> {
         let Self { id, cluster_id: cluster, user_name: user, at, caused_at, ended_at, result, report } = self;
         Ok(Drill { id, cluster, user, at, caused_at, ended_at, result, report: from_json("drill", &report)? })
@@ -76,22 +76,22 @@ impl Repo {
 
     pub async fn drill(&self, id: &str) -> Result<Option<Drill>> {
         let sql = "SELECT * FROM drills WHERE id = $1";
-        let stored: Option<Stored> = self.query_as(sql).bind(id).fetch_optional(&self.pool).await?;
-        stored.map(Stored::drill).transpose()
+        let stored: Option<StoredDrill> = self.query_as(sql).bind(id).fetch_optional(&self.pool).await?;
+        stored.map(StoredDrill::drill).transpose()
     }
 
     /// The latest drills of a cluster, newest first.
     pub async fn drills(&self, cluster: ClusterId, limit: i64) -> Result<Vec<Drill>> {
         let sql = "SELECT * FROM drills WHERE cluster_id = $1 ORDER BY at DESC LIMIT $2";
-        let stored: Vec<Stored> = self.query_as(sql).bind(cluster).bind(limit).fetch_all(&self.pool).await?;
-        stored.into_iter().map(Stored::drill).collect()
+        let stored: Vec<StoredDrill> = self.query_as(sql).bind(cluster).bind(limit).fetch_all(&self.pool).await?;
+        stored.into_iter().map(StoredDrill::drill).collect()
     }
 
     /// ID, start and result of the latest drill that is running or has caused its failure.
     pub async fn last_drill(&self, cluster: ClusterId) -> Result<Option<(String, i64, DrillResult)>> {
         let sql = "SELECT * FROM drills WHERE cluster_id = $1
                    AND (caused_at IS NOT NULL OR ended_at IS NULL) ORDER BY at DESC LIMIT 1";
-        let stored: Option<Stored> = self.query_as(sql).bind(cluster).fetch_optional(&self.pool).await?;
+        let stored: Option<StoredDrill> = self.query_as(sql).bind(cluster).fetch_optional(&self.pool).await?;
         Ok(stored.map(|drill| (drill.id, drill.at, drill.result)))
     }
 

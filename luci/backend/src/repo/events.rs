@@ -18,9 +18,9 @@ const TOLD_MAX: usize = 5_000;
 
 /// The events received in one member's stream. A stream contains each event once, so a repetition is a new occurrence.
 #[derive(Debug, Default)]
-pub struct Told(BTreeSet<i64>);
+pub struct ReceivedEvents(BTreeSet<i64>);
 
-impl Told {
+impl ReceivedEvents {
     /// Resets for a new stream from any member.
     pub fn begin_anew(&mut self) {
         self.0.clear();
@@ -236,7 +236,7 @@ impl Condition {
 
 /// One batch of matching events.
 #[derive(Debug)]
-pub struct Found {
+pub struct EventBatch {
     pub events: Vec<Event>,
     /// The event after which the search can resume; `None` if all events were searched.
     pub searched_to: Option<i64>,
@@ -259,7 +259,7 @@ impl Repo {
     }
 
     /// Stores events, deduplicated across members. `told`: the events already received from this member.
-    pub async fn store_facts(&self, cluster: ClusterId, facts: &[Fact], told: &mut Told) -> Result<u64> {
+    pub async fn store_facts(&self, cluster: ClusterId, facts: &[Fact], told: &mut ReceivedEvents) -> Result<u64> {
         let mut tx = self.pool.begin().await?;
         let mut stored = 0;
         for fact in facts {
@@ -356,7 +356,7 @@ impl Repo {
     }
 
     /// Like `events`, but fast enough for a page: searches at most `searched_max` events for words and kinds.
-    pub async fn search_events(&self, cluster: ClusterId, filter: &EventFilter, limit: i64) -> Result<Found> {
+    pub async fn search_events(&self, cluster: ClusterId, filter: &EventFilter, limit: i64) -> Result<EventBatch> {
         let is_search = !filter.kinds.is_empty() || !filter.words.is_empty();
         let condition = Condition::new(cluster, filter);
         let (mut condition, last) =
@@ -366,7 +366,7 @@ impl Repo {
         let events = self.select(condition, limit).await?;
         let is_full = i64::try_from(events.len()).is_ok_and(|count| count >= limit);
         let searched_to = if is_full { events.last().map(|event| event.id) } else { last };
-        Ok(Found { events, searched_to })
+        Ok(EventBatch { events, searched_to })
     }
 
     /// Limits a condition to the newest `count` events that match so far. Also returns the last of them, if there are
@@ -461,7 +461,7 @@ mod tests {
         let hour = 3_600_000;
         // Every other event comes from a member whose clock is an hour behind.
         let facts: Vec<Fact> = (0..30).map(|n| frozen(10 * hour + n * 60_000 - (n % 2) * hour)).collect();
-        repo.store_facts(cluster, &facts, &mut Told::default()).await.expect("stored");
+        repo.store_facts(cluster, &facts, &mut ReceivedEvents::default()).await.expect("stored");
         let (mut seen, mut before) = (Vec::new(), None);
         loop {
             let filter = EventFilter { before, ..EventFilter::default() };
@@ -478,7 +478,7 @@ mod tests {
     #[tokio::test]
     async fn events_are_deduplicated_only_across_members() {
         let (_folder, repo, cluster) = stage().await;
-        let (mut one, mut other) = (Told::default(), Told::default());
+        let (mut one, mut other) = (ReceivedEvents::default(), ReceivedEvents::default());
         assert_eq!(repo.store_facts(cluster, &[frozen(1_000)], &mut one).await.expect("stored"), 1);
         assert_eq!(repo.store_facts(cluster, &[frozen(3_000)], &mut one).await.expect("stored"), 1);
         assert_eq!(repo.store_facts(cluster, &[frozen(1_400), frozen(3_400)], &mut other).await.expect("stored"), 0);
@@ -533,7 +533,7 @@ mod tests {
         let (_folder, repo, cluster) = stage().await;
         let text = sentence!("Service {service} is now running on {node}", service = "web", node = "node1");
         let fact = Fact { text: text.clone().into(), reason: Some(Reason::Autostart), ..frozen(1) };
-        repo.store_facts(cluster, &[fact], &mut Told::default()).await.expect("stored");
+        repo.store_facts(cluster, &[fact], &mut ReceivedEvents::default()).await.expect("stored");
         let old = "INSERT INTO events (cluster_id, at, subject_kind, subject, severity, kind, text)
                    VALUES ($1, 2, 'cluster', '', 'info', 'node-left', 'node1 left')";
         repo.query(old).bind(cluster).execute(&repo.pool).await.expect("an event of the first release");
@@ -547,7 +547,7 @@ mod tests {
     async fn event_search_ignores_case_in_any_script() {
         let (_folder, repo, cluster) = stage().await;
         let fact = Fact { text: "ÜBERSICHT of the Данные in Ω's 集群 ΣΟΦΌΣ".into(), ..frozen(1) };
-        repo.store_facts(cluster, &[fact], &mut Told::default()).await.expect("stored");
+        repo.store_facts(cluster, &[fact], &mut ReceivedEvents::default()).await.expect("stored");
         for (word, found) in
             [("Übersicht", 1), ("übersicht", 1), ("ДАННЫЕ", 1), ("ω's", 1), ("σοφός", 1), ("集群", 1), ("ubersicht", 0)]
         {

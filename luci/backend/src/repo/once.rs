@@ -11,7 +11,7 @@ const UNDER_WAY_MS: i64 = 120_000;
 
 /// The state of a key.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Known {
+pub enum IdempotencyState {
     /// The key was unused and is now marked as in progress.
     New,
     /// The key was used for another request.
@@ -40,7 +40,7 @@ struct Row {
 
 impl Repo {
     /// Marks a key as in use, or returns the outcome of its first use.
-    pub async fn begin_once(&self, user: UserId, key: &str, fingerprint: &str) -> Result<Known> {
+    pub async fn begin_once(&self, user: UserId, key: &str, fingerprint: &str) -> Result<IdempotencyState> {
         let now = clock::now_ms();
         self.query("DELETE FROM answers WHERE at < $1 OR (status IS NULL AND at < $2)")
             .bind(now - KEEP_MS)
@@ -56,7 +56,7 @@ impl Repo {
             .execute(&self.pool)
             .await?;
         if begun.rows_affected() == 1 {
-            return Ok(Known::New);
+            return Ok(IdempotencyState::New);
         }
         let row: Option<Row> = self
             .query_as("SELECT fingerprint, status, kind, location, body FROM answers WHERE user_id = $1 AND key = $2")
@@ -65,15 +65,15 @@ impl Repo {
             .fetch_optional(&self.pool)
             .await?;
         Ok(match row {
-            Some(row) if row.fingerprint != fingerprint => Known::Other,
-            Some(Row { status: Some(status), kind, location, body, .. }) => Known::Answered(StoredAnswer {
+            Some(row) if row.fingerprint != fingerprint => IdempotencyState::Other,
+            Some(Row { status: Some(status), kind, location, body, .. }) => IdempotencyState::Answered(StoredAnswer {
                 status,
                 kind: kind.unwrap_or_default(),
                 location,
                 body: body.unwrap_or_default(),
             }),
             // If the row was just deleted, the first request failed and the client can retry later.
-            Some(_) | None => Known::UnderWay,
+            Some(_) | None => IdempotencyState::UnderWay,
         })
     }
 

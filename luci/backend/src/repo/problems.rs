@@ -12,7 +12,7 @@ use crate::ids::ClusterId;
 
 /// A problem whose beginning was reported.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
-pub struct Reported {
+pub struct ReportedProblem {
     /// The key of the problem.
     pub name: String,
     pub severity: Severity,
@@ -50,16 +50,21 @@ impl Repo {
         Ok(tx.commit().await?)
     }
 
-    pub async fn reported_problems(&self, cluster: ClusterId) -> Result<Vec<Reported>> {
+    pub async fn reported_problems(&self, cluster: ClusterId) -> Result<Vec<ReportedProblem>> {
         let sql = "SELECT name, severity, summary FROM reported_problems WHERE cluster_id = $1 ORDER BY name";
         Ok(self.query_as(sql).bind(cluster).fetch_all(&self.pool).await?)
     }
 
     /// Replaces the reported problems of a cluster and queues the messages about the difference, in one transaction.
-    pub async fn report_problems(&self, cluster: ClusterId, problems: &[Reported], messages: &[Message]) -> Result<()> {
+    pub async fn report_problems(
+        &self,
+        cluster: ClusterId,
+        problems: &[ReportedProblem],
+        messages: &[Message],
+    ) -> Result<()> {
         let mut tx = self.pool.begin().await?;
         self.query("DELETE FROM reported_problems WHERE cluster_id = $1").bind(cluster).execute(&mut tx).await?;
-        for Reported { name, severity, summary } in problems {
+        for ReportedProblem { name, severity, summary } in problems {
             self.query("INSERT INTO reported_problems (cluster_id, name, severity, summary) VALUES ($1, $2, $3, $4)")
                 .bind(cluster)
                 .bind(name)

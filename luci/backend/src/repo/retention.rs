@@ -92,10 +92,10 @@ mod tests {
     use shared::ids::{ConfVersion, Time};
     use shared::status::{Fact, FactKind, FactSeverity, Subject};
 
-    use super::super::versions::{Origin, StoredConf};
+    use super::super::versions::{ConfOrigin, StoredConf};
     use super::*;
     use crate::repo::clusters::ClusterState;
-    use crate::repo::events::{EventFilter, Told};
+    use crate::repo::events::{EventFilter, ReceivedEvents};
 
     #[tokio::test]
     async fn versions_over_limit_are_deleted_regardless_of_age() {
@@ -124,7 +124,7 @@ mod tests {
             reason: None,
         };
         let facts: Vec<Fact> = (0..2_500).map(fact).collect();
-        repo.store_facts(cluster, &facts, &mut Told::default()).await.expect("stored");
+        repo.store_facts(cluster, &facts, &mut ReceivedEvents::default()).await.expect("stored");
         for version in 1..=130 {
             let conf = StoredConf {
                 version: ConfVersion(version),
@@ -132,7 +132,7 @@ mod tests {
                 text: String::new(),
                 author: None,
                 message: "".into(),
-                origin: Origin::Luci,
+                origin: ConfOrigin::Luci,
                 at: i64::try_from(version).expect("small"),
                 accepted: true,
             };

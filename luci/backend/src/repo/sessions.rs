@@ -41,14 +41,20 @@ pub struct OpenSession {
 
 /// Where a session was opened from.
 #[derive(Debug, Clone, Copy)]
-pub struct Origin<'a> {
+pub struct SessionOrigin<'a> {
     pub address: &'a str,
     /// The User-Agent header; the session is valid only with the same value.
     pub browser: &'a str,
 }
 
 impl Repo {
-    pub async fn open_session(&self, token_hash: &str, user: UserId, csrf: &str, from: Origin<'_>) -> Result<()> {
+    pub async fn open_session(
+        &self,
+        token_hash: &str,
+        user: UserId,
+        csrf: &str,
+        from: SessionOrigin<'_>,
+    ) -> Result<()> {
         let now = clock::now_ms();
         self.query("DELETE FROM sessions WHERE seen_at < $1 OR created_at < $2")
             .bind(now - IDLE_MS)

@@ -48,7 +48,7 @@ pub struct User {
     pub name: String,
     /// Matches no password if the account logs in with PAM.
     pub password_hash: String,
-    pub login: LoginBy,
+    pub login: LoginMethod,
     /// The role on every cluster and on luci itself; `None` if the account has only per-cluster roles.
     pub everywhere: Option<Role>,
     pub created_at: i64,
@@ -60,7 +60,8 @@ pub struct User {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, sqlx::Type, schemars::JsonSchema)]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
 #[serde(rename_all = "lowercase")]
-pub enum LoginBy {
+#[schemars(rename = "LoginBy")]
+pub enum LoginMethod {
     /// Against the hash that luci stores.
     Password,
     /// By the system, with PAM.
@@ -126,15 +127,15 @@ impl Repo {
 
     /// Adds an account with a luci password; false if the name is taken.
     pub async fn add_user(&self, name: &str, password_hash: &str, everywhere: Option<Role>) -> Result<bool> {
-        self.insert_user(name, password_hash, LoginBy::Password, everywhere).await
+        self.insert_user(name, password_hash, LoginMethod::Password, everywhere).await
     }
 
     /// Adds an account that logs in with PAM; false if the name is taken.
     pub async fn add_pam_user(&self, name: &str, everywhere: Option<Role>) -> Result<bool> {
-        self.insert_user(name, "", LoginBy::Pam, everywhere).await
+        self.insert_user(name, "", LoginMethod::Pam, everywhere).await
     }
 
-    async fn insert_user(&self, name: &str, hash: &str, login: LoginBy, everywhere: Option<Role>) -> Result<bool> {
+    async fn insert_user(&self, name: &str, hash: &str, login: LoginMethod, everywhere: Option<Role>) -> Result<bool> {
         let done = self.query(
             "INSERT INTO users (name, password_hash, login, everywhere, created_at) VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING",
         )

@@ -15,7 +15,7 @@ pub struct StoredConf {
     /// The account that created the version; `None` if it was created on a node.
     pub author: Option<String>,
     pub message: Text,
-    pub origin: Origin,
+    pub origin: ConfOrigin,
     pub at: i64,
     /// False until the node's response is received.
     pub accepted: bool,
@@ -28,7 +28,7 @@ pub struct ConfEntry {
     pub digest: ConfDigest,
     pub author: Option<String>,
     pub message: Text,
-    pub origin: Origin,
+    pub origin: ConfOrigin,
     pub at: i64,
     pub accepted: bool,
 }
@@ -43,7 +43,7 @@ impl From<&StoredConf> for ConfEntry {
 /// Where a version was created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
-pub enum Origin {
+pub enum ConfOrigin {
     Luci,
     Node,
 }
@@ -56,7 +56,7 @@ struct Row {
     author: Option<String>,
     message: String,
     sentence: String,
-    origin: Origin,
+    origin: ConfOrigin,
     at: i64,
     accepted: bool,
 }

@@ -15,15 +15,15 @@ const EVERY: Duration = Duration::from_secs(15);
 const WHILE_RUNNING: Duration = Duration::from_secs(2);
 
 /// What the database has of each task.
-type Known = BTreeMap<String, (Revision, Progress)>;
+type StoredRevisions = BTreeMap<String, (Revision, Progress)>;
 
 pub(super) async fn run(watcher: Arc<Watcher>) {
-    let (mut known, mut changes) = (Known::new(), watcher.snapshot.subscribe());
+    let (mut known, mut changes) = (StoredRevisions::new(), watcher.snapshot.subscribe());
     // `None` while no member of a release with such copies reports.
     let marks = |snapshot: &super::Snapshot| Some(snapshot.live()?.evidence.as_ref()?.tasks.clone());
     loop {
         let before = marks(&changes.borrow());
-        let is_running = |known: &Known| known.values().any(|(_, progress)| progress.is_running());
+        let is_running = |known: &StoredRevisions| known.values().any(|(_, progress)| progress.is_running());
         if (before.is_some() || is_running(&known))
             && let Err(error) = Box::pin(copy(&watcher, &mut known)).await
         {
@@ -34,7 +34,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
     }
 }
 
-async fn copy(watcher: &Watcher, known: &mut Known) -> Result<(), RepoError> {
+async fn copy(watcher: &Watcher, known: &mut StoredRevisions) -> Result<(), RepoError> {
     let nodes = watcher.repo.nodes_of(watcher.cluster).await?;
     let responding = nodes.iter().filter(|node| node.silent_since.is_none());
     let riccis = Vec::from_iter(responding.filter_map(|node| watcher.clients.paired(node).ok()));

@@ -13,13 +13,13 @@ use shared::sentence;
 use shared::status::{ClusterStatus, Fact, Phase, StreamItem, StreamPosition};
 use tokio::time::Instant;
 
-use super::{Link, Watcher};
+use super::{StreamState, Watcher};
 use crate::clock;
-use crate::incidents::Break;
+use crate::incidents::StreamGap;
 use crate::repo::clusters::StoredStatus;
-use crate::repo::events::Told;
+use crate::repo::events::ReceivedEvents;
 use crate::repo::nodes::Node;
-use crate::repo::versions::{Origin, StoredConf};
+use crate::repo::versions::{ConfOrigin, StoredConf};
 use crate::ricci_client::{Ricci, RicciError, StatusStream};
 
 /// Delay before the next member is tried in parallel.
@@ -36,7 +36,7 @@ const RETRY: Duration = Duration::from_secs(2);
 const STORE_EVERY: Duration = Duration::from_secs(1);
 
 /// A stream with its first item.
-struct Opened {
+struct OpenStream {
     ricci: Ricci,
     stream: StatusStream,
     first: StreamItem,
@@ -44,12 +44,12 @@ struct Opened {
 
 pub(super) async fn run(watcher: Arc<Watcher>) {
     // The first stream after startup requests the full status; a resumed stream sends only changes.
-    let mut follower = Follower {
+    let mut follower = StreamFollower {
         watcher,
         position: None,
         last: None,
         learned: HashSet::new(),
-        told: Told::default(),
+        told: ReceivedEvents::default(),
         unstored: false,
         interrupted: None,
     };
@@ -71,7 +71,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
     }
 }
 
-struct Follower {
+struct StreamFollower {
     watcher: Arc<Watcher>,
     position: Option<StreamPosition>,
     /// The member followed last; tried first.
@@ -79,23 +79,23 @@ struct Follower {
     /// Configurations that are already stored.
     learned: HashSet<ConfDigest>,
     /// Events of the current stream.
-    told: Told,
+    told: ReceivedEvents,
     unstored: bool,
     /// Until the member that is followed has quorum.
-    interrupted: Option<Break>,
+    interrupted: Option<StreamGap>,
 }
 
-impl Follower {
+impl StreamFollower {
     /// Opens the best available stream, or returns why there is none.
-    async fn open(&mut self) -> Result<Opened, Link> {
+    async fn open(&mut self) -> Result<OpenStream, StreamState> {
         let now = clock::now_ms();
         let mut nodes = self.watcher.repo.nodes_of(self.watcher.cluster).await.map_err(|error| {
             tracing::error!(error = shared::chain(&error), "the nodes cannot be read");
-            Link::Lost { since: now, why: "luci cannot read its database".into() }
+            StreamState::Lost { since: now, why: "luci cannot read its database".into() }
         })?;
         nodes.retain(|node| node.paired_at.is_some());
         if nodes.is_empty() {
-            return Err(Link::Lost { since: now, why: "no node of this cluster is paired with luci".into() });
+            return Err(StreamState::Lost { since: now, why: "no node of this cluster is paired with luci".into() });
         }
         nodes.sort_by_key(|node| Some(&node.name) != self.last.as_ref());
         let known = self.watcher.snapshot.borrow().status.is_some();
@@ -112,7 +112,7 @@ impl Follower {
                 }
             })
             .collect();
-        let mut fallback: Option<Opened> = None;
+        let mut fallback: Option<OpenStream> = None;
         let mut silent = Vec::new();
         let mut not_running = 0;
         let mut deadline = Instant::now() + Duration::from_secs(3600);
@@ -142,18 +142,18 @@ impl Follower {
         silent.sort();
         match fallback {
             Some(opened) => Ok(opened),
-            None if silent.is_empty() && not_running > 0 => Err(Link::NotRunning { since: now }),
-            None => Err(Link::Lost { since: now, why: silent.join("; ") }),
+            None if silent.is_empty() && not_running > 0 => Err(StreamState::NotRunning { since: now }),
+            None => Err(StreamState::Lost { since: now, why: silent.join("; ") }),
         }
     }
 
-    async fn try_open(&self, node: &Node, since: Option<&StreamPosition>) -> Result<Opened, RicciError> {
+    async fn try_open(&self, node: &Node, since: Option<&StreamPosition>) -> Result<OpenStream, RicciError> {
         let ricci = self.watcher.clients.paired(node)?;
         let mut stream = ricci.status_stream(since).await?;
         let first = tokio::time::timeout(FIRST_ITEM, stream.next())
             .await
             .map_err(|_| RicciError::silent(&node.name, "no status data received"))??;
-        Ok(Opened { ricci, stream, first })
+        Ok(OpenStream { ricci, stream, first })
     }
 
     /// Whether this member is in the quorate partition.
@@ -166,15 +166,15 @@ impl Follower {
     }
 
     /// Reads until the stream ends or another member may have a better view; returns the reason.
-    async fn read(&mut self, opened: Opened) -> String {
-        let Opened { ricci, mut stream, first } = opened;
+    async fn read(&mut self, opened: OpenStream) -> String {
+        let OpenStream { ricci, mut stream, first } = opened;
         let node = ricci.node().clone();
         tracing::info!(cluster = %self.watcher.cluster, member = %node, "following");
         self.last = Some(node.clone());
         if self.interrupted.is_none() {
             let snapshot = self.watcher.snapshot.borrow();
             let before = snapshot.status.as_deref().filter(|status| is_good_view(status)).zip(snapshot.status_at);
-            self.interrupted = before.map(|(status, at)| Break::new(status.clone(), clock::time(at)));
+            self.interrupted = before.map(|(status, at)| StreamGap::new(status.clone(), clock::time(at)));
         }
         let mut item = first;
         let mut next_store = Instant::now() + STORE_EVERY;
@@ -242,7 +242,7 @@ impl Follower {
             };
             snapshot.status = status;
             snapshot.status_at = Some(now);
-            snapshot.link = Link::Live { from: from.clone() };
+            snapshot.link = StreamState::Live { from: from.clone() };
         });
         self.unstored = true;
         self.store_missed(&facts).await;
@@ -259,14 +259,14 @@ impl Follower {
             return;
         }
         // The member may have reported some of them.
-        match self.watcher.repo.store_facts(self.watcher.cluster, &missed, &mut Told::default()).await {
+        match self.watcher.repo.store_facts(self.watcher.cluster, &missed, &mut ReceivedEvents::default()).await {
             Ok(_) => self.watcher.update(|_| {}),
             Err(error) => tracing::error!(error = shared::chain(&error), "events cannot be stored"),
         }
     }
 
     fn is_live_from(&self, from: &NodeName) -> bool {
-        matches!(&self.watcher.snapshot.borrow().link, Link::Live { from: now } if now == from)
+        matches!(&self.watcher.snapshot.borrow().link, StreamState::Live { from: now } if now == from)
     }
 
     /// Stores the active configuration if it was created outside luci.
@@ -290,7 +290,7 @@ impl Follower {
                         text: document.text,
                         author: None,
                         message: sentence!("changed outside luci; read from {node}", node = ricci.node()).into(),
-                        origin: Origin::Node,
+                        origin: ConfOrigin::Node,
                         at: clock::now_ms(),
                         accepted: true,
                     };
@@ -333,12 +333,14 @@ impl Follower {
     }
 
     /// Marks the status as stale, keeping the time of the first loss.
-    fn lost(&self, link: Link) {
+    fn lost(&self, link: StreamState) {
         let before = self.watcher.snapshot.borrow().clone();
         let link = match (link, before.link) {
-            (Link::NotRunning { .. }, Link::NotRunning { since }) => Link::NotRunning { since },
-            (Link::Lost { why, .. }, Link::Lost { since, .. }) => Link::Lost { since, why },
-            (Link::Lost { why, since }, _) => Link::Lost { since: before.status_at.unwrap_or(since), why },
+            (StreamState::NotRunning { .. }, StreamState::NotRunning { since }) => StreamState::NotRunning { since },
+            (StreamState::Lost { why, .. }, StreamState::Lost { since, .. }) => StreamState::Lost { since, why },
+            (StreamState::Lost { why, since }, _) => {
+                StreamState::Lost { since: before.status_at.unwrap_or(since), why }
+            }
             (other, _) => other,
         };
         let same = self.watcher.snapshot.borrow().link == link;

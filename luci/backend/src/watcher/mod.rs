@@ -36,9 +36,9 @@ pub struct Snapshot {
     pub status: Option<Arc<ClusterStatus>>,
     /// When a member last confirmed the status.
     pub status_at: Option<i64>,
-    pub link: Link,
+    pub link: StreamState,
     /// Shared, because every page takes a copy of all this.
-    pub nodes: Arc<BTreeMap<NodeName, NodeSeen>>,
+    pub nodes: Arc<BTreeMap<NodeName, NodeObservation>>,
     /// The stored inputs of the cluster's health.
     pub records: Arc<Records>,
     /// Incremented on every change that affects a page of this cluster.
@@ -47,7 +47,7 @@ pub struct Snapshot {
 
 /// The state of the status stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Link {
+pub enum StreamState {
     /// A member is sending updates.
     Live { from: NodeName },
     /// Every node reported that the cluster is not running; the status is outdated.
@@ -58,7 +58,7 @@ pub enum Link {
 
 /// The last report of a node's ricci.
 #[derive(Debug, Clone, Default)]
-pub struct NodeSeen {
+pub struct NodeObservation {
     pub paired: bool,
     pub report: Option<NodeReport>,
     pub report_at: Option<i64>,
@@ -70,7 +70,7 @@ pub struct NodeSeen {
     pub usage: Option<Sample>,
 }
 
-impl NodeSeen {
+impl NodeObservation {
     fn of(node: &Node) -> Self {
         Self {
             paired: node.paired_at.is_some(),
@@ -97,13 +97,13 @@ impl Snapshot {
     /// The problems as a task must see them: its own work excuses none.
     pub fn health_without_work(&self) -> Health {
         let observation = match (&self.link, self.status.as_deref()) {
-            (Link::Live { .. }, Some(status)) => Observation::Live(status),
-            (Link::Live { .. }, None) => Observation::Unknown {
+            (StreamState::Live { .. }, Some(status)) => Observation::Live(status),
+            (StreamState::Live { .. }, None) => Observation::Unknown {
                 since: clock::time(self.status_at.unwrap_or_default()),
                 why: "Waiting for the first status report.".into(),
             },
-            (Link::NotRunning { since }, _) => Observation::Stopped { since: clock::time(*since) },
-            (Link::Lost { since, why }, _) => {
+            (StreamState::NotRunning { since }, _) => Observation::Stopped { since: clock::time(*since) },
+            (StreamState::Lost { since, why }, _) => {
                 Observation::Unknown { since: clock::time(*since), why: why.clone().into() }
             }
         };
@@ -135,7 +135,7 @@ impl Snapshot {
     }
 
     /// Whether the last answer of a node's ricci is from before the node was fenced.
-    fn is_outdated(&self, name: &NodeName, seen: &NodeSeen) -> bool {
+    fn is_outdated(&self, name: &NodeName, seen: &NodeObservation) -> bool {
         let node = self.live().and_then(|status| status.node(name)).filter(|node| !node.online);
         let fenced = node.and_then(|node| node.last_fenced.as_ref());
         fenced.is_some_and(|fenced| seen.report_at < Some(clock::ms(fenced.at)))
@@ -155,8 +155,8 @@ impl Snapshot {
     /// The status, if a member is currently reporting it.
     pub fn live(&self) -> Option<&ClusterStatus> {
         match self.link {
-            Link::Live { .. } => self.status.as_deref(),
-            Link::NotRunning { .. } | Link::Lost { .. } => None,
+            StreamState::Live { .. } => self.status.as_deref(),
+            StreamState::NotRunning { .. } | StreamState::Lost { .. } => None,
         }
     }
 }
@@ -214,11 +214,11 @@ impl Watchers {
         let nodes = self.repo.nodes_of(cluster).await?;
         let snapshot = Snapshot {
             status_at: stored.as_ref().map(|stored| stored.at),
-            link: Link::Lost {
+            link: StreamState::Lost {
                 since: stored.as_ref().map_or_else(clock::now_ms, |stored| stored.at),
                 why: "luci has just started and no node has responded yet".into(),
             },
-            nodes: Arc::new(nodes.iter().map(|node| (node.name.clone(), NodeSeen::of(node))).collect()),
+            nodes: Arc::new(nodes.iter().map(|node| (node.name.clone(), NodeObservation::of(node))).collect()),
             status: stored.as_ref().map(|stored| Arc::new(stored.status.clone())),
             records: Arc::default(),
             revision: 0,
@@ -276,7 +276,7 @@ impl Watchers {
         self.snapshot(cluster.id).unwrap_or_else(|| Snapshot {
             status: None,
             status_at: None,
-            link: Link::Lost { since: cluster.created_at, why: "monitoring has just started".into() },
+            link: StreamState::Lost { since: cluster.created_at, why: "monitoring has just started".into() },
             nodes: Arc::default(),
             records: Arc::default(),
             revision: 0,

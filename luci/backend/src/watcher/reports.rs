@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::usage::Poller;
-use super::{NodeSeen, Watcher};
+use super::{NodeObservation, Watcher};
 use crate::clock;
 use crate::ids::NodeRow;
 use crate::repo::nodes::Node;
@@ -22,11 +22,11 @@ const STAGGER_MS: u64 = 1_913;
 /// An unchanged report is stored again this often, so that its age is about right after a restart of luci.
 const STORE_EVERY_MS: i64 = 600_000;
 
-type Answer = (Node, Result<NodeReport, RicciError>);
+type ReportResponse = (Node, Result<NodeReport, RicciError>);
 
 pub(super) async fn run(watcher: Arc<Watcher>) {
     let mut asking: HashSet<NodeRow> = HashSet::new();
-    let mut calls: JoinSet<Answer> = JoinSet::new();
+    let mut calls: JoinSet<ReportResponse> = JoinSet::new();
     let mut usage = Poller::default();
     ask_all(&watcher, &mut asking, &mut calls).await;
     // All watchers start together. Their polls would delay pages if they stayed in step.
@@ -54,7 +54,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
     }
 }
 
-async fn ask_all(watcher: &Watcher, asking: &mut HashSet<NodeRow>, calls: &mut JoinSet<Answer>) {
+async fn ask_all(watcher: &Watcher, asking: &mut HashSet<NodeRow>, calls: &mut JoinSet<ReportResponse>) {
     let nodes = match watcher.repo.nodes_of(watcher.cluster).await {
         Ok(nodes) => nodes,
         Err(error) => {
@@ -94,7 +94,7 @@ fn forget_removed(watcher: &Watcher, nodes: &[Node]) {
         let known = Arc::make_mut(&mut snapshot.nodes);
         let mut kept = std::mem::take(known);
         for node in nodes {
-            let mut seen = kept.remove(&node.name).unwrap_or_else(|| NodeSeen::of(node));
+            let mut seen = kept.remove(&node.name).unwrap_or_else(|| NodeObservation::of(node));
             seen.paired = node.paired_at.is_some();
             known.insert(node.name.clone(), seen);
         }
@@ -146,7 +146,7 @@ fn same_but_uptime(old: &NodeReport, new: &NodeReport) -> bool {
     NodeReport { uptime_s: 0, ..old.clone() } == NodeReport { uptime_s: 0, ..new.clone() }
 }
 
-pub(super) fn set(watcher: &Watcher, node: &Node, tell: bool, change: impl FnOnce(&mut NodeSeen)) {
+pub(super) fn set(watcher: &Watcher, node: &Node, tell: bool, change: impl FnOnce(&mut NodeObservation)) {
     let change = |snapshot: &mut super::Snapshot| {
         if let Some(seen) = Arc::make_mut(&mut snapshot.nodes).get_mut(&node.name) {
             change(seen);

@@ -24,10 +24,10 @@ const UNUSED_FOR: Duration = Duration::from_secs(24 * 3600);
 type References = BTreeSet<String>;
 
 /// When each secret of a node was first found unused.
-type Since = BTreeMap<(NodeName, String), Instant>;
+type UnusedSecrets = BTreeMap<(NodeName, String), Instant>;
 
 pub(super) async fn run(watcher: Arc<Watcher>) {
-    let mut since = Since::new();
+    let mut since = UnusedSecrets::new();
     loop {
         tokio::time::sleep(EVERY).await;
         if let Err(error) = look(&watcher, &mut since).await {
@@ -36,7 +36,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
     }
 }
 
-async fn look(watcher: &Watcher, since: &mut Since) -> Result<(), RepoError> {
+async fn look(watcher: &Watcher, since: &mut UnusedSecrets) -> Result<(), RepoError> {
     let mut used = References::new();
     // Loads one text at a time; the total can be gigabytes.
     for digest in watcher.repo.conf_digests(watcher.cluster).await? {
@@ -64,7 +64,13 @@ async fn look(watcher: &Watcher, since: &mut Since) -> Result<(), RepoError> {
 }
 
 /// Returns the secrets to delete from a node now, and records when the others became unused.
-fn forgettable(node: &NodeName, present: &[String], used: &References, since: &mut Since, now: Instant) -> Vec<String> {
+fn forgettable(
+    node: &NodeName,
+    present: &[String],
+    used: &References,
+    since: &mut UnusedSecrets,
+    now: Instant,
+) -> Vec<String> {
     let unused: BTreeSet<&String> = present.iter().filter(|name| is_made(name) && !is_used(name, used)).collect();
     // Resets the timer of secrets that are used again or no longer exist.
     since.retain(|(of, name), _| of != node || unused.contains(name));
@@ -112,7 +118,7 @@ mod tests {
         let texts = ["passwd=\"secret:bmc.passwd.0a1b2c3d\"", "a version of long ago: secret:old.passwd.11111111"];
         let mut texts: Vec<String> = texts.map(str::to_owned).to_vec();
         let (node, other) = (NodeName::from("n1"), NodeName::from("n2"));
-        let (mut since, begun) = (Since::new(), Instant::now());
+        let (mut since, begun) = (UnusedSecrets::new(), Instant::now());
         let mut at = |node: &NodeName, texts: &[String], after: Duration| {
             let mut used = References::new();
             texts.iter().for_each(|text| add_references(text, &mut used));

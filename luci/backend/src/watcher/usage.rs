@@ -10,7 +10,7 @@ use shared::sentence::Text;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{NodeSeen, Watcher};
+use super::{NodeObservation, Watcher};
 use crate::clock;
 use crate::ids::NodeRow;
 use crate::repo::nodes::Node;
@@ -23,17 +23,17 @@ const PAUSE: Duration = Duration::from_secs(13);
 /// The latest usage of a node, or why it is unknown.
 pub type Sample = Result<Arc<NodeUsage>, Text>;
 
-type Answer = (Node, Result<NodeUsage, RicciError>);
+type UsageResponse = (Node, Result<NodeUsage, RicciError>);
 
 /// The polls of one cluster.
 #[derive(Default)]
 pub(super) struct Poller {
-    nodes: HashMap<NodeRow, Polled>,
-    pub(super) calls: JoinSet<Answer>,
+    nodes: HashMap<NodeRow, NodePollState>,
+    pub(super) calls: JoinSet<UsageResponse>,
 }
 
 #[derive(Default)]
-struct Polled {
+struct NodePollState {
     /// When the last poll began, and whether corosync was running then.
     asked: Option<(Instant, bool)>,
     /// The start of the current five minutes, and their samples.
@@ -41,7 +41,7 @@ struct Polled {
     loads: Vec<Load>,
 }
 
-impl Polled {
+impl NodePollState {
     /// The mean of five minutes that have ended, if they had samples.
     fn advance(&mut self, now: i64) -> Option<UsagePoint> {
         let at = std::mem::replace(&mut self.step, now / STEP_MS * STEP_MS);
@@ -72,7 +72,7 @@ impl Poller {
         }
     }
 
-    pub(super) fn take(&mut self, watcher: &Watcher, (node, answer): Answer) {
+    pub(super) fn take(&mut self, watcher: &Watcher, (node, answer): UsageResponse) {
         if let (Ok(usage), Some(polled)) = (&answer, self.nodes.get_mut(&node.id)) {
             polled.loads.push(usage.load);
         }
@@ -89,7 +89,7 @@ fn outline(sample: &Sample) -> Option<Vec<bool>> {
     Some(sample.as_ref().ok()?.links.iter().map(|link| link.connected).collect())
 }
 
-impl NodeSeen {
+impl NodeObservation {
     /// The usage now; `None` if the node does not report it.
     pub fn current_usage(&self) -> Option<&NodeUsage> {
         self.usage.as_ref().filter(|_| self.silent_since.is_none())?.as_deref().ok()
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn mean_is_returned_once_when_its_five_minutes_have_ended() {
-        let (mut polled, load) = (Polled::default(), |value| Load::from_values([value; 7]));
+        let (mut polled, load) = (NodePollState::default(), |value| Load::from_values([value; 7]));
         assert_eq!(polled.advance(7 * STEP_MS + 1), None);
         polled.loads.extend([load(100), load(300)]);
         assert_eq!(polled.advance(8 * STEP_MS - 1), None);

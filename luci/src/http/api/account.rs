@@ -7,7 +7,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::ids::{SessionId, TokenId};
 use backend::language::Language;
 use backend::repo::access::ApiToken;
@@ -17,16 +17,16 @@ use serde::{Deserialize, Serialize};
 use shared::sentence;
 
 use super::once::TOKENS;
-use super::route::{Answer, Body, LUCI, made, says};
-use crate::http::auth::{Route, Rule, delete, get, post, put};
+use super::route::{ApiResult, Body, LUCI, made, says};
+use crate::http::auth::{AccessRule, Route, delete, get, post, put};
 
 /// The preference value that selects the browser's language.
 const BROWSER: &str = "browser";
 
 pub(super) fn routes() -> Vec<Route> {
-    let own = Rule::Owner;
+    let own = AccessRule::Owner;
     vec![
-        get("/api/v1/account", Rule::Account, account)
+        get("/api/v1/account", AccessRule::Account, account)
             .doc(says("Get your account and preferences", 200).gives_as::<AccountBody>("Account")),
         put("/api/v1/account/preferences", own, set_preferences).doc(
             says("Change your preferences; omitted fields keep their values", 200)
@@ -70,7 +70,7 @@ struct AccountBody {
     lines: i64,
 }
 
-async fn account_body(app: &App, who: &Who) -> Answer<Json<AccountBody>> {
+async fn account_body(app: &App, who: &Principal) -> ApiResult<Json<AccountBody>> {
     let user = app.own_account(who).await?;
     let grants = app.repo.grants_of(user.id).await?;
     let clusters = app.repo.clusters().await?.into_iter();
@@ -84,7 +84,7 @@ async fn account_body(app: &App, who: &Who) -> Answer<Json<AccountBody>> {
     }))
 }
 
-async fn account(State(app): State<App>, who: Who) -> Answer<Json<AccountBody>> {
+async fn account(State(app): State<App>, who: Principal) -> ApiResult<Json<AccountBody>> {
     account_body(&app, &who).await
 }
 
@@ -105,9 +105,9 @@ fn languages() -> Vec<&'static str> {
 
 async fn set_preferences(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Body(wanted): Body<PreferencesBody>,
-) -> Answer<Json<AccountBody>> {
+) -> ApiResult<Json<AccountBody>> {
     let before = app.own_account(&who).await?.preferences;
     let theme = match &wanted.theme {
         None => before.theme,
@@ -134,7 +134,11 @@ struct OwnPasswordBody {
     password: String,
 }
 
-async fn change_password(State(app): State<App>, who: Who, Body(new): Body<OwnPasswordBody>) -> Answer<StatusCode> {
+async fn change_password(
+    State(app): State<App>,
+    who: Principal,
+    Body(new): Body<OwnPasswordBody>,
+) -> ApiResult<StatusCode> {
     app.change_password(&who, new.old, new.password).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -149,7 +153,7 @@ struct SessionBody {
     browser: String,
 }
 
-async fn session_bodies(app: &App, of: &User) -> Answer<Json<Vec<SessionBody>>> {
+async fn session_bodies(app: &App, of: &User) -> ApiResult<Json<Vec<SessionBody>>> {
     let sessions = app.repo.sessions_of(of.id).await?.into_iter();
     let bodies = sessions.map(|session| SessionBody {
         id: session.id.0,
@@ -161,25 +165,25 @@ async fn session_bodies(app: &App, of: &User) -> Answer<Json<Vec<SessionBody>>> 
     Ok(Json(bodies.collect()))
 }
 
-async fn sessions(State(app): State<App>, who: Who) -> Answer<Json<Vec<SessionBody>>> {
+async fn sessions(State(app): State<App>, who: Principal) -> ApiResult<Json<Vec<SessionBody>>> {
     session_bodies(&app, &app.own_account(&who).await?).await
 }
 
-async fn end_session(State(app): State<App>, who: Who, Path(session): Path<i64>) -> Answer<StatusCode> {
+async fn end_session(State(app): State<App>, who: Principal, Path(session): Path<i64>) -> ApiResult<StatusCode> {
     let of = app.own_account(&who).await?;
     app.revoke_session(&who, &of, SessionId(session)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn sessions_of(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<Vec<SessionBody>>> {
+async fn sessions_of(State(app): State<App>, Path(name): Path<String>) -> ApiResult<Json<Vec<SessionBody>>> {
     session_bodies(&app, &app.account(&name).await?).await
 }
 
 async fn end_session_of(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path((name, session)): Path<(String, i64)>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let of = app.account(&name).await?;
     app.revoke_session(&who, &of, SessionId(session)).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -198,7 +202,7 @@ struct TokenBody {
     used_at: Option<i64>,
 }
 
-async fn token_bodies(app: &App, of: &User) -> Answer<Vec<TokenBody>> {
+async fn token_bodies(app: &App, of: &User) -> ApiResult<Vec<TokenBody>> {
     let clusters = app.repo.clusters().await?;
     let name = |token: &ApiToken| {
         let cluster = clusters.iter().find(|cluster| Some(cluster.id) == token.cluster_id)?;
@@ -216,11 +220,11 @@ async fn token_bodies(app: &App, of: &User) -> Answer<Vec<TokenBody>> {
     Ok(bodies.collect())
 }
 
-async fn tokens(State(app): State<App>, who: Who) -> Answer<Json<Vec<TokenBody>>> {
+async fn tokens(State(app): State<App>, who: Principal) -> ApiResult<Json<Vec<TokenBody>>> {
     Ok(Json(token_bodies(&app, &app.own_account(&who).await?).await?))
 }
 
-async fn tokens_of(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<Vec<TokenBody>>> {
+async fn tokens_of(State(app): State<App>, Path(name): Path<String>) -> ApiResult<Json<Vec<TokenBody>>> {
     Ok(Json(token_bodies(&app, &app.account(&name).await?).await?))
 }
 
@@ -240,12 +244,12 @@ struct MadeTokenBody {
     secret: String,
 }
 
-async fn add_token(State(app): State<App>, who: Who, Body(new): Body<NewTokenBody>) -> Answer<Response> {
+async fn add_token(State(app): State<App>, who: Principal, Body(new): Body<NewTokenBody>) -> ApiResult<Response> {
     let secret = app.add_api_token(&who, &new.name, new.role, new.cluster.as_deref()).await?;
     Ok(made(StatusCode::CREATED, TOKENS.to_owned(), MadeTokenBody { name: new.name, secret }))
 }
 
-async fn revoke_token(State(app): State<App>, who: Who, Path(token): Path<i64>) -> Answer<StatusCode> {
+async fn revoke_token(State(app): State<App>, who: Principal, Path(token): Path<i64>) -> ApiResult<StatusCode> {
     let of = app.own_account(&who).await?;
     app.revoke_api_token(&who, &of, TokenId(token)).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -253,9 +257,9 @@ async fn revoke_token(State(app): State<App>, who: Who, Path(token): Path<i64>) 
 
 async fn revoke_token_of(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path((name, token)): Path<(String, i64)>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let of = app.account(&name).await?;
     app.revoke_api_token(&who, &of, TokenId(token)).await?;
     Ok(StatusCode::NO_CONTENT)

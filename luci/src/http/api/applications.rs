@@ -5,9 +5,9 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use backend::app::applications::Reviewed;
-use backend::app::databases::Accepted;
-use backend::app::{App, AppError, Who};
+use backend::app::applications::ReviewedChange;
+use backend::app::databases::AcceptedReview;
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use management::setup::applications::{ContainerStatus, ImageSource, NewApplication};
@@ -19,11 +19,11 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 
 use super::databases::{accepted, refusal};
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::http::auth::{Route, Rule, get, post};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
+use crate::http::auth::{AccessRule, Route, get, post};
 
-pub(super) type Named = Path<(String, String)>;
-pub(super) type Started = Answer<(StatusCode, Json<ReviewedTask>)>;
+pub(super) type ServicePath = Path<(String, String)>;
+pub(super) type TaskResponse = ApiResult<(StatusCode, Json<ReviewedTask>)>;
 
 pub(super) fn routes() -> Vec<Route> {
     let starts = |summary| says(summary, 202).gives::<ReviewedTask>();
@@ -39,8 +39,12 @@ pub(super) fn routes() -> Vec<Route> {
             .doc(starts("Hand an application back to plain Compose on one node").takes::<ApplicationRemoval>()),
         get("/api/v1/clusters/{cluster}/services/{service}/containers", VIEWER, containers)
             .doc(says("List the containers on the owner of a service", 200).gives::<Containers>()),
-        get("/api/v1/clusters/{cluster}/services/{service}/containers/{container}", Rule::Service(Role::Operator), log)
-            .doc(says("Get a container with the end of its log", 200).gives::<ContainerStatus>()),
+        get(
+            "/api/v1/clusters/{cluster}/services/{service}/containers/{container}",
+            AccessRule::Service(Role::Operator),
+            log,
+        )
+        .doc(says("Get a container with the end of its log", 200).gives::<ContainerStatus>()),
         post("/api/v1/clusters/{cluster}/folder-review", ADMINISTRATOR, review_folder)
             .doc(reviews("Check the nodes for a replicated folder; nothing is changed").takes::<NewFolder>()),
         post("/api/v1/clusters/{cluster}/folders", ADMINISTRATOR, add_folder)
@@ -58,11 +62,22 @@ pub(super) struct ReviewedTask {
     review: Review,
 }
 
-pub(super) async fn review(app: &App, who: &Who, cluster: &Cluster, change: Reviewed) -> Answer<Json<Review>> {
-    Ok(Json(Box::pin(app.start_reviewed(who, cluster, &change, Accepted::Nothing)).await?.0))
+pub(super) async fn review(
+    app: &App,
+    who: &Principal,
+    cluster: &Cluster,
+    change: ReviewedChange,
+) -> ApiResult<Json<Review>> {
+    Ok(Json(Box::pin(app.start_reviewed(who, cluster, &change, AcceptedReview::Nothing)).await?.0))
 }
 
-pub(super) async fn start(app: &App, who: &Who, cluster: &Cluster, change: Reviewed, accept: bool) -> Started {
+pub(super) async fn start(
+    app: &App,
+    who: &Principal,
+    cluster: &Cluster,
+    change: ReviewedChange,
+    accept: bool,
+) -> TaskResponse {
     match Box::pin(app.start_reviewed(who, cluster, &change, accepted(accept))).await? {
         (review, Some(task)) => Ok((StatusCode::ACCEPTED, Json(ReviewedTask { task, review }))),
         (review, None) => Err(refusal(&review).into()),
@@ -71,21 +86,21 @@ pub(super) async fn start(app: &App, who: &Who, cluster: &Cluster, change: Revie
 
 async fn review_application(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(new): Body<NewApplication>,
-) -> Answer<Json<Review>> {
-    review(&app, &who, &cluster, Reviewed::AddApplication(new)).await
+) -> ApiResult<Json<Review>> {
+    review(&app, &who, &cluster, ReviewedChange::AddApplication(new)).await
 }
 
 async fn add_application(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(new): Body<NewApplication>,
-) -> Started {
+) -> TaskResponse {
     let accept = new.accept;
-    start(&app, &who, &cluster, Reviewed::AddApplication(new), accept).await
+    start(&app, &who, &cluster, ReviewedChange::AddApplication(new), accept).await
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -100,16 +115,16 @@ struct ApplicationUpdate {
 
 async fn update(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
-    Path((_, service)): Named,
+    Path((_, service)): ServicePath,
     Body(body): Body<ApplicationUpdate>,
-) -> Started {
+) -> TaskResponse {
     start(
         &app,
         &who,
         &cluster,
-        Reviewed::UpdateApplication(ServiceName::parse(&service), body.project, body.images),
+        ReviewedChange::UpdateApplication(ServiceName::parse(&service), body.project, body.images),
         true,
     )
     .await
@@ -128,13 +143,19 @@ struct ApplicationRemoval {
 
 async fn remove_application(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
-    Path((_, service)): Named,
+    Path((_, service)): ServicePath,
     Body(body): Body<ApplicationRemoval>,
-) -> Started {
-    start(&app, &who, &cluster, Reviewed::RemoveApplication(ServiceName::parse(&service), body.project), body.accept)
-        .await
+) -> TaskResponse {
+    start(
+        &app,
+        &who,
+        &cluster,
+        ReviewedChange::RemoveApplication(ServiceName::parse(&service), body.project),
+        body.accept,
+    )
+    .await
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -144,7 +165,11 @@ struct Containers {
     containers: Vec<ContainerStatus>,
 }
 
-async fn containers(State(app): State<App>, cluster: Cluster, Path((_, service)): Named) -> Answer<Json<Containers>> {
+async fn containers(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): ServicePath,
+) -> ApiResult<Json<Containers>> {
     let name = ServiceName::parse(&service);
     if app.known_conf(cluster.id).await?.is_none_or(|conf| conf.service(&name).is_none()) {
         return Err(AppError::NoSuch { what: "service", name: service }.into());
@@ -157,22 +182,27 @@ async fn log(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service, container)): Path<(String, String, String)>,
-) -> Answer<Json<ContainerStatus>> {
+) -> ApiResult<Json<ContainerStatus>> {
     Ok(Json(app.container_log(&cluster, &ServiceName::parse(&service), &container).await?.1))
 }
 
 async fn review_folder(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(new): Body<NewFolder>,
-) -> Answer<Json<Review>> {
-    review(&app, &who, &cluster, Reviewed::AddFolder(new)).await
+) -> ApiResult<Json<Review>> {
+    review(&app, &who, &cluster, ReviewedChange::AddFolder(new)).await
 }
 
-async fn add_folder(State(app): State<App>, who: Who, cluster: Cluster, Body(new): Body<NewFolder>) -> Started {
+async fn add_folder(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Body(new): Body<NewFolder>,
+) -> TaskResponse {
     let accept = new.accept;
-    start(&app, &who, &cluster, Reviewed::AddFolder(new), accept).await
+    start(&app, &who, &cluster, ReviewedChange::AddFolder(new), accept).await
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -184,12 +214,12 @@ struct FolderGrowth {
 
 async fn grow_folder(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
-    Path((_, name)): Named,
+    Path((_, name)): ServicePath,
     Body(body): Body<FolderGrowth>,
-) -> Started {
-    start(&app, &who, &cluster, Reviewed::GrowFolder { name, size: body.size }, true).await
+) -> TaskResponse {
+    start(&app, &who, &cluster, ReviewedChange::GrowFolder { name, size: body.size }, true).await
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -201,13 +231,13 @@ struct FolderRemoval {
 
 async fn remove_folder(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
-    Path((_, name)): Named,
+    Path((_, name)): ServicePath,
     Body(body): Body<FolderRemoval>,
-) -> Started {
+) -> TaskResponse {
     if body.confirm != name {
         return Err(AppError::field("confirm", sentence!("type the name {name} to confirm", name)).into());
     }
-    start(&app, &who, &cluster, Reviewed::RemoveFolder { name }, true).await
+    start(&app, &who, &cluster, ReviewedChange::RemoveFolder { name }, true).await
 }

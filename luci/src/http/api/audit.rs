@@ -2,17 +2,17 @@
 
 use axum::Json;
 use axum::extract::{Query, State};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::audit::{AuditEntry, AuditFilter};
 use backend::repo::users::Role;
 use serde::Deserialize;
 
-use super::route::{Answer, says};
-use crate::http::auth::{Asked, Route, Rule, get};
+use super::route::{ApiResult, says};
+use crate::http::auth::{AccessRule, QueryParameter, Route, get};
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        get("/api/v1/audit", Rule::Account, audit)
+        get("/api/v1/audit", AccessRule::Account, audit)
             .doc(says("List the audit log, newest first", 200).gives_as::<Vec<AuditEntry>>("Audit").asking(ENTRIES)),
     ]
 }
@@ -20,15 +20,15 @@ pub(super) fn routes() -> Vec<Route> {
 /// Maximum number of entries in a response.
 const LINES: i64 = 100;
 
-/// Query parameters of [`Entries`].
-pub(super) const ENTRIES: &[Asked] = &[
-    Asked::optional("before", "integer", "Only entries with a smaller id"),
-    Asked::optional("cluster", "string", "Only entries about this cluster"),
-    Asked::optional("user", "string", "Only what this account did"),
+/// Query parameters of [`AuditQuery`].
+pub(super) const ENTRIES: &[QueryParameter] = &[
+    QueryParameter::optional("before", "integer", "Only entries with a smaller id"),
+    QueryParameter::optional("cluster", "string", "Only entries about this cluster"),
+    QueryParameter::optional("user", "string", "Only what this account did"),
 ];
 
 #[derive(Deserialize)]
-pub(super) struct Entries {
+pub(super) struct AuditQuery {
     #[serde(default)]
     before: Option<i64>,
     #[serde(default)]
@@ -39,9 +39,9 @@ pub(super) struct Entries {
 
 pub(super) async fn audit(
     State(app): State<App>,
-    who: Who,
-    Query(which): Query<Entries>,
-) -> Answer<Json<Vec<AuditEntry>>> {
+    who: Principal,
+    Query(which): Query<AuditQuery>,
+) -> ApiResult<Json<Vec<AuditEntry>>> {
     let clusters = app.repo.clusters().await?.into_iter();
     let seen = clusters.filter(|cluster| who.access.on(cluster.id).is_some()).map(|cluster| cluster.name);
     let whole = who.access.everywhere() == Some(Role::Administrator);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::{Query, State};
 use backend::app::{App, AppError};
-use backend::availability::Spent;
+use backend::availability::TimeSpent;
 use backend::clock;
 use backend::repo::availability::Downtime;
 use backend::repo::clusters::Cluster;
@@ -13,11 +13,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use views::availability::{DAYS_MAX, days_since};
 
-use super::route::{Answer, VIEWER, says};
-use crate::http::auth::{Asked, Route, get};
+use super::route::{ApiResult, VIEWER, says};
+use crate::http::auth::{QueryParameter, Route, get};
 
-const DAYS: &[Asked] =
-    &[Asked::optional("days", "integer", "Days in UTC up to now, the present one included; default: 30")];
+const DAYS: &[QueryParameter] =
+    &[QueryParameter::optional("days", "integer", "Days in UTC up to now, the present one included; default: 30")];
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -30,7 +30,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 #[derive(Deserialize)]
-struct Which {
+struct PeriodQuery {
     days: Option<i64>,
 }
 
@@ -39,16 +39,16 @@ struct AvailabilityBody {
     from: i64,
     until: i64,
     /// Down while any service has failed, up while any runs.
-    cluster: Spent,
-    services: BTreeMap<String, Spent>,
+    cluster: TimeSpent,
+    services: BTreeMap<String, TimeSpent>,
     downtimes: Vec<Downtime>,
 }
 
 async fn availability(
     State(app): State<App>,
     cluster: Cluster,
-    Query(which): Query<Which>,
-) -> Answer<Json<AvailabilityBody>> {
+    Query(which): Query<PeriodQuery>,
+) -> ApiResult<Json<AvailabilityBody>> {
     let days = which.days.unwrap_or(30);
     if !(1..=DAYS_MAX).contains(&days) {
         return Err(AppError::field("days", format!("days must be a number from 1 to {DAYS_MAX}")).into());
@@ -56,7 +56,7 @@ async fn availability(
     let until = clock::now_ms();
     let from = days_since(until, days);
     let record = app.availability(&cluster, from).await?;
-    let spent = |service: Option<&str>| Spent::sum(&record.spent(service, &[from, until]));
+    let spent = |service: Option<&str>| TimeSpent::sum(&record.spent(service, &[from, until]));
     Ok(Json(AvailabilityBody {
         from,
         until,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use backend::app::balancers::{Running, configs};
+use backend::app::balancers::{BalancerReport, configs};
 use backend::app::{App, AppError};
 use backend::repo::clusters::Cluster;
 use management::setup::balancer::{BalancerState, LiveServer, Requirement, TestedServer, checklist};
@@ -14,7 +14,7 @@ use shared::conf::ldirectord;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
 
-use super::route::{Answer, OPERATOR, VIEWER, says};
+use super::route::{ApiResult, OPERATOR, VIEWER, says};
 use crate::http::auth::{Route, get, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -62,7 +62,7 @@ async fn balancer(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<Json<BalancerBody>> {
+) -> ApiResult<Json<BalancerBody>> {
     let (service, conf) = find(&app, &cluster, &service).await?;
     let running = app.running_balancer(&cluster, &service).await?;
     let mut all = BalancerState::default();
@@ -71,9 +71,9 @@ async fn balancer(
         all.on_fallback.extend(live.on_fallback);
     }
     let (node, problem) = match running {
-        Running::Nowhere => (None, None),
-        Running::On(node, _) => (Some(node), None),
-        Running::Unknown(node, problem) => (Some(node), Some(problem)),
+        BalancerReport::Nowhere => (None, None),
+        BalancerReport::On(node, _) => (Some(node), None),
+        BalancerReport::Unknown(node, problem) => (Some(node), Some(problem)),
     };
     Ok(Json(BalancerBody { node, problem, servers: all.servers, on_fallback: all.on_fallback }))
 }
@@ -82,7 +82,7 @@ async fn requirements(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<Json<Vec<Requirement>>> {
+) -> ApiResult<Json<Vec<Requirement>>> {
     let (service, conf) = find(&app, &cluster, &service).await?;
     let virtuals: Vec<_> =
         configs(&conf, &service).iter().flat_map(|(_, config)| ldirectord::parse(config).services).collect();
@@ -104,7 +104,7 @@ async fn test(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<Json<Vec<TestBody>>> {
+) -> ApiResult<Json<Vec<TestBody>>> {
     let (service, conf) = find(&app, &cluster, &service).await?;
     let mut bodies = Vec::new();
     for (_, config) in configs(&conf, &service) {

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use backend::app::{App, Who, checks};
+use backend::app::{App, Principal, checks};
 use backend::clock;
 use backend::repo::checks::StoredFinding;
 use backend::repo::clusters::Cluster;
@@ -11,7 +11,7 @@ use management::judgement::checks::{Check, Finding};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::route::{ADMINISTRATOR, Answer, Body, OPERATOR, VIEWER, says};
+use super::route::{ADMINISTRATOR, ApiResult, Body, OPERATOR, VIEWER, says};
 use crate::http::auth::{Route, delete, get, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -65,7 +65,7 @@ impl From<&StoredFinding> for FindingBody {
     }
 }
 
-async fn body(app: &App, cluster: &Cluster) -> Answer<ChecksBody> {
+async fn body(app: &App, cluster: &Cluster) -> ApiResult<ChecksBody> {
     let (checks, now) = (app.checks(cluster).await?, clock::now_ms());
     let schedule = checks.schedule.as_ref();
     let result = |check: Check| CheckBody {
@@ -81,11 +81,11 @@ async fn body(app: &App, cluster: &Cluster) -> Answer<ChecksBody> {
     })
 }
 
-async fn results(State(app): State<App>, cluster: Cluster) -> Answer<Json<ChecksBody>> {
+async fn results(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<ChecksBody>> {
     Ok(Json(body(&app, &cluster).await?))
 }
 
-async fn check(State(app): State<App>, who: Who, cluster: Cluster) -> Answer<(StatusCode, Json<ChecksBody>)> {
+async fn check(State(app): State<App>, who: Principal, cluster: Cluster) -> ApiResult<(StatusCode, Json<ChecksBody>)> {
     app.request_checks(&who, &cluster).await?;
     Ok((StatusCode::ACCEPTED, Json(body(&app, &cluster).await?)))
 }
@@ -102,20 +102,20 @@ struct AcceptedBody {
 
 async fn accept(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(body): Body<AcceptedBody>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     app.accept_problem(&who, &cluster, &body.key, &body.reason, body.until).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn withdraw(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, key)): Path<(String, String)>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     app.reopen_problem(&who, &cluster, &key).await?;
     Ok(StatusCode::NO_CONTENT)
 }

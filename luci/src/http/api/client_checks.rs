@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use backend::app::client_checks::{self, ClientCheckChange};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ use shared::sentence::Text;
 
 use super::bodies::resources::{mask_secrets, newest};
 use super::bodies::versions::{ChangedBody, changed};
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
 use crate::http::auth::{Route, get, post};
 
 const PATH: &str = "/api/v1/clusters/{cluster}/services/{service}/client-checks";
@@ -48,7 +48,7 @@ async fn list(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<Json<ClientChecks>> {
+) -> ApiResult<Json<ClientChecks>> {
     let (stored, loaded) = newest(&app, &cluster).await?;
     let (_, specs) = client_checks::split(&loaded.document, &ServiceName::parse(&service))?;
     let named = client_checks::names(&specs).into_iter().zip(&specs);
@@ -67,11 +67,11 @@ struct ClientCheckChanges {
 
 async fn change(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
     Body(body): Body<ClientCheckChanges>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
     let message: Text = match body.message.as_str() {
         "" => sentence!("client checks of {name} changed", name).into(),

@@ -9,13 +9,13 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use backend::app::predictions::Told;
+use backend::app::predictions::MemberResponse;
 use backend::app::setup::{Setup, Timeouts};
-use backend::app::{App, AppError, Who, tags};
+use backend::app::{App, AppError, Principal, tags};
 use backend::repo::clusters::Cluster;
 use backend::repo::events::{self, EventFilter};
 use backend::repo::users::Role;
-use backend::watcher::Link;
+use backend::watcher::StreamState;
 use futures_util::Stream;
 use management::judgement::health::{Problem, Readiness};
 use schemars::JsonSchema;
@@ -26,11 +26,11 @@ use shared::why::{Assumption, Explanation, Prediction};
 use views::event_filter::Choice;
 use views::head::verdict;
 
-use super::bodies::clusters::{ActionBody, Begun, NewNodeBody, RequestBody, ask, begun, request_body};
-use super::route::{ADMINISTRATOR, Answer, Body, LUCI, OPERATOR, VIEWER, says};
-use crate::http::auth::{Asked, Route, Rule, delete, get, post, put};
+use super::bodies::clusters::{ActionBody, NewNodeBody, RequestBody, StartedTaskBody, ask, begun, request_body};
+use super::route::{ADMINISTRATOR, ApiResult, Body, LUCI, OPERATOR, VIEWER, says};
+use crate::http::auth::{AccessRule, QueryParameter, Route, delete, get, post, put};
 use crate::http::pages::snapshot;
-use crate::http::parts::services::Tagged;
+use crate::http::parts::services::TagQuery;
 
 /// Maximum number of requests and events in a response.
 const LINES: i64 = 100;
@@ -39,15 +39,17 @@ const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        get("/api/v1/clusters", Rule::Account, clusters)
+        get("/api/v1/clusters", AccessRule::Account, clusters)
             .doc(says("List clusters", 200).gives_as::<Vec<ClusterBody>>("Clusters").asking(WITH_TAG)),
         post("/api/v1/clusters", LUCI, create).doc(
             says("Create a cluster; the task waits until you confirm the fingerprints", 202)
                 .takes_as::<NewClusterBody>("NewCluster")
-                .gives_as::<Begun>("Task"),
+                .gives_as::<StartedTaskBody>("Task"),
         ),
         post("/api/v1/import-cluster", LUCI, import).doc(
-            says("Add an existing cluster by one of its nodes", 202).takes::<NewNodeBody>().gives_as::<Begun>("Task"),
+            says("Add an existing cluster by one of its nodes", 202)
+                .takes::<NewNodeBody>()
+                .gives_as::<StartedTaskBody>("Task"),
         ),
         get("/api/v1/clusters/{cluster}", VIEWER, cluster)
             .doc(says("Get a cluster with its complete state", 200).gives::<ClusterBody>()),
@@ -56,7 +58,7 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/clusters/{cluster}/destroy", LUCI, destroy).doc(
             says("Stop a cluster, and delete its configuration and key on all nodes", 202)
                 .takes::<ConfirmedName>()
-                .gives_as::<Begun>("Task"),
+                .gives_as::<StartedTaskBody>("Task"),
         ),
         put("/api/v1/clusters/{cluster}/tags", ADMINISTRATOR, set_tags)
             .doc(says("Replace the tags of a cluster", 200).takes::<ClusterTags>().gives::<ClusterBody>()),
@@ -73,7 +75,7 @@ pub(super) fn routes() -> Vec<Route> {
             .doc(says("Get a service", 200).gives_as::<ServiceBody>("Service")),
         post(
             "/api/v1/clusters/{cluster}/services/{service}/actions/{action}",
-            Rule::Service(Role::Operator),
+            AccessRule::Service(Role::Operator),
             service_action,
         )
         .doc(
@@ -82,12 +84,13 @@ pub(super) fn routes() -> Vec<Route> {
                 .gives_as::<ActionBody>("Request"),
         ),
         get("/api/v1/clusters/{cluster}/services/{service}/why", VIEWER, why).doc(
-            says("Explain the state and location of a service", 200).gives_as::<ToldBody<Explanation>>("Explanation"),
+            says("Explain the state and location of a service", 200)
+                .gives_as::<MemberResponseBody<Explanation>>("Explanation"),
         ),
         post("/api/v1/clusters/{cluster}/predictions", VIEWER, predict).doc(
             says("Predict the effect of a failure, request or change", 200)
                 .takes::<Assumption>()
-                .gives_as::<ToldBody<Prediction>>("Prediction"),
+                .gives_as::<MemberResponseBody<Prediction>>("Prediction"),
         ),
         get("/api/v1/clusters/{cluster}/requests", VIEWER, requests)
             .doc(says("List requests, newest first", 200).gives_as::<Vec<ActionBody>>("Requests")),
@@ -125,15 +128,15 @@ pub(super) struct ClusterBody {
     status: Option<ClusterStatus>,
 }
 
-fn body(app: &App, who: &Who, cluster: &Cluster, whole: bool) -> ClusterBody {
+fn body(app: &App, who: &Principal, cluster: &Cluster, whole: bool) -> ClusterBody {
     let snapshot = snapshot(app, cluster);
     let health = snapshot.health();
     ClusterBody {
         name: cluster.name.clone(),
         known: match snapshot.link {
-            Link::Live { .. } => "live",
-            Link::NotRunning { .. } => "not-running",
-            Link::Lost { .. } => "unknown",
+            StreamState::Live { .. } => "live",
+            StreamState::NotRunning { .. } => "not-running",
+            StreamState::Lost { .. } => "unknown",
         },
         status_at: snapshot.status_at,
         verdict: verdict(&health).word,
@@ -148,20 +151,20 @@ fn body(app: &App, who: &Who, cluster: &Cluster, whole: bool) -> ClusterBody {
     }
 }
 
-const WITH_TAG: &[Asked] = &[Asked::optional("tag", "string", "Only those with this tag")];
+const WITH_TAG: &[QueryParameter] = &[QueryParameter::optional("tag", "string", "Only those with this tag")];
 
 async fn clusters(
     State(app): State<App>,
-    who: Who,
-    Query(Tagged { tag }): Query<Tagged>,
-) -> Answer<Json<Vec<ClusterBody>>> {
+    who: Principal,
+    Query(TagQuery { tag }): Query<TagQuery>,
+) -> ApiResult<Json<Vec<ClusterBody>>> {
     let clusters = app.repo.clusters().await?;
     let seen = clusters.iter().filter(|cluster| who.access.on(cluster.id).is_some());
     let seen = seen.filter(|cluster| tags::matches(&tag, &shared::conf::tags::read(&cluster.tags)));
     Ok(Json(seen.map(|cluster| body(&app, &who, cluster, false)).collect()))
 }
 
-async fn cluster(State(app): State<App>, who: Who, cluster: Cluster) -> Json<ClusterBody> {
+async fn cluster(State(app): State<App>, who: Principal, cluster: Cluster) -> Json<ClusterBody> {
     Json(body(&app, &who, &cluster, true))
 }
 
@@ -177,7 +180,7 @@ struct NewClusterBody {
     timeouts: Timeouts,
 }
 
-async fn create(State(app): State<App>, who: Who, Body(new): Body<NewClusterBody>) -> Answer<Response> {
+async fn create(State(app): State<App>, who: Principal, Body(new): Body<NewClusterBody>) -> ApiResult<Response> {
     let entries = new.nodes.into_iter().map(NewNodeBody::entry).collect();
     let setup = Setup { second_addresses: new.second_addresses, timeouts: new.timeouts };
     Ok(begun(app.create_cluster(&who, &new.name, entries, &setup).await?))
@@ -192,10 +195,10 @@ struct ConfirmedName {
 
 async fn destroy(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(sure): Body<ConfirmedName>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     Ok(begun(app.destroy_cluster(&who, &cluster, &sure.name).await?))
 }
 
@@ -207,20 +210,20 @@ struct ClusterTags {
 
 async fn set_tags(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(new): Body<ClusterTags>,
-) -> Answer<Json<ClusterBody>> {
+) -> ApiResult<Json<ClusterBody>> {
     app.set_cluster_tags(&who, &cluster, &new.tags.join(",")).await?;
     let cluster = app.cluster(&cluster.name).await?;
     Ok(Json(body(&app, &who, &cluster, false)))
 }
 
-async fn import(State(app): State<App>, who: Who, Body(node): Body<NewNodeBody>) -> Answer<Response> {
+async fn import(State(app): State<App>, who: Principal, Body(node): Body<NewNodeBody>) -> ApiResult<Response> {
     Ok(begun(app.import_cluster(&who, node.entry()).await?))
 }
 
-async fn remove(State(app): State<App>, who: Who, cluster: Cluster) -> Answer<StatusCode> {
+async fn remove(State(app): State<App>, who: Principal, cluster: Cluster) -> ApiResult<StatusCode> {
     app.remove_cluster(&who, &cluster).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -229,9 +232,9 @@ async fn remove(State(app): State<App>, who: Who, cluster: Cluster) -> Answer<St
 /// when the user loses access.
 async fn stream(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
-) -> Answer<Sse<impl Stream<Item = Result<Event, Infallible>>>> {
+) -> ApiResult<Sse<impl Stream<Item = Result<Event, Infallible>>>> {
     let missing = || AppError::NoSuch { what: "cluster", name: cluster.name.clone() };
     let mut changes = app.watchers.subscribe(cluster.id).ok_or_else(missing)?;
     let mut any = app.watchers.subscribe_any();
@@ -263,10 +266,10 @@ async fn stream(
 
 async fn cluster_action(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, action)): Path<(String, String)>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let command = match action.as_str() {
         "lock" => Command::Lock,
         "unlock" => Command::Unlock,
@@ -294,8 +297,8 @@ impl ServiceBody {
 async fn services(
     State(app): State<App>,
     cluster: Cluster,
-    Query(Tagged { tag }): Query<Tagged>,
-) -> Answer<Json<Vec<ServiceBody>>> {
+    Query(TagQuery { tag }): Query<TagQuery>,
+) -> ApiResult<Json<Vec<ServiceBody>>> {
     let conf = app.known_conf(cluster.id).await?;
     let all = snapshot(&app, &cluster).status.map(|status| status.services.clone()).unwrap_or_default();
     let bodies = all.into_iter().map(|status| ServiceBody::new(status, conf.as_deref()));
@@ -306,7 +309,7 @@ async fn service(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<Json<ServiceBody>> {
+) -> ApiResult<Json<ServiceBody>> {
     let snapshot = snapshot(&app, &cluster);
     let service = ServiceName::parse(&service);
     let found = snapshot.status.as_deref().and_then(|status| status.service(&service)).cloned();
@@ -324,17 +327,17 @@ struct Target {
 
 async fn service_action(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service, action)): Path<(String, String, String)>,
     Body(target): Body<Target>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let node = target.node.map(NodeName);
     let command = crate::http::parts::requests::command_of(&action, node, ServiceName::parse(&service))?;
     ask(&app, &who, &cluster, command).await
 }
 
-async fn requests(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<RequestBody>>> {
+async fn requests(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Vec<RequestBody>>> {
     let requests = app.repo.recent_requests(cluster.id, LINES).await?;
     Ok(Json(requests.into_iter().map(request_body).collect()))
 }
@@ -343,22 +346,23 @@ async fn request(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, id)): Path<(String, String)>,
-) -> Answer<Json<RequestBody>> {
+) -> ApiResult<Json<RequestBody>> {
     let found = app.repo.request(&RequestId(id.clone())).await?.filter(|request| request.cluster == cluster.id);
     Ok(Json(request_body(found.ok_or(AppError::NoSuch { what: "request", name: id })?)))
 }
 
 /// The answer of a member, with its time.
 #[derive(Serialize, JsonSchema)]
-struct ToldBody<T> {
+#[schemars(rename = "ToldBody")]
+struct MemberResponseBody<T> {
     by: NodeName,
     at: i64,
     #[serde(flatten)]
     what: T,
 }
 
-impl<T> From<Told<T>> for ToldBody<T> {
-    fn from(Told { by, at, what }: Told<T>) -> Self {
+impl<T> From<MemberResponse<T>> for MemberResponseBody<T> {
+    fn from(MemberResponse { by, at, what }: MemberResponse<T>) -> Self {
         Self { by, at, what }
     }
 }
@@ -367,7 +371,7 @@ async fn why(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<Json<ToldBody<Explanation>>> {
+) -> ApiResult<Json<MemberResponseBody<Explanation>>> {
     Ok(Json(app.explain(&cluster, &ServiceName::parse(&service)).await?.into()))
 }
 
@@ -375,21 +379,25 @@ async fn predict(
     State(app): State<App>,
     cluster: Cluster,
     Body(assumption): Body<Assumption>,
-) -> Answer<Json<ToldBody<Prediction>>> {
+) -> ApiResult<Json<MemberResponseBody<Prediction>>> {
     Ok(Json(app.predict(&cluster, &assumption).await?.into()))
 }
 
-/// Query parameters of [`WhichEvents`].
-const WHICH_EVENTS: &[Asked] = &[
-    Asked::optional("before", "integer", "Only events listed after the event with this id"),
-    Asked::optional("problems", "boolean", "Only warnings and errors"),
-    Asked::optional("about", "string", "Only about `cluster`, `node:NAME` or `service:NAME`"),
-    Asked::optional("group", "string", "Only `membership`, `fencing`, `services`, `requests` or `configuration`"),
-    Asked::optional("words", "string", "Only those with each of these words in text, reason or subject"),
+/// Query parameters of [`EventsQuery`].
+const WHICH_EVENTS: &[QueryParameter] = &[
+    QueryParameter::optional("before", "integer", "Only events listed after the event with this id"),
+    QueryParameter::optional("problems", "boolean", "Only warnings and errors"),
+    QueryParameter::optional("about", "string", "Only about `cluster`, `node:NAME` or `service:NAME`"),
+    QueryParameter::optional(
+        "group",
+        "string",
+        "Only `membership`, `fencing`, `services`, `requests` or `configuration`",
+    ),
+    QueryParameter::optional("words", "string", "Only those with each of these words in text, reason or subject"),
 ];
 
 #[derive(Deserialize)]
-struct WhichEvents {
+struct EventsQuery {
     #[serde(default)]
     before: Option<i64>,
     #[serde(default)]
@@ -405,7 +413,7 @@ struct WhichEvents {
     words: String,
 }
 
-async fn events(State(app): State<App>, cluster: Cluster, Query(which): Query<WhichEvents>) -> Answer<Response> {
+async fn events(State(app): State<App>, cluster: Cluster, Query(which): Query<EventsQuery>) -> ApiResult<Response> {
     let choice = Choice { about: which.about, group: which.group, words: which.words, problems: which.problems };
     let filter = choice.filter().ok_or_else(|| {
         AppError::field("about", "about is cluster, node:NAME or service:NAME; group is one of the timeline's groups")

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use backend::app::databases::model;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use management::setup::databases::backups::{self, BackupEntries, RestoreEntries, RestoreReview};
@@ -15,17 +15,17 @@ use shared::ids::{ConfVersion, ServiceName};
 use shared::sentence;
 use shared::status::{BackupStatus, RestoreTest};
 
-use super::bodies::clusters::{Begun, begun};
+use super::bodies::clusters::{StartedTaskBody, begun};
 use super::bodies::versions::{ChangedBody, changed};
 use super::databases::{DatabaseRemoval, refusal};
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::http::auth::{Route, Rule, get, post};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
+use crate::http::auth::{AccessRule, Route, get, post};
 
 type Service = Path<(String, String)>;
 
 pub(super) fn routes() -> Vec<Route> {
-    const OPERATOR: Rule = Rule::Cluster(Role::Operator);
-    let task = |summary| says(summary, 202).gives_as::<Begun>("Task");
+    const OPERATOR: AccessRule = AccessRule::Cluster(Role::Operator);
+    let task = |summary| says(summary, 202).gives_as::<StartedTaskBody>("Task");
     vec![
         get("/api/v1/clusters/{cluster}/services/{service}/backups", VIEWER, show)
             .doc(says("Get the backups of a database, and the times that can be restored", 200).gives::<Backups>()),
@@ -67,7 +67,7 @@ struct Backups {
     restore_test: Option<RestoreTest>,
 }
 
-async fn show(State(app): State<App>, cluster: Cluster, Path((_, service)): Service) -> Answer<Json<Backups>> {
+async fn show(State(app): State<App>, cluster: Cluster, Path((_, service)): Service) -> ApiResult<Json<Backups>> {
     let (name, missing) =
         (ServiceName::parse(&service), || AppError::NoSuch { what: "service", name: service.clone() });
     let conf = app.known_conf(cluster.id).await?.ok_or_else(missing)?;
@@ -87,28 +87,28 @@ async fn review(
     cluster: Cluster,
     Path((_, service)): Service,
     Body(entries): Body<BackupEntries>,
-) -> Answer<Json<Review>> {
+) -> ApiResult<Json<Review>> {
     Ok(Json(app.review_backups(&cluster, &ServiceName::parse(&service), &entries).await?.0))
 }
 
 async fn set(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
     Body(entries): Body<BackupEntries>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let (review, task) = Box::pin(app.set_backups(&who, &cluster, &ServiceName::parse(&service), &entries)).await?;
     Ok(begun(task.ok_or_else(|| refusal(&review))?))
 }
 
 async fn remove(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
     Body(body): Body<DatabaseRemoval>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
     let message = sentence!("backups of {name} turned off", name = name.bare());
     let done = app.edit_conf(&who, &cluster, ConfVersion(body.base), message, |current| {
@@ -117,7 +117,12 @@ async fn remove(
     Ok(changed(&cluster, &done.await?))
 }
 
-async fn run(State(app): State<App>, who: Who, cluster: Cluster, Path((_, service)): Service) -> Answer<Response> {
+async fn run(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Path((_, service)): Service,
+) -> ApiResult<Response> {
     Ok(begun(app.back_up_now(&who, &cluster, &ServiceName::parse(&service)).await?))
 }
 
@@ -126,7 +131,7 @@ async fn review_restore(
     cluster: Cluster,
     Path((_, service)): Service,
     Body(entries): Body<RestoreEntries>,
-) -> Answer<Json<RestoreReview>> {
+) -> ApiResult<Json<RestoreReview>> {
     Ok(Json(app.review_restore(&cluster, &ServiceName::parse(&service), &entries, false).await?.0))
 }
 
@@ -149,11 +154,11 @@ struct ConfirmedRestore {
 
 async fn restore(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
     Body(ConfirmedRestore { time, node, backup, clone, confirm, accept }): Body<ConfirmedRestore>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let (service, entries) =
         (ServiceName::parse(&service), RestoreEntries { time, node, backup, clone, stay: String::new() });
     if confirm != service.bare() {
@@ -168,11 +173,11 @@ async fn restore(
 
 async fn test(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
     Body(entries): Body<RestoreEntries>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let (RestoreReview { review, .. }, plan) =
         app.review_restore(&cluster, &ServiceName::parse(&service), &entries, true).await?;
     let plan = plan.ok_or_else(|| refusal(&review))?;

@@ -6,9 +6,9 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use backend::app::conf::Changed;
-use backend::app::databases::{Accepted, Repair, model};
-use backend::app::{App, AppError, FieldError, Who};
+use backend::app::conf::ChangeOutcome;
+use backend::app::databases::{AcceptedReview, Repair, model};
+use backend::app::{App, AppError, FieldError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use management::formats::secret_marks::{MASK, is_secret_setting};
@@ -22,10 +22,10 @@ use shared::ids::{ConfVersion, NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::bodies::clusters::{ActionBody, Begun, ask, begun};
+use super::bodies::clusters::{ActionBody, StartedTaskBody, ask, begun};
 use super::bodies::versions::{ChangedBody, changed};
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::http::auth::{Route, Rule, get, post};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
+use crate::http::auth::{AccessRule, Route, get, post};
 
 type Service = Path<(String, String)>;
 
@@ -53,10 +53,10 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/clusters/{cluster}/services/{service}/database/remove-copy", ADMINISTRATOR, remove_copy)
             .doc(changes("Remove the copy of a database on a node").takes::<CopyRemoval>()),
         post("/api/v1/clusters/{cluster}/services/{service}/database/rolling-restart", ADMINISTRATOR, restart)
-            .doc(says("Restart the copies of a database one by one", 202).gives_as::<Begun>("Task")),
+            .doc(says("Restart the copies of a database one by one", 202).gives_as::<StartedTaskBody>("Task")),
         post(
             "/api/v1/clusters/{cluster}/services/{service}/database/actions/{action}",
-            Rule::Service(Role::Operator),
+            AccessRule::Service(Role::Operator),
             repair,
         )
         .doc(
@@ -82,25 +82,25 @@ pub(super) fn refusal(review: &Review) -> AppError {
     AppError::Invalid { fields: findings.chain(changes).map(|text| FieldError::new(field, text)).collect() }
 }
 
-pub(super) fn accepted(accept: bool) -> Accepted<'static> {
-    if accept { Accepted::Any } else { Accepted::Nothing }
+pub(super) fn accepted(accept: bool) -> AcceptedReview<'static> {
+    if accept { AcceptedReview::Any } else { AcceptedReview::Nothing }
 }
 
 async fn review(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(new): Body<NewDatabase>,
-) -> Answer<Json<Review>> {
-    Ok(Json(Box::pin(app.add_database(&who, &cluster, &new, Accepted::Nothing)).await?.0))
+) -> ApiResult<Json<Review>> {
+    Ok(Json(Box::pin(app.add_database(&who, &cluster, &new, AcceptedReview::Nothing)).await?.0))
 }
 
 async fn create(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(new): Body<NewDatabase>,
-) -> Answer<(StatusCode, Json<DatabaseTask>)> {
+) -> ApiResult<(StatusCode, Json<DatabaseTask>)> {
     match Box::pin(app.add_database(&who, &cluster, &new, accepted(new.accept))).await? {
         (review, Some(task)) => Ok((StatusCode::ACCEPTED, Json(DatabaseTask { task, review }))),
         (review, None) => Err(refusal(&review).into()),
@@ -127,10 +127,10 @@ struct ConfiguredDatabase {
 
 async fn show(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
-) -> Answer<Json<ConfiguredDatabase>> {
+) -> ApiResult<Json<ConfiguredDatabase>> {
     let missing = || AppError::NoSuch { what: "service", name: service.clone() };
     let conf = app.known_conf(cluster.id).await?.ok_or_else(missing)?;
     let (own, database, _) = edits::find(&conf, &ServiceName::parse(&service)).map_err(|_| missing())?;
@@ -173,11 +173,11 @@ struct DatabaseChange {
 
 async fn change(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
     Body(DatabaseChange { base, clients, mode, access, settings }): Body<DatabaseChange>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
     let (clients, access) = (clients.map(|networks| networks.join(" ")), access.map(|rules| rules.join("\n")));
     let change = SettingsChange { clients, mode, settings, access, restart: None };
@@ -188,7 +188,12 @@ async fn change(
     Ok(changed(&cluster, &done.await?))
 }
 
-async fn restart(State(app): State<App>, who: Who, cluster: Cluster, Path((_, service)): Service) -> Answer<Response> {
+async fn restart(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Path((_, service)): Service,
+) -> ApiResult<Response> {
     Ok(begun(app.restart_copies(&who, &cluster, &ServiceName::parse(&service)).await?))
 }
 
@@ -201,11 +206,11 @@ pub(super) struct DatabaseRemoval {
 
 async fn remove(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
     Body(body): Body<DatabaseRemoval>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
     let message = sentence!("{name} deleted", name);
     let done = app.edit_conf(&who, &cluster, ConfVersion(body.base), message, |current| {
@@ -228,18 +233,18 @@ struct NewCopy {
 
 async fn add_copy(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
     Body(body): Body<NewCopy>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
     app.refuse_while_claimed(&cluster).await?;
     let asked = (&name, body.node.as_str(), body.replace.as_str());
     match Box::pin(app.add_copy(&who, &cluster, asked, accepted(body.accept))).await? {
         // The route promises the new version.
         (_, Some(task)) => Ok(match app.version_with_copy(&cluster, &task).await? {
-            Some(version) => changed(&cluster, &Changed::only(version)),
+            Some(version) => changed(&cluster, &ChangeOutcome::only(version)),
             None => begun(task),
         }),
         (review, None) => Err(refusal(&review).into()),
@@ -256,11 +261,11 @@ struct CopyRemoval {
 
 async fn remove_copy(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
     Body(body): Body<CopyRemoval>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let (name, node) = (ServiceName::parse(&service), body.node.as_str());
     let primary = app.primary_of(&cluster, &name);
     let message = sentence!("copy of {name} removed from {node}", name = name.bare(), node);
@@ -283,11 +288,11 @@ struct DatabaseRepair {
 
 async fn repair(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service, action)): Path<(String, String, String)>,
     Body(body): Body<DatabaseRepair>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let (repair, service) = (Repair::parse(&action)?, ServiceName::parse(&service));
     let command = repair.command(service.clone(), &body.node)?;
     if let Some(name) = repair.confirmation(&service, &body.node).filter(|name| *name != body.confirm) {

@@ -7,7 +7,7 @@ use backend::repo::clusters::Cluster;
 use shared::pauses::Detection;
 use views::detection::detection;
 
-use super::route::{Answer, VIEWER, says};
+use super::route::{ApiResult, VIEWER, says};
 use crate::http::auth::{Route, get};
 use crate::http::pages::snapshot;
 
@@ -16,7 +16,7 @@ pub(super) fn routes() -> Vec<Route> {
     vec![get("/api/v1/clusters/{cluster}/detection", VIEWER, read).doc(doc)]
 }
 
-async fn read(State(app): State<App>, cluster: Cluster) -> Answer<Json<Detection>> {
+async fn read(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Detection>> {
     let conf = app.current_conf(&cluster).await?.loaded.conf;
     let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
     Ok(Json(detection(&conf, &snapshot(&app, &cluster))))

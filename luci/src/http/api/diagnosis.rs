@@ -7,7 +7,7 @@ use backend::app::diagnosis::ClusterDiagnosis;
 use backend::repo::clusters::Cluster;
 use shared::ids::ServiceName;
 
-use super::route::{Answer, VIEWER, says};
+use super::route::{ApiResult, VIEWER, says};
 use crate::http::auth::{Route, get};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -19,7 +19,7 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-async fn of_cluster(State(app): State<App>, cluster: Cluster) -> Answer<Json<ClusterDiagnosis>> {
+async fn of_cluster(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<ClusterDiagnosis>> {
     Ok(Json(app.diagnose(&cluster, None).await?))
 }
 
@@ -27,6 +27,6 @@ async fn of_service(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<Json<ClusterDiagnosis>> {
+) -> ApiResult<Json<ClusterDiagnosis>> {
     Ok(Json(app.diagnose(&cluster, Some(&ServiceName::parse(&service))).await?))
 }

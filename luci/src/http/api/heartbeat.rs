@@ -6,16 +6,16 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
 use backend::app::import::{Files, Format};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use imports::Import;
 use imports::heartbeat::{self, Answers, Folder, HeartbeatFiles};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use shared::ids::NodeName;
 
-use super::bodies::clusters::{Begun, NewNodeBody, begun};
+use super::bodies::clusters::{NewNodeBody, StartedTaskBody, begun};
 use super::bodies::heartbeat::{PreviewBody, SourceBody, entries};
-use super::route::{Answer, Body, LUCI, says};
+use super::route::{ApiResult, Body, LUCI, says};
 use crate::http::auth::{Route, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -33,12 +33,12 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/import-heartbeat", LUCI, create).doc(
             says("Create a cluster from the files of Heartbeat; its services go into your draft", 202)
                 .takes_as::<ImportBody>("HeartbeatCluster")
-                .gives_as::<Begun>("Task"),
+                .gives_as::<StartedTaskBody>("Task"),
         ),
     ]
 }
 
-async fn read(State(app): State<App>, who: Who, Body(body): Body<SourceBody>) -> Answer<Json<Files>> {
+async fn read(State(app): State<App>, who: Principal, Body(body): Body<SourceBody>) -> ApiResult<Json<Files>> {
     Ok(Json(body.read(&app, &who, Format::Heartbeat).await?))
 }
 
@@ -81,7 +81,7 @@ struct ImportBody {
     ignore_errors: bool,
 }
 
-async fn create(State(app): State<App>, who: Who, Body(body): Body<ImportBody>) -> Answer<Response> {
+async fn create(State(app): State<App>, who: Principal, Body(body): Body<ImportBody>) -> ApiResult<Response> {
     let import = body.heartbeat.import();
     let entries = entries(body.nodes, &import)?;
     let imported = (Format::Heartbeat, &import);

@@ -10,14 +10,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use views::availability::{DAYS_MAX, days_since};
 
-use super::route::{Answer, VIEWER, says};
-use crate::http::auth::{Asked, Route, get};
+use super::route::{ApiResult, VIEWER, says};
+use crate::http::auth::{QueryParameter, Route, get};
 
 /// Maximum number of incidents in a response.
 const LISTED_MAX: i64 = 1_000;
 
-const DAYS: &[Asked] =
-    &[Asked::optional("days", "integer", "Days in UTC up to now, the present one included; default: 30")];
+const DAYS: &[QueryParameter] =
+    &[QueryParameter::optional("days", "integer", "Days in UTC up to now, the present one included; default: 30")];
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -30,7 +30,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 #[derive(Deserialize)]
-struct Which {
+struct PeriodQuery {
     days: Option<i64>,
 }
 
@@ -45,8 +45,8 @@ struct IncidentBody {
 async fn incidents(
     State(app): State<App>,
     cluster: Cluster,
-    Query(which): Query<Which>,
-) -> Answer<Json<Vec<IncidentBody>>> {
+    Query(which): Query<PeriodQuery>,
+) -> ApiResult<Json<Vec<IncidentBody>>> {
     let days = which.days.unwrap_or(30);
     if !(1..=DAYS_MAX).contains(&days) {
         return Err(AppError::field("days", format!("days must be a number from 1 to {DAYS_MAX}")).into());

@@ -4,30 +4,35 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::response::Response;
 use backend::app::logs::{ClusterLog, LogChoice};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 
-use super::route::{Answer, OPERATOR, says};
-use crate::http::auth::{Asked, Route, get, post};
+use super::route::{ApiResult, OPERATOR, says};
+use crate::http::auth::{QueryParameter, Route, get, post};
 use crate::http::parts::logs::saved;
 
-const UNTIL: Asked = Asked::optional("until", "string", "End of the period, in the form of `since`; default: now");
+const UNTIL: QueryParameter =
+    QueryParameter::optional("until", "string", "End of the period, in the form of `since`; default: now");
 
-const LOGS: &[Asked] = &[
-    Asked::optional("service", "string", "Only the lines that concern this service"),
-    Asked::optional("node", "string", "Only the lines of this node"),
-    Asked::optional(
+const LOGS: &[QueryParameter] = &[
+    QueryParameter::optional("service", "string", "Only the lines that concern this service"),
+    QueryParameter::optional("node", "string", "Only the lines of this node"),
+    QueryParameter::optional(
         "since",
         "string",
         "An age such as `2h`, RFC 3339, or milliseconds; default: an hour before the end",
     ),
     UNTIL,
-    Asked::optional("words", "string", "Only lines with all these words, ignoring case"),
-    Asked::optional("problems", "boolean", "Only warnings and errors"),
-    Asked::optional("lines", "integer", "The newest so many lines, at most 2000; default: 200"),
+    QueryParameter::optional("words", "string", "Only lines with all these words, ignoring case"),
+    QueryParameter::optional("problems", "boolean", "Only warnings and errors"),
+    QueryParameter::optional("lines", "integer", "The newest so many lines, at most 2000; default: 200"),
 ];
 
-const PERIOD: &[Asked] = &[
-    Asked::optional("since", "string", "An age such as `2h`, RFC 3339, or milliseconds; default: a day before the end"),
+const PERIOD: &[QueryParameter] = &[
+    QueryParameter::optional(
+        "since",
+        "string",
+        "An age such as `2h`, RFC 3339, or milliseconds; default: a day before the end",
+    ),
     UNTIL,
 ];
 
@@ -44,15 +49,15 @@ async fn logs(
     State(app): State<App>,
     Path(name): Path<String>,
     Query(choice): Query<LogChoice>,
-) -> Answer<Json<ClusterLog>> {
+) -> ApiResult<Json<ClusterLog>> {
     Ok(Json(app.logs(&app.cluster(&name).await?, &choice).await?))
 }
 
 async fn bundle(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path(name): Path<String>,
     Query(choice): Query<LogChoice>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     Ok(saved(app.support_bundle(&who, &app.cluster(&name).await?, &choice.since, &choice.until).await?))
 }

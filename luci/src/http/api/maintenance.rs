@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use backend::app::maintenance::{Maintenance, failure};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::nodes::Node;
 use futures_util::future::join_all;
@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 use shared::status::Command;
 
-use super::bodies::clusters::Begun;
-use super::route::{ADMINISTRATOR, Answer, Body, made, says};
+use super::bodies::clusters::StartedTaskBody;
+use super::route::{ADMINISTRATOR, ApiResult, Body, made, says};
 use crate::http::auth::{Route, get, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -26,7 +26,7 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/clusters/{cluster}/maintenance", ADMINISTRATOR, start).doc(
             says("Update or reboot one node after the other", 202)
                 .takes::<NewMaintenance>()
-                .gives_as::<BegunMaintenance>("MaintenanceTask"),
+                .gives_as::<StartedMaintenanceBody>("MaintenanceTask"),
         ),
     ]
 }
@@ -64,9 +64,10 @@ struct NewMaintenance {
 }
 
 #[derive(Serialize, JsonSchema)]
-struct BegunMaintenance {
+#[schemars(rename = "BegunMaintenance")]
+struct StartedMaintenanceBody {
     #[serde(flatten)]
-    task: Begun,
+    task: StartedTaskBody,
     /// What the checks have found on the nodes that get services. The task takes back a move that fails.
     warnings: Vec<String>,
 }
@@ -88,7 +89,7 @@ async fn node_readiness(app: &App, cluster: &Cluster, node: &Node) -> Maintenanc
     }
 }
 
-async fn readiness(State(app): State<App>, cluster: Cluster) -> Answer<Json<MaintenanceReadiness>> {
+async fn readiness(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<MaintenanceReadiness>> {
     let task = app.open_maintenance(&cluster).await?.map(|task| task.id);
     let problem = failure(&app.watchers.snapshot_or_unknown(&cluster)).map(|problem| problem.summary.into());
     let nodes = app.repo.nodes_of(cluster.id).await?;
@@ -98,10 +99,10 @@ async fn readiness(State(app): State<App>, cluster: Cluster) -> Answer<Json<Main
 
 async fn start(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(new): Body<NewMaintenance>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let nodes = match new.nodes {
         Some(nodes) => nodes,
         None => app.repo.nodes_of(cluster.id).await?.into_iter().map(|node| node.name).collect(),
@@ -109,5 +110,9 @@ async fn start(
     let wish = Maintenance { nodes, update: new.update, reboot: new.reboot };
     let warnings = warnings(&app, &cluster, &wish.nodes);
     let id = app.begin_maintenance(&who, &cluster, &wish).await?;
-    Ok(made(StatusCode::ACCEPTED, format!("/api/v1/tasks/{id}"), BegunMaintenance { task: Begun { id }, warnings }))
+    Ok(made(
+        StatusCode::ACCEPTED,
+        format!("/api/v1/tasks/{id}"),
+        StartedMaintenanceBody { task: StartedTaskBody { id }, warnings },
+    ))
 }

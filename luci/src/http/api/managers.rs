@@ -2,12 +2,12 @@
 
 use axum::Json;
 use axum::extract::State;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use management::wire::managers::Revocation;
 use procedures::pairings::{Pairings, RevocationResult};
 
-use super::route::{ADMINISTRATOR, Answer, Body, says};
+use super::route::{ADMINISTRATOR, ApiResult, Body, says};
 use crate::http::auth::{Route, get, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -19,15 +19,15 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-async fn list(State(app): State<App>, cluster: Cluster) -> Answer<Json<Pairings>> {
+async fn list(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Pairings>> {
     Ok(Json(app.managers(&cluster).await?))
 }
 
 async fn revoke(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(body): Body<Revocation>,
-) -> Answer<Json<RevocationResult>> {
+) -> ApiResult<Json<RevocationResult>> {
     Ok(Json(Box::pin(app.revoke_manager(&who, &cluster, &body.fingerprint)).await?))
 }

@@ -49,15 +49,15 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use self::route::{Answer, says};
-use super::auth::{Route, Rule, get};
+use self::route::{ApiResult, says};
+use super::auth::{AccessRule, Route, get};
 
 pub(super) fn routes() -> Vec<Route> {
     let mut routes = vec![
-        get("/api/v1/health", Rule::Open, health).doc(says("Check that luci is running", 200).gives::<Health>()),
-        get("/api/v1/ready", Rule::Open, ready)
+        get("/api/v1/health", AccessRule::Open, health).doc(says("Check that luci is running", 200).gives::<Health>()),
+        get("/api/v1/ready", AccessRule::Open, ready)
             .doc(says("Check that luci can write to its database", 200).gives::<Health>()),
-        get("/api/v1/openapi.json", Rule::Open, document)
+        get("/api/v1/openapi.json", AccessRule::Open, document)
             .doc(says("Get the OpenAPI description", 200).gives_as::<Map<String, Value>>("Any")),
     ];
     routes.extend(audit::routes());
@@ -109,7 +109,7 @@ async fn health() -> Json<Health> {
     Json(OK)
 }
 
-async fn ready(State(app): State<App>) -> Answer<Json<Health>> {
+async fn ready(State(app): State<App>) -> ApiResult<Json<Health>> {
     app.repo.can_write().await?;
     Ok(Json(OK))
 }

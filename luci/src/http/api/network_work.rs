@@ -2,22 +2,24 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::bodies::clusters::{Begun, begun};
-use super::route::{ADMINISTRATOR, Answer, Body, says};
+use super::bodies::clusters::{StartedTaskBody, begun};
+use super::route::{ADMINISTRATOR, ApiResult, Body, says};
 use crate::http::auth::{Route, delete, put};
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
         put("/api/v1/clusters/{cluster}/network-work", ADMINISTRATOR, begin).doc(
-            says("Ride out planned interruptions of the network", 202).takes::<NetworkWork>().gives_as::<Begun>("Task"),
+            says("Ride out planned interruptions of the network", 202)
+                .takes::<NetworkWork>()
+                .gives_as::<StartedTaskBody>("Task"),
         ),
         delete("/api/v1/clusters/{cluster}/network-work", ADMINISTRATOR, end)
-            .doc(says("End the planned work on the network", 202).gives_as::<Begun>("Task")),
+            .doc(says("End the planned work on the network", 202).gives_as::<StartedTaskBody>("Task")),
     ]
 }
 
@@ -31,10 +33,15 @@ struct NetworkWork {
     duration: String,
 }
 
-async fn begin(State(app): State<App>, who: Who, cluster: Cluster, Body(work): Body<NetworkWork>) -> Answer<Response> {
+async fn begin(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Body(work): Body<NetworkWork>,
+) -> ApiResult<Response> {
     Ok(begun(Box::pin(app.set_network_work(&who, &cluster, Some((&work.interruption, &work.duration)))).await?))
 }
 
-async fn end(State(app): State<App>, who: Who, cluster: Cluster) -> Answer<Response> {
+async fn end(State(app): State<App>, who: Principal, cluster: Cluster) -> ApiResult<Response> {
     Ok(begun(Box::pin(app.set_network_work(&who, &cluster, None)).await?))
 }

@@ -5,7 +5,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use backend::app::nodes::NodeOrder;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -16,8 +16,8 @@ use serde::Deserialize;
 use shared::ids::NodeName;
 use shared::status::Command;
 
-use super::bodies::clusters::{ActionBody, Begun, NewNodeBody, NodeBody, ask, begun, node_bodies};
-use super::route::{ADMINISTRATOR, Answer, Body, OPERATOR, VIEWER, says};
+use super::bodies::clusters::{ActionBody, NewNodeBody, NodeBody, StartedTaskBody, ask, begun, node_bodies};
+use super::route::{ADMINISTRATOR, ApiResult, Body, OPERATOR, VIEWER, says};
 use crate::http::auth::{Route, delete, get, post};
 use crate::http::parts::fence_key::{FenceKeyBody, KeySentBody, fence_key_body, sent_body};
 use crate::http::parts::fence_tests::{FencingBody, fencing_body};
@@ -29,13 +29,13 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/clusters/{cluster}/nodes", ADMINISTRATOR, add).doc(
             says("Add a node; the task waits until you confirm the fingerprint", 202)
                 .takes::<NewNodeBody>()
-                .gives_as::<Begun>("Task"),
+                .gives_as::<StartedTaskBody>("Task"),
         ),
         get("/api/v1/clusters/{cluster}/nodes/{node}", VIEWER, node).doc(says("Get a node", 200).gives::<NodeBody>()),
         delete("/api/v1/clusters/{cluster}/nodes/{node}", ADMINISTRATOR, remove)
-            .doc(says("Remove a node from its cluster", 202).gives_as::<Begun>("Task")),
+            .doc(says("Remove a node from its cluster", 202).gives_as::<StartedTaskBody>("Task")),
         post("/api/v1/clusters/{cluster}/nodes/{node}/pair", ADMINISTRATOR, pair)
-            .doc(says("Pair a node again", 202).takes::<NewNodeBody>().gives_as::<Begun>("Task")),
+            .doc(says("Pair a node again", 202).takes::<NewNodeBody>().gives_as::<StartedTaskBody>("Task")),
         get("/api/v1/clusters/{cluster}/nodes/{node}/fencing", VIEWER, fencing).doc(
             says("Get the proofs and test results of a node's fence methods", 200)
                 .gives_as::<FencingBody>("NodeFencing"),
@@ -43,7 +43,7 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/clusters/{cluster}/nodes/{node}/fencing/tests", OPERATOR, test_fencing).doc(
             says("Test the fence methods of a node; `power_cycle` also reboots it", 202)
                 .takes::<FenceTests>()
-                .gives_as::<Begun>("Task"),
+                .gives_as::<StartedTaskBody>("Task"),
         ),
         get("/api/v1/clusters/{cluster}/fence-key", VIEWER, fence_key)
             .doc(says("Get the SHA-256 of the fence_xvm key on each node", 200).gives_as::<FenceKeyBody>("FenceKey")),
@@ -63,7 +63,7 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-async fn nodes(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<NodeBody>>> {
+async fn nodes(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Vec<NodeBody>>> {
     Ok(Json(node_bodies(&app, &cluster).await?))
 }
 
@@ -71,31 +71,36 @@ async fn node(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
-) -> Answer<Json<NodeBody>> {
+) -> ApiResult<Json<NodeBody>> {
     let found = node_bodies(&app, &cluster).await?.into_iter().find(|body| body.name == node);
     Ok(Json(found.ok_or(AppError::NoSuch { what: "node", name: node })?))
 }
 
-async fn add(State(app): State<App>, who: Who, cluster: Cluster, Body(new): Body<NewNodeBody>) -> Answer<Response> {
+async fn add(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Body(new): Body<NewNodeBody>,
+) -> ApiResult<Response> {
     Ok(begun(app.add_node(&who, &cluster, new.entry()).await?))
 }
 
 async fn remove(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     Ok(begun(app.delete_node(&who, &cluster, &node).await?))
 }
 
 async fn pair(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
     Body(new): Body<NewNodeBody>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let entry = new.entry();
     let task = app.pair_node(&who, &cluster, (&node, &entry.node.host, entry.node.port), entry.secret, false).await?;
     Ok(begun(task))
@@ -105,7 +110,7 @@ async fn fencing(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
-) -> Answer<Json<FencingBody>> {
+) -> ApiResult<Json<FencingBody>> {
     Ok(Json(fencing_body(&app, &cluster, &node).await?))
 }
 
@@ -122,14 +127,14 @@ struct SendFenceKey {
 
 async fn send_fence_key(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(wanted): Body<SendFenceKey>,
-) -> Answer<Json<Vec<KeySentBody>>> {
+) -> ApiResult<Json<Vec<KeySentBody>>> {
     Ok(Json(sent_body(app.send_fence_key(&who, &cluster, wanted.replace).await?)))
 }
 
-async fn fence_key_file(State(app): State<App>, who: Who, cluster: Cluster) -> Answer<Json<FenceKey>> {
+async fn fence_key_file(State(app): State<App>, who: Principal, cluster: Cluster) -> ApiResult<Json<FenceKey>> {
     let bytes = app.fence_key_for_host(&who, &cluster).await?;
     Ok(Json(FenceKey { key_base64: STANDARD.encode(bytes) }))
 }
@@ -144,21 +149,21 @@ struct FenceTests {
 
 async fn test_fencing(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
     Body(tests): Body<FenceTests>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let depth = if tests.power_cycle { Depth::PowerCycle } else { Depth::Checks };
     Ok(begun(app.prove_fencing(&who, &cluster, &[&node], depth).await?))
 }
 
 async fn action(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node, action)): Path<(String, String, String)>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     app.node(&cluster, &node).await?;
     let named = NodeName(node.clone());
     match action.as_str() {

@@ -5,14 +5,14 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use backend::app::notifications::{NewChannel, address};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::ids::ChannelId;
 use backend::repo::clusters::Cluster;
 use backend::repo::notifications::{Notice, Severity, Target};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::route::{Answer, Body, LUCI, OPERATOR, made, says};
+use super::route::{ApiResult, Body, LUCI, OPERATOR, made, says};
 use crate::http::auth::{Route, delete, get, post, put};
 
 /// Maximum number of messages in a response.
@@ -25,7 +25,7 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/notifications", LUCI, add).doc(
             says("Add a notification channel: e-mail or a webhook", 201)
                 .takes_as::<NewChannelBody>("NewChannel")
-                .gives::<Added>(),
+                .gives::<NewIdBody>(),
         ),
         put("/api/v1/notifications/{channel}", LUCI, change).doc(
             says("Replace a notification channel; empty secrets stay as they are", 204)
@@ -53,7 +53,7 @@ struct ChannelBody {
     severity: Severity,
 }
 
-async fn channels(State(app): State<App>) -> Answer<Json<Vec<ChannelBody>>> {
+async fn channels(State(app): State<App>) -> ApiResult<Json<Vec<ChannelBody>>> {
     let clusters = app.repo.clusters().await?;
     let name = |id| clusters.iter().find(|cluster| cluster.id == id).map(|cluster| cluster.name.clone());
     let channels = app.repo.channels().await?;
@@ -86,36 +86,37 @@ impl From<NewChannelBody> for NewChannel {
 }
 
 #[derive(Serialize, JsonSchema)]
-struct Added {
+#[schemars(rename = "Added")]
+struct NewIdBody {
     id: i64,
 }
 
-async fn add(State(app): State<App>, who: Who, Body(new): Body<NewChannelBody>) -> Answer<Response> {
+async fn add(State(app): State<App>, who: Principal, Body(new): Body<NewChannelBody>) -> ApiResult<Response> {
     let ChannelId(id) = app.set_channel(&who, None, new.into()).await?;
-    Ok(made(StatusCode::CREATED, format!("/api/v1/notifications/{id}"), Added { id }))
+    Ok(made(StatusCode::CREATED, format!("/api/v1/notifications/{id}"), NewIdBody { id }))
 }
 
 async fn change(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path(id): Path<i64>,
     Body(new): Body<NewChannelBody>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     app.set_channel(&who, Some(ChannelId(id)), new.into()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn remove(State(app): State<App>, who: Who, Path(id): Path<i64>) -> Answer<StatusCode> {
+async fn remove(State(app): State<App>, who: Principal, Path(id): Path<i64>) -> ApiResult<StatusCode> {
     app.remove_channel(&who, ChannelId(id)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn test(State(app): State<App>, who: Who, Path(id): Path<i64>) -> Answer<StatusCode> {
+async fn test(State(app): State<App>, who: Principal, Path(id): Path<i64>) -> ApiResult<StatusCode> {
     app.test_channel(&who, ChannelId(id)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn messages(State(app): State<App>) -> Answer<Json<Vec<Notice>>> {
+async fn messages(State(app): State<App>) -> ApiResult<Json<Vec<Notice>>> {
     Ok(Json(app.repo.recent_notices(LINES).await?))
 }
 
@@ -127,10 +128,10 @@ struct PlannedWorkBody {
 
 async fn planned_work(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(work): Body<PlannedWorkBody>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     app.set_planned_work(&who, &cluster, work.hours).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -6,8 +6,8 @@ use axum::extract::Request;
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use backend::app::{App, AppError, Who};
-use backend::repo::once::{Known, StoredAnswer};
+use backend::app::{App, AppError, Principal};
+use backend::repo::once::{IdempotencyState, StoredAnswer};
 use backend::tokens;
 use tokio::time::timeout;
 
@@ -46,7 +46,7 @@ fn fingerprint(secret: &[u8; 32], method: &Method, path: &str, body: &[u8]) -> S
 }
 
 /// Executes a request unless its key was already used.
-pub(crate) async fn once(app: &App, who: &Who, key: HeaderValue, request: Request, next: Next) -> Response {
+pub(crate) async fn once(app: &App, who: &Principal, key: HeaderValue, request: Request, next: Next) -> Response {
     match carry_out(app, who, &key, request, next).await {
         Ok(response) => response,
         Err(error) => ApiError::from(error).into_response(),
@@ -55,7 +55,7 @@ pub(crate) async fn once(app: &App, who: &Who, key: HeaderValue, request: Reques
 
 async fn carry_out(
     app: &App,
-    who: &Who,
+    who: &Principal,
     key: &HeaderValue,
     request: Request,
     next: Next,
@@ -68,15 +68,15 @@ async fn carry_out(
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
     let fingerprint = fingerprint(&app.repeat_key, &parts.method, path, &body);
     match app.repo.begin_once(who.id, key, &fingerprint).await? {
-        Known::New => {}
-        Known::Other => {
+        IdempotencyState::New => {}
+        IdempotencyState::Other => {
             let text = "this key was used for another request; take a new one for each request";
             return Err(AppError::field("Idempotency-Key", text).into());
         }
-        Known::UnderWay => {
+        IdempotencyState::UnderWay => {
             return Err(AppError::Conflict("the first request with this key is still being carried out".into()).into());
         }
-        Known::Answered(answer) => return Ok(replayed(answer)),
+        IdempotencyState::Answered(answer) => return Ok(replayed(answer)),
     }
     let response = next.run(Request::from_parts(parts, Body::from(body))).await;
     let (mut parts, body) = response.into_parts();

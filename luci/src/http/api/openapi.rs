@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use shared::conf::edit::Attributes;
 
 use super::problem::ProblemBody;
-use crate::http::auth::{Asked, Doc, Route, Rule};
+use crate::http::auth::{AccessRule, Doc, QueryParameter, Route};
 
 /// Converts a choice of strings to `enum`, and forbids undocumented fields in objects.
 fn simplify(schema: &mut Value) {
@@ -50,17 +50,19 @@ fn words(variants: &Value) -> Option<Value> {
 }
 
 /// The role that a token needs for a route.
-fn needs(rule: Rule) -> String {
+fn needs(rule: AccessRule) -> String {
     match rule {
-        Rule::Open => "Open to everybody.".into(),
-        Rule::Entering | Rule::Account => "Any account; the response contains only what the account may see.".into(),
-        Rule::Owner => "Every account; with a token only if the token has no limits.".into(),
-        Rule::Luci(role) => format!("Needs the role {} everywhere.", role.name()),
-        Rule::Service(role) | Rule::SomeServices(role) => {
+        AccessRule::Open => "Open to everybody.".into(),
+        AccessRule::Entering | AccessRule::Account => {
+            "Any account; the response contains only what the account may see.".into()
+        }
+        AccessRule::Owner => "Every account; with a token only if the token has no limits.".into(),
+        AccessRule::Luci(role) => format!("Needs the role {} everywhere.", role.name()),
+        AccessRule::Service(role) | AccessRule::SomeServices(role) => {
             format!("Needs the role {} on the cluster, or for a tag of the service.", role.name())
         }
-        Rule::OwnTask => "Needs the role administrator on the cluster, or operator for an own task.".to_owned(),
-        Rule::Cluster(role) | Rule::Task(role) => format!("Needs the role {} on the cluster.", role.name()),
+        AccessRule::OwnTask => "Needs the role administrator on the cluster, or operator for an own task.".to_owned(),
+        AccessRule::Cluster(role) | AccessRule::Task(role) => format!("Needs the role {} on the cluster.", role.name()),
     }
 }
 
@@ -78,7 +80,7 @@ fn operation(route: &Route, doc: &Doc, schemas: &mut Schemas) -> Value {
     let in_path =
         places.map(|name| json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } }));
     let in_query = doc.query.iter().map(
-        |Asked { name, kind, says, required }| {
+        |QueryParameter { name, kind, says, required }| {
             json!({ "name": name, "in": "query", "required": required, "description": says, "schema": { "type": kind } })
         },
     );
@@ -100,7 +102,7 @@ fn operation(route: &Route, doc: &Doc, schemas: &mut Schemas) -> Value {
     if let Some(body) = doc.body {
         operation["requestBody"] = json!({ "required": true, "content": content(body, schemas.request(body)) });
     }
-    if route.rule == Rule::Open {
+    if route.rule == AccessRule::Open {
         operation["security"] = json!([]);
     }
     operation

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use backend::app::import::{Files, Format, translate_pacemaker};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::users::Role;
 use imports::pacemaker::{Input, PacemakerFiles};
 use imports::{Answers, Import};
@@ -14,10 +14,10 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use shared::ids::NodeName;
 
-use super::bodies::clusters::{Begun, NewNodeBody, begun};
+use super::bodies::clusters::{NewNodeBody, StartedTaskBody, begun};
 use super::bodies::heartbeat::{PreviewBody, SourceBody, entries};
-use super::route::{Answer, Body, LUCI, says};
-use crate::http::auth::{Route, Rule, post};
+use super::route::{ApiResult, Body, LUCI, says};
+use crate::http::auth::{AccessRule, Route, post};
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -34,21 +34,21 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/import-pacemaker", LUCI, create).doc(
             says("Create a cluster from the files of Pacemaker; its services go into your draft", 202)
                 .takes_as::<ImportBody>("PacemakerCluster")
-                .gives_as::<Begun>("Task"),
+                .gives_as::<StartedTaskBody>("Task"),
         ),
         post("/api/v1/import-pacemaker/take-over", LUCI, take_over).doc(
             says("Take a running cluster over from Pacemaker; confirm the task again after its check", 202)
                 .takes_as::<TakeOverBody>("PacemakerTakeOver")
-                .gives_as::<Begun>("Task"),
+                .gives_as::<StartedTaskBody>("Task"),
         ),
-        post("/api/v1/tasks/{task}/hand-back", Rule::Task(Role::Administrator), hand_back).doc(
+        post("/api/v1/tasks/{task}/hand-back", AccessRule::Task(Role::Administrator), hand_back).doc(
             says("Undo the take-over of this task; confirm the new task after its check", 202)
-                .gives_as::<Begun>("Task"),
+                .gives_as::<StartedTaskBody>("Task"),
         ),
     ]
 }
 
-async fn read(State(app): State<App>, who: Who, Body(body): Body<SourceBody>) -> Answer<Json<Files>> {
+async fn read(State(app): State<App>, who: Principal, Body(body): Body<SourceBody>) -> ApiResult<Json<Files>> {
     Ok(Json(body.read(&app, &who, Format::Pacemaker).await?))
 }
 
@@ -92,7 +92,7 @@ struct ImportBody {
     ignore_errors: bool,
 }
 
-async fn create(State(app): State<App>, who: Who, Body(body): Body<ImportBody>) -> Answer<Response> {
+async fn create(State(app): State<App>, who: Principal, Body(body): Body<ImportBody>) -> ApiResult<Response> {
     let import = body.pacemaker.import().await;
     let entries = entries(body.nodes, &import)?;
     let imported = (Format::Pacemaker, &import);
@@ -110,11 +110,11 @@ struct TakeOverBody {
     nodes: Vec<NewNodeBody>,
 }
 
-async fn take_over(State(app): State<App>, who: Who, Body(body): Body<TakeOverBody>) -> Answer<Response> {
+async fn take_over(State(app): State<App>, who: Principal, Body(body): Body<TakeOverBody>) -> ApiResult<Response> {
     let entries = body.nodes.into_iter().map(NewNodeBody::entry).collect();
     Ok(begun(app.take_over(&who, None, entries, (body.files, &Answers(body.answers))).await?))
 }
 
-async fn hand_back(State(app): State<App>, who: Who, Path(id): Path<String>) -> Answer<Response> {
+async fn hand_back(State(app): State<App>, who: Principal, Path(id): Path<String>) -> ApiResult<Response> {
     Ok(begun(app.hand_back(&who, &id).await?))
 }

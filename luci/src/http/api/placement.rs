@@ -10,7 +10,7 @@ use shared::conf::placement::PlacementRule;
 use shared::status::Command;
 use shared::why::PredictedChange;
 
-use super::route::{Answer, VIEWER, says};
+use super::route::{ApiResult, VIEWER, says};
 use crate::http::auth::{Route, get};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -30,14 +30,14 @@ struct Rebalance {
     changes: Vec<PredictedChange>,
 }
 
-async fn rules(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<PlacementRule>>> {
+async fn rules(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Vec<PlacementRule>>> {
     let conf = app.known_conf(cluster.id).await?;
     let conf =
         conf.ok_or_else(|| AppError::Conflict("the configuration of this cluster is not available yet".into()))?;
     Ok(Json(conf.placement_rules()))
 }
 
-async fn rebalance(State(app): State<App>, cluster: Cluster) -> Answer<Json<Rebalance>> {
+async fn rebalance(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Rebalance>> {
     let prediction = app.predict_rebalance(&cluster).await?.what;
     if let Some(refusal) = prediction.refused {
         return Err(AppError::Conflict(refusal.text).into());

@@ -5,8 +5,8 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use backend::app::resources::tree::{self, TreeChange};
-use backend::app::resources::{AgentWord, ResourceInput, Verdict, users_of};
-use backend::app::{App, AppError, Who, client_checks};
+use backend::app::resources::{NodeValidation, ResourceInput, ValidationStatus, users_of};
+use backend::app::{App, AppError, Principal, client_checks};
 use backend::repo::clusters::Cluster;
 use management::formats::secret_marks::MASK;
 use schemars::JsonSchema;
@@ -19,7 +19,7 @@ use shared::text::ocf_meaning;
 
 use super::bodies::resources::{mask_secrets, newest};
 use super::bodies::versions::{ChangedBody, changed};
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
 use crate::http::auth::{Route, get, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -37,7 +37,7 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/clusters/{cluster}/resources/check", ADMINISTRATOR, check).doc(
             says("Check the parameters of a resource, also with its agent", 200)
                 .takes::<ResourceCheck>()
-                .gives_as::<AgentWordBody>("AgentWord"),
+                .gives_as::<AgentValidationBody>("AgentWord"),
         ),
         get("/api/v1/clusters/{cluster}/services/{service}/resources", VIEWER, resources)
             .doc(says("Get the resource tree of a service", 200).gives::<ServiceTree>()),
@@ -73,7 +73,7 @@ async fn agents(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, kind)): Path<(String, String)>,
-) -> Answer<Json<Vec<AgentBody>>> {
+) -> ApiResult<Json<Vec<AgentBody>>> {
     let choices = app.agent_choices(&cluster, class(&kind)?).await?;
     let bodies = choices.into_iter().map(|choice| AgentBody {
         name: choice.name,
@@ -88,7 +88,7 @@ async fn agent(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, kind, agent)): Path<(String, String, String)>,
-) -> Answer<Json<AgentSchema>> {
+) -> ApiResult<Json<AgentSchema>> {
     let schema = app.agent_schema(&cluster, class(&kind)?, &agent).await?;
     Ok(Json(schema.ok_or(AppError::NoSuch { what: "agent", name: agent })?))
 }
@@ -102,7 +102,7 @@ struct SharedResource {
     used_by: Vec<String>,
 }
 
-async fn shared_resources(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<SharedResource>>> {
+async fn shared_resources(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Vec<SharedResource>>> {
     let (_, loaded) = newest(&app, &cluster).await?;
     let Some(conf) = &loaded.conf else { return Ok(Json(Vec::new())) };
     let resources = conf.resources.iter().filter_map(|resource| {
@@ -121,7 +121,7 @@ async fn shared_resources(State(app): State<App>, cluster: Cluster) -> Answer<Js
 /// A resource in the tree of a service.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "PlacedResource")]
-struct Placed {
+struct TreeResourceBody {
     /// Position in the tree: `0`, `0.1`, ….
     place: String,
     kind: String,
@@ -129,13 +129,13 @@ struct Placed {
     reference: Option<String>,
     attributes: Attributes,
     actions: Vec<Attributes>,
-    children: Vec<Placed>,
+    children: Vec<TreeResourceBody>,
 }
 
-fn placed(specs: &[ResourceSpec], above: &str) -> Vec<Placed> {
+fn placed(specs: &[ResourceSpec], above: &str) -> Vec<TreeResourceBody> {
     let one = |(index, spec): (usize, &ResourceSpec)| {
         let place = if above.is_empty() { index.to_string() } else { format!("{above}.{index}") };
-        Placed {
+        TreeResourceBody {
             kind: spec.kind.clone(),
             reference: spec.reference.clone(),
             attributes: mask_secrets(&spec.attributes),
@@ -151,7 +151,7 @@ fn placed(specs: &[ResourceSpec], above: &str) -> Vec<Placed> {
 struct ServiceTree {
     /// The version that a change is based on.
     version: u64,
-    resources: Vec<Placed>,
+    resources: Vec<TreeResourceBody>,
 }
 
 fn tree_of(loaded: &LoadedConf, service: &ServiceName) -> Result<Vec<ResourceSpec>, AppError> {
@@ -162,7 +162,7 @@ async fn resources(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<Json<ServiceTree>> {
+) -> ApiResult<Json<ServiceTree>> {
     let (stored, loaded) = newest(&app, &cluster).await?;
     let tree = tree_of(&loaded, &ServiceName::parse(&service))?;
     Ok(Json(ServiceTree { version: stored.version.0, resources: placed(&tree, "") }))
@@ -179,11 +179,11 @@ struct TreeChanges {
 
 async fn change(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
     Body(body): Body<TreeChanges>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let service = ServiceName::parse(&service);
     let (_, loaded) = newest(&app, &cluster).await?;
     let mut resources = tree_of(&loaded, &service)?;
@@ -255,18 +255,19 @@ struct ResourceCheck {
 
 /// Result of a validation by an agent: the worst of all nodes that were asked.
 #[derive(Serialize, JsonSchema)]
-struct AgentWordBody {
+#[schemars(rename = "AgentWordBody")]
+struct AgentValidationBody {
     agent: String,
     node: String,
     /// Nodes that did not respond or do not have the agent.
     not_checked: Vec<String>,
     /// Absent if the agent does not support validation.
-    said: Option<SaidBody>,
+    said: Option<AgentOutputBody>,
 }
 
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "AgentOutput")]
-struct SaidBody {
+struct AgentOutputBody {
     /// Absent if the agent timed out.
     code: Option<i32>,
     /// The exit code as an OCF name.
@@ -279,25 +280,24 @@ async fn check(
     State(app): State<App>,
     cluster: Cluster,
     Body(body): Body<ResourceCheck>,
-) -> Answer<Json<AgentWordBody>> {
+) -> ApiResult<Json<AgentValidationBody>> {
     app.check_resource(&cluster, sketch(&body.resource)).await?;
     let nodes = match body.node {
         Some(node) => vec![NodeName(node)],
         None => app.repo.nodes_of(cluster.id).await?.into_iter().map(|node| node.name).collect(),
     };
     let words = app.ask_agent(&cluster, sketch(&body.resource), &nodes).await?;
-    let (unchecked, checked): (Vec<AgentWord>, Vec<AgentWord>) = words
-        .words
-        .into_iter()
-        .partition(|word| word.said.is_none() && matches!(word.verdict, Verdict::Silent | Verdict::NotInstalled));
+    let (unchecked, checked): (Vec<NodeValidation>, Vec<NodeValidation>) = words.words.into_iter().partition(|word| {
+        word.said.is_none() && matches!(word.verdict, ValidationStatus::Silent | ValidationStatus::NotInstalled)
+    });
     let worst =
         checked.into_iter().next().ok_or_else(|| AppError::NoSuch { what: "agent", name: words.agent.clone() })?;
-    let said = worst.said.map(|said| SaidBody {
+    let said = worst.said.map(|said| AgentOutputBody {
         code: said.code,
         meaning: said.code.map(ocf_meaning),
         output: said.output,
         duration_ms: said.duration_ms,
     });
     let not_checked = unchecked.into_iter().map(|word| word.node.to_string()).collect();
-    Ok(Json(AgentWordBody { agent: words.agent, node: worst.node.to_string(), not_checked, said }))
+    Ok(Json(AgentValidationBody { agent: words.agent, node: worst.node.to_string(), not_checked, said }))
 }

@@ -10,18 +10,18 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::problem::ApiError;
-use crate::http::auth::{Doc, Rule};
+use crate::http::auth::{AccessRule, Doc};
 use crate::http::error::PageError;
 use crate::http::forms::BODY_WAIT;
 use crate::http::state::RouterState;
 
-pub(super) const VIEWER: Rule = Rule::Cluster(Role::Viewer);
-pub(super) const OPERATOR: Rule = Rule::Cluster(Role::Operator);
-pub(super) const ADMINISTRATOR: Rule = Rule::Cluster(Role::Administrator);
-pub(super) const LUCI: Rule = Rule::Luci(Role::Administrator);
+pub(super) const VIEWER: AccessRule = AccessRule::Cluster(Role::Viewer);
+pub(super) const OPERATOR: AccessRule = AccessRule::Cluster(Role::Operator);
+pub(super) const ADMINISTRATOR: AccessRule = AccessRule::Cluster(Role::Administrator);
+pub(super) const LUCI: AccessRule = AccessRule::Luci(Role::Administrator);
 
 /// Return type of API handlers.
-pub(super) type Answer<T> = Result<T, ApiError>;
+pub(super) type ApiResult<T> = Result<T, ApiError>;
 
 /// Documentation of a route, with its status on success.
 pub(super) const fn says(summary: &'static str, status: u16) -> Doc {

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use backend::app::applications::Reviewed;
-use backend::app::{App, Who};
+use backend::app::applications::ReviewedChange;
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::review::Review;
 use procedures::service_files::{FileChoice, FileVersions};
 use shared::ids::ServiceName;
 
-use super::applications::{Named, ReviewedTask, Started, review, start};
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use super::applications::{ReviewedTask, ServicePath, TaskResponse, review, start};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
 use crate::http::auth::{Route, get, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -28,27 +28,31 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-async fn list(State(app): State<App>, cluster: Cluster, Path((_, service)): Named) -> Answer<Json<FileVersions>> {
+async fn list(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): ServicePath,
+) -> ApiResult<Json<FileVersions>> {
     Ok(Json(app.file_versions(&cluster, &ServiceName::parse(&service), Duration::from_secs(20)).await?))
 }
 
 async fn compare(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
-    Path((_, service)): Named,
+    Path((_, service)): ServicePath,
     Body(choice): Body<FileChoice>,
-) -> Answer<Json<Review>> {
-    review(&app, &who, &cluster, Reviewed::SyncFiles(ServiceName::parse(&service), choice)).await
+) -> ApiResult<Json<Review>> {
+    review(&app, &who, &cluster, ReviewedChange::SyncFiles(ServiceName::parse(&service), choice)).await
 }
 
 async fn sync(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
-    Path((_, service)): Named,
+    Path((_, service)): ServicePath,
     Body(choice): Body<FileChoice>,
-) -> Started {
+) -> TaskResponse {
     let accept = choice.accept;
-    start(&app, &who, &cluster, Reviewed::SyncFiles(ServiceName::parse(&service), choice), accept).await
+    start(&app, &who, &cluster, ReviewedChange::SyncFiles(ServiceName::parse(&service), choice), accept).await
 }

@@ -3,9 +3,9 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use backend::app::conf::Current;
+use backend::app::conf::CurrentConf;
 use backend::app::services::{self, CopyValues};
-use backend::app::{App, Who, tags};
+use backend::app::{App, Principal, tags};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use futures_util::future::join_all;
@@ -16,8 +16,8 @@ use shared::sentence;
 
 use super::bodies::clusters::{RequestBody, request_body};
 use super::bodies::versions::{ChangedBody, changed};
-use super::route::{ADMINISTRATOR, Answer, Body, says};
-use crate::http::auth::{Route, Rule, post, put};
+use super::route::{ADMINISTRATOR, ApiResult, Body, says};
+use crate::http::auth::{AccessRule, Route, post, put};
 use crate::http::parts::requests::command_of;
 
 pub(super) fn routes() -> Vec<Route> {
@@ -32,7 +32,7 @@ pub(super) fn routes() -> Vec<Route> {
         ),
         put("/api/v1/clusters/{cluster}/services/{service}/tags", ADMINISTRATOR, set_tags)
             .doc(says("Replace the tags of a service", 201).takes::<ServiceTags>().gives_as::<ChangedBody>("Changed")),
-        post("/api/v1/clusters/{cluster}/service-actions/{action}", Rule::SomeServices(Role::Operator), act).doc(
+        post("/api/v1/clusters/{cluster}/service-actions/{action}", AccessRule::SomeServices(Role::Operator), act).doc(
             says("Run an action on several services; each has its own result", 200)
                 .takes::<ServiceSelection>()
                 .gives_as::<Vec<ServiceResult>>("ServiceResults"),
@@ -50,11 +50,11 @@ struct NewServiceName {
 
 async fn rename(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
     Body(body): Body<NewServiceName>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
     let edit = services::rename(&name, &body.name)?;
     let message = sentence!("{name} renamed to {to}", name = name.bare(), to = body.name);
@@ -76,14 +76,14 @@ struct ServiceCopy {
 
 async fn copy(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
     Body(body): Body<ServiceCopy>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
     let message = sentence!("{name} copied to {to}", name = name.bare(), to = body.name);
-    let copied = |current: &Current| {
+    let copied = |current: &CurrentConf| {
         services::copy(&current.loaded.document, &name, &body.name, &body.resources).map(|edit| vec![edit])
     };
     let done = app.edit_conf(&who, &cluster, ConfVersion(body.base), message, copied).await?;
@@ -100,11 +100,11 @@ struct ServiceTags {
 
 async fn set_tags(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
     Body(body): Body<ServiceTags>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
     let (text, message) = (body.tags.join(","), sentence!("tags of {name} changed", name = name.bare()));
     let done =
@@ -135,11 +135,11 @@ struct ServiceResult {
 
 async fn act(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, action)): Path<(String, String)>,
     Body(body): Body<ServiceSelection>,
-) -> Answer<Json<Vec<ServiceResult>>> {
+) -> ApiResult<Json<Vec<ServiceResult>>> {
     let services = app.select_services(&cluster, &body.services, &body.tag).await?;
     let commands = services.iter().map(|service| command_of(&action, body.node.clone(), service.clone()));
     let commands = commands.collect::<Result<Vec<_>, _>>()?;

@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use backend::app::storage::{Begun, Warnings};
-use backend::app::{App, AppError, FieldError, Who};
+use backend::app::storage::{PlanOutcome, Warnings};
+use backend::app::{App, AppError, FieldError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::review::Finding;
 use management::setup::storage::{NodeStorage, Plan};
@@ -12,10 +12,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::http::auth::{Asked, Route, get, post};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
+use crate::http::auth::{QueryParameter, Route, get, post};
 
-const PORTAL: &[Asked] = &[Asked::required("portal", "string", "Address of the iSCSI server")];
+const PORTAL: &[QueryParameter] = &[QueryParameter::required("portal", "string", "Address of the iSCSI server")];
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -63,7 +63,7 @@ struct PortalQuery {
     portal: String,
 }
 
-async fn storage(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<StorageBody>>> {
+async fn storage(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Vec<StorageBody>>> {
     let nodes = app.storage(&cluster).await?.into_iter();
     let body = nodes.map(|node| {
         let (storage, problem) = match node.storage {
@@ -79,19 +79,19 @@ async fn targets(
     State(app): State<App>,
     cluster: Cluster,
     Query(query): Query<PortalQuery>,
-) -> Answer<Json<Vec<String>>> {
+) -> ApiResult<Json<Vec<String>>> {
     Ok(Json(app.storage_targets(&cluster, &query.portal).await?))
 }
 
 async fn change(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(body): Body<ChangeBody>,
-) -> Answer<(StatusCode, Json<TaskBody>)> {
+) -> ApiResult<(StatusCode, Json<TaskBody>)> {
     match app.begin_storage(&who, &cluster, body.plan, body.password, Warnings::Accept).await? {
-        Begun::Task(task, warnings) => Ok((StatusCode::ACCEPTED, Json(TaskBody { task, warnings }))),
-        Begun::Refused(findings) | Begun::Warned(findings) => {
+        PlanOutcome::Task(task, warnings) => Ok((StatusCode::ACCEPTED, Json(TaskBody { task, warnings }))),
+        PlanOutcome::Refused(findings) | PlanOutcome::Warned(findings) => {
             let told = findings.iter().map(|finding| {
                 let node = finding.node.as_ref().map_or("plan", |node| node.as_str());
                 FieldError::new(node, format!("{}. {}", finding.text, finding.remedy))

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::drills::{DRILLS_MAX, Drill, DrillReport, DrillTarget};
 use backend::url::part;
@@ -14,7 +14,7 @@ use shared::forecast::Forecast;
 use shared::ids::{NodeName, ServiceName};
 use shared::survival::{Fault, SurvivalQuery, WeakPoint};
 
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, made, says};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, made, says};
 use crate::http::auth::{Route, get, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -63,7 +63,7 @@ struct ExplainedWeakPoint {
     remedy: String,
 }
 
-async fn find(app: &App, cluster: &Cluster, query: &SurvivalQuery) -> Answer<Json<WeakPoints>> {
+async fn find(app: &App, cluster: &Cluster, query: &SurvivalQuery) -> ApiResult<Json<WeakPoints>> {
     let told = app.survival(cluster, query).await?;
     let explain = |point: WeakPoint| ExplainedWeakPoint {
         summary: point.summary().text(),
@@ -81,7 +81,7 @@ async fn find(app: &App, cluster: &Cluster, query: &SurvivalQuery) -> Answer<Jso
     }))
 }
 
-async fn single(State(app): State<App>, cluster: Cluster) -> Answer<Json<WeakPoints>> {
+async fn single(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<WeakPoints>> {
     find(&app, &cluster, &SurvivalQuery::default()).await
 }
 
@@ -89,7 +89,7 @@ async fn search(
     State(app): State<App>,
     cluster: Cluster,
     Body(query): Body<SurvivalQuery>,
-) -> Answer<Json<WeakPoints>> {
+) -> ApiResult<Json<WeakPoints>> {
     find(&app, &cluster, &query).await
 }
 
@@ -105,35 +105,39 @@ async fn predict(
     State(app): State<App>,
     cluster: Cluster,
     Body(target): Body<DrillTarget>,
-) -> Answer<Json<DrillReport>> {
+) -> ApiResult<Json<DrillReport>> {
     Ok(Json(app.plan_drill(&cluster, &complete(target)).await?))
 }
 
-async fn drills(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<Drill>>> {
+async fn drills(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Vec<Drill>>> {
     Ok(Json(app.repo.drills(cluster.id, DRILLS_MAX).await?))
 }
 
 async fn start(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(target): Body<DrillTarget>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let id = app.begin_drill(&who, &cluster, &complete(target)).await?;
     let location = format!("/api/v1/clusters/{}/drills/{id}", part(&cluster.name));
     Ok(made(StatusCode::ACCEPTED, location, app.drill(&cluster, &id).await?))
 }
 
-async fn drill(State(app): State<App>, cluster: Cluster, Path((_, id)): Path<(String, String)>) -> Answer<Json<Drill>> {
+async fn drill(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, id)): Path<(String, String)>,
+) -> ApiResult<Json<Drill>> {
     Ok(Json(app.drill(&cluster, &id).await?))
 }
 
 async fn abort(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, id)): Path<(String, String)>,
-) -> Answer<Json<Drill>> {
+) -> ApiResult<Json<Drill>> {
     app.abort_drill(&who, &cluster, &id).await?;
     Ok(Json(app.drill(&cluster, &id).await?))
 }

@@ -7,35 +7,35 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use backend::app::memory::tasks::PairSecret;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::ids::NodeRow;
 use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
 use backend::repo::users::Role;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::route::{Answer, Body, says};
-use crate::http::auth::{Route, Rule, get, post};
+use super::route::{ApiResult, Body, says};
+use crate::http::auth::{AccessRule, Route, get, post};
 
 /// Maximum number of tasks in a response.
 const LINES: i64 = 100;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        get("/api/v1/tasks", Rule::Account, tasks)
+        get("/api/v1/tasks", AccessRule::Account, tasks)
             .doc(says("List tasks, newest first", 200).gives_as::<Vec<TaskLine>>("Tasks")),
-        get("/api/v1/tasks/{task}", Rule::Task(Role::Viewer), task)
+        get("/api/v1/tasks/{task}", AccessRule::Task(Role::Viewer), task)
             .doc(says("Get a task and its steps", 200).gives_as::<TaskBody>("TaskState")),
-        post("/api/v1/tasks/{task}/confirm", Rule::Task(Role::Administrator), confirm)
+        post("/api/v1/tasks/{task}/confirm", AccessRule::Task(Role::Administrator), confirm)
             .doc(says("Confirm the fingerprints and continue the task", 202).gives_as::<TaskBody>("TaskState")),
-        post("/api/v1/tasks/{task}/retry", Rule::Task(Role::Administrator), retry).doc(
+        post("/api/v1/tasks/{task}/retry", AccessRule::Task(Role::Administrator), retry).doc(
             says("Retry the failed steps, optionally with new passwords", 202)
                 .takes_as::<SecretsBody>("Secrets")
                 .gives_as::<TaskBody>("TaskState"),
         ),
-        post("/api/v1/tasks/{task}/give-up", Rule::OwnTask, give_up)
+        post("/api/v1/tasks/{task}/give-up", AccessRule::OwnTask, give_up)
             .doc(says("Cancel a task", 202).gives_as::<TaskBody>("TaskState")),
-        post("/api/v1/tasks/{task}/stop", Rule::Task(Role::Administrator), stop)
+        post("/api/v1/tasks/{task}/stop", AccessRule::Task(Role::Administrator), stop)
             .doc(says("Stop a rolling maintenance after its current node", 202).gives_as::<TaskBody>("TaskState")),
     ]
 }
@@ -86,7 +86,7 @@ struct TaskBody {
     steps: Vec<StepBody>,
 }
 
-async fn line(app: &App, task: Task) -> Answer<TaskLine> {
+async fn line(app: &App, task: Task) -> ApiResult<TaskLine> {
     let cluster = match task.cluster_id {
         Some(cluster) => app.repo.cluster(cluster).await?.map(|cluster| cluster.name),
         None => None,
@@ -102,7 +102,7 @@ async fn line(app: &App, task: Task) -> Answer<TaskLine> {
     })
 }
 
-async fn body(app: &App, task: Task) -> Answer<TaskBody> {
+async fn body(app: &App, task: Task) -> ApiResult<TaskBody> {
     let mut nodes = BTreeMap::new();
     let mut steps = Vec::new();
     for step in app.repo.steps(&task.id).await? {
@@ -128,7 +128,7 @@ async fn stored(app: &App, id: &str) -> Result<Task, AppError> {
     task.ok_or_else(|| AppError::NoSuch { what: "task", name: id.to_owned() })
 }
 
-async fn tasks(State(app): State<App>, who: Who) -> Answer<Json<Vec<TaskLine>>> {
+async fn tasks(State(app): State<App>, who: Principal) -> ApiResult<Json<Vec<TaskLine>>> {
     let mut lines = Vec::new();
     for task in app.repo.recent_tasks(LINES).await?.into_iter().filter(|task| who.access.on_task(task).is_some()) {
         lines.push(line(&app, task).await?);
@@ -136,15 +136,19 @@ async fn tasks(State(app): State<App>, who: Who) -> Answer<Json<Vec<TaskLine>>> 
     Ok(Json(lines))
 }
 
-async fn task(State(app): State<App>, Path(id): Path<String>) -> Answer<Json<TaskBody>> {
+async fn task(State(app): State<App>, Path(id): Path<String>) -> ApiResult<Json<TaskBody>> {
     Ok(Json(body(&app, stored(&app, &id).await?).await?))
 }
 
-async fn after(app: &App, id: &str) -> Answer<(StatusCode, Json<TaskBody>)> {
+async fn after(app: &App, id: &str) -> ApiResult<(StatusCode, Json<TaskBody>)> {
     Ok((StatusCode::ACCEPTED, Json(body(app, stored(app, id).await?).await?)))
 }
 
-async fn confirm(State(app): State<App>, who: Who, Path(id): Path<String>) -> Answer<(StatusCode, Json<TaskBody>)> {
+async fn confirm(
+    State(app): State<App>,
+    who: Principal,
+    Path(id): Path<String>,
+) -> ApiResult<(StatusCode, Json<TaskBody>)> {
     app.confirm_task(&who, &id).await?;
     after(&app, &id).await
 }
@@ -167,10 +171,10 @@ struct SecretBody {
 
 async fn retry(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path(id): Path<String>,
     Body(secrets): Body<SecretsBody>,
-) -> Answer<(StatusCode, Json<TaskBody>)> {
+) -> ApiResult<(StatusCode, Json<TaskBody>)> {
     let mut rows: BTreeMap<String, NodeRow> = BTreeMap::new();
     for step in app.repo.steps(&id).await? {
         if let Some(node) = app.repo.node(step.node).await? {
@@ -189,12 +193,20 @@ async fn retry(
     after(&app, &id).await
 }
 
-async fn stop(State(app): State<App>, who: Who, Path(id): Path<String>) -> Answer<(StatusCode, Json<TaskBody>)> {
+async fn stop(
+    State(app): State<App>,
+    who: Principal,
+    Path(id): Path<String>,
+) -> ApiResult<(StatusCode, Json<TaskBody>)> {
     app.stop_maintenance(&who, &id).await?;
     after(&app, &id).await
 }
 
-async fn give_up(State(app): State<App>, who: Who, Path(id): Path<String>) -> Answer<(StatusCode, Json<TaskBody>)> {
+async fn give_up(
+    State(app): State<App>,
+    who: Principal,
+    Path(id): Path<String>,
+) -> ApiResult<(StatusCode, Json<TaskBody>)> {
     app.give_up_task(&who, &id).await?;
     after(&app, &id).await
 }

@@ -4,8 +4,8 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use backend::app::services::check_name as check_service_name;
-use backend::app::templates::{Created, Review, ServiceFromTemplate, ServiceLogin};
-use backend::app::{App, AppError, FieldError, Who};
+use backend::app::templates::{Review, ServiceFromTemplate, ServiceLogin, TemplateOutcome};
+use backend::app::{App, AppError, FieldError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use schemars::JsonSchema;
@@ -13,8 +13,8 @@ use serde::Serialize;
 use shared::ids::ServiceName;
 use shared::sentence::Text;
 
-use super::route::{ADMINISTRATOR, Answer, Body, says};
-use crate::http::auth::{Route, Rule, get, post};
+use super::route::{ADMINISTRATOR, ApiResult, Body, says};
+use crate::http::auth::{AccessRule, Route, get, post};
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -32,7 +32,7 @@ pub(super) fn routes() -> Vec<Route> {
             says("Start a service on each node of its failover domain in turn; the response names the task", 202)
                 .gives_as::<RehearsalBody>("RehearsalTask"),
         ),
-        get("/api/v1/tasks/{task}/login", Rule::Task(Role::Administrator), login)
+        get("/api/v1/tasks/{task}/login", AccessRule::Task(Role::Administrator), login)
             .doc(says("Get the password that a template has generated", 200).gives_as::<ServiceLogin>("ServiceLogin")),
     ]
 }
@@ -52,7 +52,7 @@ async fn review(
     State(app): State<App>,
     cluster: Cluster,
     Body(wanted): Body<ServiceFromTemplate>,
-) -> Answer<Json<Review>> {
+) -> ApiResult<Json<Review>> {
     check_service_name(wanted.name.trim())?;
     Ok(Json(app.review_service(&cluster, wanted).await?))
 }
@@ -68,28 +68,30 @@ fn refusal(review: &Review) -> AppError {
 
 async fn create(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Body(wanted): Body<ServiceFromTemplate>,
-) -> Answer<(StatusCode, Json<CreatedBody>)> {
+) -> ApiResult<(StatusCode, Json<CreatedBody>)> {
     check_service_name(wanted.name.trim())?;
     match Box::pin(app.create_service(&who, &cluster, wanted, None)).await? {
-        Created::Task(task, review) => Ok((StatusCode::ACCEPTED, Json(CreatedBody { task, review }))),
-        Created::Review(review) => Err(refusal(&review).into()),
-        Created::Saved(..) => Err(AppError::Internal("only a form saves a service without a task".into()).into()),
+        TemplateOutcome::Task(task, review) => Ok((StatusCode::ACCEPTED, Json(CreatedBody { task, review }))),
+        TemplateOutcome::Review(review) => Err(refusal(&review).into()),
+        TemplateOutcome::Saved(..) => {
+            Err(AppError::Internal("only a form saves a service without a task".into()).into())
+        }
     }
 }
 
 async fn rehearse(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<(StatusCode, Json<RehearsalBody>)> {
+) -> ApiResult<(StatusCode, Json<RehearsalBody>)> {
     let task = app.rehearse(&who, &cluster, &ServiceName::parse(&service)).await?;
     Ok((StatusCode::ACCEPTED, Json(RehearsalBody { task })))
 }
 
-async fn login(State(app): State<App>, who: Who, Path(task): Path<String>) -> Answer<Json<ServiceLogin>> {
+async fn login(State(app): State<App>, who: Principal, Path(task): Path<String>) -> ApiResult<Json<ServiceLogin>> {
     Ok(Json(app.service_login(&who, &task).await?))
 }

@@ -11,7 +11,7 @@ use management::wire::usage::NodeUsage;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::route::{Answer, VIEWER, says};
+use super::route::{ApiResult, VIEWER, says};
 use crate::http::auth::{Route, get};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -36,13 +36,13 @@ struct UsageHistory {
     history: Vec<UsagePoint>,
 }
 
-async fn of_cluster(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<ClusterUsage>> {
+async fn of_cluster(State(app): State<App>, Path(name): Path<String>) -> ApiResult<Json<ClusterUsage>> {
     let snapshot = app.watchers.snapshot_or_unknown(&app.cluster(&name).await?);
     let nodes = snapshot.nodes.iter().map(|(name, seen)| (name.to_string(), seen.current_usage().cloned()));
     Ok(Json(ClusterUsage { nodes: nodes.collect() }))
 }
 
-async fn of_node(State(app): State<App>, Path((name, node)): Path<(String, String)>) -> Answer<Json<UsageHistory>> {
+async fn of_node(State(app): State<App>, Path((name, node)): Path<(String, String)>) -> ApiResult<Json<UsageHistory>> {
     let cluster = app.cluster(&name).await?;
     let node = app.node(&cluster, &node).await?;
     let now =

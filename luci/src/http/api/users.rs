@@ -6,14 +6,14 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use backend::app::users::{Listed, Roles};
-use backend::app::{App, Who};
+use backend::app::users::{AccountSummary, Roles};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
-use backend::repo::users::{LoginBy, Role, User};
+use backend::repo::users::{LoginMethod, Role, User};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::route::{Answer, Body, LUCI, made, says};
+use super::route::{ApiResult, Body, LUCI, made, says};
 use crate::http::auth::{Route, delete, get, post, put};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -49,14 +49,14 @@ struct UserBody {
     clusters: BTreeMap<String, Role>,
     /// By cluster: the account can operate the services with one of these tags.
     operator_tags: BTreeMap<String, Vec<String>>,
-    login: LoginBy,
+    login: LoginMethod,
     second_factor: bool,
     created_at: i64,
 }
 
 impl UserBody {
-    fn new(account: Listed, clusters: &[Cluster]) -> Self {
-        let Listed { user, grants, tags, has_factor: second_factor } = account;
+    fn new(account: AccountSummary, clusters: &[Cluster]) -> Self {
+        let AccountSummary { user, grants, tags, has_factor: second_factor } = account;
         let tagged = |cluster: &Cluster| Some((cluster.name.clone(), tags.get(&cluster.id)?.iter().cloned().collect()));
         let operator_tags = clusters.iter().filter_map(tagged).collect();
         let clusters = clusters.iter().filter_map(|cluster| Some((cluster.name.clone(), *grants.get(&cluster.id)?)));
@@ -72,14 +72,14 @@ impl UserBody {
     }
 }
 
-async fn user_body(app: &App, user: User) -> Answer<UserBody> {
+async fn user_body(app: &App, user: User) -> ApiResult<UserBody> {
     let grants = app.repo.grants_of(user.id).await?;
     let has_factor = app.repo.factor(user.id).await?.is_some();
     let tags = app.repo.tag_grants_of(user.id).await?;
-    Ok(UserBody::new(Listed { user, grants, tags, has_factor }, &app.repo.clusters().await?))
+    Ok(UserBody::new(AccountSummary { user, grants, tags, has_factor }, &app.repo.clusters().await?))
 }
 
-pub(super) async fn users(State(app): State<App>) -> Answer<Response> {
+pub(super) async fn users(State(app): State<App>) -> ApiResult<Response> {
     let clusters = app.repo.clusters().await?;
     let bodies: Vec<UserBody> =
         app.accounts().await?.into_iter().map(|account| UserBody::new(account, &clusters)).collect();
@@ -104,7 +104,7 @@ pub(super) struct RolesBody {
 pub(super) struct NewUserBody {
     name: String,
     #[serde(default = "by_password")]
-    login: LoginBy,
+    login: LoginMethod,
     /// Not used for accounts that log in with PAM.
     #[serde(default)]
     password: String,
@@ -121,15 +121,15 @@ fn joined(tags: BTreeMap<String, Vec<String>>) -> BTreeMap<String, String> {
     tags.into_iter().map(|(cluster, tags)| (cluster, tags.join(","))).collect()
 }
 
-fn by_password() -> LoginBy {
-    LoginBy::Password
+fn by_password() -> LoginMethod {
+    LoginMethod::Password
 }
 
-pub(super) async fn add(State(app): State<App>, who: Who, Body(new): Body<NewUserBody>) -> Answer<Response> {
+pub(super) async fn add(State(app): State<App>, who: Principal, Body(new): Body<NewUserBody>) -> ApiResult<Response> {
     let roles = Roles { everywhere: new.everywhere, clusters: new.clusters, operator_tags: joined(new.operator_tags) };
     match new.login {
-        LoginBy::Password => app.add_user(&who, &new.name, new.password, &roles).await?,
-        LoginBy::Pam => app.add_pam_user(&who, &new.name, &roles).await?,
+        LoginMethod::Password => app.add_user(&who, &new.name, new.password, &roles).await?,
+        LoginMethod::Pam => app.add_pam_user(&who, &new.name, &roles).await?,
     }
     let user = app.account(&new.name).await?;
     let location = format!("/api/v1/users/{}", user.name);
@@ -138,10 +138,10 @@ pub(super) async fn add(State(app): State<App>, who: Who, Body(new): Body<NewUse
 
 pub(super) async fn set_roles(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path(name): Path<String>,
     Body(roles): Body<RolesBody>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let RolesBody { everywhere, clusters, operator_tags } = roles;
     app.set_roles(&who, &name, &Roles { everywhere, clusters, operator_tags: joined(operator_tags) }).await?;
     let user = app.account(&name).await?;
@@ -156,21 +156,25 @@ pub(super) struct PasswordBody {
 
 pub(super) async fn reset_password(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path(name): Path<String>,
     Body(new): Body<PasswordBody>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     app.reset_password(&who, &name, new.password).await?;
     let user = app.account(&name).await?;
     Ok(axum::response::IntoResponse::into_response(Json(user_body(&app, user).await?)))
 }
 
-pub(super) async fn remove(State(app): State<App>, who: Who, Path(name): Path<String>) -> Answer<StatusCode> {
+pub(super) async fn remove(State(app): State<App>, who: Principal, Path(name): Path<String>) -> ApiResult<StatusCode> {
     app.remove_user(&who, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn remove_factor(State(app): State<App>, who: Who, Path(name): Path<String>) -> Answer<StatusCode> {
+pub(super) async fn remove_factor(
+    State(app): State<App>,
+    who: Principal,
+    Path(name): Path<String>,
+) -> ApiResult<StatusCode> {
     app.remove_factor(&who, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -192,16 +196,16 @@ pub(super) struct NewDemandBody {
 }
 
 /// Sets who needs a second factor.
-pub(super) async fn demand(State(app): State<App>) -> Answer<Json<DemandBody>> {
+pub(super) async fn demand(State(app): State<App>) -> ApiResult<Json<DemandBody>> {
     let demanded_from = app.repo.factor_demanded_from().await?;
     Ok(Json(DemandBody { demanded_from, lacking: app.without_demanded_factor().await? }))
 }
 
 pub(super) async fn set_demand(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Body(new): Body<NewDemandBody>,
-) -> Answer<Json<DemandBody>> {
+) -> ApiResult<Json<DemandBody>> {
     app.demand_factor(&who, new.demanded_from).await?;
     demand(State(app)).await
 }

@@ -4,9 +4,9 @@
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::response::Response;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
-use backend::repo::versions::{ConfEntry, Origin, StoredConf};
+use backend::repo::versions::{ConfEntry, ConfOrigin, StoredConf};
 use management::formats::secret_marks;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,8 +16,8 @@ use shared::conf::edit::Edit;
 use shared::ids::ConfVersion;
 
 use super::bodies::versions::{ChangedBody, changed};
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::http::auth::{Asked, Route, get, post, put};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
+use crate::http::auth::{QueryParameter, Route, get, post, put};
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -40,7 +40,9 @@ pub(super) fn routes() -> Vec<Route> {
         get("/api/v1/clusters/{cluster}/config/versions/{version}", VIEWER, version)
             .doc(says("Get a version; passwords are masked and restored on write", 200).gives::<VersionBody>()),
         post("/api/v1/clusters/{cluster}/config/versions/{version}/bring-back", ADMINISTRATOR, bring_back).doc(
-            says("Restore an older version as the next one", 201).takes::<Base>().gives_as::<ChangedBody>("Changed"),
+            says("Restore an older version as the next one", 201)
+                .takes::<BaseVersionBody>()
+                .gives_as::<ChangedBody>("Changed"),
         ),
     ]
 }
@@ -71,22 +73,22 @@ fn version_body(conf: ConfEntry, text: Option<&str>) -> VersionBody {
         author: conf.author,
         message: conf.message.into(),
         origin: match conf.origin {
-            Origin::Luci => "luci",
-            Origin::Node => "node",
+            ConfOrigin::Luci => "luci",
+            ConfOrigin::Node => "node",
         },
         accepted: conf.accepted,
         text: text.map(secret_marks::mark),
     }
 }
 
-async fn newest(State(app): State<App>, cluster: Cluster) -> Answer<Json<VersionBody>> {
+async fn newest(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<VersionBody>> {
     let stored = app.repo.newest_conf(cluster.id).await?;
     let stored =
         stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
     Ok(Json(version_body((&stored).into(), Some(&stored.text))))
 }
 
-async fn versions(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<VersionBody>>> {
+async fn versions(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Vec<VersionBody>>> {
     let versions = app.repo.confs(cluster.id).await?;
     Ok(Json(versions.into_iter().map(|conf| version_body(conf, None)).collect()))
 }
@@ -100,17 +102,19 @@ async fn version(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, version)): Path<(String, u64)>,
-) -> Answer<Json<VersionBody>> {
+) -> ApiResult<Json<VersionBody>> {
     let stored = stored(&app, &cluster, version).await?;
     Ok(Json(version_body((&stored).into(), Some(&stored.text))))
 }
 
-/// Query parameters of [`FromTo`].
-const FROM_TO: &[Asked] =
-    &[Asked::required("from", "integer", "The older version"), Asked::required("to", "integer", "The newer version")];
+/// Query parameters of [`VersionRange`].
+const FROM_TO: &[QueryParameter] = &[
+    QueryParameter::required("from", "integer", "The older version"),
+    QueryParameter::required("to", "integer", "The newer version"),
+];
 
 #[derive(Deserialize)]
-struct FromTo {
+struct VersionRange {
     from: u64,
     to: u64,
 }
@@ -123,7 +127,11 @@ struct Difference {
     commands: Vec<String>,
 }
 
-async fn difference(State(app): State<App>, cluster: Cluster, Query(which): Query<FromTo>) -> Answer<Json<Difference>> {
+async fn difference(
+    State(app): State<App>,
+    cluster: Cluster,
+    Query(which): Query<VersionRange>,
+) -> ApiResult<Json<Difference>> {
     let from = stored(&app, &cluster, which.from).await?;
     let to = stored(&app, &cluster, which.to).await?;
     let words = match (shared::conf::load_view(&from.text), shared::conf::load_view(&to.text)) {
@@ -146,7 +154,7 @@ struct Findings {
     findings: Vec<Finding>,
 }
 
-async fn check(State(app): State<App>, cluster: Cluster, Body(body): Body<CheckText>) -> Answer<Json<Findings>> {
+async fn check(State(app): State<App>, cluster: Cluster, Body(body): Body<CheckText>) -> ApiResult<Json<Findings>> {
     Ok(Json(Findings { findings: app.check_text(&cluster, body.text).await? }))
 }
 
@@ -158,7 +166,12 @@ struct EditsBody {
     edits: Vec<Edit>,
 }
 
-async fn edit(State(app): State<App>, who: Who, cluster: Cluster, Body(body): Body<EditsBody>) -> Answer<Response> {
+async fn edit(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Body(body): Body<EditsBody>,
+) -> ApiResult<Response> {
     if body.edits.iter().any(|edit| matches!(edit, Edit::SetVersion { .. })) {
         return Err(AppError::field("edits", "the version is raised by luci; leave set-version out").into());
     }
@@ -175,7 +188,12 @@ struct ConfigText {
     text: String,
 }
 
-async fn replace(State(app): State<App>, who: Who, cluster: Cluster, Body(body): Body<ConfigText>) -> Answer<Response> {
+async fn replace(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Body(body): Body<ConfigText>,
+) -> ApiResult<Response> {
     let base = stored(&app, &cluster, body.base).await?;
     // Files read from the API have masked secrets; they are restored from the version that was read.
     let text = secret_marks::put_back(&body.text, &base.text).map_err(|error| AppError::field("text", error))?;
@@ -185,17 +203,18 @@ async fn replace(State(app): State<App>, who: Who, cluster: Cluster, Body(body):
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct Base {
+#[schemars(rename = "Base")]
+struct BaseVersionBody {
     base: u64,
 }
 
 async fn bring_back(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, version)): Path<(String, u64)>,
-    Body(body): Body<Base>,
-) -> Answer<Response> {
+    Body(body): Body<BaseVersionBody>,
+) -> ApiResult<Response> {
     let done = app.bring_back(&who, &cluster, ConfVersion(body.base), ConfVersion(version)).await?;
     Ok(changed(&cluster, &done))
 }

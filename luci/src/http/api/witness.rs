@@ -4,13 +4,13 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
 use backend::app::witness::{NewWitness, is_available_here};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::bodies::clusters::{Begun, begun};
-use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use super::bodies::clusters::{StartedTaskBody, begun};
+use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
 use crate::http::auth::{Route, delete, get, put};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -18,9 +18,9 @@ pub(super) fn routes() -> Vec<Route> {
         get("/api/v1/clusters/{cluster}/witness", VIEWER, show)
             .doc(says("Show the witness (quorum device)", 200).gives::<Witness>()),
         put("/api/v1/clusters/{cluster}/witness", ADMINISTRATOR, set)
-            .doc(says("Set up or replace the witness", 202).takes::<SetWitness>().gives_as::<Begun>("Task")),
+            .doc(says("Set up or replace the witness", 202).takes::<SetWitness>().gives_as::<StartedTaskBody>("Task")),
         delete("/api/v1/clusters/{cluster}/witness", ADMINISTRATOR, remove)
-            .doc(says("Remove the witness", 202).gives_as::<Begun>("Task")),
+            .doc(says("Remove the witness", 202).gives_as::<StartedTaskBody>("Task")),
     ]
 }
 
@@ -46,16 +46,21 @@ struct SetWitness {
     accept_guest: bool,
 }
 
-async fn show(State(app): State<App>, cluster: Cluster) -> Answer<Json<Witness>> {
+async fn show(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Witness>> {
     let device = app.current_conf(&cluster).await?.loaded.conf.and_then(|conf| conf.qdevice);
     Ok(Json(Witness { host: device.map(|device| device.host), available_here: is_available_here() }))
 }
 
-async fn set(State(app): State<App>, who: Who, cluster: Cluster, Body(new): Body<SetWitness>) -> Answer<Response> {
+async fn set(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Body(new): Body<SetWitness>,
+) -> ApiResult<Response> {
     let new = NewWitness { host: new.host, certificate: new.certificate, accept_guest: new.accept_guest };
     Ok(begun(Box::pin(app.set_witness(&who, &cluster, &new)).await?))
 }
 
-async fn remove(State(app): State<App>, who: Who, cluster: Cluster) -> Answer<Response> {
+async fn remove(State(app): State<App>, who: Principal, cluster: Cluster) -> ApiResult<Response> {
     Ok(begun(Box::pin(app.remove_witness(&who, &cluster)).await?))
 }

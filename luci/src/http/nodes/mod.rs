@@ -4,7 +4,7 @@ pub(super) mod orders;
 pub(super) mod pairing;
 
 use axum::extract::{Path, Query, State};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use shared::conf::edit::{AttributeChanges, Edit};
 use shared::sentence;
@@ -16,10 +16,15 @@ use views::usage::UsagePanel;
 use super::pages::{Page, known_conf, render, snapshot};
 use super::parts::lists::{Filter, framed};
 use super::parts::nodes::{graphs_panel, node_address, node_page};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
-pub(super) async fn nodes(State(app): State<App>, who: Who, cluster: Cluster, Query(filter): Query<Filter>) -> Page {
+pub(super) async fn nodes(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(filter): Query<Filter>,
+) -> Page {
     let (shell, head, list) = framed(&app, who, &cluster, ("nodes", "connectivity,usage"), &filter).await?;
     let (snapshot, conf) = (snapshot(&app, &cluster), known_conf(&app, &cluster).await?);
     let connectivity = ConnectivityPanel::new(&snapshot, conf.as_deref());
@@ -34,7 +39,7 @@ pub(super) struct Range {
 
 pub(super) async fn node(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
     Query(Range { hours }): Query<Range>,
@@ -51,7 +56,7 @@ pub(super) async fn properties(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let result = async {
         let votes: Option<u32> = fields.number("votes", "the number of votes")?;
@@ -63,6 +68,6 @@ pub(super) async fn properties(
         })
         .await
     };
-    let next = result.await.map(|done| Next::version(node_address(&cluster, &node), "Properties changed", done));
+    let next = result.await.map(|done| NextPage::version(node_address(&cluster, &node), "Properties changed", done));
     respond(&app, who, next, |who, errors| node_page(&app, who, &cluster.name, &node, errors)).await
 }

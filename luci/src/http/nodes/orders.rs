@@ -3,7 +3,7 @@
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 use backend::app::nodes::NodeOrder;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use futures_util::future::join_all;
 use management::formats::commands;
@@ -19,7 +19,7 @@ use crate::http::error::PageError;
 use crate::http::pages::{Page, at, follow, form_shell, go, render, render_refused};
 use crate::http::parts::nodes::node_address;
 use crate::http::parts::predictions::spoken;
-use crate::http::session::Posted;
+use crate::http::session::PostedForm;
 
 /// Explains the effect of each action, for its confirmation.
 fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
@@ -114,7 +114,7 @@ fn commands_of(order: &str, node: &str) -> Vec<String> {
 
 async fn order_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     node: &str,
     order: &str,
@@ -146,7 +146,7 @@ async fn order_page(
 
 pub(crate) async fn order_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node, order)): Path<(String, String, String)>,
 ) -> Page {
@@ -157,7 +157,7 @@ pub(crate) async fn order(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, node, order)): Path<(String, String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let back = node_address(&cluster, &node);
     let is_harmless = order == "join" && of_joining(&app, &cluster, std::slice::from_ref(&node)).await?.is_empty();
@@ -183,7 +183,7 @@ pub(crate) async fn order(
 /// A deletion that would be refused shows the reason instead of its button.
 async fn delete_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     node: &str,
     error: Option<Text>,
@@ -198,7 +198,7 @@ async fn delete_page(
 
 pub(crate) async fn delete_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
 ) -> Page {
@@ -209,7 +209,7 @@ pub(crate) async fn delete(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     if let error @ Some(_) = fields.name_error(&node) {
         return render_refused(&delete_page(&app, who, &cluster, &node, error).await?);
@@ -235,7 +235,7 @@ fn question(order: NodeOrder) -> &'static str {
 
 async fn ask(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     order: NodeOrder,
     nodes: &[String],
@@ -263,7 +263,11 @@ async fn ask(
     })
 }
 
-pub(crate) async fn order_nodes(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(crate) async fn order_nodes(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     let nodes = chosen(&fields, "node")?;
     let order = NodeOrder::parse(fields.text("order")).ok_or(PageError::NoSuchPage)?;
     let is_harmless = order == NodeOrder::Join && of_joining(&app, &cluster, &nodes).await?.is_empty();

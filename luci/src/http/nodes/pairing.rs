@@ -1,7 +1,7 @@
 //! The forms to add a node to a cluster and to pair a node with luci.
 
 use axum::extract::{Path, State};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use shared::sentence;
 use views::form_errors::FormErrors;
@@ -11,12 +11,12 @@ use views::nodes::NodeFormPage;
 use crate::http::error::PageError;
 use crate::http::pages::{Page, at, form_shell, render};
 use crate::http::parts::nodes::node_address;
-use crate::http::session::Posted;
-use crate::http::submit::{Next, respond};
+use crate::http::session::PostedForm;
+use crate::http::submit::{NextPage, respond};
 
 async fn add_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     row: NodeRowForm,
     errors: FormErrors,
@@ -37,23 +37,23 @@ async fn add_page(
     })
 }
 
-pub(crate) async fn add_form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+pub(crate) async fn add_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
     render(&add_page(&app, who, &cluster, NodeRowForm::empty(), FormErrors::default()).await?)
 }
 
-pub(crate) async fn add(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(crate) async fn add(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let result = match fields.node_entries() {
         Ok(mut entries) if entries.len() == 1 => app.add_node(&who, &cluster, entries.remove(0)).await,
         Ok(_) => Err(AppError::field("node-0-name", "enter a node name")),
         Err(error) => Err(error),
     };
-    let next = result.map(|task| Next::task(&task));
+    let next = result.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| add_page(&app, who, &cluster, fields.node_row(0), errors)).await
 }
 
 async fn pair_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     row: NodeRowForm,
     errors: FormErrors,
@@ -80,7 +80,7 @@ async fn pair_page(
 
 pub(crate) async fn pair_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
 ) -> Page {
@@ -93,14 +93,14 @@ pub(crate) async fn pair(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let result = async {
         let host = fields.optional("node-0-host").unwrap_or_else(|| node.clone());
         let port = fields.number("node-0-port", "the port")?.unwrap_or(management::wire::api::PORT);
         app.pair_node(&who, &cluster, (&node, &host, port), fields.pair_secret(0), fields.checked("with-others")).await
     };
-    let next = result.await.map(|task| Next::task(&task));
+    let next = result.await.map(|task| NextPage::task(&task));
     let row = NodeRowForm { name: node.clone(), ..fields.node_row(0) };
     respond(&app, who, next, |who, errors| pair_page(&app, who, &cluster, row, errors)).await
 }

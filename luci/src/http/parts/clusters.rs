@@ -1,17 +1,17 @@
 //! The list of clusters.
 
-use backend::app::{App, AppError, Who, tags};
+use backend::app::{App, AppError, Principal, tags};
 use backend::repo::tasks::Task;
 use backend::repo::users::Role;
 use serde::Deserialize;
 use views::badge::Kind;
 use views::clusters::{ClusterLine, ClustersPanel};
-use views::search::Sought;
+use views::search::ClusterFilter;
 use views::tasks::TaskLine;
 
 /// The search on the list of clusters.
 #[derive(Debug, Clone, Deserialize)]
-pub(in crate::http) struct Asked {
+pub(in crate::http) struct ClustersQuery {
     #[serde(default)]
     pub(in crate::http) q: String,
     /// `problems` or empty.
@@ -22,8 +22,12 @@ pub(in crate::http) struct Asked {
 }
 
 /// The list of clusters with their status.
-pub(in crate::http) async fn clusters_panel(app: &App, who: &Who, asked: &Asked) -> Result<ClustersPanel, AppError> {
-    let sought = Sought::new(&asked.q, asked.only == "problems");
+pub(in crate::http) async fn clusters_panel(
+    app: &App,
+    who: &Principal,
+    asked: &ClustersQuery,
+) -> Result<ClustersPanel, AppError> {
+    let sought = ClusterFilter::new(&asked.q, asked.only == "problems");
     let mut tasks = app.repo.open_tasks().await?;
     tasks.retain(|task| who.access.on_task(task).is_some());
     let mut lines = Vec::new();

@@ -1,6 +1,6 @@
 //! The panel of a drill.
 
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use views::drills::DrillPanel;
@@ -12,7 +12,7 @@ const INCIDENTS: i64 = 400;
 
 pub(in crate::http) async fn drill_panel(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     id: &str,
 ) -> Result<DrillPanel, AppError> {

@@ -1,6 +1,6 @@
 //! The key of fence_xvm, for pages and the API.
 
-use backend::app::fence_key::{HostNeeds, KeySent};
+use backend::app::fence_key::{HostNeeds, KeyDelivery};
 use backend::app::{App, AppError};
 use backend::repo::clusters::Cluster;
 use backend::watcher::Snapshot;
@@ -79,6 +79,6 @@ pub(in crate::http) fn fence_key_body(app: &App, cluster: &Cluster) -> FenceKeyB
     FenceKeyBody { nodes: nodes.collect(), agree }
 }
 
-pub(in crate::http) fn sent_body(sent: Vec<KeySent>) -> Vec<KeySentBody> {
+pub(in crate::http) fn sent_body(sent: Vec<KeyDelivery>) -> Vec<KeySentBody> {
     sent.into_iter().map(|one| KeySentBody { node: one.node.to_string(), problem: one.problem }).collect()
 }

@@ -1,6 +1,6 @@
 //! The lists of nodes, fence devices, failover domains, resources and service groups, for pages and live updates.
 
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use backend::watcher::Snapshot;
 use serde::Deserialize;
@@ -26,7 +26,7 @@ pub(in crate::http) struct Filter {
 /// Includes what exists only in the user's draft, so that the user can continue to edit it.
 pub(in crate::http) async fn sources<'a>(
     app: &App,
-    who: &'a Who,
+    who: &'a Principal,
     cluster: &Cluster,
     snapshot: &'a Snapshot,
 ) -> Result<Sources<'a>, PageError> {
@@ -38,7 +38,7 @@ pub(in crate::http) async fn sources<'a>(
 /// The list of a tab.
 pub(in crate::http) async fn list(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     tab: &str,
     tag: &str,
@@ -64,7 +64,7 @@ pub(in crate::http) async fn list(
 /// The list of a tab in its frame. `panels` are the other live parts of the page.
 pub(in crate::http) async fn framed(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     (tab, panels): (&'static str, &str),
     filter: &Filter,
@@ -78,7 +78,7 @@ pub(in crate::http) async fn framed(
 /// The moves that the applied priorities suggest: in one domain, or in all for an empty name.
 pub(in crate::http) async fn moves_panel(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     domain: &str,
 ) -> Result<MovesPanel, PageError> {

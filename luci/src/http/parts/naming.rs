@@ -1,6 +1,6 @@
 //! The page of a form with one name or list of tags.
 
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use views::form_errors::FormErrors;
 use views::short_form::{ShortForm, ShortFormPage};
 
@@ -11,7 +11,7 @@ use crate::http::pages::cluster_shell;
 /// The page of a form that changes the configuration of services.
 pub(in crate::http) async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: &WorkingConf,
     form: ShortForm,
     errors: FormErrors,

@@ -1,6 +1,6 @@
 //! The panels and the page of a node.
 
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::clock;
 use backend::repo::clusters::Cluster;
 use backend::repo::events::EventFilter;
@@ -24,7 +24,7 @@ const EVENTS: i64 = 20;
 
 pub(in crate::http) async fn node_panel(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     name: &str,
     snapshot: &Snapshot,
@@ -47,7 +47,7 @@ pub(in crate::http) async fn graphs_panel(
 
 pub(in crate::http) async fn node_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &str,
     name: &str,
     errors: FormErrors,

@@ -1,6 +1,6 @@
 //! The panel of the notifications.
 
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use views::notifications::NotificationsPanel;
 
 use crate::http::error::PageError;
@@ -8,7 +8,7 @@ use crate::http::error::PageError;
 /// Number of messages on the page.
 const MESSAGES: i64 = 30;
 
-pub(in crate::http) async fn notifications_panel(app: &App, who: &Who) -> Result<NotificationsPanel, PageError> {
+pub(in crate::http) async fn notifications_panel(app: &App, who: &Principal) -> Result<NotificationsPanel, PageError> {
     let (channels, clusters) = (app.repo.channels().await?, app.repo.clusters().await?);
     let notices = app.repo.recent_notices(MESSAGES).await?;
     Ok(NotificationsPanel::new(who.csrf(), &channels, notices, &clusters))

@@ -1,6 +1,6 @@
 //! The panels of the overview.
 
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::events::EventFilter;
 use backend::watcher::Snapshot;
@@ -36,7 +36,7 @@ pub(in crate::http) async fn events_panel(
 
 pub(in crate::http) async fn trouble_panel(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     snapshot: &Snapshot,
 ) -> Result<TroublePanel, AppError> {
@@ -54,7 +54,7 @@ pub(in crate::http) async fn history(app: &App, cluster: &Cluster, snapshot: &Sn
 /// The headline with the steps of a recovery.
 pub(in crate::http) async fn head_panel(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     snapshot: &Snapshot,
 ) -> Result<HeadPanel, AppError> {
@@ -69,7 +69,7 @@ pub(in crate::http) async fn head_panel(
 /// Never waits for a node.
 pub(in crate::http) async fn tiles_panel(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     snapshot: &Snapshot,
 ) -> Result<TilesPanel, AppError> {

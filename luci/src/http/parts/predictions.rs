@@ -1,7 +1,7 @@
 //! Predictions for forms and drafts.
 
-use backend::app::predictions::Told;
-use backend::app::{App, AppError, Who};
+use backend::app::predictions::MemberResponse;
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::conf::edit::Edit;
@@ -9,7 +9,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::why::{Assumption, Prediction};
-use views::predictions::{DraftPrediction, Predicted, WhatIf, effects};
+use views::predictions::{DraftPrediction, PredictionView, WhatIf, effects};
 
 use super::requests::command_of;
 use crate::http::error::PageError;
@@ -28,7 +28,7 @@ pub(in crate::http) fn spoken<T>(told: Result<T, AppError>) -> Result<Result<T, 
 /// The selected assumption; no query if everything is empty.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(in crate::http) struct Asked {
+pub(in crate::http) struct AssumptionQuery {
     pub(in crate::http) lost: String,
     pub(in crate::http) service: String,
     pub(in crate::http) verb: String,
@@ -36,7 +36,7 @@ pub(in crate::http) struct Asked {
     pub(in crate::http) draft: Option<String>,
 }
 
-impl Asked {
+impl AssumptionQuery {
     /// The assumption as text and for the engine; for a draft it is created from the draft's text.
     fn assumption(&self) -> Result<Option<(Text, Assumption)>, AppError> {
         if !self.lost.is_empty() {
@@ -57,16 +57,23 @@ impl Asked {
     }
 }
 
-fn predicted(told: Result<Told<Prediction>, AppError>) -> Result<Result<Predicted, Text>, PageError> {
-    Ok(spoken(told)?.map(|told| Predicted::new(&told)))
+fn predicted(told: Result<MemberResponse<Prediction>, AppError>) -> Result<Result<PredictionView, Text>, PageError> {
+    Ok(spoken(told)?.map(|told| PredictionView::new(&told)))
 }
 
-pub(in crate::http) fn assuming(assumed: Text, told: Result<Told<Prediction>, AppError>) -> Result<WhatIf, PageError> {
+pub(in crate::http) fn assuming(
+    assumed: Text,
+    told: Result<MemberResponse<Prediction>, AppError>,
+) -> Result<WhatIf, PageError> {
     Ok(WhatIf { assumed, predicted: predicted(told)? })
 }
 
 /// The predicted result; `None` if no assumption is selected.
-pub(in crate::http) async fn predict(app: &App, cluster: &Cluster, asked: &Asked) -> Result<Option<WhatIf>, PageError> {
+pub(in crate::http) async fn predict(
+    app: &App,
+    cluster: &Cluster,
+    asked: &AssumptionQuery,
+) -> Result<Option<WhatIf>, PageError> {
     match asked.assumption()? {
         Some((text, assumption)) => Ok(Some(assuming(text, app.predict(cluster, &assumption).await)?)),
         None => Ok(None),
@@ -76,7 +83,7 @@ pub(in crate::http) async fn predict(app: &App, cluster: &Cluster, asked: &Asked
 /// Predicts the effect of an unsaved edit together with the user's draft.
 pub(in crate::http) async fn predict_edit(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     edit: Edit,
 ) -> Result<WhatIf, PageError> {
@@ -88,7 +95,7 @@ pub(in crate::http) async fn predict_edit(
 /// Predicts the effect of the user's draft, for its review.
 pub(in crate::http) async fn draft_prediction(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
 ) -> Result<DraftPrediction, PageError> {
     let delta = app.draft_delta(who, cluster).await?;

@@ -1,6 +1,6 @@
 //! Requests for services from the verbs of forms and the API.
 
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::requests::RequestState;
 use futures_util::future::join_all;
@@ -30,7 +30,13 @@ pub(crate) fn command_of(verb: &str, node: Option<NodeName>, service: ServiceNam
 }
 
 /// Sends one request per service, and shows the list of services with the results.
-pub(crate) async fn request_each(app: &App, who: &Who, cluster: &Cluster, verb: &str, commands: Vec<Command>) -> Page {
+pub(crate) async fn request_each(
+    app: &App,
+    who: &Principal,
+    cluster: &Cluster,
+    verb: &str,
+    commands: Vec<Command>,
+) -> Page {
     let names: Vec<ServiceName> = commands.iter().filter_map(Command::service).cloned().collect();
     let results = join_all(commands.into_iter().map(|command| app.request(who, cluster, command))).await;
     let mut tally = Tally::default();

@@ -1,6 +1,6 @@
 //! The choice of a resource, and what its form needs from the nodes.
 
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::language::plain_told;
 use backend::repo::clusters::Cluster;
 use shared::agents::metadata::AgentClass;
@@ -28,7 +28,7 @@ pub(in crate::http) fn choices(conf: &Conf) -> Vec<(String, String)> {
 /// Resource types that match the search.
 pub(in crate::http) async fn choice_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: &WorkingConf,
     tab: &'static str,
     query: String,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::clock;
 use backend::repo::clusters::Cluster;
 use backend::repo::events::EventFilter;
@@ -42,14 +42,14 @@ const CONTAINERS_WAIT: Duration = Duration::from_secs(2);
 
 /// A filter by tag; empty for all.
 #[derive(Debug, serde::Deserialize)]
-pub(in crate::http) struct Tagged {
+pub(in crate::http) struct TagQuery {
     #[serde(default)]
     pub(in crate::http) tag: String,
 }
 
 pub(in crate::http) async fn service_panel(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     service: &str,
     snapshot: &Snapshot,
@@ -75,7 +75,7 @@ pub(in crate::http) async fn uptime_panel(
 /// `None` if the service has no Compose application.
 pub(in crate::http) async fn containers_card(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     name: &ServiceName,
 ) -> Result<Option<ContainersCard>, PageError> {
@@ -109,7 +109,7 @@ pub(in crate::http) async fn resource_states(
 
 pub(in crate::http) async fn service_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &str,
     service: &str,
     errors: FormErrors,
@@ -173,7 +173,7 @@ pub(in crate::http) fn service_address(cluster: &Cluster, service: &str) -> Stri
 
 /// The query of a form: a type of server, or a node.
 #[derive(Debug, Deserialize)]
-pub(in crate::http) struct Chosen {
+pub(in crate::http) struct ServiceFormQuery {
     #[serde(default, rename = "type")]
     pub(in crate::http) kind: String,
     #[serde(default)]

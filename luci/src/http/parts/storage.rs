@@ -1,6 +1,6 @@
 //! The panel of the storage.
 
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use views::storage::StoragePanel;
 
@@ -8,7 +8,11 @@ use crate::http::error::PageError;
 use crate::http::pages::known_conf;
 
 /// The last reports of the nodes; never waits for a node.
-pub(in crate::http) async fn storage_panel(app: &App, who: &Who, cluster: &Cluster) -> Result<StoragePanel, PageError> {
+pub(in crate::http) async fn storage_panel(
+    app: &App,
+    who: &Principal,
+    cluster: &Cluster,
+) -> Result<StoragePanel, PageError> {
     app.follow_storage(cluster).await?;
     let conf = known_conf(app, cluster).await?;
     Ok(StoragePanel::new(&cluster.name, who, &app.seen_storage(cluster).await?, conf.as_deref()))

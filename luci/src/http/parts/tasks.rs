@@ -1,6 +1,6 @@
 //! The panels of tasks.
 
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::tasks::{Task, TaskState};
 use backend::repo::users::Role;
@@ -13,7 +13,7 @@ use crate::http::error::PageError;
 use crate::http::pages::{at, form_shell, shell, snapshot};
 
 /// The most recent tasks.
-pub(in crate::http) async fn tasks_panel(app: &App, who: &Who) -> Result<TasksPanel, AppError> {
+pub(in crate::http) async fn tasks_panel(app: &App, who: &Principal) -> Result<TasksPanel, AppError> {
     let clusters = app.repo.clusters().await?;
     let mut tasks = app.repo.recent_tasks(who.preferences.lines).await?;
     tasks.retain(|task| who.access.on_task(task).is_some());
@@ -24,7 +24,7 @@ pub(in crate::http) async fn tasks_panel(app: &App, who: &Who) -> Result<TasksPa
 }
 
 /// The panel of a task.
-pub(in crate::http) async fn task_panel(app: &App, who: &Who, id: &str) -> Result<TaskPanel, AppError> {
+pub(in crate::http) async fn task_panel(app: &App, who: &Principal, id: &str) -> Result<TaskPanel, AppError> {
     let task = app.repo.task(id).await?;
     let task = task.ok_or_else(|| AppError::NoSuch { what: "task", name: id.to_owned() })?;
     let steps = app.repo.steps(id).await?;
@@ -53,7 +53,7 @@ pub(in crate::http) async fn task_panel(app: &App, who: &Who, id: &str) -> Resul
 }
 
 /// The frame of a task's pages: that of its cluster, if it has one.
-pub(in crate::http) async fn task_shell(app: &App, who: Who, id: &str, title: Text) -> Result<Shell, PageError> {
+pub(in crate::http) async fn task_shell(app: &App, who: Principal, id: &str, title: Text) -> Result<Shell, PageError> {
     match cluster_of(app, id).await? {
         Some(cluster) => form_shell(app, who, &cluster, title, "tasks").await,
         None => shell(app, who, title, "tasks").await,

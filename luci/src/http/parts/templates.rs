@@ -4,9 +4,9 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
 use backend::app::services::check_name as check_service_name;
 use backend::app::templates::{
-    Cloud, Created, Review, RunningServers, ServiceFromTemplate, ServiceTemplate, Submitted,
+    Cloud, Review, RunningServers, ServiceFromTemplate, ServiceTemplate, TemplateOutcome, TemplateSubmission,
 };
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use shared::ids::NodeName;
 use shared::sentence;
@@ -19,7 +19,7 @@ use crate::http::conf::{changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, form_errors, render, render_refused};
-use crate::http::session::Posted;
+use crate::http::session::PostedForm;
 
 fn found(id: &str) -> Result<ServiceTemplate, AppError> {
     ServiceTemplate::parse(id).ok_or_else(|| AppError::NoSuch { what: "template", name: id.to_owned() })
@@ -27,7 +27,7 @@ fn found(id: &str) -> Result<ServiceTemplate, AppError> {
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &str,
     template: ServiceTemplate,
     sent: Option<&Fields>,
@@ -59,7 +59,7 @@ async fn page(
     })
 }
 
-pub(in crate::http) async fn form(app: &App, who: Who, cluster: &Cluster, id: &str, unit: Option<&str>) -> Page {
+pub(in crate::http) async fn form(app: &App, who: Principal, cluster: &Cluster, id: &str, unit: Option<&str>) -> Page {
     let mut page = page(app, who, &cluster.name, found(id)?, None).await?;
     if page.template == ServiceTemplate::Systemd {
         page.propose(Box::pin(app.running_servers(cluster)).await, unit);
@@ -124,21 +124,25 @@ fn in_form(mut errors: FormErrors) -> FormErrors {
     errors
 }
 
-pub(in crate::http) async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(in crate::http) async fn create(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     let template = found(fields.text("template"))?;
     let created = async {
-        let form = Submitted { base: fields.base_of_tree()?, accepted: fields.text("accept") };
+        let form = TemplateSubmission { base: fields.base_of_tree()?, accepted: fields.text("accept") };
         Box::pin(app.create_service(&who, &cluster, wanted(template, &fields)?, Some(form))).await
     };
     let created = created.await;
     let (review, errors): (Option<Box<Review>>, _) = match created {
-        Ok(Created::Task(task, _)) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
-        Ok(Created::Saved(service, done)) => {
+        Ok(TemplateOutcome::Task(task, _)) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
+        Ok(TemplateOutcome::Saved(service, done)) => {
             let to =
                 if done.draft.is_some() { at(&cluster, "/draft") } else { service_address(&cluster, service.as_str()) };
             return changed(&app, &who, &to, sentence!("Service {bare} created", bare = service.bare()), &done).await;
         }
-        Ok(Created::Review(review)) => (Some(review), FormErrors::default()),
+        Ok(TemplateOutcome::Review(review)) => (Some(review), FormErrors::default()),
         Err(error) => (None, in_form(form_errors(error)?)),
     };
     let page = page(&app, who, &cluster.name, template, Some(&fields)).await?;

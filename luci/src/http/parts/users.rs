@@ -1,7 +1,7 @@
 //! The page of the users.
 
-use backend::app::users::Listed;
-use backend::app::{App, Who};
+use backend::app::users::AccountSummary;
+use backend::app::{App, Principal};
 use views::form_errors::FormErrors;
 use views::users::{NewUserForm, UserLine, UsersPage};
 
@@ -10,12 +10,12 @@ use crate::http::pages::shell;
 
 pub(in crate::http) async fn users_page(
     app: &App,
-    who: Who,
+    who: Principal,
     form: NewUserForm,
     errors: FormErrors,
 ) -> Result<UsersPage, PageError> {
     let clusters = app.repo.clusters().await?;
-    let line = |account: &Listed| UserLine::new(account, &clusters);
+    let line = |account: &AccountSummary| UserLine::new(account, &clusters);
     let users = app.accounts().await?.iter().map(line).collect();
     Ok(UsersPage {
         demanded_from: app.repo.factor_demanded_from().await?,

@@ -1,31 +1,31 @@
 //! The live state of a load balancer on the page of its resource.
 
 use backend::app::balancers::configs;
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use backend::url::part;
 use shared::conf::ldirectord;
 use shared::ids::ServiceName;
 use views::resources::ResourcePage;
-use views::resources::balancer::{BalancerCard, BalancerNow, TestPanel};
+use views::resources::balancer::{BalancerCard, BalancerView, TestPanel};
 
-use super::form::Subject;
+use super::form::EditedResource;
 use crate::http::conf::WorkingConf;
 use crate::http::error::PageError;
 
 /// The state of a load balancer, based on the configuration that this user sees.
 pub(in crate::http) async fn balancer_now(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     service: &ServiceName,
     name: &str,
-) -> Result<Option<BalancerNow>, PageError> {
+) -> Result<Option<BalancerView>, PageError> {
     let stored = app.working_conf(who, cluster).await?;
     let conf = stored.and_then(|stored| shared::conf::load_view(&stored.text));
     let found = conf.as_ref().and_then(|conf| configs(conf, service).into_iter().find(|(one, _)| *one == name));
     let Some((_, config)) = found else { return Ok(None) };
-    Ok(Some(BalancerNow::new(app.running_balancer(cluster, service).await?, config)))
+    Ok(Some(BalancerView::new(app.running_balancer(cluster, service).await?, config)))
 }
 
 /// The real servers of a service's first load balancer, for the page of the service.
@@ -35,7 +35,7 @@ pub(in crate::http) async fn balancer_card(
     service: &ServiceName,
 ) -> Result<Option<BalancerCard>, PageError> {
     let Some((name, config)) = configs(&known.conf, service).into_iter().next() else { return Ok(None) };
-    let now = BalancerNow::new(app.running_balancer(&known.cluster, service).await?, config);
+    let now = BalancerView::new(app.running_balancer(&known.cluster, service).await?, config);
     Ok(Some(BalancerCard { name: name.to_owned(), now, services: ldirectord::parse(config).services }))
 }
 
@@ -59,7 +59,7 @@ pub(super) async fn with_state(
 pub(super) async fn tested(
     app: &App,
     known: &WorkingConf,
-    subject: &Subject,
+    subject: &EditedResource,
     services: &[ServiceName],
 ) -> Result<Option<TestPanel>, PageError> {
     let config = subject.attributes.get("config").map_or("", String::as_str);

@@ -1,7 +1,7 @@
 //! The form of a resource: the same for shared resources and for resources in a service's tree.
 
-use backend::app::resources::{AgentWords, ResourceInput, Verdict, agent_of, nodes_of};
-use backend::app::{App, AppError, Who};
+use backend::app::resources::{AgentValidation, ResourceInput, ValidationStatus, agent_of, nodes_of};
+use backend::app::{App, AppError, Principal};
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentClass, in_language};
 use shared::conf::edit::{AttributeChanges, Attributes};
@@ -9,7 +9,7 @@ use shared::conf::ldirectord::{self, VirtualService};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
-use views::fields::Words;
+use views::fields::AgentText;
 use views::form_errors::FormErrors;
 use views::resources::balancer::BalancerForm;
 use views::resources::fields::{ISOLATION, isolation_fields};
@@ -18,7 +18,7 @@ use views::resources::kinds::kind_title;
 use views::resources::{CheckedPanel, ResourcePage};
 use views::schema_form::{folded, language_of_agents};
 
-use super::virtuals::{self, Entered};
+use super::virtuals::{self, BalancerFields};
 use crate::http::conf::{WorkingConf, frame};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
@@ -27,7 +27,7 @@ use crate::http::parts::resources::{proposals, script_of};
 
 /// The subject of the form.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Subject {
+pub(super) struct EditedResource {
     pub(super) kind: String,
     pub(super) attributes: Attributes,
     pub(super) actions: Vec<Attributes>,
@@ -37,10 +37,10 @@ pub(super) struct Subject {
     pub(super) exists: bool,
     pub(super) in_tree: bool,
     /// Of a load balancer: the fields that add or remove lines of its file.
-    pub(super) entered: Entered,
+    pub(super) entered: BalancerFields,
 }
 
-impl Subject {
+impl EditedResource {
     /// Virtual services of an existing load balancer.
     fn virtual_services(&self) -> Vec<VirtualService> {
         let config = self.attributes.get("config").filter(|_| self.kind == "lvs" && self.exists);
@@ -98,18 +98,18 @@ impl Subject {
 /// The form page without the parts that differ between shared and private resources: paths, heading and users.
 pub(super) async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     tab: &'static str,
-    subject: &Subject,
+    subject: &EditedResource,
     errors: FormErrors,
 ) -> Result<ResourcePage, PageError> {
-    let Subject { kind, attributes, .. } = subject;
+    let EditedResource { kind, attributes, .. } = subject;
     let agent = agent_of(kind, attributes);
     let schema = app.resource_schema(&known.cluster, kind, attributes).await?;
     let (shell, head) = frame(app, who, &known.cluster, tab).await?;
     let language = language_of_agents();
-    let about = schema.as_ref().map_or_else(Words::default, |schema| {
+    let about = schema.as_ref().map_or_else(AgentText::default, |schema| {
         let texts = if schema.long.is_empty() { &schema.short } else { &schema.long };
         folded("en", in_language(texts, language))
     });
@@ -202,10 +202,10 @@ pub(super) fn may_be_sent(reference: bool, name: &str) -> bool {
 
 /// A stored resource with the changes from a form.
 pub(super) fn with_changes(
-    subject: &Subject,
+    subject: &EditedResource,
     changes: &AttributeChanges,
     actions: Option<&Vec<Attributes>>,
-) -> Subject {
+) -> EditedResource {
     let mut changed = subject.clone();
     for (name, value) in changes {
         match value {
@@ -252,7 +252,7 @@ pub(in crate::http) fn at_fields(mut errors: FormErrors) -> FormErrors {
 pub(super) async fn checked(
     app: &App,
     known: &WorkingConf,
-    subject: &Subject,
+    subject: &EditedResource,
     services: &[ServiceName],
 ) -> Result<(FormErrors, Option<CheckedPanel>), PageError> {
     let subject = match subject.composed() {
@@ -278,8 +278,8 @@ pub(super) async fn checked(
     }
 }
 
-fn refusal(words: &AgentWords) -> Option<Text> {
-    let worst = words.words.first().filter(|word| word.verdict == Verdict::Refused)?;
+fn refusal(words: &AgentValidation) -> Option<Text> {
+    let worst = words.words.first().filter(|word| word.verdict == ValidationStatus::Refused)?;
     let code = worst.said.as_ref()?.code?;
     Some(
         sentence!(

@@ -7,9 +7,9 @@ pub(super) mod tree;
 pub mod virtuals;
 
 use axum::extract::{Path, Query, State};
-use backend::app::conf::{Changed, Current};
+use backend::app::conf::{ChangeOutcome, CurrentConf};
 use backend::app::resources::users_of;
-use backend::app::{App, AppError, Who, detach};
+use backend::app::{App, AppError, Principal, detach};
 use backend::repo::clusters::Cluster;
 use backend::url::part;
 use serde::Deserialize;
@@ -22,28 +22,35 @@ use views::form_errors::FormErrors;
 use views::lists::resources::ResourcesPage;
 use views::resources::ResourcePage;
 
-use self::form::{Subject, at_fields, check_kind, checked, chosen_agent, merged_actions, sent_actions, with_changes};
+use self::form::{
+    EditedResource, at_fields, check_kind, checked, chosen_agent, merged_actions, sent_actions, with_changes,
+};
 use super::conf::{WorkingConf, attribute_changes, changed, known, new_attributes};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, render};
 use super::parts::lists::{Filter, framed};
 use super::parts::resources::{check_script, choice_page};
-use super::session::Posted;
-use super::submit::{Next, respond};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
 
 /// Services that refer to a shared resource.
 fn users(known: &WorkingConf, kind: &str, name: &str) -> Vec<String> {
     users_of(&known.document, &known.conf, kind, name)
 }
 
-pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf, Query(filter): Query<Filter>) -> Page {
+pub(super) async fn list(
+    State(app): State<App>,
+    who: Principal,
+    known: WorkingConf,
+    Query(filter): Query<Filter>,
+) -> Page {
     let (shell, head, list) = framed(&app, who, &known.cluster, ("resources", ""), &filter).await?;
     render(&ResourcesPage { shell, head, list })
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Chosen {
+pub(super) struct ResourceKindQuery {
     #[serde(default)]
     kind: String,
     #[serde(default)]
@@ -54,10 +61,10 @@ pub(super) struct Chosen {
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     existing: Option<&str>,
-    subject: &Subject,
+    subject: &EditedResource,
     errors: FormErrors,
 ) -> Result<ResourcePage, PageError> {
     let root = at(&known.cluster, "");
@@ -83,24 +90,24 @@ async fn page(
 
 pub(super) async fn create_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
-    Query(Chosen { kind, agent, q }): Query<Chosen>,
+    Query(ResourceKindQuery { kind, agent, q }): Query<ResourceKindQuery>,
 ) -> Page {
     if kind.is_empty() {
         return render(&choice_page(&app, who, &known, "resources", q).await?.linked());
     }
     check_kind(&kind)?;
-    let subject = Subject { kind, attributes: chosen_agent(&agent)?, ..Subject::default() };
+    let subject = EditedResource { kind, attributes: chosen_agent(&agent)?, ..EditedResource::default() };
     render(&page(&app, who, known, None, &subject, FormErrors::default()).await?)
 }
 
-pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(super) async fn create(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let kind = fields.text("kind").to_owned();
     check_kind(&kind)?;
     let actions = sent_actions(&fields).unwrap_or_default();
-    let subject =
-        Subject { kind, attributes: new_attributes(&fields), actions, ..Subject::default() }.with_entered(&fields);
+    let subject = EditedResource { kind, attributes: new_attributes(&fields), actions, ..EditedResource::default() }
+        .with_entered(&fields);
     if fields.checked("check") {
         let known = known(&app, &who, &cluster.name).await?;
         let (errors, panel) = checked(&app, &known, &subject, &[]).await?;
@@ -111,14 +118,14 @@ pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
         let composed = subject.composed()?;
         app.check_resource(&cluster, composed.sketch()).await?;
         check_script(&app, &cluster, composed.script(), &fields).await?;
-        let Subject { kind, attributes, actions, .. } = composed;
+        let EditedResource { kind, attributes, actions, .. } = composed;
         let name = mapping::primary_value(&kind, |name| attributes.get(name).map(String::as_str)).unwrap_or_default();
         let message = sentence!("resource {kind}:{name} added", kind, name);
         let edit = Edit::AddResource { kind, attributes, actions: merged_actions(&[], &actions) };
         // The resource is unused, so the change does not affect running services.
         app.change_conf(&who, &cluster, fields.base()?, &message, |_| Ok(vec![edit])).await
     };
-    let next = result.await.map(|done| Next::version(at(&cluster, "/resources"), "Resource added", done));
+    let next = result.await.map(|done| NextPage::version(at(&cluster, "/resources"), "Resource added", done));
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
         page(&app, who, known, None, &subject, at_fields(errors)).await
@@ -126,16 +133,16 @@ pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
     respond(&app, who, next, form).await
 }
 
-fn stored(known: &WorkingConf, kind: &str, name: &str) -> Result<Subject, AppError> {
+fn stored(known: &WorkingConf, kind: &str, name: &str) -> Result<EditedResource, AppError> {
     let found = ResourceSpec::read_shared(&known.document, kind, name);
     let found = found.ok_or_else(|| AppError::NoSuch { what: "resource", name: format!("{kind}:{name}") })?;
     let ResourceSpec { kind, attributes, actions, .. } = found;
-    Ok(Subject { kind, attributes, actions, exists: true, ..Subject::default() })
+    Ok(EditedResource { kind, attributes, actions, exists: true, ..EditedResource::default() })
 }
 
 pub(super) async fn resource(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, kind, name)): Path<(String, String, String)>,
 ) -> Page {
@@ -147,7 +154,7 @@ pub(super) async fn edit(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, kind, name)): Path<(String, String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let known = known(&app, &who, &cluster.name).await?;
     let before = stored(&known, &kind, &name)?;
@@ -183,9 +190,9 @@ pub(super) async fn edit(
         .await
     };
     let what = sentence!("Resource {name} changed", name);
-    let next = result
-        .await
-        .and_then(|done| Ok(Next::placement(&cluster, at(&cluster, "/resources"), what, fields.base_of_tree()?, done)));
+    let next = result.await.and_then(|done| {
+        Ok(NextPage::placement(&cluster, at(&cluster, "/resources"), what, fields.base_of_tree()?, done))
+    });
     respond(&app, who, next, |who, errors| page(&app, who, known, Some(&name), &after, at_fields(errors))).await
 }
 
@@ -193,13 +200,13 @@ pub(super) async fn edit(
 /// like any other.
 async fn change_used(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
     used: bool,
     fields: &Fields,
     message: &Sentence,
-    make: impl Fn(&Current) -> Result<Vec<Edit>, AppError> + Send + Sync,
-) -> Result<Changed, AppError> {
+    make: impl Fn(&CurrentConf) -> Result<Vec<Edit>, AppError> + Send + Sync,
+) -> Result<ChangeOutcome, AppError> {
     match used {
         true => app.change_placement(who, cluster, fields.base_of_tree()?, message, make).await,
         false => app.change_conf(who, cluster, fields.base()?, message, make).await,
@@ -210,11 +217,11 @@ pub(super) async fn delete(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, kind, name)): Path<(String, String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let everywhere = fields.checked("detach");
     let message = sentence!("resource {kind}:{name} deleted", kind, name);
-    let edits = |current: &Current| match everywhere {
+    let edits = |current: &CurrentConf| match everywhere {
         true => detach::resource(current, &kind, &name),
         false => Ok(vec![Edit::RemoveResource { kind: kind.clone(), name: name.clone() }]),
     };

@@ -6,14 +6,14 @@ use shared::conf::edit::AttributeChanges;
 use shared::conf::ldirectord::{Change, change, parse};
 use shared::sentence;
 
-use super::form::Subject;
+use super::form::EditedResource;
 use crate::http::forms::Fields;
 
 /// The attribute with the configuration.
 const CONFIG: &str = "config";
 
 /// The changed configuration. `None` if another form was sent.
-pub(super) fn changes(fields: &Fields, subject: &Subject) -> Result<Option<AttributeChanges>, AppError> {
+pub(super) fn changes(fields: &Fields, subject: &EditedResource) -> Result<Option<AttributeChanges>, AppError> {
     if !fields.checked("servers") {
         return Ok(None);
     }

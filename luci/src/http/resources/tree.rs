@@ -1,9 +1,9 @@
 //! The resource tree of a service: add, edit, move and remove resources. Every change is added to the user's draft.
 
 use axum::extract::{Path, Query, State};
-use backend::app::conf::Changed;
-use backend::app::resources::tree::{self, Direction, Place, TreeChange};
-use backend::app::{App, AppError, Who, client_checks};
+use backend::app::conf::ChangeOutcome;
+use backend::app::resources::tree::{self, Direction, TreeChange, TreePosition};
+use backend::app::{App, AppError, Principal, client_checks};
 use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::conf::edit::{AttributeChanges, ResourceSpec};
@@ -16,7 +16,7 @@ use views::resources::kinds::{KindsPage, kind_title};
 use views::resources::tree::{RemovePage, spec_name};
 
 use super::form::{
-    self, Subject, at_fields, check_kind, checked, chosen_agent, may_be_sent, merged_actions, sent_actions,
+    self, EditedResource, at_fields, check_kind, checked, chosen_agent, may_be_sent, merged_actions, sent_actions,
     with_changes,
 };
 use super::{balancer, servers};
@@ -26,8 +26,8 @@ use crate::http::forms::Fields;
 use crate::http::pages::{Page, render};
 use crate::http::parts::resources::{check_script, choice_page, choices, reference};
 use crate::http::parts::services::service_address;
-use crate::http::session::Posted;
-use crate::http::submit::{Next, respond};
+use crate::http::session::PostedForm;
+use crate::http::submit::{NextPage, respond};
 
 fn gone() -> AppError {
     AppError::Conflict("this resource no longer exists; reload the page".into())
@@ -36,13 +36,13 @@ fn gone() -> AppError {
 /// Changes the resource tree. Fails if the resource at `place` is not the one on the page.
 async fn change(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
-    (service, place): (&ServiceName, &Place),
+    (service, place): (&ServiceName, &TreePosition),
     fields: &Fields,
     message: &Sentence,
     change: TreeChange,
-) -> Result<Changed, AppError> {
+) -> Result<ChangeOutcome, AppError> {
     let expected = fields.text("expected");
     app.change_placement(who, cluster, fields.base_of_tree()?, message, |current| {
         let edit = tree::edit(current, service, |resources| {
@@ -74,7 +74,7 @@ pub(crate) struct NewResource {
 
 /// Position of a new resource.
 #[derive(Debug, Clone)]
-struct Spot {
+struct InsertPosition {
     parent: String,
     /// Index among the parent's children; `None` for the end.
     at: Option<usize>,
@@ -84,14 +84,14 @@ struct Spot {
 
 pub(crate) async fn add_resource_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service)): Path<(String, String)>,
     Query(new): Query<NewResource>,
 ) -> Page {
     let name = ServiceName::parse(&service);
     let resources = resources(&known, &name)?;
-    let parent: Place = new.parent.parse()?;
+    let parent: TreePosition = new.parent.parse()?;
     let above = tree::find(&resources, &parent);
     if above.is_none() && !new.parent.is_empty() {
         return Err(gone().into());
@@ -116,9 +116,14 @@ pub(crate) async fn add_resource_form(
         return render(&page.linked());
     }
     check_kind(&new.kind)?;
-    let spot = Spot { expected: above.map(tree::identity).unwrap_or_default(), parent: new.parent, at: new.at };
-    let subject =
-        Subject { kind: new.kind, attributes: chosen_agent(&new.agent)?, in_tree: true, ..Subject::default() };
+    let spot =
+        InsertPosition { expected: above.map(tree::identity).unwrap_or_default(), parent: new.parent, at: new.at };
+    let subject = EditedResource {
+        kind: new.kind,
+        attributes: chosen_agent(&new.agent)?,
+        in_tree: true,
+        ..EditedResource::default()
+    };
     render(&new_page(&app, who, known, (&name, spot), &subject, FormErrors::default()).await?)
 }
 
@@ -128,10 +133,10 @@ fn add_heading(above: Text) -> Text {
 
 async fn new_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
-    (service, spot): (&ServiceName, Spot),
-    subject: &Subject,
+    (service, spot): (&ServiceName, InsertPosition),
+    subject: &EditedResource,
     errors: FormErrors,
 ) -> Result<ResourcePage, PageError> {
     let root = service_address(&known.cluster, service.as_str());
@@ -149,13 +154,13 @@ async fn new_page(
 }
 
 /// The new resource from its form.
-fn sent(fields: &Fields) -> Subject {
-    Subject {
+fn sent(fields: &Fields) -> EditedResource {
+    EditedResource {
         kind: fields.text("kind").to_owned(),
         attributes: new_attributes(fields),
         actions: sent_actions(fields).unwrap_or_default(),
         in_tree: true,
-        ..Subject::default()
+        ..EditedResource::default()
     }
     .with_entered(fields)
 }
@@ -164,11 +169,11 @@ pub(crate) async fn add_resource(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
     let subject = sent(&fields);
-    let spot = Spot {
+    let spot = InsertPosition {
         parent: fields.text("parent").to_owned(),
         at: fields.number("at", "the position")?,
         expected: fields.text("expected").to_owned(),
@@ -187,7 +192,8 @@ pub(crate) async fn add_resource(
         done => done,
     };
     let to = service_address(&cluster, name.as_str());
-    let next = done.and_then(|done| Ok(Next::placement(&cluster, to, "Resource added", fields.base_of_tree()?, done)));
+    let next =
+        done.and_then(|done| Ok(NextPage::placement(&cluster, to, "Resource added", fields.base_of_tree()?, done)));
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
         new_page(&app, who, known, about, &subject, at_fields(errors)).await
@@ -197,13 +203,13 @@ pub(crate) async fn add_resource(
 
 async fn add(
     app: &App,
-    who: &Who,
+    who: &Principal,
     cluster: &Cluster,
-    (service, spot): (&ServiceName, &Spot),
-    subject: &Subject,
+    (service, spot): (&ServiceName, &InsertPosition),
+    subject: &EditedResource,
     fields: &Fields,
-) -> Result<Changed, AppError> {
-    let parent: Place = spot.parent.parse()?;
+) -> Result<ChangeOutcome, AppError> {
+    let parent: TreePosition = spot.parent.parse()?;
     let resource = match fields.optional("shared") {
         Some(shared) => reference(&shared)?,
         None => {
@@ -228,26 +234,30 @@ async fn add(
 }
 
 /// The resource at a position, for its form.
-fn stored(known: &WorkingConf, service: &ServiceName, place: &Place) -> Result<(ResourceSpec, Subject), AppError> {
+fn stored(
+    known: &WorkingConf,
+    service: &ServiceName,
+    place: &TreePosition,
+) -> Result<(ResourceSpec, EditedResource), AppError> {
     let spec = tree::find(&resources(known, service)?, place).cloned().ok_or_else(gone)?;
-    let subject = Subject {
+    let subject = EditedResource {
         kind: spec.kind.clone(),
         attributes: spec.attributes.clone(),
         actions: spec.actions.clone(),
         reference: spec.reference.clone(),
         exists: true,
         in_tree: true,
-        ..Subject::default()
+        ..EditedResource::default()
     };
     Ok((spec, subject))
 }
 
 async fn place_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
-    (service, place, expected): (&ServiceName, &Place, String),
-    subject: &Subject,
+    (service, place, expected): (&ServiceName, &TreePosition, String),
+    subject: &EditedResource,
     errors: FormErrors,
 ) -> Result<ResourcePage, PageError> {
     let root = service_address(&known.cluster, service.as_str());
@@ -267,12 +277,12 @@ async fn place_page(
 
 pub(crate) async fn resource_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service, place)): Path<(String, String, String)>,
 ) -> Page {
     let name = ServiceName::parse(&service);
-    let place: Place = place.parse()?;
+    let place: TreePosition = place.parse()?;
     let (spec, subject) = stored(&known, &name, &place)?;
     let about = (&name, &place, tree::identity(&spec));
     render(&place_page(&app, who, known, about, &subject, FormErrors::default()).await?)
@@ -287,10 +297,10 @@ pub(crate) async fn edit_resource(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service, place)): Path<(String, String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
-    let place: Place = place.parse()?;
+    let place: TreePosition = place.parse()?;
     let known = known(&app, &who, &cluster.name).await?;
     let (spec, before) = stored(&known, &name, &place)?;
     let changes = servers::changes(&fields, &before)?;
@@ -320,7 +330,7 @@ pub(crate) async fn edit_resource(
     let to = service_address(&cluster, name.as_str());
     let next = result
         .await
-        .and_then(|done| Ok(Next::placement(&cluster, to, "Resource changed", fields.base_of_tree()?, done)));
+        .and_then(|done| Ok(NextPage::placement(&cluster, to, "Resource changed", fields.base_of_tree()?, done)));
     respond(&app, who, next, |who, errors| place_page(&app, who, known, about, &after, at_fields(errors))).await
 }
 
@@ -328,10 +338,10 @@ pub(crate) async fn move_resource(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service, place)): Path<(String, String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
-    let place: Place = place.parse()?;
+    let place: TreePosition = place.parse()?;
     let to = match fields.text("to") {
         "up" => Direction::Up,
         "down" => Direction::Down,
@@ -347,12 +357,12 @@ pub(crate) async fn move_resource(
 
 pub(crate) async fn remove_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service, place)): Path<(String, String, String)>,
 ) -> Page {
     let name = ServiceName::parse(&service);
-    let place: Place = place.parse()?;
+    let place: TreePosition = place.parse()?;
     let (spec, _) = stored(&known, &name, &place)?;
     let root = service_address(&known.cluster, name.as_str());
     let (shell, head) = frame(&app, who, &known.cluster, "services").await?;
@@ -387,10 +397,10 @@ pub(crate) async fn remove_resource(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service, place)): Path<(String, String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
-    let place: Place = place.parse()?;
+    let place: TreePosition = place.parse()?;
     let message = sentence!("resource removed from {name}", name);
     let keep_children = fields.text("children") == "keep";
     let removed = TreeChange::Remove { place: place.clone(), keep_children };

@@ -10,13 +10,13 @@ use shared::sentence;
 use views::resources::balancer::SCHEDULERS;
 
 /// The fields of the form, by their names after `lb-`.
-pub type Entered = BTreeMap<String, String>;
+pub type BalancerFields = BTreeMap<String, String>;
 
 /// Maximum number of real servers in one field.
 const SERVERS_MAX: usize = 256;
 
 /// The file with the entered changes.
-pub fn changed(config: &str, entered: &Entered) -> Result<String, AppError> {
+pub fn changed(config: &str, entered: &BalancerFields) -> Result<String, AppError> {
     let mut added: BTreeMap<u32, Vec<String>> = BTreeMap::new();
     for service in parse(config).services {
         added.insert(service.servers.last().map_or(service.line, |last| last.line), more_servers(&service, entered)?);
@@ -35,19 +35,19 @@ pub fn changed(config: &str, entered: &Entered) -> Result<String, AppError> {
     Ok(if is_same { config.to_owned() } else { lines.join("\n") + "\n" })
 }
 
-fn text<'e>(entered: &'e Entered, name: &str) -> &'e str {
+fn text<'e>(entered: &'e BalancerFields, name: &str) -> &'e str {
     entered.get(name).map_or("", |text| text.trim().trim_matches(['"', '\'']))
 }
 
 /// New servers get the port of the service and the forwarding method of its other servers.
-fn more_servers(service: &VirtualService, entered: &Entered) -> Result<Vec<String>, AppError> {
+fn more_servers(service: &VirtualService, entered: &BalancerFields) -> Result<Vec<String>, AppError> {
     let port = service.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
     let method = service.servers.first().map_or("masq", |server| server.method.as_str());
     let servers = addresses(entered, &format!("add-{}", service.line), port)?;
     Ok(servers.into_iter().map(|server| real(server, method)).collect())
 }
 
-fn new_service(entered: &Entered) -> Result<Vec<String>, AppError> {
+fn new_service(entered: &BalancerFields) -> Result<Vec<String>, AppError> {
     let address: SocketAddr = text(entered, "address").parse().map_err(|_| {
         AppError::field("lb-address", "enter the IP address and the port that clients use, such as 192.0.2.80:80")
     })?;
@@ -83,7 +83,7 @@ fn check(path: &str, port: u16) -> Result<Vec<String>, AppError> {
 }
 
 /// The addresses in a field, separated by blanks, commas or semicolons.
-fn addresses(entered: &Entered, name: &str, port: Option<u16>) -> Result<Vec<SocketAddr>, AppError> {
+fn addresses(entered: &BalancerFields, name: &str, port: Option<u16>) -> Result<Vec<SocketAddr>, AppError> {
     let field = format!("lb-{name}");
     let words = text(entered, name).split(|letter: char| letter.is_whitespace() || matches!(letter, ',' | ';'));
     let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();

@@ -4,9 +4,9 @@
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
-use backend::app::applications::Reviewed;
-use backend::app::databases::Accepted;
-use backend::app::{App, AppError, Who};
+use backend::app::applications::ReviewedChange;
+use backend::app::databases::AcceptedReview;
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use management::setup::applications::{ImageSource, NewApplication};
@@ -18,19 +18,19 @@ use shared::sentence;
 use views::form_errors::FormErrors;
 use views::services::containers::ContainerLogPage;
 use views::services::databases::ReviewPart;
-use views::services::reviewed::{Form, ReviewedPage, Subject};
+use views::services::reviewed::{Form, FormSubject, ReviewedPage};
 
-use crate::http::auth::{Route, Rule, get, post};
+use crate::http::auth::{AccessRule, Route, get, post};
 use crate::http::conf::{frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, form_errors, render, render_refused};
 use crate::http::parts::services::service_address;
 use crate::http::resources::form::at_fields;
-use crate::http::session::Posted;
+use crate::http::session::PostedForm;
 
 pub(in crate::http) fn routes() -> Vec<Route> {
-    const ADMIN: Rule = Rule::Cluster(Role::Administrator);
+    const ADMIN: AccessRule = AccessRule::Cluster(Role::Administrator);
     vec![
         get("/clusters/{cluster}/add-application", ADMIN, show),
         post("/clusters/{cluster}/add-application", ADMIN, submit),
@@ -46,27 +46,27 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         post("/clusters/{cluster}/services/{service}/remove-folder", ADMIN, submit),
         get("/clusters/{cluster}/services/{service}/sync-files", ADMIN, show),
         post("/clusters/{cluster}/services/{service}/sync-files", ADMIN, submit),
-        get("/clusters/{cluster}/services/{service}/container-log", Rule::Service(Role::Operator), log),
+        get("/clusters/{cluster}/services/{service}/container-log", AccessRule::Service(Role::Operator), log),
     ]
 }
 
 /// The parts of a path, or of a query.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Names {
+struct RouteParameters {
     service: String,
     folder: String,
     container: String,
     version: String,
 }
 
-fn subject(uri: &Uri, service: &str, folder: &str) -> Result<Subject, AppError> {
+fn subject(uri: &Uri, service: &str, folder: &str) -> Result<FormSubject, AppError> {
     let name = uri.path().rsplit('/').next().unwrap_or_default();
     let form = Form::parse(name).ok_or_else(|| AppError::NoSuch { what: "request", name: name.to_owned() })?;
-    Ok(Subject { form, service: ServiceName::parse(service), folder: folder.to_owned() })
+    Ok(FormSubject { form, service: ServiceName::parse(service), folder: folder.to_owned() })
 }
 
-fn change(Subject { form, service, folder }: &Subject, fields: &Fields) -> Result<Reviewed, AppError> {
+fn change(FormSubject { form, service, folder }: &FormSubject, fields: &Fields) -> Result<ReviewedChange, AppError> {
     let text = |name: &str| fields.text(&format!("a-{name}")).to_owned();
     let [name, size, source, space, erase] = ["name", "size", "source", "space", "erase"].map(text);
     let nodes = fields.all("node").join(",");
@@ -90,15 +90,15 @@ fn change(Subject { form, service, folder }: &Subject, fields: &Fields) -> Resul
                 erase,
                 accept: false,
             };
-            Reviewed::AddApplication(entries)
+            ReviewedChange::AddApplication(entries)
         }
         Form::UpdateApplication => {
-            Reviewed::UpdateApplication(service.clone(), text("project"), ImageSource::parse(&text("images"))?)
+            ReviewedChange::UpdateApplication(service.clone(), text("project"), ImageSource::parse(&text("images"))?)
         }
-        Form::RemoveApplication => Reviewed::RemoveApplication(service.clone(), text("project")),
+        Form::RemoveApplication => ReviewedChange::RemoveApplication(service.clone(), text("project")),
         Form::AddFolder => {
             let (mountpoint, service) = (text("mountpoint"), service.to_string());
-            Reviewed::AddFolder(NewFolder {
+            ReviewedChange::AddFolder(NewFolder {
                 name,
                 mountpoint,
                 size,
@@ -110,22 +110,22 @@ fn change(Subject { form, service, folder }: &Subject, fields: &Fields) -> Resul
                 accept: false,
             })
         }
-        Form::GrowFolder => Reviewed::GrowFolder { name: folder.clone(), size },
+        Form::GrowFolder => ReviewedChange::GrowFolder { name: folder.clone(), size },
         Form::SyncFiles => {
             let [paths, except, from, version, also] = ["paths", "except", "from", "version", "also"].map(text);
             // The form shows the declared exceptions, so an empty field removes them.
             let except = if except.trim().is_empty() { NONE.to_owned() } else { except };
-            Reviewed::SyncFiles(service.clone(), FileChoice { paths, except, from, version, also, accept: false })
+            ReviewedChange::SyncFiles(service.clone(), FileChoice { paths, except, from, version, also, accept: false })
         }
-        Form::RemoveFolder => Reviewed::RemoveFolder { name: folder.clone() },
+        Form::RemoveFolder => ReviewedChange::RemoveFolder { name: folder.clone() },
     })
 }
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
-    subject: Subject,
+    subject: FormSubject,
     sent: Option<&Fields>,
 ) -> Result<ReviewedPage, PageError> {
     let conf = known(app, &who, &cluster.name).await?.conf;
@@ -155,10 +155,11 @@ async fn page(
 }
 
 /// Reviews the entries, and starts the task if that review was accepted.
-async fn check(app: &App, who: Who, cluster: &Cluster, subject: Subject, fields: &Fields) -> Page {
+async fn check(app: &App, who: Principal, cluster: &Cluster, subject: FormSubject, fields: &Fields) -> Page {
     let is_accepted = !fields.text("accept").is_empty();
     let unconfirmed = fields.name_error(&subject.folder).filter(|_| is_accepted && subject.form == Form::RemoveFolder);
-    let accepted = if unconfirmed.is_some() { Accepted::Nothing } else { Accepted::Shown(fields.text("accept")) };
+    let accepted =
+        if unconfirmed.is_some() { AcceptedReview::Nothing } else { AcceptedReview::Shown(fields.text("accept")) };
     let started = async { Box::pin(app.start_reviewed(&who, cluster, &change(&subject, fields)?, accepted)).await };
     let (review, refused) = match started.await {
         Ok((_, Some(task))) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
@@ -174,11 +175,11 @@ async fn check(app: &App, who: Who, cluster: &Cluster, subject: Subject, fields:
 
 async fn show(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     uri: Uri,
-    Path(path): Path<Names>,
-    Query(query): Query<Names>,
+    Path(path): Path<RouteParameters>,
+    Query(query): Query<RouteParameters>,
 ) -> Page {
     let mut page = page(&app, who, &cluster, subject(&uri, &path.service, &query.folder)?, None).await?;
     for field in page.fields.iter_mut().filter(|field| field.name == "version") {
@@ -191,18 +192,18 @@ async fn submit(
     State(app): State<App>,
     cluster: Cluster,
     uri: Uri,
-    Path(path): Path<Names>,
-    Posted { who, fields }: Posted,
+    Path(path): Path<RouteParameters>,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     Box::pin(check(&app, who, &cluster, subject(&uri, &path.service, fields.text("folder"))?, &fields)).await
 }
 
 async fn log(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
-    Path(path): Path<Names>,
-    Query(query): Query<Names>,
+    Path(path): Path<RouteParameters>,
+    Query(query): Query<RouteParameters>,
 ) -> Page {
     let service = ServiceName::parse(&path.service);
     let (node, container) = app.container_log(&cluster, &service, &query.container).await?;

@@ -4,7 +4,7 @@ use axum::extract::{Path, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
 use backend::app::databases::{digest, model};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use management::formats::commands;
@@ -19,25 +19,25 @@ use views::form_errors::FormErrors;
 use views::services::backups::{BackupsPage, RepositoryFields, RestorePage, restore_fields, schedule_fields};
 use views::services::databases::ReviewPart;
 
-use crate::http::auth::{Route, Rule, get, post};
+use crate::http::auth::{AccessRule, Route, get, post};
 use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, form_errors, form_shell, render, render_refused, snapshot};
 use crate::http::parts::services::service_address;
 use crate::http::resources::form::at_fields;
-use crate::http::session::Posted;
+use crate::http::session::PostedForm;
 
-type Named = Path<(String, String)>;
+type ServicePath = Path<(String, String)>;
 
 pub(in crate::http) fn routes() -> Vec<Route> {
-    const ADMIN: Rule = Rule::Cluster(Role::Administrator);
+    const ADMIN: AccessRule = AccessRule::Cluster(Role::Administrator);
     vec![
         get("/clusters/{cluster}/services/{service}/backups", ADMIN, settings_form),
         post("/clusters/{cluster}/services/{service}/backups", ADMIN, save_settings),
         get("/clusters/{cluster}/services/{service}/turn-off-backups", ADMIN, remove_form),
         post("/clusters/{cluster}/services/{service}/turn-off-backups", ADMIN, remove),
-        post("/clusters/{cluster}/services/{service}/back-up", Rule::Cluster(Role::Operator), back_up),
+        post("/clusters/{cluster}/services/{service}/back-up", AccessRule::Cluster(Role::Operator), back_up),
         get("/clusters/{cluster}/services/{service}/restore", ADMIN, restore_form),
         post("/clusters/{cluster}/services/{service}/restore", ADMIN, restore),
         get("/clusters/{cluster}/services/{service}/test-restore", ADMIN, restore_form),
@@ -89,7 +89,7 @@ fn without_present_login(mut entries: BackupEntries, database: &Database) -> Bac
 
 async fn settings_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: &WorkingConf,
     name: &ServiceName,
     sent: Option<&BackupEntries>,
@@ -110,15 +110,20 @@ async fn settings_page(
     })
 }
 
-async fn settings_form(State(app): State<App>, who: Who, known: WorkingConf, Path((_, service)): Named) -> Page {
+async fn settings_form(
+    State(app): State<App>,
+    who: Principal,
+    known: WorkingConf,
+    Path((_, service)): ServicePath,
+) -> Page {
     render(&settings_page(&app, who, &known, &ServiceName::parse(&service), None).await?)
 }
 
 async fn save_settings(
     State(app): State<App>,
     cluster: Cluster,
-    Path((_, service)): Named,
-    Posted { who, fields }: Posted,
+    Path((_, service)): ServicePath,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let (name, known, sent) = (ServiceName::parse(&service), known(&app, &who, &cluster.name).await?, entries(&fields));
     let changed = without_present_login(sent.clone(), find(&known, &name)?.1);
@@ -132,7 +137,12 @@ async fn save_settings(
     render_refused(&BackupsPage { review, errors, ..page })
 }
 
-async fn remove_form(State(app): State<App>, who: Who, known: WorkingConf, Path((_, service)): Named) -> Page {
+async fn remove_form(
+    State(app): State<App>,
+    who: Principal,
+    known: WorkingConf,
+    Path((_, service)): ServicePath,
+) -> Page {
     let name = ServiceName::parse(&service);
     backups::removal(&known.document, &known.conf, &name).map_err(|invalid| AppError::Conflict(invalid.text.into()))?;
     let back = service_address(&known.cluster, name.as_str());
@@ -156,8 +166,8 @@ async fn remove_form(State(app): State<App>, who: Who, known: WorkingConf, Path(
 async fn remove(
     State(app): State<App>,
     cluster: Cluster,
-    Path((_, service)): Named,
-    Posted { who, fields }: Posted,
+    Path((_, service)): ServicePath,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
     let message = sentence!("backups of {name} turned off", name = name.bare());
@@ -171,8 +181,8 @@ async fn remove(
 async fn back_up(
     State(app): State<App>,
     cluster: Cluster,
-    Path((_, service)): Named,
-    Posted { who, .. }: Posted,
+    Path((_, service)): ServicePath,
+    PostedForm { who, .. }: PostedForm,
 ) -> Page {
     Ok(to_task(&app.back_up_now(&who, &cluster, &ServiceName::parse(&service)).await?))
 }
@@ -184,7 +194,7 @@ fn is_test(uri: &Uri) -> bool {
 
 async fn restore_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: &WorkingConf,
     (name, is_test): (&ServiceName, bool),
     entries: &RestoreEntries,
@@ -211,10 +221,10 @@ async fn restore_page(
 
 async fn restore_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     uri: Uri,
-    Path((_, service)): Named,
+    Path((_, service)): ServicePath,
 ) -> Page {
     let asked = (&ServiceName::parse(&service), is_test(&uri));
     let stay = uri.query().and_then(|query| query.strip_prefix("stay=")).unwrap_or_default().to_owned();
@@ -226,8 +236,8 @@ async fn restore(
     State(app): State<App>,
     cluster: Cluster,
     uri: Uri,
-    Path((_, service)): Named,
-    Posted { who, fields }: Posted,
+    Path((_, service)): ServicePath,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let (name, is_test, backup) = (ServiceName::parse(&service), is_test(&uri), entries(&fields));
     let mut entries = RestoreEntries {

@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, Query, State};
 use backend::app::client_checks::{self, ClientCheckChange};
-use backend::app::{App, AppError, FieldError, Who, errors_of};
+use backend::app::{App, AppError, FieldError, Principal, errors_of};
 use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::conf::Finding;
@@ -17,12 +17,12 @@ use crate::http::conf::{WorkingConf, attribute_changes, frame, known, new_attrib
 use crate::http::error::PageError;
 use crate::http::pages::{Page, render};
 use crate::http::parts::services::service_address;
-use crate::http::session::Posted;
-use crate::http::submit::{Next, respond};
+use crate::http::session::PostedForm;
+use crate::http::submit::{NextPage, respond};
 
 /// An existing check, or the type of a new one.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Chosen {
+pub(crate) struct ClientCheckQuery {
     #[serde(default)]
     check: String,
     #[serde(default, rename = "type")]
@@ -32,9 +32,9 @@ pub(crate) struct Chosen {
 /// `entered`: the values of a refused form.
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
-    (service, chosen): (&ServiceName, Chosen),
+    (service, chosen): (&ServiceName, ClientCheckQuery),
     (entered, errors): (Attributes, FormErrors),
 ) -> Result<ClientCheckPage, PageError> {
     let (_, checks) = client_checks::split(&known.document, service)?;
@@ -65,10 +65,10 @@ async fn page(
 
 pub(crate) async fn form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service)): Path<(String, String)>,
-    Query(chosen): Query<Chosen>,
+    Query(chosen): Query<ClientCheckQuery>,
 ) -> Page {
     render(&page(&app, who, known, (&ServiceName::parse(&service), chosen), Default::default()).await?)
 }
@@ -88,7 +88,7 @@ pub(crate) async fn save(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
     let mut attributes = attribute_changes(&fields);
@@ -107,10 +107,10 @@ pub(crate) async fn save(
         })
         .await;
     let to = format!("{}#client-checks", service_address(&cluster, name.as_str()));
-    let next = done.map(|done| Next::version(to, what, done)).map_err(at_fields);
+    let next = done.map(|done| NextPage::version(to, what, done)).map_err(at_fields);
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
-        let chosen = Chosen { check: fields.text("client-check").to_owned(), kind: String::new() };
+        let chosen = ClientCheckQuery { check: fields.text("client-check").to_owned(), kind: String::new() };
         // A password is never sent back to the browser.
         attributes.remove("password");
         let entered: Attributes =

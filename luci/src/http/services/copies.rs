@@ -5,7 +5,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
 use backend::app::databases::{Repair, model};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use management::formats::commands;
 use management::setup::databases::{edits, words};
@@ -19,15 +19,15 @@ use views::services::databases::last_commit;
 use crate::http::conf::{WorkingConf, changed};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, follow, form_shell, render, render_refused, snapshot};
-use crate::http::parts::services::{Chosen, service_address};
-use crate::http::session::Posted;
+use crate::http::parts::services::{ServiceFormQuery, service_address};
+use crate::http::session::PostedForm;
 
 pub(super) async fn remove_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service)): Path<(String, String)>,
-    Query(Chosen { node, .. }): Query<Chosen>,
+    Query(ServiceFormQuery { node, .. }): Query<ServiceFormQuery>,
 ) -> Page {
     let name = ServiceName::parse(&service);
     let primary = app.primary_of(&known.cluster, &name);
@@ -55,7 +55,7 @@ pub(super) async fn remove(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let (name, node) = (ServiceName::parse(&service), fields.text("node"));
     let primary = app.primary_of(&cluster, &name);
@@ -69,7 +69,7 @@ pub(super) async fn remove(
 
 pub(super) async fn restart_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
@@ -110,7 +110,7 @@ pub(super) async fn restart(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, .. }: Posted,
+    PostedForm { who, .. }: PostedForm,
 ) -> Page {
     let task = app.restart_copies(&who, &cluster, &ServiceName::parse(&service)).await?;
     Ok(Redirect::to(&format!("/tasks/{task}")).into_response())
@@ -154,7 +154,7 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
 
 async fn repair_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     repair: Repair,
     (service, node): (&ServiceName, &str),
@@ -196,11 +196,11 @@ async fn repair_page(
 
 pub(super) async fn repair_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     uri: Uri,
     Path((_, service)): Path<(String, String)>,
-    Query(chosen): Query<Chosen>,
+    Query(chosen): Query<ServiceFormQuery>,
 ) -> Page {
     let name = ServiceName::parse(&service);
     render(&repair_page(&app, who, &cluster, repair_of(&uri)?, (&name, chosen.node.as_str())).await?)
@@ -211,7 +211,7 @@ pub(super) async fn repair(
     cluster: Cluster,
     uri: Uri,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let (repair, name, node) = (repair_of(&uri)?, ServiceName::parse(&service), fields.text("node"));
     if let Some(error) = repair.confirmation(&name, node).and_then(|wanted| fields.name_error(wanted)) {

@@ -2,9 +2,9 @@
 
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
-use backend::app::conf::Current;
-use backend::app::databases::{Accepted, model};
-use backend::app::{App, AppError, Who};
+use backend::app::conf::CurrentConf;
+use backend::app::databases::{AcceptedReview, model};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::users::Role;
 use management::setup::databases::edits::{self, SettingsChange};
@@ -19,19 +19,19 @@ use views::services::databases::{
 };
 
 use super::copies;
-use crate::http::auth::{Route, Rule, get, post};
+use crate::http::auth::{AccessRule, Route, get, post};
 use crate::http::conf::{WorkingConf, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, form_errors, render, render_refused};
-use crate::http::parts::services::{Chosen, service_address};
+use crate::http::parts::services::{ServiceFormQuery, service_address};
 use crate::http::resources::form::at_fields;
-use crate::http::session::Posted;
-use crate::http::submit::{Next, respond};
+use crate::http::session::PostedForm;
+use crate::http::submit::{NextPage, respond};
 
 pub(in crate::http) fn routes() -> Vec<Route> {
-    const ADMIN: Rule = Rule::Cluster(Role::Administrator);
-    const OPERATOR: Rule = Rule::Service(Role::Operator);
+    const ADMIN: AccessRule = AccessRule::Cluster(Role::Administrator);
+    const OPERATOR: AccessRule = AccessRule::Service(Role::Operator);
     vec![
         get("/clusters/{cluster}/add-database", ADMIN, new_form),
         post("/clusters/{cluster}/add-database", ADMIN, create),
@@ -62,7 +62,7 @@ fn offer(kind: &str) -> Result<&'static Offer, AppError> {
 
 async fn new_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     offer: &'static Offer,
     sent: Option<&Fields>,
@@ -82,7 +82,12 @@ async fn new_page(
     })
 }
 
-async fn new_form(State(app): State<App>, who: Who, known: WorkingConf, Query(chosen): Query<Chosen>) -> Page {
+async fn new_form(
+    State(app): State<App>,
+    who: Principal,
+    known: WorkingConf,
+    Query(chosen): Query<ServiceFormQuery>,
+) -> Page {
     render(&new_page(&app, who, known, offer(&chosen.kind)?, None).await?)
 }
 
@@ -111,9 +116,9 @@ fn is_usable(review: Option<&Review>) -> bool {
     review.is_some_and(|review| !review.has_errors())
 }
 
-async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+async fn create(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let offer = offer(fields.text("type"))?;
-    let accepted = Accepted::Shown(fields.text("accept"));
+    let accepted = AcceptedReview::Shown(fields.text("accept"));
     let added = async { Box::pin(app.add_database(&who, &cluster, &entries(&fields)?, accepted)).await }.await;
     let (review, errors) = match added {
         Ok((_, Some(task))) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
@@ -129,7 +134,7 @@ async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }
 
 async fn settings_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     name: &ServiceName,
     (sent, errors): (Option<&Fields>, FormErrors),
@@ -159,7 +164,7 @@ async fn settings_page(
 
 async fn settings_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
@@ -167,7 +172,7 @@ async fn settings_form(
 }
 
 /// The form lists all settings, so those that it lacks are removed.
-fn change_of(fields: &Fields, current: &Current, name: &ServiceName) -> Result<SettingsChange, AppError> {
+fn change_of(fields: &Fields, current: &CurrentConf, name: &ServiceName) -> Result<SettingsChange, AppError> {
     let (_, database, _) = edits::find(model(current)?, name)?;
     let removed = database.settings.keys().map(|name| (name.clone(), None));
     let kept = edits::read_settings(fields.text("a-settings"))?.into_iter().map(|(name, value)| (name, Some(value)));
@@ -184,7 +189,7 @@ async fn save_settings(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
     let message = sentence!("database settings of {name} changed", name = name.bare());
@@ -192,7 +197,7 @@ async fn save_settings(
         let change = change_of(&fields, current, &name)?;
         Ok(vec![edits::change(&current.loaded.document, model(current)?, &name, &change)?])
     });
-    let next = done.await.map(|done| Next::version(service_address(&cluster, name.as_str()), &message, done));
+    let next = done.await.map(|done| NextPage::version(service_address(&cluster, name.as_str()), &message, done));
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
         settings_page(&app, who, known, &name, (Some(&fields), errors)).await
@@ -203,10 +208,10 @@ async fn save_settings(
 /// Checks the node, and adds the copy or shows the review.
 async fn copy_page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
     (service, node, replace): (&str, &str, &str),
-    accepted: Accepted<'_>,
+    accepted: AcceptedReview<'_>,
 ) -> Page {
     let name = ServiceName::parse(service);
     let root = service_address(cluster, name.as_str());
@@ -219,26 +224,27 @@ async fn copy_page(
     let shown = review.as_ref().map(|review| ReviewPart::new(review, replace));
     let (service, node) = (name.bare().to_owned(), node.to_owned());
     let page = NewCopyPage { shell, head, service, node, root, review: shown, errors };
-    let is_refused = !is_usable(review.as_ref()) && !matches!(accepted, Accepted::Nothing);
+    let is_refused = !is_usable(review.as_ref()) && !matches!(accepted, AcceptedReview::Nothing);
     if is_refused { render_refused(&page) } else { render(&page) }
 }
 
 async fn copy_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Query(chosen): Query<Chosen>,
+    Query(chosen): Query<ServiceFormQuery>,
 ) -> Page {
-    Box::pin(copy_page(&app, who, &cluster, (service.as_str(), chosen.node.as_str(), ""), Accepted::Nothing)).await
+    Box::pin(copy_page(&app, who, &cluster, (service.as_str(), chosen.node.as_str(), ""), AcceptedReview::Nothing))
+        .await
 }
 
 async fn add_copy(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let asked = (service.as_str(), fields.text("node"), fields.text("replace"));
-    Box::pin(copy_page(&app, who, &cluster, asked, Accepted::Shown(fields.text("accept")))).await
+    Box::pin(copy_page(&app, who, &cluster, asked, AcceptedReview::Shown(fields.text("accept")))).await
 }

@@ -1,9 +1,9 @@
 //! Create, change and delete a service. For its resources see `resources::tree`.
 
 use axum::extract::{Path, Query, State};
-use backend::app::conf::Current;
+use backend::app::conf::CurrentConf;
 use backend::app::services::check_name as check_service_name;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::databases;
 use serde::Deserialize;
@@ -17,14 +17,14 @@ use views::services::form::{EveryNodePage, ServiceForm};
 
 use super::builder::edits::edits;
 use super::builder::outline::Outline;
-use super::builder::page::{Entered, page};
+use super::builder::page::{SubmittedForm, page};
 use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, form_errors, form_shell, render};
 use crate::http::parts::services::{service_address, service_page};
-use crate::http::session::Posted;
-use crate::http::submit::{Next, respond};
+use crate::http::session::PostedForm;
+use crate::http::submit::{NextPage, respond};
 
 /// Attributes of a service from its form; default values are omitted.
 fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
@@ -78,7 +78,7 @@ fn sent_form(fields: &Fields, known: &WorkingConf) -> ServiceForm {
 
 async fn every_node_page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: &WorkingConf,
     fields: &Fields,
     errors: FormErrors,
@@ -99,7 +99,7 @@ pub(crate) struct NewService {
 
 pub(crate) async fn create_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Query(new): Query<NewService>,
 ) -> Page {
@@ -113,17 +113,17 @@ pub(crate) async fn create_form(
     }
     // A template or a file system, which usually follows, proposes the shared disks.
     app.follow_storage(&cluster).await?;
-    let entered = Entered { form: ServiceForm::empty(&known.conf), fields: &fields, outline: &outline };
+    let entered = SubmittedForm { form: ServiceForm::empty(&known.conf), fields: &fields, outline: &outline };
     render(&Box::pin(page(&app, who, &known, entered, errors)).await?)
 }
 
-pub(crate) async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(crate) async fn create(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     if fields.checked("template") {
-        return Box::pin(crate::http::parts::templates::create(State(app), cluster, Posted { who, fields })).await;
+        return Box::pin(crate::http::parts::templates::create(State(app), cluster, PostedForm { who, fields })).await;
     }
     let (known, mut outline) = (known(&app, &who, &cluster.name).await?, Outline::read(&fields)?);
     let stepped = fields.checked("step").then(|| outline.step(&fields, &known));
-    let entered = Entered { form: sent_form(&fields, &known), fields: &fields, outline: &outline };
+    let entered = SubmittedForm { form: sent_form(&fields, &known), fields: &fields, outline: &outline };
     if let Some(stepped) = stepped {
         let errors = stepped.err().map(form_errors).transpose()?.unwrap_or_default();
         return render(&Box::pin(page(&app, who, &known, entered, errors)).await?);
@@ -141,7 +141,13 @@ pub(crate) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
     respond(&app, who, next, |who, errors| page(&app, who, &known, entered, errors)).await
 }
 
-async fn save(app: &App, who: &Who, known: &WorkingConf, fields: &Fields, outline: &Outline) -> Result<Next, AppError> {
+async fn save(
+    app: &App,
+    who: &Principal,
+    known: &WorkingConf,
+    fields: &Fields,
+    outline: &Outline,
+) -> Result<NextPage, AppError> {
     let (bare, cluster) = (fields.text("name"), &known.cluster);
     check_service_name(bare)?;
     let name = ServiceName::from(format!("service:{bare}"));
@@ -157,19 +163,19 @@ async fn save(app: &App, who: &Who, known: &WorkingConf, fields: &Fields, outlin
     }
     let all = edits(app, known, fields, outline, service).await?;
     let done = app.change_conf(who, cluster, fields.base()?, sentence!("{name} added", name), |_| Ok(all)).await?;
-    Ok(Next::version(service_address(cluster, name.as_str()), sentence!("Service {bare} created", bare), done))
+    Ok(NextPage::version(service_address(cluster, name.as_str()), sentence!("Service {bare} created", bare), done))
 }
 
 pub(crate) async fn edit(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
     let result = async {
         let (base, attributes) = (fields.base()?, service_attributes(&fields)?);
-        let make = |current: &Current| {
+        let make = |current: &CurrentConf| {
             let mut attributes = attributes.clone();
             let stored = current.loaded.conf.as_ref().and_then(|conf| conf.service(&name));
             // The checkbox cannot show a priority.
@@ -180,7 +186,7 @@ pub(crate) async fn edit(
         };
         let message = sentence!("properties of {name} changed", name);
         let done = app.change_placement(&who, &cluster, base, &message, make).await?;
-        Ok(Next::placement(&cluster, service_address(&cluster, name.as_str()), "Properties changed", base, done))
+        Ok(NextPage::placement(&cluster, service_address(&cluster, name.as_str()), "Properties changed", base, done))
     };
     let next = result.await;
     let form = async |who, errors| {
@@ -194,7 +200,7 @@ pub(crate) async fn edit(
 
 pub(crate) async fn delete_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
@@ -243,10 +249,10 @@ pub(crate) async fn delete(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
-    let edits = |current: &Current| {
+    let edits = |current: &CurrentConf| {
         let of_database = current.loaded.conf.as_ref().and_then(|conf| databases::edits::remove(conf, &name).ok());
         Ok(of_database.unwrap_or_else(|| vec![Edit::RemoveService { name: name.clone() }]))
     };

@@ -13,7 +13,7 @@ pub(super) mod tags;
 pub(super) mod templates;
 
 use axum::extract::{Path, Query, State};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use views::form_errors::FormErrors;
 use views::lists::services::{ServicesPage, all_tags};
@@ -22,7 +22,12 @@ use super::pages::{Page, render, snapshot};
 use super::parts::lists::{Filter, framed, sources};
 use super::parts::services::service_page;
 
-pub(super) async fn services(State(app): State<App>, who: Who, cluster: Cluster, Query(filter): Query<Filter>) -> Page {
+pub(super) async fn services(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(filter): Query<Filter>,
+) -> Page {
     let snapshot = snapshot(&app, &cluster);
     let tags = all_tags(&sources(&app, &who, &cluster, &snapshot).await?);
     let nodes = snapshot.live().iter().flat_map(|status| &status.nodes).map(|node| node.name.clone()).collect();
@@ -33,7 +38,7 @@ pub(super) async fn services(State(app): State<App>, who: Who, cluster: Cluster,
 
 pub(super) async fn service(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     Path((cluster, service)): Path<(String, String)>,
 ) -> Page {
     render(&service_page(&app, who, &cluster, &service, FormErrors::default()).await?)

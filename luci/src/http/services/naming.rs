@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, State};
 use backend::app::services::{self, CopyValues};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use management::formats::commands;
 use shared::ids::ServiceName;
@@ -15,8 +15,8 @@ use crate::http::forms::Fields;
 use crate::http::pages::{Page, render};
 use crate::http::parts::naming::page;
 use crate::http::parts::services::service_address;
-use crate::http::session::Posted;
-use crate::http::submit::{Next, respond};
+use crate::http::session::PostedForm;
+use crate::http::submit::{NextPage, respond};
 
 fn renaming(known: &WorkingConf, name: &ServiceName, to: &str) -> Result<ShortForm, AppError> {
     known.conf.service(name).ok_or_else(|| AppError::NoSuch { what: "service", name: name.to_string() })?;
@@ -35,7 +35,7 @@ fn renaming(known: &WorkingConf, name: &ServiceName, to: &str) -> Result<ShortFo
 
 pub(crate) async fn rename_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
@@ -48,7 +48,7 @@ pub(crate) async fn rename(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let (name, to) = (ServiceName::parse(&service), fields.text("name"));
     let message = sentence!("{name} renamed to {to}", name = name.bare(), to);
@@ -57,7 +57,7 @@ pub(crate) async fn rename(
         app.change_conf(&who, &cluster, fields.base()?, &message, |_| Ok(vec![edit])).await
     };
     let address = service_address(&cluster, &format!("service:{to}"));
-    let next = result.await.map(|done| Next::version(address, &message, done));
+    let next = result.await.map(|done| NextPage::version(address, &message, done));
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
         page(&app, who, &known, renaming(&known, &name, to)?, errors).await
@@ -89,7 +89,7 @@ fn copying(known: &WorkingConf, name: &ServiceName, sent: &Fields) -> Result<Sho
 
 pub(crate) async fn copy_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
@@ -101,7 +101,7 @@ pub(crate) async fn copy(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let (name, to) = (ServiceName::parse(&service), fields.text("name"));
     let mut values = CopyValues::new();
@@ -112,13 +112,13 @@ pub(crate) async fn copy(
     }
     let message = sentence!("{name} copied to {to}", name = name.bare(), to);
     let result = async {
-        let copied = |current: &backend::app::conf::Current| {
+        let copied = |current: &backend::app::conf::CurrentConf| {
             services::copy(&current.loaded.document, &name, to, &values).map(|edit| vec![edit])
         };
         app.change_conf(&who, &cluster, fields.base()?, &message, copied).await
     };
     let address = service_address(&cluster, &format!("service:{to}"));
-    let next = result.await.map(|done| Next::version(address, &message, done));
+    let next = result.await.map(|done| NextPage::version(address, &message, done));
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
         page(&app, who, &known, copying(&known, &name, &fields)?, errors).await

@@ -1,7 +1,7 @@
 //! Requests for services: from a service's page, from the overview or a list, and for several services at once.
 
 use axum::extract::{Path, State};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use shared::ids::{NodeName, ServiceName};
 use shared::status::Command;
@@ -12,7 +12,7 @@ use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, cluster_shell, follow, render};
 use crate::http::parts::requests::{command_of, request_each};
 use crate::http::parts::services::service_address;
-use crate::http::session::Posted;
+use crate::http::session::PostedForm;
 
 /// The command of a button.
 fn command(fields: &Fields, service: ServiceName) -> Result<Command, AppError> {
@@ -40,8 +40,8 @@ fn effect(fields: &Fields, commands: &[Command]) -> Option<Effect> {
 }
 
 /// Shows the effect, and a form that repeats the request without `preview`.
-async fn confirm(app: &App, who: Who, cluster: &Cluster, asked: Asked<'_>) -> Page {
-    let Asked { effect, commands, fields, action, back } = asked;
+async fn confirm(app: &App, who: Principal, cluster: &Cluster, asked: UnconfirmedRequests<'_>) -> Page {
+    let UnconfirmedRequests { effect, commands, fields, action, back } = asked;
     let repeated = ["ask", "verb", "node", "from"];
     let hidden = repeated.into_iter().flat_map(|name| fields.all(name).into_iter().map(move |value| (name, value)));
     // By name, so that the request is for the services that were shown even if a tag changes meanwhile.
@@ -57,7 +57,7 @@ async fn confirm(app: &App, who: Who, cluster: &Cluster, asked: Asked<'_>) -> Pa
 }
 
 /// Requests that wait for their confirmation.
-struct Asked<'a> {
+struct UnconfirmedRequests<'a> {
     effect: Effect,
     commands: &'a [Command],
     fields: &'a Fields,
@@ -69,33 +69,43 @@ pub(crate) async fn request(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
     let back = origin(&cluster, &fields).unwrap_or_else(|| service_address(&cluster, name.as_str()));
     let action = format!("{}/request", service_address(&cluster, name.as_str()));
     let commands = [command(&fields, name)?];
     if let Some(effect) = effect(&fields, &commands) {
-        return confirm(&app, who, &cluster, Asked { effect, commands: &commands, fields: &fields, action, back })
-            .await;
+        return confirm(
+            &app,
+            who,
+            &cluster,
+            UnconfirmedRequests { effect, commands: &commands, fields: &fields, action, back },
+        )
+        .await;
     }
     let [command] = commands;
     let request = app.request(&who, &cluster, command).await?;
     follow(&app, &who, &back, &request).await
 }
 
-pub(crate) async fn lock(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(crate) async fn lock(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let command = if fields.text("verb") == "unlock" { Command::Unlock } else { Command::Lock };
     if let Some(effect) = effect(&fields, std::slice::from_ref(&command)) {
         let (action, back) = (at(&cluster, "/lock"), at(&cluster, ""));
         let commands = &[command];
-        return confirm(&app, who, &cluster, Asked { effect, commands, fields: &fields, action, back }).await;
+        return confirm(&app, who, &cluster, UnconfirmedRequests { effect, commands, fields: &fields, action, back })
+            .await;
     }
     let request = app.request(&who, &cluster, command).await?;
     follow(&app, &who, &at(&cluster, ""), &request).await
 }
 
-pub(crate) async fn request_services(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(crate) async fn request_services(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     let verb = fields.text("verb").to_owned();
     let names = app.select_services(&cluster, &fields.all("service"), fields.text("tag")).await?;
     let mut commands = Vec::new();
@@ -105,8 +115,13 @@ pub(crate) async fn request_services(State(app): State<App>, cluster: Cluster, P
     if let Some(effect) = effect(&fields, &commands) {
         let action = at(&cluster, "/services-request");
         let back = origin(&cluster, &fields).unwrap_or_else(|| at(&cluster, "/services"));
-        return confirm(&app, who, &cluster, Asked { effect, commands: &commands, fields: &fields, action, back })
-            .await;
+        return confirm(
+            &app,
+            who,
+            &cluster,
+            UnconfirmedRequests { effect, commands: &commands, fields: &fields, action, back },
+        )
+        .await;
     }
     request_each(&app, &who, &cluster, &verb, commands).await
 }

@@ -1,8 +1,8 @@
 //! The tags of one service, and of several at once.
 
 use axum::extract::{Path, State};
-use backend::app::conf::Current;
-use backend::app::{App, AppError, Who, tags};
+use backend::app::conf::CurrentConf;
+use backend::app::{App, AppError, Principal, tags};
 use backend::repo::clusters::Cluster;
 use shared::ids::ServiceName;
 use shared::sentence;
@@ -13,8 +13,8 @@ use crate::http::conf::{WorkingConf, known};
 use crate::http::pages::{Page, at, render};
 use crate::http::parts::naming::page;
 use crate::http::parts::services::service_address;
-use crate::http::session::Posted;
-use crate::http::submit::{Next, respond};
+use crate::http::session::PostedForm;
+use crate::http::submit::{NextPage, respond};
 
 const HELP: &str = "Separate tags with commas. Operators who are limited to a tag can start, stop and move the \
     services that have it.";
@@ -34,7 +34,7 @@ fn of_one(cluster: &Cluster, name: &ServiceName, text: &str) -> ShortForm {
 
 pub(crate) async fn form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     known: WorkingConf,
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
@@ -48,16 +48,16 @@ pub(crate) async fn set(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, fields }: Posted,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = ServiceName::parse(&service);
     let message = sentence!("tags of {name} changed", name = name.bare());
     let result = async {
-        let edits = |current: &Current| tags::set(current, &name, fields.text("tags"));
+        let edits = |current: &CurrentConf| tags::set(current, &name, fields.text("tags"));
         app.change_conf(&who, &cluster, fields.base()?, &message, edits).await
     };
     let next = result.await.map(|done| {
-        Next::version(
+        NextPage::version(
             service_address(&cluster, name.as_str()),
             sentence!("Tags of {name} changed", name = name.bare()),
             done,
@@ -71,7 +71,11 @@ pub(crate) async fn set(
 }
 
 /// The list sends only the selection and gets the form, which then sends the tags, too.
-pub(crate) async fn change_several(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+pub(crate) async fn change_several(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
     let services = app.select_services(&cluster, &fields.all("service"), fields.text("tag")).await?;
     let names = services.iter().map(ServiceName::bare).collect::<Vec<_>>().join(", ");
     let short = ShortForm {
@@ -93,9 +97,9 @@ pub(crate) async fn change_several(State(app): State<App>, cluster: Cluster, Pos
     let message = sentence!("tags of several services changed");
     let result = async {
         let (add, remove) = (tags::parse("add", fields.text("add"))?, shared::conf::tags::read(fields.text("remove")));
-        let edits = |current: &Current| tags::change(current, &services, &add, &remove);
+        let edits = |current: &CurrentConf| tags::change(current, &services, &add, &remove);
         app.change_conf(&who, &cluster, fields.base()?, &message, edits).await
     };
-    let next = result.await.map(|done| Next::version(at(&cluster, "/services"), "Tags changed", done));
+    let next = result.await.map(|done| NextPage::version(at(&cluster, "/services"), "Tags changed", done));
     respond(&app, who, next, |who, errors| page(&app, who, &known, short, errors)).await
 }

@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
-use backend::app::{App, Who};
+use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
@@ -15,9 +15,9 @@ use crate::http::consequences::failed_trials;
 use crate::http::pages::{Page, form_shell, render};
 use crate::http::parts::services::service_address;
 use crate::http::parts::tasks::task_shell;
-use crate::http::session::Posted;
+use crate::http::session::PostedForm;
 
-pub(crate) async fn login(State(app): State<App>, who: Who, Path(task): Path<String>) -> Page {
+pub(crate) async fn login(State(app): State<App>, who: Principal, Path(task): Path<String>) -> Page {
     let login = app.service_login(&who, &task).await?;
     let shell = task_shell(&app, who, &task, "Login for clients".into()).await?;
     let mut address = None;
@@ -31,7 +31,7 @@ pub(crate) async fn login(State(app): State<App>, who: Who, Path(task): Path<Str
 
 pub(crate) async fn rehearse_form(
     State(app): State<App>,
-    who: Who,
+    who: Principal,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
@@ -71,7 +71,7 @@ pub(crate) async fn rehearse(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    Posted { who, .. }: Posted,
+    PostedForm { who, .. }: PostedForm,
 ) -> Page {
     let task = app.rehearse(&who, &cluster, &ServiceName::parse(&service)).await?;
     Ok(Redirect::to(&format!("/tasks/{task}")).into_response())

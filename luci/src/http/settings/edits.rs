@@ -1,7 +1,7 @@
 //! Converts a submitted settings form to edits of cluster.conf.
 
 use backend::app::AppError;
-use backend::app::conf::Current;
+use backend::app::conf::CurrentConf;
 use shared::conf::duration::parse_duration_ms;
 use shared::conf::edit::{AttributeChanges, Edit, HeuristicSpec, TargetSpec};
 use shared::ids::NodeName;
@@ -59,7 +59,7 @@ fn node_rows(fields: &Fields) -> Vec<(NodeName, String)> {
 }
 
 /// Changed node votes; the default of one vote is not written.
-fn vote_edits(fields: &Fields, current: &Current) -> Vec<Edit> {
+fn vote_edits(fields: &Fields, current: &CurrentConf) -> Vec<Edit> {
     let stored = |name: &NodeName| current.loaded.conf.as_ref().and_then(|conf| conf.node(name)).map(|node| node.votes);
     let rows = node_rows(fields).into_iter();
     let differing = rows.filter(|(name, value)| {
@@ -140,7 +140,7 @@ fn logging_edits(fields: &Fields) -> Result<Vec<Edit>, AppError> {
 }
 
 /// The edits from a form, and the text for the version's message.
-pub(super) fn edits(fields: &Fields, current: &Current) -> Result<Vec<Edit>, AppError> {
+pub(super) fn edits(fields: &Fields, current: &CurrentConf) -> Result<Vec<Edit>, AppError> {
     let edits = match fields.text("section") {
         "cman" => vec![Edit::SetCman { attributes: changes(fields, "", CMAN)? }],
         "votes" => vote_edits(fields, current),
@@ -164,7 +164,7 @@ pub(super) fn edits(fields: &Fields, current: &Current) -> Result<Vec<Edit>, App
 }
 
 /// Whether an edit would only create an empty element: submitting an unchanged form must not change the file.
-fn says_nothing(edit: &Edit, current: &Current) -> bool {
+fn says_nothing(edit: &Edit, current: &CurrentConf) -> bool {
     let (element, attributes) = match edit {
         Edit::SetCman { attributes } => ("cman", attributes),
         Edit::SetTotem { attributes } => ("totem", attributes),

@@ -11,9 +11,9 @@ use super::conf::{WorkingConf, frame, known};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, render, snapshot};
-use super::session::Posted;
-use super::submit::{Next, respond};
-use backend::app::{App, AppError, FieldError, Who, errors_of};
+use super::session::PostedForm;
+use super::submit::{NextPage, respond};
+use backend::app::{App, AppError, FieldError, Principal, errors_of};
 use backend::repo::clusters::Cluster;
 use edits::{edits, message};
 use sections::{addresses, connectivity, links, logging, qdevice, votes};
@@ -24,7 +24,7 @@ use views::settings::{CMAN, FENCE_DAEMON, PAGES, QuorumCard, RM, SectionForm, Se
 
 /// A page of settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Room {
+enum SettingsTab {
     Quorum,
     Network,
     Connectivity,
@@ -33,7 +33,7 @@ enum Room {
     Rgmanager,
 }
 
-impl Room {
+impl SettingsTab {
     /// Path segment and name.
     fn words(self) -> (&'static str, &'static str) {
         PAGES[self as usize]
@@ -74,9 +74,9 @@ impl Room {
 
 async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     cluster: &Cluster,
-    room: Room,
+    room: SettingsTab,
     sent: Option<(&Fields, FormErrors)>,
 ) -> Result<SettingsPage, PageError> {
     let known = known(app, &who, &cluster.name).await?;
@@ -100,8 +100,8 @@ async fn page(
         head,
         room: address,
         title,
-        quorum: (room == Room::Quorum).then(|| QuorumCard::new(&known.conf)),
-        detection: (room == Room::Network).then(|| detection(&known.conf, &snapshot(app, &known.cluster))),
+        quorum: (room == SettingsTab::Quorum).then(|| QuorumCard::new(&known.conf)),
+        detection: (room == SettingsTab::Network).then(|| detection(&known.conf, &snapshot(app, &known.cluster))),
         sections,
         open,
         base: known.base(),
@@ -149,11 +149,11 @@ fn at_fields(error: AppError, section: &str) -> AppError {
     AppError::Invalid { fields: fields.collect() }
 }
 
-async fn show(app: App, who: Who, cluster: &Cluster, room: Room) -> Page {
+async fn show(app: App, who: Principal, cluster: &Cluster, room: SettingsTab) -> Page {
     render(&page(&app, who, cluster, room, None).await?)
 }
 
-async fn set(app: App, cluster: &Cluster, room: Room, Posted { who, fields }: Posted) -> Page {
+async fn set(app: App, cluster: &Cluster, room: SettingsTab, PostedForm { who, fields }: PostedForm) -> Page {
     let section = fields.text("section").to_owned();
     let result = match fields.base() {
         Ok(base) => {
@@ -162,54 +162,55 @@ async fn set(app: App, cluster: &Cluster, room: Room, Posted { who, fields }: Po
         Err(error) => Err(error),
     };
     let to = at(cluster, &format!("/configure/{}", room.words().0));
-    let next = result.map(|done| Next::version(to, "Settings saved", done)).map_err(|error| at_fields(error, &section));
+    let next =
+        result.map(|done| NextPage::version(to, "Settings saved", done)).map_err(|error| at_fields(error, &section));
     respond(&app, who, next, |who, errors| page(&app, who, cluster, room, Some((&fields, errors)))).await
 }
 
-pub(super) async fn quorum(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
-    show(app, who, &cluster, Room::Quorum).await
+pub(super) async fn quorum(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    show(app, who, &cluster, SettingsTab::Quorum).await
 }
 
-pub(super) async fn set_quorum(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
-    set(app, &cluster, Room::Quorum, posted).await
+pub(super) async fn set_quorum(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
+    set(app, &cluster, SettingsTab::Quorum, posted).await
 }
 
-pub(super) async fn network(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
-    show(app, who, &cluster, Room::Network).await
+pub(super) async fn network(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    show(app, who, &cluster, SettingsTab::Network).await
 }
 
-pub(super) async fn set_network(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
-    set(app, &cluster, Room::Network, posted).await
+pub(super) async fn set_network(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
+    set(app, &cluster, SettingsTab::Network, posted).await
 }
 
-pub(super) async fn connectivity_settings(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
-    show(app, who, &cluster, Room::Connectivity).await
+pub(super) async fn connectivity_settings(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    show(app, who, &cluster, SettingsTab::Connectivity).await
 }
 
-pub(super) async fn set_connectivity(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
-    set(app, &cluster, Room::Connectivity, posted).await
+pub(super) async fn set_connectivity(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
+    set(app, &cluster, SettingsTab::Connectivity, posted).await
 }
 
-pub(super) async fn log_settings(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
-    show(app, who, &cluster, Room::Logging).await
+pub(super) async fn log_settings(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    show(app, who, &cluster, SettingsTab::Logging).await
 }
 
-pub(super) async fn set_logging(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
-    set(app, &cluster, Room::Logging, posted).await
+pub(super) async fn set_logging(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
+    set(app, &cluster, SettingsTab::Logging, posted).await
 }
 
-pub(super) async fn fence_daemon(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
-    show(app, who, &cluster, Room::FenceDaemon).await
+pub(super) async fn fence_daemon(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    show(app, who, &cluster, SettingsTab::FenceDaemon).await
 }
 
-pub(super) async fn set_fence_daemon(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
-    set(app, &cluster, Room::FenceDaemon, posted).await
+pub(super) async fn set_fence_daemon(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
+    set(app, &cluster, SettingsTab::FenceDaemon, posted).await
 }
 
-pub(super) async fn rgmanager(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
-    show(app, who, &cluster, Room::Rgmanager).await
+pub(super) async fn rgmanager(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    show(app, who, &cluster, SettingsTab::Rgmanager).await
 }
 
-pub(super) async fn set_rgmanager(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
-    set(app, &cluster, Room::Rgmanager, posted).await
+pub(super) async fn set_rgmanager(State(app): State<App>, cluster: Cluster, posted: PostedForm) -> Page {
+    set(app, &cluster, SettingsTab::Rgmanager, posted).await
 }

@@ -4,15 +4,15 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use luci::connections::{Guarded, Limits, Place, Places};
+use luci::connections::{ConnectionLimiter, ConnectionSlot, Limits, TimeoutStream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
 const IDLE: Duration = Duration::from_millis(30);
 
-fn places() -> Places {
+fn places() -> ConnectionLimiter {
     let proxies = "10.0.0.9".parse().expect("an address");
-    Places::new(Limits { from_one_address: 2, in_all: 3, idle: IDLE }, proxies)
+    ConnectionLimiter::new(Limits { from_one_address: 2, in_all: 3, idle: IDLE }, proxies)
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn unauthenticated_connections_are_limited_per_address() {
 #[test]
 fn trusted_proxy_is_exempt_from_per_address_limit() {
     let places = places();
-    let taken: Vec<Option<Place>> = (0..4).map(|_| places.take(IpAddr::from([10, 0, 0, 9]))).collect();
+    let taken: Vec<Option<ConnectionSlot>> = (0..4).map(|_| places.take(IpAddr::from([10, 0, 0, 9]))).collect();
     assert_eq!(taken.iter().flatten().count(), 3, "the limit in all applies to everybody");
 }
 
@@ -43,7 +43,7 @@ async fn idle_timeout_applies_only_to_unauthenticated_connections() {
     for known in [false, true] {
         let (ours, mut theirs) = tokio::io::duplex(64);
         let place = places.take(IpAddr::from([10, 0, 0, 1])).expect("a place");
-        let mut guarded = Guarded::new(ours, place.clone(), IDLE);
+        let mut guarded = TimeoutStream::new(ours, place.clone(), IDLE);
         if known {
             place.free();
         }
@@ -64,7 +64,7 @@ async fn idle_timeout_applies_only_to_unauthenticated_connections() {
 #[tokio::test]
 async fn a_client_that_stops_reading_loses_its_connection() {
     let (ours, _theirs) = tokio::io::duplex(16);
-    let mut guarded = Guarded::new(ours, places().take(IpAddr::from([10, 0, 0, 1])).expect("a place"), IDLE);
+    let mut guarded = TimeoutStream::new(ours, places().take(IpAddr::from([10, 0, 0, 1])).expect("a place"), IDLE);
     let error = guarded.write_all(&[0; 64]).await.expect_err("nobody reads");
     assert_eq!(error.kind(), io::ErrorKind::TimedOut);
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use backend::app::checks::Checks;
-use backend::watcher::Link;
 use backend::watcher::Snapshot;
-use luci::metrics::{Observed, render};
+use backend::watcher::StreamState;
+use luci::metrics::{MetricsInput, render};
 
 const CONF: &str = r#"<cluster name="alpha" config_version="1"><clusternodes><clusternode name="node1" nodeid="1"/>
     </clusternodes><rm><service name="web&quot;"/></rm></cluster>"#;
@@ -14,10 +14,10 @@ const CONF: &str = r#"<cluster name="alpha" config_version="1"><clusternodes><cl
 #[test]
 fn metrics_are_present_while_status_is_unknown() {
     let conf = shared::conf::load(CONF).conf.expect("a configuration");
-    let link = Link::Lost { since: 0, why: String::new() };
+    let link = StreamState::Lost { since: 0, why: String::new() };
     let snapshot =
         Snapshot { status: None, status_at: None, link, nodes: Arc::default(), records: Arc::default(), revision: 0 };
-    let cluster = Observed {
+    let cluster = MetricsInput {
         name: "alpha",
         snapshot: &snapshot,
         conf: Some(&conf),

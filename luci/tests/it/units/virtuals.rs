@@ -1,10 +1,10 @@
 //! Tests of `luci::http::resources::virtuals`.
 
-use luci::http::resources::virtuals::{Entered, changed};
+use luci::http::resources::virtuals::{BalancerFields, changed};
 use shared::conf::ldirectord::parse;
 
 fn entered(config: &str, fields: &[(&str, &str)]) -> Result<String, String> {
-    let fields: Entered = fields.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+    let fields: BalancerFields = fields.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let config = changed(config, &fields).map_err(|error| error.text().to_string())?;
     assert_eq!(parse(&config).faults, []);
     Ok(config)

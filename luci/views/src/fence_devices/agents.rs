@@ -1,8 +1,8 @@
 //! Labels and widgets of fence device attributes, and the common fence agents.
 
-use crate::fields::{Known, Widget};
+use crate::fields::{FieldDefinition, Widget};
 
-pub(super) const FENCE_FIELDS: &[Known] = &[
+pub(super) const FENCE_FIELDS: &[FieldDefinition] = &[
     ("ipaddr", "IP address or hostname", "Address of the fence device.", "10.0.0.201", Widget::Text),
     ("ip", "IP address or hostname", "Address of the fence device.", "10.0.0.201", Widget::Text),
     ("ipport", "IP port", "", "", Widget::Number),

@@ -6,7 +6,7 @@ use shared::conf::edit::Attributes;
 
 use super::agents::{FENCE_FIELDS, PLUG, fence_agent};
 use crate::fields::{AttributeForm, Field, extras, field};
-use crate::schema_form::{Drawing, Place, language_of_agents};
+use crate::schema_form::{FormSection, SchemaFormInput, language_of_agents};
 
 /// Parameters that nearly every device needs, in the order of the form. All others are collapsed.
 const FIRST: &[&str] = &[
@@ -30,9 +30,9 @@ pub fn device(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes
     let Some(schema) = schema else { return AttributeForm::device(agent, attributes) };
     let rank = |name: &str| FIRST.iter().position(|first| *first == name);
     let mut form = drawn(schema, attributes, &["name", "agent"], |parameter| match parameter.given {
-        ParameterScope::Once if rank(&parameter.name).is_some() => Place::Common,
-        ParameterScope::Once => Place::Advanced,
-        ParameterScope::PerNode | ParameterScope::PerRun => Place::Absent,
+        ParameterScope::Once if rank(&parameter.name).is_some() => FormSection::Common,
+        ParameterScope::Once => FormSection::Advanced,
+        ParameterScope::PerNode | ParameterScope::PerRun => FormSection::Absent,
     });
     form.fields.sort_by_key(|field| rank(&field.name).unwrap_or(FIRST.len()));
     form
@@ -42,10 +42,10 @@ pub fn device(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes
 pub fn instance(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes) -> AttributeForm {
     let Some(schema) = schema else { return AttributeForm::instance(agent, attributes) };
     drawn(schema, attributes, &[], |parameter| match parameter.given {
-        ParameterScope::PerNode => Place::Common,
+        ParameterScope::PerNode => FormSection::Common,
         // In a two-node cluster, a delay on one device prevents both nodes from fencing each other.
-        ParameterScope::Once if parameter.name == "delay" => Place::Common,
-        ParameterScope::Once | ParameterScope::PerRun => Place::Absent,
+        ParameterScope::Once if parameter.name == "delay" => FormSection::Common,
+        ParameterScope::Once | ParameterScope::PerRun => FormSection::Absent,
     })
 }
 
@@ -53,9 +53,10 @@ fn drawn(
     schema: &AgentSchema,
     attributes: &Attributes,
     elsewhere: &[&str],
-    place: impl Fn(&Parameter) -> Place,
+    place: impl Fn(&Parameter) -> FormSection,
 ) -> AttributeForm {
-    let mut form = Drawing { schema, attributes, elsewhere, language: language_of_agents(), kind: None }.form(place);
+    let mut form =
+        SchemaFormInput { schema, attributes, elsewhere, language: language_of_agents(), kind: None }.form(place);
     for field in form.fields.iter_mut().chain(&mut form.advanced).chain(&mut form.older) {
         give_label(schema, field);
     }

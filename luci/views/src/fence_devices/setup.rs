@@ -12,7 +12,7 @@ use crate::Shell;
 use crate::fields::{Field, field};
 use crate::form_errors::FormErrors;
 use crate::head::HeadPanel;
-use crate::schema_form::{Drawing, language_of_agents};
+use crate::schema_form::{SchemaFormInput, language_of_agents};
 
 /// The field of the errors despite which the form can be saved.
 pub const TEST: &str = "test";
@@ -57,7 +57,7 @@ pub fn hypervisor_fields(platform: NodePlatform) -> [Vec<Field>; 2] {
 /// The same for any agent, from its metadata. Each node has its own fields for the address and the plug.
 pub fn agent_fields(schema: &AgentSchema) -> [Vec<Field>; 2] {
     let attributes = &Attributes::new();
-    let drawing = Drawing { schema, attributes, elsewhere: &[], language: language_of_agents(), kind: None };
+    let drawing = SchemaFormInput { schema, attributes, elsewhere: &[], language: language_of_agents(), kind: None };
     let shared = schema.parameters.iter().filter(|it| {
         it.given == ParameterScope::Once && !it.deprecated && !matches!(it.name.as_str(), "ip" | "ipaddr")
     });

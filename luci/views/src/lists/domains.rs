@@ -9,16 +9,16 @@ use shared::ids::{DomainName, NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::row::{Cell, Item, Room, Row};
+use super::row::{Breakpoint, Cell, Item, Row};
 use super::sources::{Sources, UNUSED};
-use super::{List, Subject, services};
+use super::{List, ListDescription, services};
 use crate::Shell;
 use crate::badge::{self, Badge, Kind};
 use crate::head::HeadPanel;
 use crate::preferred::{Move, moves};
 use crate::resources::state::NOT_APPLIED;
 
-const SUBJECT: Subject = Subject {
+const SUBJECT: ListDescription = ListDescription {
     tab: "failover-domains",
     icon: "domain",
     none: "No failover domains yet.",
@@ -27,7 +27,7 @@ const SUBJECT: Subject = Subject {
     first_step: ("add-failover-domain", "Add failover domain"),
 };
 
-const SERVICES: Subject = Subject {
+const SERVICES: ListDescription = ListDescription {
     tab: "services",
     icon: "box",
     none: "No service uses this domain.",
@@ -78,9 +78,9 @@ fn row(sources: &Sources<'_>, domain: &Domain, users: &[&ServiceName], moves: &[
     let mut row = Row {
         note,
         cells: vec![
-            Cell::new("Nodes", Room::Phone, nodes),
-            Cell::new("Rules", Room::Laptop, rules),
-            Cell::new("Used by", Room::Phone, sources.service_items(users.iter().copied())),
+            Cell::new("Nodes", Breakpoint::Phone, nodes),
+            Cell::new("Rules", Breakpoint::Laptop, rules),
+            Cell::new("Used by", Breakpoint::Phone, sources.service_items(users.iter().copied())),
         ],
         ..Row::new(format!("domain-{name}"), name, sources.path(SUBJECT.tab, name), state)
     };
@@ -128,12 +128,12 @@ pub struct OrderPanel {
     note: Text,
     /// What its settings mean.
     rules: Vec<&'static str>,
-    places: Vec<Place>,
+    places: Vec<DomainNodeLine>,
 }
 
 /// A node of the domain, or another node that runs one of its services.
 #[derive(Debug)]
-struct Place {
+struct DomainNodeLine {
     node: Item,
     state: Badge,
     is_outside: bool,
@@ -157,7 +157,7 @@ impl OrderPanel {
             let more = services.len().saturating_sub(SERVICES_SHOWN);
             services.truncate(SERVICES_SHOWN);
             let item = Item { priority, state: None, ..sources.node(node) };
-            Place { node: item, state: sources.node_state(node), is_outside: is_outside(node), services, more }
+            DomainNodeLine { node: item, state: sources.node_state(node), is_outside: is_outside(node), services, more }
         });
         let (state, note) = state(sources, domain, &users);
         Some(Self {

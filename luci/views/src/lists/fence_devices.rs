@@ -1,15 +1,15 @@
 //! The list of fence devices.
 
 use askama::Template;
-use backend::app::fence_tests::{MethodStanding, Standing};
+use backend::app::fence_tests::{MethodStanding, MethodTestStatus};
 use backend::language::{self, filters};
 use backend::repo::users::Role;
 use shared::conf::model::{Conf, FenceDevice, Node};
 use shared::ids::NodeName;
 
-use super::row::{Cell, Item, Link, Room, Row};
+use super::row::{Breakpoint, Cell, Item, Link, Row};
 use super::sources::{Sources, UNUSED};
-use super::{List, Subject};
+use super::{List, ListDescription};
 use crate::Shell;
 use crate::badge::{Badge, Kind};
 use crate::fence_devices::agents::agent_title;
@@ -18,7 +18,7 @@ use crate::head::HeadPanel;
 use crate::resources::state::NOT_APPLIED;
 use crate::side::failing_devices;
 
-const SUBJECT: Subject = Subject {
+const SUBJECT: ListDescription = ListDescription {
     tab: "fence-devices",
     icon: "power",
     none: "No fence devices yet.",
@@ -67,7 +67,7 @@ fn row(sources: &Sources<'_>, device: &FenceDevice, standings: &[MethodStanding]
         Some(_) => Badge { kind: Kind::Bad, word: "failed" },
         None if !sources.is_applied(|conf| conf.fence_devices.iter().any(|it| it.name == name)) => NOT_APPLIED,
         None if users.is_empty() => UNUSED,
-        None => standing_badge(weakest.map_or(Standing::Untried, |method| method.standing)),
+        None => standing_badge(weakest.map_or(MethodTestStatus::Untried, |method| method.standing)),
     };
     let address = device.attributes.iter().find(|(key, _)| matches!(key.as_str(), "ipaddr" | "ip"));
     let cause = problem.map(|problem| problem.agent.as_ref().map_or(&problem.summary, |agent| &agent.meaning));
@@ -75,9 +75,9 @@ fn row(sources: &Sources<'_>, device: &FenceDevice, standings: &[MethodStanding]
         kind: language::plain_told(&agent_title(&device.agent)),
         note: cause.cloned().unwrap_or_default(),
         cells: vec![
-            Cell::new("Used by", Room::Phone, users.iter().map(|node| sources.node(node))),
-            Cell::new("Hostname", Room::Laptop, address.map(|(_, address)| Item::text(address))),
-            Cell::text("Agent", Room::Laptop, &device.agent),
+            Cell::new("Used by", Breakpoint::Phone, users.iter().map(|node| sources.node(node))),
+            Cell::new("Hostname", Breakpoint::Laptop, address.map(|(_, address)| Item::text(address))),
+            Cell::text("Agent", Breakpoint::Laptop, &device.agent),
         ],
         ..Row::new(format!("fence-device-{name}"), name, sources.path(SUBJECT.tab, name), state)
     };

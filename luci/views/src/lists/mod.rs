@@ -18,7 +18,7 @@ use sources::Sources;
 
 /// What differs between the lists, apart from their rows.
 #[derive(Debug)]
-struct Subject {
+struct ListDescription {
     /// The last segment of the page's path.
     tab: &'static str,
     icon: &'static str,
@@ -33,7 +33,7 @@ struct Subject {
 #[derive(Debug, Template)]
 #[template(path = "lists/list.html")]
 pub struct List {
-    subject: &'static Subject,
+    subject: &'static ListDescription,
     root: String,
     administrator: bool,
     /// More text for the empty list.
@@ -54,7 +54,7 @@ pub struct ListCard<'a> {
 }
 
 impl List {
-    fn new(subject: &'static Subject, sources: &Sources<'_>, rows: impl Iterator<Item = Row>) -> Self {
+    fn new(subject: &'static ListDescription, sources: &Sources<'_>, rows: impl Iterator<Item = Row>) -> Self {
         let mut rows: Vec<Row> = rows.collect();
         rows.sort_by_key(|row| !row.is_problem());
         Self {

@@ -8,9 +8,9 @@ use backend::url::part;
 use management::judgement::health::Problem;
 use shared::ids::{NodeName, ServiceName};
 
-use super::row::{Button, Buttons, Cell, Link, Room, Row};
+use super::row::{Breakpoint, Button, Buttons, Cell, Link, Row};
 use super::sources::Sources;
-use super::{List, Subject};
+use super::{List, ListDescription};
 use crate::Shell;
 use crate::connectivity::ConnectivityPanel;
 use crate::head::HeadPanel;
@@ -18,7 +18,7 @@ use crate::nodes::{NodeLine, line};
 use crate::side::is_failure_of_nodes;
 use crate::usage::UsagePanel;
 
-const SUBJECT: Subject = Subject {
+const SUBJECT: ListDescription = ListDescription {
     tab: "nodes",
     icon: "node",
     none: "No nodes yet.",
@@ -51,7 +51,7 @@ fn row(sources: &Sources<'_>, name: &NodeName, stored: Option<&Node>) -> Row {
     let services = Vec::from_iter(line.services.iter().map(|service| ServiceName::parse(service)));
     let domains = sources.conf.iter().flat_map(|conf| &conf.domains);
     let domains = domains.filter(|domain| domain.nodes.iter().any(|(node, _)| node == name));
-    let mut ricci = Cell::new("Ricci", Room::Laptop, None);
+    let mut ricci = Cell::new("Ricci", Breakpoint::Laptop, None);
     (ricci.badge, ricci.note) = (Some(line.ricci), line.ricci_note.clone());
     let mut row = Row {
         kind: if stored.is_some() { line.address.clone() } else { language::plain(&line.address) },
@@ -59,12 +59,12 @@ fn row(sources: &Sources<'_>, name: &NodeName, stored: Option<&Node>) -> Row {
         note: problem.filter(|_| !line.fencing).map_or(&line.note, |problem| &problem.summary).clone(),
         is_affected: problem.is_some(),
         cells: vec![
-            Cell::new("Services", Room::Phone, sources.service_items(&services)),
-            Cell::new("Failover domains", Room::Laptop, domains.map(|domain| sources.domain(&domain.name))),
+            Cell::new("Services", Breakpoint::Phone, sources.service_items(&services)),
+            Cell::new("Failover domains", Breakpoint::Laptop, domains.map(|domain| sources.domain(&domain.name))),
             ricci,
-            Cell::text("Node ID", Room::Desktop, &line.id),
-            Cell::text("Votes", Room::Desktop, &line.votes),
-            Cell::text("Version", Room::Desktop, &line.conf_version),
+            Cell::text("Node ID", Breakpoint::Desktop, &line.id),
+            Cell::text("Votes", Breakpoint::Desktop, &line.votes),
+            Cell::text("Version", Breakpoint::Desktop, &line.conf_version),
         ],
         ..Row::new(format!("node-{name}"), &line.name, sources.path("nodes", &line.name), sources.node_state(name))
     };

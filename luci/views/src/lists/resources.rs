@@ -11,16 +11,16 @@ use shared::conf::model::GlobalResource;
 use shared::ids::ServiceName;
 use shared::status::ResourceState;
 
-use super::row::{Cell, Item, Room, Row};
+use super::row::{Breakpoint, Cell, Item, Row};
 use super::sources::{DOWN, Sources, UNUSED};
-use super::{List, Subject};
+use super::{List, ListDescription};
 use crate::Shell;
 use crate::badge::{self, Badge, Kind};
 use crate::head::HeadPanel;
 use crate::resources::kinds::kind_title;
 use crate::resources::state::{NOT_APPLIED, States};
 
-const SUBJECT: Subject = Subject {
+const SUBJECT: ListDescription = ListDescription {
     tab: "resources",
     icon: "layers",
     none: "No shared resources yet.",
@@ -79,9 +79,13 @@ fn row(sources: &Sources<'_>, resource: &GlobalResource, users: &BTreeSet<Servic
         is_affected,
         kind: language::plain_told(&kind_title(kind)),
         cells: vec![
-            Cell::new("Used by", Room::Phone, sources.service_items(users)),
-            Cell::new("Runs on", Room::Phone, nodes.into_iter().map(|node| sources.node(node))),
-            Cell::new("Settings", Room::Laptop, settings.map(|(key, value)| Item::text(format!("{key}={value}")))),
+            Cell::new("Used by", Breakpoint::Phone, sources.service_items(users)),
+            Cell::new("Runs on", Breakpoint::Phone, nodes.into_iter().map(|node| sources.node(node))),
+            Cell::new(
+                "Settings",
+                Breakpoint::Laptop,
+                settings.map(|(key, value)| Item::text(format!("{key}={value}"))),
+            ),
         ],
         ..Row::new(format!("resource-{kind}-{name}"), name, path, state)
     };

@@ -81,7 +81,7 @@ impl Row {
 
 /// The narrowest window that shows a column.
 #[derive(Debug, Clone, Copy, Hash)]
-pub(super) enum Room {
+pub(super) enum Breakpoint {
     Phone,
     Laptop,
     Desktop,
@@ -90,7 +90,7 @@ pub(super) enum Room {
 #[derive(Debug, Hash)]
 pub(super) struct Cell {
     pub(super) title: &'static str,
-    room: Room,
+    room: Breakpoint,
     items: Vec<Item>,
     /// Replaces the items.
     pub(super) badge: Option<Badge>,
@@ -98,21 +98,21 @@ pub(super) struct Cell {
 }
 
 impl Cell {
-    pub(super) fn new(title: &'static str, room: Room, items: impl IntoIterator<Item = Item>) -> Self {
+    pub(super) fn new(title: &'static str, room: Breakpoint, items: impl IntoIterator<Item = Item>) -> Self {
         let mut items: Vec<Item> = items.into_iter().collect();
         items.retain(|item| !item.text.is_empty());
         Self { title, room, items, badge: None, note: Text::default() }
     }
 
-    pub(super) fn text(title: &'static str, room: Room, text: impl Into<String>) -> Self {
+    pub(super) fn text(title: &'static str, room: Breakpoint, text: impl Into<String>) -> Self {
         Self::new(title, room, [Item::text(text)])
     }
 
     pub(super) fn class(&self) -> &'static str {
         match self.room {
-            Room::Phone => "vital",
-            Room::Laptop => "usual",
-            Room::Desktop => "extra",
+            Breakpoint::Phone => "vital",
+            Breakpoint::Laptop => "usual",
+            Breakpoint::Desktop => "extra",
         }
     }
 

@@ -15,18 +15,18 @@ use shared::status::{ResourceState, ServiceStatus};
 use shared::text::ServiceState;
 use shared::tree::start_order;
 
-use super::row::{Button, Buttons, Cell, Item, Room, Row};
+use super::row::{Breakpoint, Button, Buttons, Cell, Item, Row};
 use super::sources::Sources;
-use super::{List, Subject};
+use super::{List, ListDescription};
 use crate::Shell;
 use crate::badge::{self, Kind};
 use crate::head::HeadPanel;
-use crate::named::{Named, bare};
+use crate::named::{NameOrLabel, bare};
 use crate::offers::Offers;
 use crate::service_type::{addresses, service_type};
 use crate::services::{flags, owner_text};
 
-const SUBJECT: Subject = Subject {
+const SUBJECT: ListDescription = ListDescription {
     tab: "services",
     icon: "box",
     none: "No service groups yet.",
@@ -137,19 +137,23 @@ fn cells(sources: &Sources<'_>, name: &ServiceName) -> Vec<Cell> {
     let own = configured(sources, name);
     let mut owners = Vec::from_iter(sources.owners(name).into_iter().map(|node| sources.node(node)));
     if owners.is_empty()
-        && let Some(Named::Name(last)) = sources.services.get(name).copied().map(owner_text)
+        && let Some(NameOrLabel::Name(last)) = sources.services.get(name).copied().map(owner_text)
     {
         owners.push(Item::text(last));
     }
     let dependents = sources.conf.iter().flat_map(|conf| conf.dependents(name));
     let word = |word: &str| Item::text(language::plain(word));
     vec![
-        Cell::new("Owner", Room::Phone, owners),
-        Cell::new("Address", Room::Phone, own.into_iter().flat_map(addresses).map(Item::text)),
-        Cell::new("Failover domain", Room::Laptop, own.and_then(|it| it.domain.as_ref()).map(|it| sources.domain(it))),
-        Cell::new("Used by", Room::Laptop, sources.service_items(dependents)),
-        Cell::new("Autostart", Room::Desktop, own.map(|it| word(if it.autostart { "yes" } else { "no" }))),
-        Cell::new("Recovery", Room::Desktop, own.map(|it| word(it.recovery.name()))),
+        Cell::new("Owner", Breakpoint::Phone, owners),
+        Cell::new("Address", Breakpoint::Phone, own.into_iter().flat_map(addresses).map(Item::text)),
+        Cell::new(
+            "Failover domain",
+            Breakpoint::Laptop,
+            own.and_then(|it| it.domain.as_ref()).map(|it| sources.domain(it)),
+        ),
+        Cell::new("Used by", Breakpoint::Laptop, sources.service_items(dependents)),
+        Cell::new("Autostart", Breakpoint::Desktop, own.map(|it| word(if it.autostart { "yes" } else { "no" }))),
+        Cell::new("Recovery", Breakpoint::Desktop, own.map(|it| word(it.recovery.name()))),
     ]
 }
 

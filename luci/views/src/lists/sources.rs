@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use backend::app::Who;
+use backend::app::Principal;
 use backend::repo::users::Role;
 use backend::url::part;
 use backend::watcher::Snapshot;
@@ -25,7 +25,7 @@ pub(super) const DOWN: Badge = Badge { kind: Kind::Bad, word: "down" };
 pub struct Sources<'a> {
     /// Path of the cluster's pages.
     pub(super) root: String,
-    pub(super) who: &'a Who,
+    pub(super) who: &'a Principal,
     pub(super) snapshot: &'a Snapshot,
     pub(super) applied: Option<Arc<Conf>>,
     /// With the user's draft.
@@ -38,7 +38,7 @@ pub struct Sources<'a> {
 impl<'a> Sources<'a> {
     pub fn new(
         cluster: &str,
-        who: &'a Who,
+        who: &'a Principal,
         snapshot: &'a Snapshot,
         applied: Option<Arc<Conf>>,
         draft: Option<Conf>,

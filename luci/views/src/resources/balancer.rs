@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use askama::Template;
-use backend::app::balancers::{NodeTest, Running};
+use backend::app::balancers::{BalancerReport, NodeTest};
 use backend::language::filters;
 use management::setup::balancer::{
     BalancerState, LiveServer, NetworkFacts, RealServerState, Requirement, RequirementState, TestedServer, checklist,
@@ -19,7 +19,7 @@ use crate::fields::Field;
 #[derive(Debug, Template)]
 #[template(path = "resources/balancer.html")]
 pub struct BalancerPart {
-    pub running: Running,
+    pub running: BalancerReport,
     pub on_fallback: Vec<String>,
 }
 
@@ -34,13 +34,13 @@ pub struct ServerPart {
 
 /// All parts of a load balancer.
 #[derive(Debug)]
-pub struct BalancerNow {
+pub struct BalancerView {
     pub summary: BalancerPart,
     live: BalancerState,
 }
 
-impl BalancerNow {
-    pub fn new(running: Running, config: &str) -> Self {
+impl BalancerView {
+    pub fn new(running: BalancerReport, config: &str) -> Self {
         let live = running.live(config).unwrap_or_default();
         Self { summary: BalancerPart { running, on_fallback: live.on_fallback.clone() }, live }
     }
@@ -66,7 +66,7 @@ impl BalancerNow {
 pub struct BalancerCard {
     /// The name of the resource.
     pub name: String,
-    pub now: BalancerNow,
+    pub now: BalancerView,
     pub services: Vec<VirtualService>,
 }
 

@@ -36,7 +36,7 @@ const SUBJECTS: [(&str, &str); 8] = [
 ];
 
 #[derive(Debug)]
-pub struct Subject {
+pub struct CatalogueSection {
     pub title: &'static str,
     pub kinds: Vec<KindChoice>,
     pub agents: Vec<AgentChoice>,
@@ -48,7 +48,7 @@ pub struct Catalogue {
     /// The search text.
     pub query: String,
     /// Those that have a match.
-    pub subjects: Vec<Subject>,
+    pub subjects: Vec<CatalogueSection>,
     /// Shared resources that match: `kind:name` and label.
     pub shared: Vec<(String, String)>,
     /// The nodes have reported their agents.
@@ -71,7 +71,7 @@ impl Catalogue {
     /// Without a search, the usual types are left out: the page offers them above.
     pub fn new(query: &str, agents: Vec<AgentChoice>, mut shared: Vec<(String, String)>) -> Self {
         let (query, has_agents) = (query.trim(), !agents.is_empty());
-        let mut subjects = SUBJECTS.map(|(title, _)| Subject { title, kinds: Vec::new(), agents: Vec::new() });
+        let mut subjects = SUBJECTS.map(|(title, _)| CatalogueSection { title, kinds: Vec::new(), agents: Vec::new() });
         let is_named = SUBJECTS.map(|(title, _)| plain_told(title).eq_ignore_ascii_case(query));
         for kind in kind_choices() {
             let (at, is_usual) = (subject_of(kind.kind), USUAL.iter().any(|(usual, _)| *usual == kind.kind));

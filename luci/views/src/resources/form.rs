@@ -9,8 +9,8 @@ use shared::conf::edit::Attributes;
 use shared::sentence;
 
 use super::fields::{ISOLATION, has_label, resource_field};
-use crate::fields::{AttributeForm, Field, Known, Widget, extras, field};
-use crate::schema_form::{Drawing, Place, language_of_agents};
+use crate::fields::{AttributeForm, Field, FieldDefinition, Widget, extras, field};
+use crate::schema_form::{FormSection, SchemaFormInput, language_of_agents};
 
 /// Attributes that are not passed to the agent: rgmanager or the engine uses them, or child resources inherit them.
 const OURS: &[&str] = &["monitor_link", "self_fence", "fsid", "path", "device", "name"];
@@ -20,7 +20,7 @@ const RARE: &[&str] = &["fsid", "path", "device"];
 const FEW: usize = 8;
 
 /// The name field of a type that is not in the table.
-const NAME: &[Known] = &[("name", "Name", "", "", Widget::Text)];
+const NAME: &[FieldDefinition] = &[("name", "Name", "", "", Widget::Text)];
 
 /// The form for a resource of this type.
 pub fn resource(kind: &str, schema: Option<&AgentSchema>, attributes: &Attributes) -> AttributeForm {
@@ -48,12 +48,12 @@ fn of_agent(row: &ResourceKind, schema: &AgentSchema, attributes: &Attributes) -
     let elsewhere: Vec<&str> =
         ISOLATION.iter().chain(&["ref"]).copied().chain(row.attributes.iter().map(|it| it.name)).collect();
     let drawing =
-        Drawing { schema, attributes, elsewhere: &elsewhere, language: language_of_agents(), kind: Some(row) };
+        SchemaFormInput { schema, attributes, elsewhere: &elsewhere, language: language_of_agents(), kind: Some(row) };
     let few = schema.parameters.iter().filter(|parameter| !parameter.deprecated).count() <= FEW;
     drawing.form(|parameter| match parameter.unique_group {
-        Some(_) => Place::Common,
-        None if few => Place::Common,
-        None => Place::Advanced,
+        Some(_) => FormSection::Common,
+        None if few => FormSection::Common,
+        None => FormSection::Advanced,
     })
 }
 
@@ -133,7 +133,7 @@ fn by_agent(
     if truth {
         parameter.kind = ParameterType::Boolean;
     }
-    let drawing = Drawing { schema, attributes, elsewhere: &[], language: language_of_agents(), kind: None };
+    let drawing = SchemaFormInput { schema, attributes, elsewhere: &[], language: language_of_agents(), kind: None };
     let agents = drawing.field(&parameter, one.name);
     let named = ours.label_lang.is_none();
     // Many agents declare every parameter as text.
@@ -142,7 +142,7 @@ fn by_agent(
         label: if named { ours.label } else { agents.label },
         label_lang: if named { None } else { agents.label_lang },
         // The shorter help text from luci replaces the agent's.
-        words: if ours.help.is_empty() { agents.words } else { crate::fields::Words::default() },
+        words: if ours.help.is_empty() { agents.words } else { crate::fields::AgentText::default() },
         help: ours.help,
         placeholder: if agents.placeholder.is_empty() { ours.placeholder } else { agents.placeholder },
         required: ours.required,

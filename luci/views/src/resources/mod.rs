@@ -16,12 +16,12 @@ use shared::text::ocf_meaning;
 
 use super::Shell;
 use super::badge::{Badge, Kind};
-use super::fields::{AttributeForm, Field, Words};
+use super::fields::{AgentText, AttributeForm, Field};
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
-use backend::app::resources::{AgentWords, Verdict};
+use backend::app::resources::{AgentValidation, ValidationStatus};
 use backend::language::filters;
-use balancer::{BalancerForm, BalancerNow, TestPanel};
+use balancer::{BalancerForm, BalancerView, TestPanel};
 use form::ActionRow;
 
 /// Result of a validation by an agent: the worst of all nodes that can run the resource.
@@ -41,28 +41,30 @@ pub struct CheckedPanel {
 
 impl CheckedPanel {
     /// `None` if no node was asked.
-    pub fn new(words: &AgentWords) -> Option<Self> {
+    pub fn new(words: &AgentValidation) -> Option<Self> {
         let worst = words.words.first()?;
         let code = worst.said.as_ref().and_then(|said| said.code).unwrap_or_default();
         let (kind, word, meaning): (_, _, Text) = match worst.verdict {
-            Verdict::Fine => (Kind::Ok, "valid", "The agent found no problems.".into()),
-            Verdict::NotOffered => (Kind::Off, "not checked", "This agent does not support validation.".into()),
-            Verdict::Silent => (
+            ValidationStatus::Fine => (Kind::Ok, "valid", "The agent found no problems.".into()),
+            ValidationStatus::NotOffered => {
+                (Kind::Off, "not checked", "This agent does not support validation.".into())
+            }
+            ValidationStatus::Silent => (
                 Kind::Unknown,
                 "not responding",
                 "These nodes did not respond. The settings may be invalid there.".into(),
             ),
-            Verdict::Doubtful => {
+            ValidationStatus::Doubtful => {
                 (Kind::Warn, "warning", "The agent accepts these settings but reports a problem.".into())
             }
-            Verdict::NotInstalled => (Kind::Bad, "not installed", "The agent is not installed there.".into()),
-            Verdict::Refused => (
+            ValidationStatus::NotInstalled => (Kind::Bad, "not installed", "The agent is not installed there.".into()),
+            ValidationStatus::Refused => (
                 Kind::Bad,
                 "refused",
                 shared::sentence!("The agent rejects these settings: {meaning}.", meaning = ocf_meaning(code)).into(),
             ),
         };
-        let silent = words.nodes(Verdict::Silent).join(", ");
+        let silent = words.nodes(ValidationStatus::Silent).join(", ");
         Some(Self {
             badge: Badge { kind, word },
             agent: words.agent.clone(),
@@ -70,7 +72,7 @@ impl CheckedPanel {
             meaning,
             output: worst.said.as_ref().map(|said| said.output.trim().to_owned()).unwrap_or_default(),
             duration_ms: worst.said.as_ref().map(|said| said.duration_ms),
-            silent: if worst.verdict == Verdict::Silent { String::new() } else { silent },
+            silent: if worst.verdict == ValidationStatus::Silent { String::new() } else { silent },
         })
     }
 }
@@ -88,7 +90,7 @@ pub struct ResourcePage {
     /// The agent that runs the resource.
     pub agent: Option<String>,
     /// Description from the agent's metadata.
-    pub about: Words,
+    pub about: AgentText,
     /// No node has reported the metadata of the agent.
     pub by_hand: bool,
     /// Nodes without the agent.
@@ -112,7 +114,7 @@ pub struct ResourcePage {
     pub services: Vec<VirtualService>,
     pub balancer_form: BalancerForm,
     /// The kernel's state of the balancer's servers; `None` if no service uses it.
-    pub balancer: Option<BalancerNow>,
+    pub balancer: Option<BalancerView>,
     /// Checks of its servers, if requested.
     pub tests: Option<TestPanel>,
     pub note: Option<&'static str>,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backend::app::known_storage::SeenNode;
+use backend::app::known_storage::StorageNode;
 use management::setup::storage::{VolumeGroup, size_text};
 use management::wire::servers::Inventory;
 use shared::ids::NodeName;
@@ -20,7 +20,7 @@ const NETWORKS_MAX: usize = 4;
 #[derive(Debug, Default)]
 pub struct Proposals {
     pub inventories: Vec<(NodeName, Inventory)>,
-    pub storage: Vec<SeenNode>,
+    pub storage: Vec<StorageNode>,
 }
 
 impl Proposals {
@@ -84,7 +84,7 @@ impl Proposals {
 }
 
 /// The disks that every node reaches and none uses: path, and size with the model.
-pub fn shared_disks(nodes: &[SeenNode]) -> Vec<(String, Text)> {
+pub fn shared_disks(nodes: &[StorageNode]) -> Vec<(String, Text)> {
     let storages: Option<Vec<_>> = nodes.iter().map(|node| node.facts.storage.as_ref().ok()).collect();
     let storages = storages.unwrap_or_default();
     let is_free = |id: &str| storages.iter().all(|own| own.disks.iter().any(|it| it.id == id && it.users.is_empty()));

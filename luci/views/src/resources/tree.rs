@@ -73,11 +73,11 @@ impl ResourceTree<'_> {
 pub fn resource_nodes(specs: &[ResourceSpec], now: &States) -> Vec<ResourceNode> {
     let mut order = BTreeMap::new();
     number("service", &stand_ins(specs, ""), &mut order);
-    nodes(specs, "", &mut Marks { order, now, names: Names::new() })
+    nodes(specs, "", &mut TreeAnnotations { order, now, names: Names::new() })
 }
 
 /// Data about resources, by position or by name.
-struct Marks<'a> {
+struct TreeAnnotations<'a> {
     order: BTreeMap<String, usize>,
     now: &'a States,
     /// Names in the order of the file.
@@ -88,7 +88,7 @@ fn place(above: &str, index: usize) -> String {
     if above.is_empty() { index.to_string() } else { format!("{above}.{index}") }
 }
 
-fn nodes(specs: &[ResourceSpec], above: &str, marks: &mut Marks<'_>) -> Vec<ResourceNode> {
+fn nodes(specs: &[ResourceSpec], above: &str, marks: &mut TreeAnnotations<'_>) -> Vec<ResourceNode> {
     let count = specs.len();
     let node = |(index, spec): (usize, &ResourceSpec)| {
         let place = place(above, index);

@@ -1,7 +1,7 @@
 //! The backups of a PostgreSQL database: their card on the page of its service, and their forms.
 
 use askama::Template;
-use backend::app::Who;
+use backend::app::Principal;
 use backend::language::filters;
 use backend::repo::users::Role;
 use management::setup::databases::backups::{BackupEntries, RestoreEntries, words};
@@ -115,7 +115,7 @@ fn facts(backup: &Backup, database: &DatabaseStatus) -> Vec<Fact> {
 
 impl BackupsCard {
     /// `None` for servers of which the cluster makes no backups.
-    pub fn new(path: &str, configured: &Database, database: &DatabaseStatus, who: &Who) -> Option<Self> {
+    pub fn new(path: &str, configured: &Database, database: &DatabaseStatus, who: &Principal) -> Option<Self> {
         let backup = Some(configured).filter(|it| it.kind == DatabaseKind::Postgresql)?.backup();
         let status = database.backup().filter(|_| backup.is_some());
         let mut faults = status.map(faults).unwrap_or_default();

@@ -1,7 +1,7 @@
 //! The page on which a service group is built: its name, its failover domain and its resources.
 
 use askama::Template;
-use backend::app::templates::Presence;
+use backend::app::templates::ProgramPresence;
 use backend::language::filters;
 use shared::sentence::Text;
 
@@ -70,7 +70,7 @@ pub struct ResourceRow {
     pub moves: Vec<(String, Text)>,
     pub warnings: Vec<Text>,
     /// Of its unit or script.
-    pub presence: Option<Presence>,
+    pub presence: Option<ProgramPresence>,
     /// The script that is to be saved although no node has it.
     pub accepted: String,
     /// The browser has sent the field of a password, whose value is never sent back.

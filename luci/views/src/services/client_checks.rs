@@ -10,7 +10,7 @@ use shared::sentence::Text;
 use shared::status::{ClientCheckState, ClientCheckStatus, ProbeStatus};
 
 use crate::badge::{Badge, Kind};
-use crate::fields::{Field, Known, Widget, field};
+use crate::fields::{Field, FieldDefinition, Widget, field};
 use crate::form_errors::FormErrors;
 use crate::head::HeadPanel;
 use crate::{Shell, time};
@@ -129,7 +129,7 @@ const ON_FAILURE: Widget = Widget::Choice(&[("", "recover the service"), ("repor
 const ON_ERROR: Widget = Widget::Choice(&[("", "only report it"), ("recover", "recover the service")]);
 
 /// The help comes from the table of cluster.conf.
-const LABELS: &[Known] = &[
+const LABELS: &[FieldDefinition] = &[
     ("address", "Address", "", "", Widget::Text),
     ("port", "Port", "", "", Widget::Number),
     ("path", "Path", "", "", Widget::Text),

@@ -1,7 +1,7 @@
 //! A replicated database: its copies on the page of its service, and its forms.
 
 use askama::Template;
-use backend::app::Who;
+use backend::app::Principal;
 use backend::app::databases::digest;
 use backend::language::filters;
 use backend::repo::users::Role;
@@ -101,7 +101,13 @@ fn lines(database: &DatabaseStatus, copy: &CopyStatus) -> Vec<Text> {
 }
 
 impl CopiesCard {
-    pub fn new(cluster: &str, name: &ServiceName, database: &DatabaseStatus, conf: Option<&Conf>, who: &Who) -> Self {
+    pub fn new(
+        cluster: &str,
+        name: &ServiceName,
+        database: &DatabaseStatus,
+        conf: Option<&Conf>,
+        who: &Principal,
+    ) -> Self {
         let path = format!("/clusters/{}/services/{}", part(cluster), part(name.as_str()));
         let (administrator, operator) =
             (who.may(Role::Administrator), who.may_operate(conf.and_then(|it| it.service(name))));

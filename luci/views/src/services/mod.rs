@@ -28,14 +28,14 @@ use super::badge::{self, Badge};
 use super::events::EventsPanel;
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
-use super::named::Named;
+use super::named::NameOrLabel;
 use super::offers::{Occupancy, Offers};
 use super::requests::RequestsPanel;
 use super::resources::kinds::kind_title;
 use super::resources::tree::{ResourceNode, ResourceTree};
 use super::{Shell, time};
-use backend::app::Who;
-use backend::language::{Speech, filters};
+use backend::app::Principal;
+use backend::language::{Translatable, filters};
 use backend::repo::users::Role;
 use backend::url::part;
 use backend::watcher::Snapshot;
@@ -60,7 +60,7 @@ pub struct ServicePanel {
     pub badge: Badge,
     pub was: Option<&'static str>,
     pub flags: Vec<&'static str>,
-    pub owner: Named,
+    pub owner: NameOrLabel,
     pub why: Text,
     /// How many of its resources run; `None` if that is unknown.
     pub resource_summary: Option<Text>,
@@ -103,7 +103,7 @@ impl ServicePanel {
         name: &ServiceName,
         (snapshot, conf): (&Snapshot, Option<&Conf>),
         requests: RequestsPanel,
-        who: &Who,
+        who: &Principal,
     ) -> Self {
         let live = snapshot.live();
         let status = snapshot.status.as_deref().and_then(|status| status.service(name));
@@ -132,7 +132,7 @@ impl ServicePanel {
             badge: status.filter(|_| live.is_some()).map_or(badge::UNKNOWN, badge::of_service),
             was: status.filter(|_| live.is_none()).map(|status| status.state.name()),
             flags: status.map(flags).unwrap_or_default(),
-            owner: status.map_or(Named::Word("unknown"), owner_text),
+            owner: status.map_or(NameOrLabel::Word("unknown"), owner_text),
             why: status.map_or_else(|| "waiting for status from the cluster".into(), why),
             resource_summary: status.filter(|_| live.is_some()).and_then(resource_summary),
             since: status
@@ -200,7 +200,7 @@ impl ServicePanel {
     }
 
     /// The main button and why it is disabled, if it is.
-    pub fn withheld(&self) -> Option<(&'static str, &impl Speech)> {
+    pub fn withheld(&self) -> Option<(&'static str, &impl Translatable)> {
         let (button, why) = if self.runs { ("Relocate", &self.offers.relocate) } else { ("Start", &self.offers.start) };
         Some((button, why.as_ref().filter(|_| !(self.runs && self.has_copies))?))
     }
@@ -283,16 +283,16 @@ const BEGINNINGS: &[&str] = &["ip", "lvm", "fs", "netfs", "systemd", "script"];
 const BEGINNINGS_OF_COPIES: &[&str] = &["systemd", "script"];
 
 /// Same format as `clustat`: the last owner in parentheses. A service with copies has their nodes instead.
-pub fn owner_text(service: &ServiceStatus) -> Named {
+pub fn owner_text(service: &ServiceStatus) -> NameOrLabel {
     let nodes = service.running_on();
     if service.copies && !nodes.is_empty() {
-        return Named::Name(nodes.iter().map(|node| node.as_str()).collect::<Vec<_>>().join(", "));
+        return NameOrLabel::Name(nodes.iter().map(|node| node.as_str()).collect::<Vec<_>>().join(", "));
     }
     match (&service.owner, &service.last_owner) {
-        (Some(owner), _) if !service.state.shows_last_owner() => Named::Name(owner.to_string()),
-        (Some(owner), Some(_)) if service.state == ServiceState::Failed => Named::Name(format!("({owner})")),
-        (_, Some(last)) => Named::Name(format!("({last})")),
-        (Some(owner), None) => Named::Name(owner.to_string()),
-        (None, None) => Named::Word("(none)"),
+        (Some(owner), _) if !service.state.shows_last_owner() => NameOrLabel::Name(owner.to_string()),
+        (Some(owner), Some(_)) if service.state == ServiceState::Failed => NameOrLabel::Name(format!("({owner})")),
+        (_, Some(last)) => NameOrLabel::Name(format!("({last})")),
+        (Some(owner), None) => NameOrLabel::Name(owner.to_string()),
+        (None, None) => NameOrLabel::Word("(none)"),
     }
 }

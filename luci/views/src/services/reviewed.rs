@@ -107,13 +107,13 @@ impl Form {
 
 /// A form, and what it is about.
 #[derive(Debug)]
-pub struct Subject {
+pub struct FormSubject {
     pub form: Form,
     pub service: ServiceName,
     pub folder: String,
 }
 
-impl Subject {
+impl FormSubject {
     pub fn heading(&self) -> Text {
         let (name, folder) = (self.service.bare(), &self.folder);
         match self.form {
@@ -216,7 +216,7 @@ impl Subject {
 pub struct ReviewedPage {
     pub shell: Shell,
     pub head: HeadPanel,
-    pub subject: Subject,
+    pub subject: FormSubject,
     /// The paths of the form, and of *Cancel*.
     pub action: String,
     pub back: String,

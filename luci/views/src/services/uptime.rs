@@ -1,10 +1,10 @@
 //! The availability and the last outage of one service.
 
 use askama::Template;
-use backend::availability::Record;
+use backend::availability::AvailabilityRecord;
 use backend::clock::seconds;
 use backend::language::filters;
-use backend::repo::availability::Kind;
+use backend::repo::availability::DowntimeKind;
 use shared::sentence;
 use shared::sentence::Text;
 
@@ -23,11 +23,12 @@ pub struct UptimePanel {
 }
 
 impl UptimePanel {
-    pub fn new(root: String, service: &str, mut record: Record, now: i64) -> Self {
+    pub fn new(root: String, service: &str, mut record: AvailabilityRecord, now: i64) -> Self {
         // Rows without a service say when the state of the cluster was known.
         record.followed.retain(|one| one.service.is_empty() || one.service == service);
         record.downtimes.retain(|one| one.service.is_empty() || one.service == service);
-        let outages = record.downtimes.iter().filter(|one| one.service == service && one.kind == Kind::Unplanned);
+        let outages =
+            record.downtimes.iter().filter(|one| one.service == service && one.kind == DowntimeKind::Unplanned);
         // Failed starts before the first run are no outage.
         let since = record.followed.iter().find(|one| one.service == service).map_or(0, |one| one.since_at);
         let outages = outages.filter(|one| one.until_at.is_none_or(|until| until > since));

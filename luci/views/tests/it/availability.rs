@@ -1,7 +1,7 @@
 //! Tests of `views::availability`.
 
-use backend::availability::Record;
-use backend::repo::availability::{Downtime, Followed, Kind};
+use backend::availability::AvailabilityRecord;
+use backend::repo::availability::{Downtime, DowntimeKind, TrackedPeriod};
 use views::availability::{csv, parts, percent};
 
 const DAY_MS: i64 = 86_400_000;
@@ -16,15 +16,18 @@ fn short_downtime_is_not_rounded_to_zero_or_full_availability() {
 
 #[test]
 fn file_has_each_day_and_no_formula() {
-    let row = |service: &str| Followed { service: service.into(), since_at: DAY_MS, until_at: None };
+    let row = |service: &str| TrackedPeriod { service: service.into(), since_at: DAY_MS, until_at: None };
     let down = Downtime {
         service: "=web".into(),
-        kind: Kind::Unplanned,
+        kind: DowntimeKind::Unplanned,
         from_at: DAY_MS + 1_000,
         until_at: Some(DAY_MS + 6_300),
     };
-    let record =
-        Record { followed: vec![row(""), row("=web")], downtimes: vec![down], known_until: 2 * DAY_MS + 10_000 };
+    let record = AvailabilityRecord {
+        followed: vec![row(""), row("=web")],
+        downtimes: vec![down],
+        known_until: 2 * DAY_MS + 10_000,
+    };
     let text = csv("alpha", &record, 2 * DAY_MS + 10_000);
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines[1], "1970-01-03,\"alpha\",\"\",10.000,0.000,0.000,0.000");

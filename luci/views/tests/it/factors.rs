@@ -1,10 +1,10 @@
 //! Tests of `views::factors`.
 
-use views::factors::{Picture, QUIET};
+use views::factors::{QUIET, QrImage};
 
 #[test]
 fn qr_code_has_finder_patterns_and_quiet_zone() {
-    let picture = Picture::of("otpauth://totp/luci:admin?secret=ABCDEFGHIJKLMNOPQRSTUVWXYZ234567&issuer=luci");
+    let picture = QrImage::of("otpauth://totp/luci:admin?secret=ABCDEFGHIJKLMNOPQRSTUVWXYZ234567&issuer=luci");
     let picture = picture.expect("short enough");
     let far = picture.side - QUIET - 1;
     for (x, y) in [(QUIET, QUIET), (far, QUIET), (QUIET, far)] {

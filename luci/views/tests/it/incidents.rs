@@ -4,7 +4,7 @@ use backend::clock::seconds;
 use backend::incidents::{Timing, incidents};
 use backend::repo::events::Event;
 use backend::repo::events::event;
-use views::incidents::{Bar, IncidentView, Lane, axis};
+use views::incidents::{Bar, IncidentView, TimelineLane, axis};
 
 /// node2 runs web and dies at 896,200, which the others notice at 900,000.
 fn failover() -> Vec<Event> {
@@ -22,7 +22,7 @@ fn view(events: &[Event], now: i64) -> IncidentView {
     IncidentView::new(&incidents(events, timing, None, now)[0], now)
 }
 
-fn drawn(lane: &Lane) -> String {
+fn drawn(lane: &TimelineLane) -> String {
     let bar = |bar: &Bar| format!("{}+{} {}", bar.from, bar.width, bar.word);
     format!("{}: {}", lane.subject, lane.bars.iter().map(bar).collect::<Vec<_>>().join(", "))
 }

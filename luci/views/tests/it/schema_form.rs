@@ -3,7 +3,7 @@
 use backend::app::agents::check_attributes;
 use shared::agents::metadata::{AgentClass, parse};
 use views::fields::{AttributeForm, Field, Widget};
-use views::schema_form::{Drawing, Place, folded};
+use views::schema_form::{FormSection, SchemaFormInput, folded};
 
 const METADATA: &str = r#"<resource-agent name="fence_x"><parameters>
 <parameter name="ip" required="1" obsoletes="ipaddr"><content type="string"/><shortdesc lang="en">IP address</shortdesc></parameter>
@@ -18,10 +18,10 @@ fn render(attributes: &[(&str, &str)]) -> AttributeForm {
     let schema = parse(AgentClass::Fence, METADATA).unwrap();
     let attributes = attributes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let drawing =
-        Drawing { schema: &schema, attributes: &attributes, elsewhere: &["name"], language: "en", kind: None };
+        SchemaFormInput { schema: &schema, attributes: &attributes, elsewhere: &["name"], language: "en", kind: None };
     drawing.form(|parameter| match parameter.name.as_str() {
-        "lanplus" => Place::Common,
-        _ => Place::Advanced,
+        "lanplus" => FormSection::Common,
+        _ => FormSection::Advanced,
     })
 }
 

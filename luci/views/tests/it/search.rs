@@ -1,6 +1,6 @@
 //! Tests of `views::search`.
 
-use views::search::Sought;
+use views::search::ClusterFilter;
 
 const CONF: &str = r#"<cluster name="alpha" config_version="1"><clusternodes/>
     <fencedevices><fencedevice name="pdu" agent="fence_apc" ipaddr="10.0.0.201" passwd="geheim"/></fencedevices>
@@ -11,7 +11,7 @@ const CONF: &str = r#"<cluster name="alpha" config_version="1"><clusternodes/>
 
 fn found(text: &str) -> Vec<String> {
     let conf = shared::conf::load(CONF).conf.expect("a configuration");
-    let hits = Sought::new(text, false).hits("alpha", Some(&conf), &[]);
+    let hits = ClusterFilter::new(text, false).hits("alpha", Some(&conf), &[]);
     hits.iter().map(|hit| format!("{} {}: {}", hit.kind, hit.name, hit.detail)).collect()
 }
 

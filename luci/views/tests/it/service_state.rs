@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use backend::watcher::{Link, Snapshot};
+use backend::watcher::{Snapshot, StreamState};
 use serde_json::json;
 use shared::conf::model::Conf;
 use shared::status::{ClusterStatus, ConfInForce, ResourceState};
@@ -66,7 +66,7 @@ fn resources_of_a_lost_node_are_not_shown_as_running() {
         let snapshot = Snapshot {
             status: Some(Arc::new(status)),
             status_at: Some(backend::clock::now_ms()),
-            link: Link::Live { from: "node2".into() },
+            link: StreamState::Live { from: "node2".into() },
             nodes: Arc::default(),
             records: Arc::default(),
             revision: 0,

@@ -14,9 +14,9 @@ use procedures::{Cluster as _, Plan};
 use shared::ids::ServiceName;
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::options::{Options, take};
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::{block_on, outside_directory, start};
 use super::wording;
 use crate::console::print;
@@ -25,7 +25,7 @@ fn carry_out(
     options: &Options,
     nodes: &Nodes,
     (review, plan): (Review, Option<impl Into<Plan>>),
-) -> Result<String, Fault> {
+) -> Result<String, CcsError> {
     wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
     print(&wording::changes(&review.changes));
     match plan {
@@ -34,16 +34,16 @@ fn carry_out(
     }
 }
 
-fn require(entries: &[(&str, &String)]) -> Result<(), Fault> {
+fn require(entries: &[(&str, &String)]) -> Result<(), CcsError> {
     let missing = entries.iter().find(|(_, value)| value.is_empty());
-    missing.map_or(Ok(()), |(name, _)| Err(Fault::usage(format!("{name}= is missing"))))
+    missing.map_or(Ok(()), |(name, _)| Err(CcsError::usage(format!("{name}= is missing"))))
 }
 
-fn nodes(options: &Options, host: Remote) -> Result<Nodes, Fault> {
+fn nodes(options: &Options, host: NodeConnection) -> Result<Nodes, CcsError> {
     Nodes::of_host(options, host)?.without_draft()
 }
 
-pub(super) fn add_folder(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn add_folder(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let names = ["mountpoint", "size", "service", "nodes", "source", "space", "erase"];
     let [mountpoint, size, service, chosen, source, space, erase] =
@@ -55,7 +55,7 @@ pub(super) fn add_folder(options: &Options, host: Remote, words: &[String]) -> R
     carry_out(options, &nodes, block_on(AddFolder::plan(&nodes, &entries))?)
 }
 
-pub(super) fn grow_folder(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn grow_folder(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let (name, size) = match words {
         [name, size] => (name, size.clone()),
         [name, number, unit] if unit.starts_with(char::is_alphabetic) => (name, format!("{number} {unit}")),
@@ -65,7 +65,7 @@ pub(super) fn grow_folder(options: &Options, host: Remote, words: &[String]) -> 
     carry_out(options, &nodes, block_on(GrowFolder::plan(&nodes, name, size.strip_prefix("size=").unwrap_or(&size)))?)
 }
 
-pub(super) fn remove_folder(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn remove_folder(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let ([discard], nodes) = (take("rmfolder", rest, ["discard"])?, nodes(options, host)?);
     let removal = match discard {
@@ -75,7 +75,7 @@ pub(super) fn remove_folder(options: &Options, host: Remote, words: &[String]) -
     carry_out(options, &nodes, removal)
 }
 
-pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn add(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let names = [
         "directory",
@@ -127,7 +127,7 @@ pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<S
     Ok(if options.dry_run { done } else { format!("{done}To try it on each node, run: {ccs} --rehearse {name}\n") })
 }
 
-pub(super) fn update(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn update(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let [images, project] = take("updateapp", rest, ["images", "project"])?.map(Option::unwrap_or_default);
     let (source, nodes) = (ImageSource::parse(&images)?, nodes(options, host)?);
@@ -136,14 +136,14 @@ pub(super) fn update(options: &Options, host: Remote, words: &[String]) -> Resul
     carry_out(options, &nodes, (review, Some(update)))
 }
 
-pub(super) fn move_volumes(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn move_volumes(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let [store] = take("movevolumes", rest, ["store"])?.map(Option::unwrap_or_default);
     let nodes = nodes(options, host)?;
     carry_out(options, &nodes, block_on(MoveVolumes::plan(&nodes, &ServiceName::parse(name), &store))?)
 }
 
-pub(super) fn remove(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn remove(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let [project] = take("rmapp", rest, ["project"])?;
     // An unset variable of a script must not select all projects.

@@ -14,11 +14,11 @@ use shared::conf::load_view;
 use shared::ids::ServiceName;
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::json;
 use super::options::{Options, take};
 use super::plans::announce;
-use super::remote::{Remote, ask_password};
+use super::remote::{NodeConnection, ask_password};
 use super::run::{block_on, start};
 use crate::clock;
 use crate::console::print;
@@ -38,14 +38,14 @@ const NAMES: [&str; 12] = [
     "passphrase",
 ];
 
-fn is_on(name: &str, value: &str) -> Result<bool, Fault> {
+fn is_on(name: &str, value: &str) -> Result<bool, CcsError> {
     switch(value)
         .or(value.is_empty().then_some(false))
-        .ok_or_else(|| Fault::usage(format!("{name}= must be yes or no")))
+        .ok_or_else(|| CcsError::usage(format!("{name}= must be yes or no")))
 }
 
 /// A secret is read like a password unless it is an option, where other users of this machine could see it.
-fn entries(command: &str, words: &[String]) -> Result<BackupEntries, Fault> {
+fn entries(command: &str, words: &[String]) -> Result<BackupEntries, CcsError> {
     let [
         repository,
         schedule,
@@ -62,14 +62,14 @@ fn entries(command: &str, words: &[String]) -> Result<BackupEntries, Fault> {
     ] = take(command, words, NAMES)?.map(Option::unwrap_or_default);
     let replace_archive_command = is_on("replace_archive_command", &replace)?;
     if !key_id.is_empty() && secret.is_empty() {
-        let missing = |_| Fault::usage("the secret key is missing; type it, or pass it on the standard input");
+        let missing = |_| CcsError::usage("the secret key is missing; type it, or pass it on the standard input");
         secret = ask_password(&key_id).map_err(missing)?;
     }
     if is_on("encrypt", &encrypt)? && passphrase.is_empty() {
-        let missing = |_| Fault::usage("the passphrase is missing; type it, or pass it on the standard input");
+        let missing = |_| CcsError::usage("the passphrase is missing; type it, or pass it on the standard input");
         passphrase = ask_password("repository").map_err(missing)?;
         if std::io::stdin().is_terminal() && ask_password("repeat the repository").map_err(missing)? != passphrase {
-            return Err(Fault::new("the passphrases differ"));
+            return Err(CcsError::new("the passphrases differ"));
         }
     }
     Ok(BackupEntries {
@@ -88,7 +88,7 @@ fn entries(command: &str, words: &[String]) -> Result<BackupEntries, Fault> {
     })
 }
 
-pub(super) fn set(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn set(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let (entries, nodes) = (entries("setbackup", rest)?, Nodes::of_host(options, host)?.without_draft()?);
     let (review, plan) = block_on(BackUp::plan(&nodes, &ServiceName::parse(name), &entries))?;
@@ -99,13 +99,13 @@ pub(super) fn set(options: &Options, host: Remote, words: &[String]) -> Result<S
     }
 }
 
-pub(super) fn run(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn run(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name] = words else { return Err(options.misused()) };
     let nodes = Nodes::of_host(options, host)?;
     start(options, &nodes, block_on(BackUp::now(&nodes, &ServiceName::parse(name)))?, None)
 }
 
-pub(super) fn restore(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn restore(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let (command, [name, rest @ ..]) = (options.command.unwrap_or_default(), words) else {
         return Err(options.misused());
     };
@@ -134,11 +134,11 @@ pub(super) fn restore(options: &Options, host: Remote, words: &[String]) -> Resu
 }
 
 /// Reads the repository itself, so it also works while the database is down.
-pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn list(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let (entries, nodes) = (entries("lsbackups", rest)?, Nodes::of_host(options, host)?);
     let conf =
-        load_view(&block_on(nodes.conf())?).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
+        load_view(&block_on(nodes.conf())?).ok_or_else(|| CcsError::new("correct the errors in cluster.conf first"))?;
     let (service, database) = backups::find(&conf, &ServiceName::parse(name))?;
     let setup = entries.parse(database, 0)?;
     let (query, mut failure) = (RepositoryQuery { only_reads: true, ..setup.query(entries.secrets()) }, String::new());
@@ -156,7 +156,7 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
             Err(why) => failure = format!("cannot read {} on {node}: {why}", setup.repository()),
         }
     }
-    Err(Fault::new(failure))
+    Err(CcsError::new(failure))
 }
 
 fn listing(repository: &str, catalog: &backups::Catalog) -> String {

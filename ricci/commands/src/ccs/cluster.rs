@@ -15,11 +15,11 @@ use shared::status::{ClusterStatus, Phase, StreamItem, Subject};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
-use super::fault::Fault;
-use super::home::Home;
+use super::fault::CcsError;
+use super::home::StateFolder;
 use super::hosts::Hosts;
 use super::options::{Credentials, Options};
-use super::remote::{Remote, describe};
+use super::remote::{NodeConnection, describe};
 use super::target::{Target, host_conf};
 use crate::clock;
 
@@ -31,7 +31,7 @@ const COPY_WAIT: Duration = Duration::from_secs(3);
 
 /// The nodes of the selected cluster.
 pub(super) struct Nodes {
-    pub(super) host: Remote,
+    pub(super) host: NodeConnection,
     /// Its name.
     pub(super) cluster: Option<String>,
     all: Vec<Node>,
@@ -52,13 +52,13 @@ struct Node {
     name: NodeName,
     address: String,
     /// With the time of the attempt.
-    remote: Mutex<(std::result::Result<Remote, Fault>, Instant)>,
+    remote: Mutex<(std::result::Result<NodeConnection, CcsError>, Instant)>,
     /// It has saved the last copy of the task, so the next one is awaited.
     is_prompt: Arc<AtomicBool>,
 }
 
-impl From<Fault> for Failure {
-    fn from(fault: Fault) -> Self {
+impl From<CcsError> for Failure {
+    fn from(fault: CcsError) -> Self {
         Self::Unreachable(fault.text.into())
     }
 }
@@ -70,14 +70,14 @@ pub(super) async fn unblocked<T: Send + 'static>(work: impl FnOnce() -> T + Send
 
 impl Nodes {
     /// Connects to the nodes of the host's cluster.conf.
-    pub(super) fn of_host(options: &Options, host: Remote) -> std::result::Result<Self, Fault> {
-        let conf = host_conf(&host)?.ok_or_else(|| Fault::new(format!("{} has no cluster.conf", host.host)))?;
+    pub(super) fn of_host(options: &Options, host: NodeConnection) -> std::result::Result<Self, CcsError> {
+        let conf = host_conf(&host)?.ok_or_else(|| CcsError::new(format!("{} has no cluster.conf", host.host)))?;
         Self::of_text(options, host, &conf.text)
     }
 
-    pub(super) fn of_text(options: &Options, host: Remote, text: &str) -> std::result::Result<Self, Fault> {
-        let conf = load_view(text).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
-        let (home, credentials) = (Home::open()?, options.credentials());
+    pub(super) fn of_text(options: &Options, host: NodeConnection, text: &str) -> std::result::Result<Self, CcsError> {
+        let conf = load_view(text).ok_or_else(|| CcsError::new("correct the errors in cluster.conf first"))?;
+        let (home, credentials) = (StateFolder::open()?, options.credentials());
         let addresses = Hosts::new(options, &home, &credentials).nodes(text, Some(&host.address));
         let nodes = Self::open(options, host, conf.nodes.into_iter().map(|node| node.name).zip(addresses).collect())?;
         Ok(Self { cluster: Some(conf.name), ..nodes })
@@ -86,13 +86,16 @@ impl Nodes {
     /// A node that cannot be reached is no error yet.
     pub(super) fn open(
         options: &Options,
-        host: Remote,
+        host: NodeConnection,
         addresses: Vec<(NodeName, String)>,
-    ) -> std::result::Result<Self, Fault> {
-        let (home, credentials) = (Home::open()?, options.credentials());
+    ) -> std::result::Result<Self, CcsError> {
+        let (home, credentials) = (StateFolder::open()?, options.credentials());
         let all = addresses.into_iter().map(|(name, address)| {
-            let remote =
-                if address == host.address { Ok(host.clone()) } else { Remote::open(&home, &address, &credentials) };
+            let remote = if address == host.address {
+                Ok(host.clone())
+            } else {
+                NodeConnection::open(&home, &address, &credentials)
+            };
             Node { remote: Mutex::new((remote, Instant::now())), name, address, is_prompt: Arc::new(true.into()) }
         });
         Ok(Self {
@@ -124,17 +127,20 @@ impl Nodes {
     }
 
     /// For a procedure that saves a version, which would make a draft useless.
-    pub(super) fn without_draft(self) -> std::result::Result<Self, Fault> {
+    pub(super) fn without_draft(self) -> std::result::Result<Self, CcsError> {
         Target::Host(self.host.clone()).read_without_draft().map(|_| self)
     }
 
-    async fn remote(&self, name: &NodeName) -> Result<Remote> {
+    async fn remote(&self, name: &NodeName) -> Result<NodeConnection> {
         let node = self.all.iter().find(|node| node.name == *name);
         let node = node.ok_or_else(|| Failure::NoSuch { what: "node", name: name.to_string() })?;
         let mut known = node.remote.lock().await;
         if known.0.as_ref().is_err_and(|fault| fault.is_silent) && known.1.elapsed() >= REOPEN_PAUSE {
             let (address, credentials) = (node.address.clone(), self.credentials.clone());
-            *known = (unblocked(move || Remote::open(&Home::open()?, &address, &credentials)).await, Instant::now());
+            *known = (
+                unblocked(move || NodeConnection::open(&StateFolder::open()?, &address, &credentials)).await,
+                Instant::now(),
+            );
         }
         Ok(known.0.clone()?)
     }

@@ -8,10 +8,10 @@ use shared::agents::mapping;
 
 use super::definition::find;
 use super::help;
-use super::home::Home;
+use super::home::StateFolder;
 use super::keys::keys_of;
 use super::options::{Options, read};
-use crate::definition::{Keys, Live, OptionDefinition};
+use crate::definition::{ClusterNameKind, Keys, OptionDefinition};
 use crate::live;
 
 pub(super) fn candidates(line: &[String]) -> String {
@@ -55,11 +55,11 @@ fn of_command(option: &OptionDefinition, words: &[String], current: &str) -> Vec
 fn values(placeholder: &str) -> Vec<String> {
     let live = |kind| live::names(kind).lines().map(str::to_owned).collect();
     match placeholder.trim_end_matches(",...") {
-        "NODE" => live(Live::Nodes),
-        "SERVICE" => live(Live::Services),
-        "DOMAIN" => live(Live::Domains),
+        "NODE" => live(ClusterNameKind::Nodes),
+        "SERVICE" => live(ClusterNameKind::Services),
+        "DOMAIN" => live(ClusterNameKind::Domains),
         "TYPE" => mapping::kinds().iter().map(|kind| kind.name.to_owned()).collect(),
-        "TASK" => Home::open().map(|home| home.task_ids()).unwrap_or_default(),
+        "TASK" => StateFolder::open().map(|home| home.task_ids()).unwrap_or_default(),
         "AGENT" => fence_agents(),
         words if words.contains('|') => words.split('|').map(str::to_owned).collect(),
         _ => Vec::new(),

@@ -11,39 +11,39 @@ use shared::conf::{Document, load_view, sealed};
 use shared::ids::{ConfVersion, NodeName, ServiceName};
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::json;
 use super::options::{Options, attributes, take};
-use super::remote::{QUICK, Remote};
+use super::remote::{NodeConnection, QUICK};
 use super::run::block_on;
-use super::target::{Source, Target, Terms};
+use super::target::{FetchedConf, Target, WriteOptions};
 use crate::rgmanager_status;
 
 pub(super) const EDITS: [&str; 7] =
     ["rmbackup", "setdatabase", "setparameter", "lsaccess", "setaccess", "rmcopy", "rmdatabase"];
 
-impl From<Invalid> for Fault {
+impl From<Invalid> for CcsError {
     fn from(Invalid { field, text }: Invalid) -> Self {
         Self::new(format!("{field}: {text}"))
     }
 }
 
 /// A configuration as it was read.
-struct Read {
-    source: Source,
+struct SourceConf {
+    source: FetchedConf,
     document: Document,
     conf: Conf,
 }
 
-impl Read {
-    fn of(target: &mut Target) -> Result<Self, Fault> {
+impl SourceConf {
+    fn of(target: &mut Target) -> Result<Self, CcsError> {
         let source = target.read()?;
-        let conf = load_view(&source.text).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
+        let conf = load_view(&source.text).ok_or_else(|| CcsError::new("correct the errors in cluster.conf first"))?;
         Ok(Self { document: Document::parse(&source.text).0, source, conf })
     }
 
     /// The text of the next version.
-    fn edited(&self, changes: &[Edit]) -> Result<String, Fault> {
+    fn edited(&self, changes: &[Edit]) -> Result<String, CcsError> {
         let mut document = self.document.clone();
         apply_all(&mut document, changes).map_err(|(_, error)| error)?;
         apply(&mut document, &Edit::SetVersion { version: ConfVersion(self.conf.version.0 + 1) })?;
@@ -52,12 +52,12 @@ impl Read {
 }
 
 /// Runs one of `EDITS`.
-pub(super) fn edit(command: &str, options: &Options) -> Result<String, Fault> {
+pub(super) fn edit(command: &str, options: &Options) -> Result<String, CcsError> {
     let mut target = super::target(options)?;
-    let read = Read::of(&mut target)?;
+    let read = SourceConf::of(&mut target)?;
     let (document, conf) = (&read.document, &read.conf);
     let Some((name, rest)) = options.words.split_first() else {
-        return Err(Fault::usage(format!("invalid use of --{command}")));
+        return Err(CcsError::usage(format!("invalid use of --{command}")));
     };
     let name = ServiceName::parse(name);
     let changes = match (command, rest) {
@@ -96,28 +96,28 @@ pub(super) fn edit(command: &str, options: &Options) -> Result<String, Fault> {
         }
         ("rmbackup", []) => backups::removal(document, conf, &name)?,
         ("rmdatabase", []) => edits::remove(conf, &name)?,
-        _ => return Err(Fault::usage(format!("invalid use of --{command}"))),
+        _ => return Err(CcsError::usage(format!("invalid use of --{command}"))),
     };
     if options.backup {
         target.back_up()?;
     }
-    target.write(&read.source, &read.edited(&changes)?, Terms::of(options))?;
+    target.write(&read.source, &read.edited(&changes)?, WriteOptions::of(options))?;
     Ok(String::new())
 }
 
 /// A secret never changes, so the database and its client checks get a new one.
-pub(super) fn set_password(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn set_password(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name] = words else { return Err(options.misused()) };
     let (nodes, mut target) = (Nodes::of_host(options, host.clone())?.without_draft()?, Target::Host(host));
-    let mut read = Read::of(&mut target)?;
+    let mut read = SourceConf::of(&mut target)?;
     let (_, database, _) = edits::find(&read.conf, &ServiceName::parse(name))?;
     let former = database.attribute("user_password").filter(|it| sealed::referred(it).is_some());
     let former = former
-        .ok_or_else(|| Fault::new(format!("the password of {name} is not stored as a secret; see --movesecrets")))?;
+        .ok_or_else(|| CcsError::new(format!("the password of {name} is not stored as a secret; see --movesecrets")))?;
     let value = super::remote::ask_password(&format!("new {name}"))
-        .map_err(|_| Fault::usage("the password is missing; type it, or pass it on the standard input"))?;
+        .map_err(|_| CcsError::usage("the password is missing; type it, or pass it on the standard input"))?;
     if !sealed::is_value(&value) {
-        return Err(Fault::new("the password must be one line that is not empty"));
+        return Err(CcsError::new("the password must be one line that is not empty"));
     }
     let (secret, body) = (format!("{}.password.{:08x}", database.name, nodes.random() >> 96), Secret { value });
     for node in nodes.names() {
@@ -126,7 +126,7 @@ pub(super) fn set_password(options: &Options, host: Remote, words: &[String]) ->
     for found in sealed::references(&read.document).iter().filter(|it| it.value.trim() == former) {
         sealed::replace(&mut read.document, found, &secret);
     }
-    target.write(&read.source, &read.edited(&[])?, Terms::of(options))?;
+    target.write(&read.source, &read.edited(&[])?, WriteOptions::of(options))?;
     Ok(format!("The password is in /etc/cluster/secrets/{secret} on each node.\n"))
 }
 

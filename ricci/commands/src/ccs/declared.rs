@@ -7,20 +7,20 @@ use shared::conf::{Document, Edit, apply, data_id, declared, diff, load_view, se
 use shared::ids::ConfVersion;
 
 use super::edit;
-use super::fault::{Fault, warn};
+use super::fault::{CcsError, warn};
 use super::options::Options;
-use super::target::{Target, Terms, refuse_new_errors};
+use super::target::{Target, WriteOptions, refuse_new_errors};
 
 /// Scripts compare the output with this.
 const NO_CHANGE: &str = "No change.\n";
 
-pub(super) fn run(options: &Options) -> Result<String, Fault> {
+pub(super) fn run(options: &Options) -> Result<String, CcsError> {
     let [file] = &options.words[..] else {
-        return Err(Fault::usage("--apply requires one file"));
+        return Err(CcsError::usage("--apply requires one file"));
     };
     let wanted = read(file)?;
     let mut target = super::target(options)?;
-    let root = wanted.root().ok_or_else(|| Fault::new(format!("{file} is empty")))?;
+    let root = wanted.root().ok_or_else(|| CcsError::new(format!("{file} is empty")))?;
     let next = |present: &Document| match wanted.name(root) {
         "cluster" => Ok(wanted.clone()),
         part if declared::PARTS.contains(&part) => {
@@ -28,17 +28,17 @@ pub(super) fn run(options: &Options) -> Result<String, Fault> {
             declared::merge(&mut next, &wanted, root)?;
             Ok(next)
         }
-        other => Err(Fault::new(format!("{file} contains <{other}>; use <cluster>, <rm>, <service> or <vm>"))),
+        other => Err(CcsError::new(format!("{file} contains <{other}>; use <cluster>, <rm>, <service> or <vm>"))),
     };
     change(&mut target, options, next)
 }
 
 /// A well-formed file.
-pub(super) fn read(file: impl Into<PathBuf>) -> Result<Document, Fault> {
+pub(super) fn read(file: impl Into<PathBuf>) -> Result<Document, CcsError> {
     let path = file.into();
     let (document, findings) = Document::parse(&Target::File(path.clone()).read()?.text);
     match findings.first() {
-        Some(finding) => Err(Fault::new(format!("{}:{}: {}", path.display(), finding.place.line, finding.text))),
+        Some(finding) => Err(CcsError::new(format!("{}:{}: {}", path.display(), finding.place.line, finding.text))),
         None => Ok(document),
     }
 }
@@ -47,8 +47,8 @@ pub(super) fn read(file: impl Into<PathBuf>) -> Result<Document, Fault> {
 fn change(
     target: &mut Target,
     options: &Options,
-    next: impl FnOnce(&Document) -> Result<Document, Fault>,
-) -> Result<String, Fault> {
+    next: impl FnOnce(&Document) -> Result<Document, CcsError>,
+) -> Result<String, CcsError> {
     let source = target.read_without_draft()?;
     let present = Document::parse(&source.text).0;
     let mut next = next(&present)?;
@@ -67,7 +67,7 @@ fn change(
     if options.backup {
         target.back_up()?;
     }
-    target.write(&source, &text, Terms::of(options))?;
+    target.write(&source, &text, WriteOptions::of(options))?;
     Ok(if options.dry_run {
         String::new()
     } else {
@@ -94,7 +94,7 @@ pub(super) fn keep_references(target: &Target, present: &Document, next: &mut Do
     }
 }
 
-pub(super) fn export(options: &Options) -> Result<String, Fault> {
+pub(super) fn export(options: &Options) -> Result<String, CcsError> {
     let mut target = super::target(options)?;
     let document = Document::parse(&target.read()?.text).0;
     let document = super::fence_secrets::masked(target.host(), &document);

@@ -10,12 +10,12 @@ use shared::conf::edit::{
 use shared::conf::{Document, Edit, ElementId, apply, new_document};
 use shared::ids::{ConfVersion, DomainName, NodeId, NodeName, ServiceName};
 
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::options::{Options, attributes};
 use super::section;
 
 /// A changed configuration.
-pub(super) struct Edited {
+pub(super) struct EditedConf {
     pub(super) document: Document,
     /// For stdout.
     pub(super) said: String,
@@ -33,9 +33,9 @@ pub(super) fn creates(command: &str) -> bool {
 }
 
 /// Applies one option; `None` if it is not an editing option.
-pub(super) fn edit(command: &str, options: &Options, document: &Document) -> Option<Result<Edited, Fault>> {
+pub(super) fn edit(command: &str, options: &Options, document: &Document) -> Option<Result<EditedConf, CcsError>> {
     let words = &options.words;
-    let mut edited = Edited { document: document.clone(), said: String::new(), note: None };
+    let mut edited = EditedConf { document: document.clone(), said: String::new(), note: None };
     let done = match command {
         "createcluster" => return Some(create(words)),
         "setversion" => return Some(set_version(words, edited)),
@@ -50,7 +50,7 @@ pub(super) fn edit(command: &str, options: &Options, document: &Document) -> Opt
 }
 
 /// Returns whether this module or `section` handled the option.
-fn one(command: &str, words: &[String], options: &Options, edited: &mut Edited) -> Result<bool, Fault> {
+fn one(command: &str, words: &[String], options: &Options, edited: &mut EditedConf) -> Result<bool, CcsError> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let document = &mut edited.document;
     match (command, &words[..]) {
@@ -112,7 +112,7 @@ fn one(command: &str, words: &[String], options: &Options, edited: &mut Edited) 
         _ => match section::edit(command, &words, document)? {
             Some(changed) => *document = changed,
             None if super::is_edit_of_words(command) => {
-                return Err(Fault::usage(format!("invalid arguments for --{command}")));
+                return Err(CcsError::usage(format!("invalid arguments for --{command}")));
             }
             None => return Ok(false),
         },
@@ -125,39 +125,41 @@ fn kind_of(command: &str) -> &'static str {
 }
 
 /// Parses arguments as attributes.
-pub(super) fn pairs(words: &[&str]) -> Result<Vec<(String, String)>, Fault> {
+pub(super) fn pairs(words: &[&str]) -> Result<Vec<(String, String)>, CcsError> {
     attributes(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
 }
 
-fn map(words: &[&str]) -> Result<Attributes, Fault> {
+fn map(words: &[&str]) -> Result<Attributes, CcsError> {
     Ok(pairs(words)?.into_iter().collect())
 }
 
-fn create(words: &[String]) -> Result<Edited, Fault> {
+fn create(words: &[String]) -> Result<EditedConf, CcsError> {
     let [name] = words else {
-        return Err(Fault::usage("--createcluster requires a cluster name and no other arguments"));
+        return Err(CcsError::usage("--createcluster requires a cluster name and no other arguments"));
     };
     let document = new_document(name, &[])?;
-    Ok(Edited { document, said: String::new(), note: None })
+    Ok(EditedConf { document, said: String::new(), note: None })
 }
 
 /// The version that a document carries.
-pub(super) fn version(document: &Document) -> Result<ConfVersion, Fault> {
+pub(super) fn version(document: &Document) -> Result<ConfVersion, CcsError> {
     let text = document.root().and_then(|root| document.attribute(root, "config_version"));
     let number = text.and_then(|text| text.trim().parse().ok());
-    number.map(ConfVersion).ok_or_else(|| Fault::new("cluster.conf has no config_version; set one with --setversion"))
+    number
+        .map(ConfVersion)
+        .ok_or_else(|| CcsError::new("cluster.conf has no config_version; set one with --setversion"))
 }
 
-fn set_version(words: &[String], mut edited: Edited) -> Result<Edited, Fault> {
+fn set_version(words: &[String], mut edited: EditedConf) -> Result<EditedConf, CcsError> {
     let number = match words {
-        [number] => number.parse().map_err(|_| Fault::new(format!("invalid version '{number}'; enter a number")))?,
-        _ => return Err(Fault::usage("--setversion requires a number and no other arguments")),
+        [number] => number.parse().map_err(|_| CcsError::new(format!("invalid version '{number}'; enter a number")))?,
+        _ => return Err(CcsError::usage("--setversion requires a number and no other arguments")),
     };
     apply(&mut edited.document, &Edit::SetVersion { version: ConfVersion(number) })?;
     Ok(edited)
 }
 
-fn increase_version(document: &mut Document) -> Result<ConfVersion, Fault> {
+fn increase_version(document: &mut Document) -> Result<ConfVersion, CcsError> {
     let next = ConfVersion(version(document)?.0.saturating_add(1));
     apply(document, &Edit::SetVersion { version: next })?;
     Ok(next)
@@ -175,42 +177,42 @@ fn find_device(document: &Document, name: &str) -> Option<ElementId> {
     find(document, "/cluster/fencedevices/fencedevice", name)
 }
 
-fn add_node(document: &mut Document, name: &str, options: &Options) -> Result<(), Fault> {
+fn add_node(document: &mut Document, name: &str, options: &Options) -> Result<(), CcsError> {
     if find_node(document, name).is_some() {
-        return Err(Fault::new(format!("Node '{name}' already exists in cluster.conf")));
+        return Err(CcsError::new(format!("Node '{name}' already exists in cluster.conf")));
     }
     if let Some(id) = options.nodeid {
         let nodes = document.select("/cluster/clusternodes/clusternode");
         if nodes.iter().any(|node| document.attribute(*node, "nodeid") == Some(&id.to_string())) {
-            return Err(Fault::new(format!("Nodeid '{id}' already exists in cluster.conf")));
+            return Err(CcsError::new(format!("Nodeid '{id}' already exists in cluster.conf")));
         }
     }
     let (id, votes) = (options.nodeid.map(NodeId), options.votes);
     Ok(apply(document, &Edit::AddNode { name: NodeName::from(name), id, votes, altname: None })?)
 }
 
-fn remove_node(document: &mut Document, name: &str) -> Result<(), Fault> {
+fn remove_node(document: &mut Document, name: &str) -> Result<(), CcsError> {
     if find_node(document, name).is_none() {
-        return Err(Fault::new(format!("Unable to find node {name}")));
+        return Err(CcsError::new(format!("Unable to find node {name}")));
     }
     Ok(apply(document, &Edit::RemoveNode { name: NodeName::from(name), from_domains: true })?)
 }
 
-fn set_altname(document: &mut Document, node: &str, altname: &str, add: bool) -> Result<(), Fault> {
+fn set_altname(document: &mut Document, node: &str, altname: &str, add: bool) -> Result<(), CcsError> {
     let element = node_or_fault(document, node)?;
     let present = document.child(element, "altname").and_then(|id| document.attribute(id, "name"));
     let wanted = match (add, present) {
         (true, Some(present)) if present == altname => {
-            return Err(Fault::new(format!("Alternate name {altname} for {node} already exists in cluster.conf.")));
+            return Err(CcsError::new(format!("Alternate name {altname} for {node} already exists in cluster.conf.")));
         }
         (true, Some(present)) => {
-            return Err(Fault::new(format!(
+            return Err(CcsError::new(format!(
                 "{node} has the alternate name {present}; two links are supported, so remove it first with --rmalt"
             )));
         }
         (true, None) => altname,
         (false, Some(present)) if present == altname => "",
-        (false, _) => return Err(Fault::new(format!("Alternate name {altname} does not exist for {node}."))),
+        (false, _) => return Err(CcsError::new(format!("Alternate name {altname} does not exist for {node}."))),
     };
     let edit = Edit::SetNode {
         name: NodeName::from(node),
@@ -220,57 +222,57 @@ fn set_altname(document: &mut Document, node: &str, altname: &str, add: bool) ->
     Ok(apply(document, &edit)?)
 }
 
-fn node_or_fault(document: &Document, node: &str) -> Result<ElementId, Fault> {
+fn node_or_fault(document: &Document, node: &str) -> Result<ElementId, CcsError> {
     find_node(document, node)
-        .ok_or_else(|| Fault::new(format!("Node '{node}' does not currently exist in cluster.conf.")))
+        .ok_or_else(|| CcsError::new(format!("Node '{node}' does not currently exist in cluster.conf.")))
 }
 
-fn methods_of(document: &Document, node: &str) -> Result<Vec<MethodSpec>, Fault> {
+fn methods_of(document: &Document, node: &str) -> Result<Vec<MethodSpec>, CcsError> {
     node_or_fault(document, node)?;
     Ok(MethodSpec::read(document, &NodeName::from(node)).unwrap_or_default())
 }
 
-fn set_methods(document: &mut Document, node: &str, methods: Vec<MethodSpec>) -> Result<(), Fault> {
+fn set_methods(document: &mut Document, node: &str, methods: Vec<MethodSpec>) -> Result<(), CcsError> {
     Ok(apply(document, &Edit::SetFenceMethods { node: NodeName::from(node), methods })?)
 }
 
-fn add_method(document: &mut Document, method: &str, node: &str) -> Result<(), Fault> {
+fn add_method(document: &mut Document, method: &str, node: &str) -> Result<(), CcsError> {
     let mut methods = methods_of(document, node)?;
     if methods.iter().any(|known| known.name == method) {
-        return Err(Fault::new(format!("Method '{method}' already exists in cluster.conf.")));
+        return Err(CcsError::new(format!("Method '{method}' already exists in cluster.conf.")));
     }
     let at = watchdog_position(document, &methods).unwrap_or(methods.len());
     methods.insert(at, MethodSpec { name: method.to_owned(), devices: Vec::new() });
     set_methods(document, node, methods)
 }
 
-fn remove_method(document: &mut Document, method: &str, node: &str) -> Result<(), Fault> {
-    let mut methods =
-        methods_of(document, node).map_err(|_| Fault::new(format!("Node {node} does not exist in cluster.conf.")))?;
+fn remove_method(document: &mut Document, method: &str, node: &str) -> Result<(), CcsError> {
+    let mut methods = methods_of(document, node)
+        .map_err(|_| CcsError::new(format!("Node {node} does not exist in cluster.conf.")))?;
     let before = methods.len();
     methods.retain(|known| known.name != method);
     if methods.len() == before {
-        return Err(Fault::new(format!("Method {method} is not present for {node}.")));
+        return Err(CcsError::new(format!("Method {method} is not present for {node}.")));
     }
     set_methods(document, node, methods)
 }
 
-fn add_fence_device(document: &mut Document, name: &str, words: &[&str]) -> Result<(), Fault> {
+fn add_fence_device(document: &mut Document, name: &str, words: &[&str]) -> Result<(), CcsError> {
     if find_device(document, name).is_some() {
-        return Err(Fault::new(format!("Fence device '{name}' already exists in cluster.conf.")));
+        return Err(CcsError::new(format!("Fence device '{name}' already exists in cluster.conf.")));
     }
     let mut attributes = map(words)?;
     let Some(agent) = attributes.remove("agent") else {
-        return Err(Fault::new(format!(
+        return Err(CcsError::new(format!(
             "fence device '{name}' requires agent=fence_…; list the agents with --lsfenceopts"
         )));
     };
     Ok(apply(document, &Edit::AddFenceDevice { name: name.to_owned(), agent, attributes })?)
 }
 
-fn remove_fence_device(document: &mut Document, name: &str) -> Result<(), Fault> {
+fn remove_fence_device(document: &mut Document, name: &str) -> Result<(), CcsError> {
     if find_device(document, name).is_none() {
-        return Err(Fault::new(format!("Fence device '{name}' does not exist in cluster.conf.")));
+        return Err(CcsError::new(format!("Fence device '{name}' does not exist in cluster.conf.")));
     }
     Ok(apply(document, &Edit::RemoveFenceDevice { name: name.to_owned() })?)
 }
@@ -279,20 +281,20 @@ fn add_instance(
     document: &mut Document,
     (device, node, method): (&str, &str, &str),
     words: &[&str],
-) -> Result<(), Fault> {
+) -> Result<(), CcsError> {
     if find_device(document, device).is_none() {
-        return Err(Fault::new(format!("Fence device '{device}' not found.")));
+        return Err(CcsError::new(format!("Fence device '{device}' not found.")));
     }
     let mut methods = MethodSpec::read(document, &NodeName::from(node)).unwrap_or_default();
     let Some(found) = methods.iter_mut().find(|known| known.name == method) else {
-        return Err(Fault::new(format!("Method '{method}' not found in node '{node}'.")));
+        return Err(CcsError::new(format!("Method '{method}' not found in node '{node}'.")));
     };
     found.devices.push(InstanceSpec { device: device.to_owned(), attributes: map(words)? });
     set_methods(document, node, methods)
 }
 
 /// Adds unfencing, so that the device restores access at boot.
-fn mirror_unfencing(document: &mut Document, device: &str, node: &str, words: &[&str]) -> Result<(), Fault> {
+fn mirror_unfencing(document: &mut Document, device: &str, node: &str, words: &[&str]) -> Result<(), CcsError> {
     let agent = find_device(document, device).and_then(|id| document.attribute(id, "agent")).unwrap_or_default();
     if !NEED_UNFENCING.contains(&agent) {
         return Ok(());
@@ -309,14 +311,19 @@ fn mirror_unfencing(document: &mut Document, device: &str, node: &str, words: &[
 }
 
 /// The returned note describes what was not removed.
-fn remove_instance(document: &mut Document, device: &str, node: &str, method: &str) -> Result<Option<String>, Fault> {
+fn remove_instance(
+    document: &mut Document,
+    device: &str,
+    node: &str,
+    method: &str,
+) -> Result<Option<String>, CcsError> {
     let mut methods = MethodSpec::read(document, &NodeName::from(node)).unwrap_or_default();
     let before = methods.clone();
     for found in methods.iter_mut().filter(|known| known.name == method) {
         found.devices.retain(|instance| instance.device != device);
     }
     if methods == before {
-        return Err(Fault::new(format!(
+        return Err(CcsError::new(format!(
             "Fence instance '{device}' for node '{node}' in method '{method}' does not exist in cluster.conf."
         )));
     }
@@ -328,9 +335,9 @@ fn remove_instance(document: &mut Document, device: &str, node: &str, method: &s
         .then(|| format!("{node} still uses {device} for unfencing; remove that with --rmunfenceinst {device} {node}")))
 }
 
-fn add_unfence(document: &mut Document, device: &str, node: &str, words: &[&str]) -> Result<(), Fault> {
+fn add_unfence(document: &mut Document, device: &str, node: &str, words: &[&str]) -> Result<(), CcsError> {
     if find_device(document, device).is_none() {
-        return Err(Fault::new(format!("Fence device '{device}' not found.")));
+        return Err(CcsError::new(format!("Fence device '{device}' not found.")));
     }
     node_or_fault(document, node)?;
     let mut devices = InstanceSpec::read_unfence(document, &NodeName::from(node)).unwrap_or_default();
@@ -338,12 +345,12 @@ fn add_unfence(document: &mut Document, device: &str, node: &str, words: &[&str]
     Ok(apply(document, &Edit::SetUnfence { node: NodeName::from(node), devices })?)
 }
 
-fn remove_unfence(document: &mut Document, device: &str, node: &str) -> Result<(), Fault> {
+fn remove_unfence(document: &mut Document, device: &str, node: &str) -> Result<(), CcsError> {
     let mut devices = InstanceSpec::read_unfence(document, &NodeName::from(node)).unwrap_or_default();
     let before = devices.len();
     devices.retain(|instance| instance.device != device);
     if devices.len() == before {
-        return Err(Fault::new(format!(
+        return Err(CcsError::new(format!(
             "Unfence instance '{device}' for node '{node}' does not exist in cluster.conf."
         )));
     }
@@ -356,12 +363,12 @@ fn remove_unfence(document: &mut Document, device: &str, node: &str) -> Result<(
     Ok(())
 }
 
-fn add_domain(document: &mut Document, name: &str, flags: &[&str]) -> Result<(), Fault> {
+fn add_domain(document: &mut Document, name: &str, flags: &[&str]) -> Result<(), CcsError> {
     if DomainSpec::read(document, &DomainName::from(name)).is_some() {
-        return Err(Fault::new(format!("Failover domain '{name}' already exists.")));
+        return Err(CcsError::new(format!("Failover domain '{name}' already exists.")));
     }
     if let Some(flag) = flags.iter().find(|flag| !matches!(**flag, "restricted" | "ordered" | "nofailback")) {
-        return Err(Fault::new(format!("Invalid option: {flag}")));
+        return Err(CcsError::new(format!("Invalid option: {flag}")));
     }
     let domain = DomainSpec {
         name: DomainName::from(name),
@@ -373,38 +380,38 @@ fn add_domain(document: &mut Document, name: &str, flags: &[&str]) -> Result<(),
     Ok(apply(document, &Edit::AddDomain { domain })?)
 }
 
-fn remove_domain(document: &mut Document, name: &str) -> Result<(), Fault> {
+fn remove_domain(document: &mut Document, name: &str) -> Result<(), CcsError> {
     let found = DomainSpec::read(document, &DomainName::from(name));
     let domain =
-        found.ok_or_else(|| Fault::new(format!("Unable to find failover domain '{name}' in cluster.conf file.")))?;
+        found.ok_or_else(|| CcsError::new(format!("Unable to find failover domain '{name}' in cluster.conf file.")))?;
     Ok(apply(document, &Edit::RemoveDomain { name: domain.name })?)
 }
 
-fn parse_priority(text: &str) -> Result<u32, Fault> {
-    let wrong = |text: &str| Fault { code: 2, ..Fault::new(text) };
+fn parse_priority(text: &str) -> Result<u32, CcsError> {
+    let wrong = |text: &str| CcsError { code: 2, ..CcsError::new(text) };
     let priority: u32 = text.parse().map_err(|_| wrong("Priority must be an integer between 1 and 100"))?;
     if (1..=100).contains(&priority) { Ok(priority) } else { Err(wrong("Priority must be between 1 and 100")) }
 }
 
 /// A node that is in the domain already gets the new priority.
-fn add_domain_node(document: &mut Document, name: &str, node: &str, priority: Option<u32>) -> Result<(), Fault> {
+fn add_domain_node(document: &mut Document, name: &str, node: &str, priority: Option<u32>) -> Result<(), CcsError> {
     let found = DomainSpec::read(document, &DomainName::from(name));
-    let mut domain = found.ok_or_else(|| Fault::new(format!("Unable to find failoverdomain '{name}'")))?;
+    let mut domain = found.ok_or_else(|| CcsError::new(format!("Unable to find failoverdomain '{name}'")))?;
     domain.nodes.retain(|known| known.name.as_str() != node);
     domain.nodes.push(DomainNodeSpec { name: NodeName::from(node), priority });
     Ok(apply(document, &Edit::SetDomain { name: domain.name.clone(), domain })?)
 }
 
-fn remove_domain_node(document: &mut Document, name: &str, node: &str) -> Result<(), Fault> {
+fn remove_domain_node(document: &mut Document, name: &str, node: &str) -> Result<(), CcsError> {
     let found = DomainSpec::read(document, &DomainName::from(name));
     let domain = found.filter(|domain| domain.nodes.iter().any(|known| known.name.as_str() == node));
     let mut domain =
-        domain.ok_or_else(|| Fault::new(format!("Unable to find node '{node}' in failover domain '{name}'.")))?;
+        domain.ok_or_else(|| CcsError::new(format!("Unable to find node '{node}' in failover domain '{name}'.")))?;
     domain.nodes.retain(|known| known.name.as_str() != node);
     Ok(apply(document, &Edit::SetDomain { name: domain.name.clone(), domain })?)
 }
 
-fn add_resource(document: &mut Document, kind: &str, words: &[&str]) -> Result<(), Fault> {
+fn add_resource(document: &mut Document, kind: &str, words: &[&str]) -> Result<(), CcsError> {
     let attributes = map(words)?;
     if let Some(name) = attributes.get("name") {
         let resources = document.select("/cluster/rm/resources");
@@ -413,13 +420,13 @@ fn add_resource(document: &mut Document, kind: &str, words: &[&str]) -> Result<(
             .flat_map(|resources| document.children_named(*resources, kind))
             .any(|id| document.attribute(id, "name") == Some(name));
         if taken {
-            return Err(Fault::new(format!("Duplicate name: {name}")));
+            return Err(CcsError::new(format!("Duplicate name: {name}")));
         }
     }
     Ok(apply(document, &Edit::AddResource { kind: kind.to_owned(), attributes, actions: Vec::new() })?)
 }
 
-fn remove_resource(document: &mut Document, kind: &str, words: &[&str]) -> Result<(), Fault> {
+fn remove_resource(document: &mut Document, kind: &str, words: &[&str]) -> Result<(), CcsError> {
     let wanted = pairs(words)?;
     let matches = |id: &ElementId| {
         !wanted.is_empty() && wanted.iter().all(|(name, value)| document.attribute(*id, name) == Some(value))
@@ -427,7 +434,7 @@ fn remove_resource(document: &mut Document, kind: &str, words: &[&str]) -> Resul
     let resources = document.select("/cluster/rm/resources");
     let found = resources.iter().flat_map(|resources| document.children_named(*resources, kind)).find(matches);
     let Some(id) = found else {
-        return Err(Fault::new(format!("Unable to find matching resource: {kind}, {}", words.join(", "))));
+        return Err(CcsError::new(format!("Unable to find matching resource: {kind}, {}", words.join(", "))));
     };
     match mapping::primary_value(kind, |key| document.attribute(id, key)).map(str::to_owned) {
         Some(name) => apply(document, &Edit::RemoveResource { kind: kind.to_owned(), name })?,
@@ -436,10 +443,10 @@ fn remove_resource(document: &mut Document, kind: &str, words: &[&str]) -> Resul
     Ok(())
 }
 
-fn add_service(document: &mut Document, kind: &str, name: &str, words: &[&str]) -> Result<(), Fault> {
+fn add_service(document: &mut Document, kind: &str, name: &str, words: &[&str]) -> Result<(), CcsError> {
     let title = if kind == "vm" { "Virtual machine" } else { "Service" };
     if find(document, &format!("/cluster/rm/{kind}"), name).is_some() {
-        return Err(Fault::new(format!("{title} '{name}' already exists in cluster.conf.")));
+        return Err(CcsError::new(format!("{title} '{name}' already exists in cluster.conf.")));
     }
     let name = ServiceName::from(format!("{kind}:{name}"));
     Ok(apply(
@@ -448,18 +455,18 @@ fn add_service(document: &mut Document, kind: &str, name: &str, words: &[&str]) 
     )?)
 }
 
-fn set_service(document: &mut Document, name: &str, words: &[&str]) -> Result<(), Fault> {
+fn set_service(document: &mut Document, name: &str, words: &[&str]) -> Result<(), CcsError> {
     let attributes: AttributeChanges = pairs(words)?.into_iter().map(|(name, value)| (name, Some(value))).collect();
     if attributes.contains_key("name") {
-        return Err(Fault::usage("--setservice does not change the name; use --renameservice"));
+        return Err(CcsError::usage("--setservice does not change the name; use --renameservice"));
     }
     Ok(apply(document, &Edit::SetService { name: ServiceName::parse(name), attributes, resources: None })?)
 }
 
-fn remove_service(document: &mut Document, kind: &str, name: &str) -> Result<(), Fault> {
+fn remove_service(document: &mut Document, kind: &str, name: &str) -> Result<(), CcsError> {
     if find(document, &format!("/cluster/rm/{kind}"), name).is_none() {
         let title = if kind == "vm" { "virtual machine" } else { "service" };
-        return Err(Fault::new(format!("Unable to find {title}: {name}")));
+        return Err(CcsError::new(format!("Unable to find {title}: {name}")));
     }
     Ok(apply(document, &Edit::RemoveService { name: ServiceName::from(format!("{kind}:{name}")) })?)
 }

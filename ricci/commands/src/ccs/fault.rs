@@ -16,14 +16,14 @@ pub(super) fn warn(text: impl Display) {
 
 /// An error.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Fault {
+pub(super) struct CcsError {
     pub(super) text: String,
     pub(super) code: u8,
     /// A node did not respond, so a later attempt may succeed.
     pub(super) is_silent: bool,
 }
 
-impl Fault {
+impl CcsError {
     pub(super) fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), code: 1, is_silent: false }
     }
@@ -43,7 +43,7 @@ impl Fault {
     }
 }
 
-impl From<EditError> for Fault {
+impl From<EditError> for CcsError {
     fn from(error: EditError) -> Self {
         Self::new(error.to_string())
     }

@@ -7,24 +7,26 @@ use shared::agents::metadata::{self, AgentClass, AgentSchema};
 use shared::conf::Document;
 use shared::conf::sealed::{self, SecretLocation};
 
-use super::home::Home;
-use super::remote::Remote;
+use super::home::StateFolder;
+use super::remote::NodeConnection;
 
 /// The metadata of an agent on a host, or else on this machine.
-pub(super) fn schema(host: Option<&Remote>, agent: &str) -> Option<AgentSchema> {
+pub(super) fn schema(host: Option<&NodeConnection>, agent: &str) -> Option<AgentSchema> {
     let agent = Some(agent).filter(|agent| super::options::is_name(agent))?;
     let xml = match host {
         Some(host) => host.call(calls::FENCE_AGENT_METADATA.of(agent), &()).ok()?.xml,
         None => {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
-            runtime.block_on(node::catalogue::here::fence_agent(Home::open().ok()?.fence_agents_path(), agent)).ok()?
+            runtime
+                .block_on(node::catalogue::here::fence_agent(StateFolder::open().ok()?.fence_agents_path(), agent))
+                .ok()?
         }
     };
     metadata::parse(AgentClass::Fence, &xml).ok()
 }
 
 /// An agent is queried only for a device with an unknown option, and need not be installed.
-pub(super) fn plain(host: Option<&Remote>, document: &Document) -> Vec<SecretLocation> {
+pub(super) fn plain(host: Option<&NodeConnection>, document: &Document) -> Vec<SecretLocation> {
     let is_unknown =
         |(name, _): &(String, String)| !matches!(name.as_str(), "name" | "agent") && !is_known_argument(name);
     let instances = document.select("/cluster/clusternodes/clusternode/fence/method/device");
@@ -41,7 +43,7 @@ pub(super) fn plain(host: Option<&Remote>, document: &Document) -> Vec<SecretLoc
 }
 
 /// A copy for display.
-pub(super) fn masked(host: Option<&Remote>, document: &Document) -> Document {
+pub(super) fn masked(host: Option<&NodeConnection>, document: &Document) -> Document {
     let mut masked = document.clone();
     // Every output masks those that their names reveal.
     plain(host, document)

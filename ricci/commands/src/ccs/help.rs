@@ -1,10 +1,10 @@
 //! `ccs --help`, `ccs help TOPIC` and `ccs COMMAND --help`. Pure: the texts are made from `definition`.
 
 use super::definition::{DEFINITION, TOPICS, Topic, find};
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::keys::keys_of;
 use super::plans;
-use crate::definition::{Completes, OptionDefinition};
+use crate::definition::{CompletionSource, OptionDefinition};
 use crate::likeness::suggestion;
 
 const WIDTH: usize = 79;
@@ -39,7 +39,7 @@ More: 'ccs COMMAND --help', 'ccs help' (topics), 'ccs help all'. State: clustat
 ";
 
 /// `ccs help WORDS`.
-pub(super) fn about(words: &[String]) -> Result<String, Fault> {
+pub(super) fn about(words: &[String]) -> Result<String, CcsError> {
     let Some((typed, arguments)) = words.split_first() else { return Ok(topics()) };
     let name = typed.trim_start_matches('-').to_lowercase();
     let is_topic =
@@ -84,7 +84,7 @@ fn requests(stem: &str) -> String {
 }
 
 /// The commands whose name or summary has this word.
-fn search(word: &str) -> Result<String, Fault> {
+fn search(word: &str) -> Result<String, CcsError> {
     let stem = word.strip_suffix('s').filter(|stem| stem.len() > 2).unwrap_or(word);
     let mentions = |option: &&OptionDefinition| {
         let keys: String = keys_of(option, &[]).iter().map(|key| format!("{} {} ", key.name, key.values())).collect();
@@ -94,7 +94,7 @@ fn search(word: &str) -> Result<String, Fault> {
     match Vec::from_iter(TOPICS.iter().flat_map(listed).filter(mentions))[..] {
         [] if requests.is_empty() => {
             let advice = suggestion(word, subjects()).map(|name| format!("; did you mean '{name}'?"));
-            Err(Fault::usage(format!("there is no help on '{word}'{}", advice.unwrap_or_default())))
+            Err(CcsError::usage(format!("there is no help on '{word}'{}", advice.unwrap_or_default())))
         }
         [only] if requests.is_empty() => Ok(of_option(only, &[])),
         ref several => Ok(requests + &String::from_iter(several.iter().map(|option| row(&head(option), option.help)))),
@@ -169,7 +169,7 @@ fn head(option: &OptionDefinition) -> String {
     let spellings = option.letter.map(|letter| format!("-{letter}")).into_iter();
     let spellings = Vec::from_iter(spellings.chain(option.long.map(|name| format!("--{name}")))).join(", ");
     let value = option.value.map(|value| match value.completes {
-        Completes::Words(words) => format!(" {}", words.join("|")),
+        CompletionSource::Words(words) => format!(" {}", words.join("|")),
         _ => format!(" {}", value.name),
     });
     format!("{spellings}{} {}", value.unwrap_or_default(), option.then).trim_end().to_owned()

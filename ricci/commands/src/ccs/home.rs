@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use shared::ids::ConfDigest;
 use time::{Duration, OffsetDateTime};
 
-use super::fault::Fault;
+use super::fault::CcsError;
 use node::fingerprint::Fingerprint;
 
 /// Nodes pin it, so it must outlive them.
@@ -28,8 +28,8 @@ pub(super) struct Identity {
 
 impl Identity {
     /// One that is never saved.
-    pub(super) fn temporary() -> Result<Self, Fault> {
-        let failed = |error: &dyn std::error::Error| Fault::new(format!("cannot create a certificate: {error}"));
+    pub(super) fn temporary() -> Result<Self, CcsError> {
+        let failed = |error: &dyn std::error::Error| CcsError::new(format!("cannot create a certificate: {error}"));
         let (certificate, key) = make().map_err(|error| failed(&error))?;
         Ok(Self {
             certificate: CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|error| failed(&error))?,
@@ -51,14 +51,14 @@ pub(super) struct Draft {
 
 /// The folder.
 #[derive(Debug, Clone)]
-pub(super) struct Home {
+pub(super) struct StateFolder {
     folder: PathBuf,
 }
 
-impl Home {
-    pub(super) fn open() -> Result<Self, Fault> {
+impl StateFolder {
+    pub(super) fn open() -> Result<Self, CcsError> {
         let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
-        let home = home.ok_or_else(|| Fault::new("cannot create ~/.ccs: HOME is not set"))?;
+        let home = home.ok_or_else(|| CcsError::new("cannot create ~/.ccs: HOME is not set"))?;
         let folder = Path::new(&home).join(".ccs");
         match fs::DirBuilder::new().mode(0o700).create(&folder) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(failed("cannot create", &folder, &error)),
@@ -72,19 +72,19 @@ impl Home {
     }
 
     /// Reads the certificate, or generates one on first use.
-    pub(super) fn identity(&self) -> Result<Identity, Fault> {
+    pub(super) fn identity(&self) -> Result<Identity, CcsError> {
         let (certificate_path, key_path) = (self.folder.join("cacert.pem"), self.folder.join("privkey.pem"));
         match (certificate_path.exists(), key_path.exists()) {
             (true, true) => {}
             // A key without a certificate means that the first use was interrupted: no node has seen the certificate.
             (false, _) => {
                 let (certificate, key) =
-                    make().map_err(|error| Fault::new(format!("cannot create a certificate: {error}")))?;
+                    make().map_err(|error| CcsError::new(format!("cannot create a certificate: {error}")))?;
                 write(&key_path, key.as_bytes(), 0o600)?;
                 write(&certificate_path, certificate.as_bytes(), 0o600)?;
             }
             (true, false) => {
-                return Err(Fault::new(format!(
+                return Err(CcsError::new(format!(
                     "{} is missing; restore it, or remove {} and authenticate with every node again",
                     key_path.display(),
                     certificate_path.display()
@@ -92,7 +92,7 @@ impl Home {
             }
         }
         let unreadable = |path: &Path, error: rustls::pki_types::pem::Error| {
-            Fault::new(format!("cannot use {}: {error}", path.display()))
+            CcsError::new(format!("cannot use {}: {error}", path.display()))
         };
         Ok(Identity {
             certificate: CertificateDer::from_pem_file(&certificate_path)
@@ -107,14 +107,14 @@ impl Home {
     }
 
     /// The fingerprint of a known node.
-    pub(super) fn fingerprint(&self, address: &str) -> Result<Option<Fingerprint>, Fault> {
+    pub(super) fn fingerprint(&self, address: &str) -> Result<Option<Fingerprint>, CcsError> {
         let text = read(&self.known_nodes())?.unwrap_or_default();
         let mut known = text.lines().filter_map(|line| line.split_once(' '));
         Ok(known.find(|(known, _)| *known == address).map(|(_, fingerprint)| Fingerprint::from_hex(fingerprint.trim())))
     }
 
     /// Saves the fingerprint of a node.
-    pub(super) fn remember(&self, address: &str, fingerprint: &Fingerprint) -> Result<(), Fault> {
+    pub(super) fn remember(&self, address: &str, fingerprint: &Fingerprint) -> Result<(), CcsError> {
         let path = self.known_nodes();
         let mut text = read(&path)?.unwrap_or_default();
         if !text.is_empty() && !text.ends_with('\n') {
@@ -129,19 +129,19 @@ impl Home {
         self.folder.join(format!("draft-{}.json", file_name(of)))
     }
 
-    pub(super) fn draft(&self, of: &str) -> Result<Option<Draft>, Fault> {
+    pub(super) fn draft(&self, of: &str) -> Result<Option<Draft>, CcsError> {
         let path = self.draft_path(of);
         let Some(text) = read(&path)? else { return Ok(None) };
         let draft = serde_json::from_str(&text);
-        draft.map(Some).map_err(|error| Fault::new(format!("{} is damaged ({error}); remove it", path.display())))
+        draft.map(Some).map_err(|error| CcsError::new(format!("{} is damaged ({error}); remove it", path.display())))
     }
 
-    pub(super) fn keep_draft(&self, of: &str, draft: &Draft) -> Result<(), Fault> {
-        let text = serde_json::to_string(draft).map_err(|error| Fault::new(error.to_string()))?;
+    pub(super) fn keep_draft(&self, of: &str, draft: &Draft) -> Result<(), CcsError> {
+        let text = serde_json::to_string(draft).map_err(|error| CcsError::new(error.to_string()))?;
         write(&self.draft_path(of), text.as_bytes(), 0o600)
     }
 
-    pub(super) fn drop_draft(&self, of: &str) -> Result<(), Fault> {
+    pub(super) fn drop_draft(&self, of: &str) -> Result<(), CcsError> {
         let path = self.draft_path(of);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("cannot remove", &path, &error)),
@@ -165,7 +165,7 @@ impl Home {
     }
 
     /// Saves a backup named by version and time. Returns its path.
-    pub(super) fn back_up(&self, text: &str) -> Result<PathBuf, Fault> {
+    pub(super) fn back_up(&self, text: &str) -> Result<PathBuf, CcsError> {
         let folder = self.folder.join("backup");
         match fs::DirBuilder::new().mode(0o700).create(&folder) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
@@ -208,11 +208,11 @@ fn make() -> Result<(String, String), rcgen::Error> {
     Ok((params.self_signed(&key)?.pem(), key.serialize_pem()))
 }
 
-fn failed(what: &str, path: &Path, error: &io::Error) -> Fault {
-    Fault::new(format!("{what} {}: {error}", path.display()))
+fn failed(what: &str, path: &Path, error: &io::Error) -> CcsError {
+    CcsError::new(format!("{what} {}: {error}", path.display()))
 }
 
-fn read(path: &Path) -> Result<Option<String>, Fault> {
+fn read(path: &Path) -> Result<Option<String>, CcsError> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -221,7 +221,7 @@ fn read(path: &Path) -> Result<Option<String>, Fault> {
 }
 
 /// Writes a file atomically. An existing file keeps its mode; a new one gets `mode`.
-pub(super) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Fault> {
+pub(super) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), CcsError> {
     // Preserve symbolic links.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let permissions = fs::metadata(&path).ok().map(|known| known.permissions());

@@ -11,10 +11,10 @@ use management::wire::api::{
 use shared::conf::{Document, Edit, apply, digest, sealed, validation};
 use shared::ids::ConfVersion;
 
-use super::fault::Fault;
-use super::home::Home;
+use super::fault::CcsError;
+use super::home::StateFolder;
 use super::options::{Credentials, Options};
-use super::remote::{Remote, runtime};
+use super::remote::{NodeConnection, runtime};
 use super::target::{complain_of, host_conf, put_to_host};
 use node::catalogue::here;
 
@@ -26,7 +26,7 @@ const REASON_POLL: Duration = Duration::from_secs(3);
 
 /// Hosts and their credentials.
 pub(super) struct Hosts<'a> {
-    pub(super) home: &'a Home,
+    pub(super) home: &'a StateFolder,
     pub(super) credentials: &'a Credentials,
     /// Connect to each host's alternate address, if it has one.
     pub(super) use_alt: bool,
@@ -34,7 +34,7 @@ pub(super) struct Hosts<'a> {
 }
 
 impl<'a> Hosts<'a> {
-    pub(super) fn new(options: &Options, home: &'a Home, credentials: &'a Credentials) -> Self {
+    pub(super) fn new(options: &Options, home: &'a StateFolder, credentials: &'a Credentials) -> Self {
         Self { home, credentials, use_alt: options.use_alt, despite_agents: options.despite_agents }
     }
 
@@ -54,12 +54,12 @@ impl<'a> Hosts<'a> {
             .collect()
     }
 
-    pub(super) fn open(&self, host: &str) -> Result<Remote, Fault> {
-        Remote::open(self.home, host, self.credentials)
+    pub(super) fn open(&self, host: &str) -> Result<NodeConnection, CcsError> {
+        NodeConnection::open(self.home, host, self.credentials)
     }
 
     /// The version was validated when it was created. Only the findings of this node's agents matter here.
-    fn hand_over(&self, to: &Remote, text: &str) -> Result<(), Fault> {
+    fn hand_over(&self, to: &NodeConnection, text: &str) -> Result<(), CcsError> {
         let mut told = put_to_host(to, text, self.despite_agents)?;
         told.retain(validation::is_of_agent);
         complain_of(&format!("{}: cluster.conf", to.host), &told);
@@ -68,8 +68,8 @@ impl<'a> Hosts<'a> {
 
     /// `--movesecrets`: returns the number of secrets moved. All nodes get the secrets before the configuration refers
     /// to them. If a node rejects them, the configuration is unchanged.
-    pub(super) fn move_secrets(&self, from: &Remote) -> Result<usize, Fault> {
-        let conf = host_conf(from)?.ok_or_else(|| Fault::new(format!("{} has no cluster.conf", from.host)))?;
+    pub(super) fn move_secrets(&self, from: &NodeConnection) -> Result<usize, CcsError> {
+        let conf = host_conf(from)?.ok_or_else(|| CcsError::new(format!("{} has no cluster.conf", from.host)))?;
         let mut document = Document::parse(&conf.text).0;
         let secrets = extract_secrets(from, &mut document);
         if secrets.is_empty() {
@@ -86,13 +86,13 @@ impl<'a> Hosts<'a> {
             store_secrets(remote, &secrets)
         })?;
         let next = Edit::SetVersion { version: ConfVersion(conf.version.0 + 1) };
-        apply(&mut document, &next).map_err(|error| Fault::new(error.to_string()))?;
+        apply(&mut document, &next).map_err(|error| CcsError::new(error.to_string()))?;
         put_to_host(from, &document.print(), self.despite_agents)?;
         Ok(secrets.len())
     }
 
     /// Copies the secrets that a host lacks from the source host.
-    fn hand_on_secrets(from: &Remote, to: &Remote, text: &str) -> Result<(), Fault> {
+    fn hand_on_secrets(from: &NodeConnection, to: &NodeConnection, text: &str) -> Result<(), CcsError> {
         let there: SecretNames = to.fetch(calls::SECRET_NAMES, &())?;
         for found in sealed::references(&Document::parse(text).0) {
             let name = sealed::referred(&found.value).unwrap_or_default().to_owned();
@@ -104,20 +104,25 @@ impl<'a> Hosts<'a> {
     }
 
     /// `--checkconf`: whether all nodes have this text.
-    pub(super) fn compare(&self, text: &str, near: Option<&str>) -> Result<String, Fault> {
+    pub(super) fn compare(&self, text: &str, near: Option<&str>) -> Result<String, CcsError> {
         let wanted = digest(text);
         each(&self.nodes(text, near), |host| match host_conf(&self.open(host)?)? {
             Some(present) if present.digest == wanted => Ok(()),
             Some(present) => {
-                Err(Fault::new(format!("Node: {host} does not match (it has version {})", present.version)))
+                Err(CcsError::new(format!("Node: {host} does not match (it has version {})", present.version)))
             }
-            None => Err(Fault::new(format!("Node: {host} does not match (it has no cluster.conf)"))),
+            None => Err(CcsError::new(format!("Node: {host} does not match (it has no cluster.conf)"))),
         })?;
         Ok("All nodes in sync.\n".to_owned())
     }
 
     /// `--start`, `--stop`.
-    pub(super) fn operate(&self, remote: &Remote, kind: HostOperationKind, keep_boot: bool) -> Result<(), Fault> {
+    pub(super) fn operate(
+        &self,
+        remote: &NodeConnection,
+        kind: HostOperationKind,
+        keep_boot: bool,
+    ) -> Result<(), CcsError> {
         begin(remote, kind, keep_boot)?;
         wait_for_end(remote, kind)
     }
@@ -129,7 +134,7 @@ impl<'a> Hosts<'a> {
         near: &str,
         kind: HostOperationKind,
         keep_boot: bool,
-    ) -> Result<String, Fault> {
+    ) -> Result<String, CcsError> {
         let mut under_way = Vec::new();
         let mut faults = Vec::new();
         for host in self.nodes(text, Some(near)) {
@@ -151,17 +156,17 @@ impl<'a> Hosts<'a> {
             return Ok(said);
         }
         crate::console::print(&said);
-        Err(Fault::new(faults.join("\n")))
+        Err(CcsError::new(faults.join("\n")))
     }
 }
 
 /// Replaces the passwords with references. Returns their names and values.
-pub(super) fn extract_secrets(host: &Remote, document: &mut Document) -> Vec<(String, String)> {
+pub(super) fn extract_secrets(host: &NodeConnection, document: &mut Document) -> Vec<(String, String)> {
     let all = super::fence_secrets::plain(Some(host), document);
     sealed::extract_these(document, all, || uuid::Uuid::new_v4().as_fields().0)
 }
 
-pub(super) fn store_secrets(remote: &Remote, secrets: &[(String, String)]) -> Result<(), Fault> {
+pub(super) fn store_secrets(remote: &NodeConnection, secrets: &[(String, String)]) -> Result<(), CcsError> {
     for (name, value) in secrets {
         remote.fetch(calls::PUT_SECRET.of(name), &Secret { value: value.clone() })?;
     }
@@ -169,44 +174,44 @@ pub(super) fn store_secrets(remote: &Remote, secrets: &[(String, String)]) -> Re
 }
 
 /// The fence agents of a host, or the metadata of one.
-pub(super) fn fence_agents(remote: &Remote) -> Result<String, Fault> {
+pub(super) fn fence_agents(remote: &NodeConnection) -> Result<String, CcsError> {
     let agents: Vec<AgentSummary> = remote.fetch(calls::FENCE_AGENTS, &())?;
     Ok(list_agents(&agents))
 }
 
-pub(super) fn fence_agent(remote: &Remote, name: &str) -> Result<String, Fault> {
+pub(super) fn fence_agent(remote: &NodeConnection, name: &str) -> Result<String, CcsError> {
     check_agent_name(name)?;
     Ok(remote.fetch(calls::FENCE_AGENT_METADATA.of(name), &())?.xml)
 }
 
 /// The fence agents of this node, whether or not ricci is running.
-pub(super) fn fence_agents_here(home: &Home) -> Result<String, Fault> {
+pub(super) fn fence_agents_here(home: &StateFolder) -> Result<String, CcsError> {
     Ok(list_agents(&runtime()?.block_on(here::fence_agents(home.fence_agents_path()))))
 }
 
-pub(super) fn fence_agent_here(home: &Home, name: &str) -> Result<String, Fault> {
+pub(super) fn fence_agent_here(home: &StateFolder, name: &str) -> Result<String, CcsError> {
     check_agent_name(name)?;
-    runtime()?.block_on(here::fence_agent(home.fence_agents_path(), name)).map_err(Fault::new)
+    runtime()?.block_on(here::fence_agent(home.fence_agents_path(), name)).map_err(CcsError::new)
 }
 
 fn list_agents(agents: &[AgentSummary]) -> String {
     super::list::titles(&Vec::from_iter(agents.iter().map(|agent| (agent.name.as_str(), agent.short.as_str()))))
 }
 
-fn check_agent_name(name: &str) -> Result<(), Fault> {
+fn check_agent_name(name: &str) -> Result<(), CcsError> {
     if super::options::is_name(name) {
         return Ok(());
     }
-    Err(Fault::new(format!("invalid fence agent name '{name}'")))
+    Err(CcsError::new(format!("invalid fence agent name '{name}'")))
 }
 
 /// Runs the action for every host and reports all failures together.
-fn each(hosts: &[String], act: impl Fn(&String) -> Result<(), Fault>) -> Result<(), Fault> {
+fn each(hosts: &[String], act: impl Fn(&String) -> Result<(), CcsError>) -> Result<(), CcsError> {
     let faults: Vec<String> = hosts.iter().filter_map(|host| act(host).err()).map(|fault| fault.text).collect();
-    if faults.is_empty() { Ok(()) } else { Err(Fault::new(faults.join("\n"))) }
+    if faults.is_empty() { Ok(()) } else { Err(CcsError::new(faults.join("\n"))) }
 }
 
-fn begin(remote: &Remote, kind: HostOperationKind, keep_boot: bool) -> Result<(), Fault> {
+fn begin(remote: &NodeConnection, kind: HostOperationKind, keep_boot: bool) -> Result<(), CcsError> {
     let change_boot = !keep_boot;
     match kind {
         HostOperationKind::Start => remote.fetch(calls::START_CLUSTER, &StartCluster { enable: change_boot })?,
@@ -217,7 +222,7 @@ fn begin(remote: &Remote, kind: HostOperationKind, keep_boot: bool) -> Result<()
     Ok(())
 }
 
-fn wait_for_end(remote: &Remote, kind: HostOperationKind) -> Result<(), Fault> {
+fn wait_for_end(remote: &NodeConnection, kind: HostOperationKind) -> Result<(), CcsError> {
     let begun = Instant::now();
     let (verb, hint) = match kind {
         HostOperationKind::Start => ("start", ", possibly due to lack of quorum, try --startall"),
@@ -232,7 +237,9 @@ fn wait_for_end(remote: &Remote, kind: HostOperationKind) -> Result<(), Fault> {
         {
             return match operation.failure {
                 None => Ok(()),
-                Some(failure) => Err(Fault::new(format!("Unable to {verb} {}{hint}\nError: {failure}", remote.host))),
+                Some(failure) => {
+                    Err(CcsError::new(format!("Unable to {verb} {}{hint}\nError: {failure}", remote.host)))
+                }
             };
         }
         if kind != HostOperationKind::Start && asked.elapsed() >= REASON_POLL {
@@ -244,5 +251,5 @@ fn wait_for_end(remote: &Remote, kind: HostOperationKind) -> Result<(), Fault> {
         }
         std::thread::sleep(OPERATION_POLL);
     }
-    Err(Fault::new(format!("{} did not {verb} within {} seconds", remote.host, OPERATION_LIMIT.as_secs())))
+    Err(CcsError::new(format!("{} did not {verb} within {} seconds", remote.host, OPERATION_LIMIT.as_secs())))
 }

@@ -15,9 +15,9 @@ use imports::{Answers, BYTES_MAX, Import, Report, decode, keepalived};
 use shared::conf::Severity;
 use shared::ids::NodeName;
 
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::options::Options;
-use super::target::{Target, Terms};
+use super::target::{Target, WriteOptions};
 use crate::console::print;
 
 /// Maximum number of ldirectord files to read per folder.
@@ -27,30 +27,32 @@ const DIRECTORS_MAX: usize = 20;
 const ENTRIES_MAX: usize = 500;
 
 /// Imports the files that the arguments name. The first argument is separate because it always exists.
-type Format = fn(&str, &[String]) -> Result<Import, Fault>;
+type Importer = fn(&str, &[String]) -> Result<Import, CcsError>;
 
 /// Each format with its option.
-const FORMATS: &[(&str, Format)] = &[
+const FORMATS: &[(&str, Importer)] = &[
     ("import-heartbeat", from_heartbeat),
     ("import-pacemaker", from_pacemaker),
     ("import-keepalived", from_keepalived),
 ];
 
 /// The format of a command, if it is an import.
-pub(super) fn format_of(command: &str) -> Option<Format> {
+pub(super) fn format_of(command: &str) -> Option<Importer> {
     FORMATS.iter().find(|(option, _)| *option == command).map(|(_, format)| *format)
 }
 
 /// Runs the command. The report is printed even if nothing can be written.
-pub(super) fn run(command: &str, format: Format, options: &Options) -> Result<String, Fault> {
+pub(super) fn run(command: &str, format: Importer, options: &Options) -> Result<String, CcsError> {
     let Some((first, rest)) = options.words.split_first() else {
-        return Err(Fault::usage(format!("--{command} requires the files to import")));
+        return Err(CcsError::usage(format!("--{command} requires the files to import")));
     };
     if options.host.is_some() {
-        return Err(Fault::usage(format!("--{command} writes to a file; use -f FILE, then --setconf -h HOST -f FILE")));
+        return Err(CcsError::usage(format!(
+            "--{command} writes to a file; use -f FILE, then --setconf -h HOST -f FILE"
+        )));
     }
     if let Some(file) = options.file.as_ref().filter(|file| file.exists()) {
-        return Err(Fault::new(format!("{} already exists; specify a new file", file.display())));
+        return Err(CcsError::new(format!("{} already exists; specify a new file", file.display())));
     }
     let import = format(first, rest)?;
     // The questions of a Heartbeat import are answered only in luci.
@@ -65,7 +67,7 @@ pub(super) fn run(command: &str, format: Format, options: &Options) -> Result<St
         } else {
             ""
         };
-        return Err(Fault::new(format!("{them} in {source}; correct the files{rest}")));
+        return Err(CcsError::new(format!("{them} in {source}; correct the files{rest}")));
     }
     match &options.file {
         None => Ok(report),
@@ -78,11 +80,11 @@ pub(super) fn checked_report(report: &Report, answers: Option<Answers>) -> (Stri
     (render(report, answers), report.mistakes.iter().filter(|mistake| mistake.severity == Severity::Error).count())
 }
 
-fn from_heartbeat(directory: &str, renamed: &[String]) -> Result<Import, Fault> {
+fn from_heartbeat(directory: &str, renamed: &[String]) -> Result<Import, CcsError> {
     Ok(heartbeat::import(&read_folder(Path::new(directory), read_names(renamed)?)?))
 }
 
-fn from_pacemaker(cib: &str, rest: &[String]) -> Result<Import, Fault> {
+fn from_pacemaker(cib: &str, rest: &[String]) -> Result<Import, CcsError> {
     let (corosync, rest) = match rest.split_first() {
         Some((file, rest)) if !file.contains('=') => (Some(file), rest),
         _ => (None, rest),
@@ -96,16 +98,16 @@ fn from_pacemaker(cib: &str, rest: &[String]) -> Result<Import, Fault> {
     Ok(pacemaker::import(&Input { files, renamed, added: Vec::new(), answers, keeps_node_ids: true }))
 }
 
-fn from_keepalived(first: &str, rest: &[String]) -> Result<Import, Fault> {
+fn from_keepalived(first: &str, rest: &[String]) -> Result<Import, CcsError> {
     let (answers, words) = split_answers([first.to_owned()].iter().chain(rest));
     let mut files: Vec<NodeFiles> = Vec::new();
     for word in &words {
         let Some((node, file)) = word.split_once('=').filter(|(node, file)| !node.is_empty() && !file.is_empty())
         else {
-            return Err(Fault::usage(format!("invalid argument '{word}'; name the file of each node as NODE=FILE")));
+            return Err(CcsError::usage(format!("invalid argument '{word}'; name the file of each node as NODE=FILE")));
         };
         if files.iter().any(|known| known.node.as_str().eq_ignore_ascii_case(node)) {
-            return Err(Fault::usage(format!("{node} is named twice; give one file per node")));
+            return Err(CcsError::usage(format!("{node} is named twice; give one file per node")));
         }
         files.push(read_keepalived(NodeName::from(node), file)?);
     }
@@ -113,7 +115,7 @@ fn from_keepalived(first: &str, rest: &[String]) -> Result<Import, Fault> {
 }
 
 /// `path` is a `keepalived.conf`, or a copy of `/etc/keepalived`.
-fn read_keepalived(node: NodeName, path: &str) -> Result<NodeFiles, Fault> {
+fn read_keepalived(node: NodeName, path: &str) -> Result<NodeFiles, CcsError> {
     let folder = Path::new(path);
     if !folder.is_dir() {
         return Ok(NodeFiles { node, main: read_required(path, 4 * BYTES_MAX)?, others: None });
@@ -122,7 +124,7 @@ fn read_keepalived(node: NodeName, path: &str) -> Result<NodeFiles, Fault> {
     let (mut others, mut names, mut next) = (BTreeMap::new(), names_in(folder), 0);
     while let Some(name) = names.get(next).cloned() {
         if names.len() > ENTRIES_MAX {
-            return Err(Fault::new(format!(
+            return Err(CcsError::new(format!(
                 "{path} has more than {ENTRIES_MAX} files; name a copy of /etc/keepalived"
             )));
         }
@@ -132,7 +134,10 @@ fn read_keepalived(node: NodeName, path: &str) -> Result<NodeFiles, Fault> {
         } else if entry.is_file() {
             others.extend(read(&entry)?.map(|text| (name, text)));
         } else if entry.is_symlink() && !entry.exists() {
-            return Err(Fault::new(format!("the link {} has no target; copy the folder with cp -rL", entry.display())));
+            return Err(CcsError::new(format!(
+                "the link {} has no target; copy the folder with cp -rL",
+                entry.display()
+            )));
         }
         next += 1;
     }
@@ -151,35 +156,35 @@ pub(super) fn split_answers<'w>(words: impl Iterator<Item = &'w String>) -> (Ans
     (answers, others)
 }
 
-fn read_required(path: &str, limit: usize) -> Result<String, Fault> {
-    let bytes = read_bytes(Path::new(path), limit)?.ok_or_else(|| Fault::new(format!("{path} does not exist")))?;
+fn read_required(path: &str, limit: usize) -> Result<String, CcsError> {
+    let bytes = read_bytes(Path::new(path), limit)?.ok_or_else(|| CcsError::new(format!("{path} does not exist")))?;
     if bytes.len() > limit {
-        return Err(Fault::new(format!("{path} is larger than {} KiB", limit / 1024)));
+        return Err(CcsError::new(format!("{path} is larger than {} KiB", limit / 1024)));
     }
-    Some(decode(&bytes)).filter(|text| !text.trim().is_empty()).ok_or_else(|| Fault::new(format!("{path} is empty")))
+    Some(decode(&bytes)).filter(|text| !text.trim().is_empty()).ok_or_else(|| CcsError::new(format!("{path} is empty")))
 }
 
 /// `OLD=NEW` for each node that is to be renamed.
-fn read_names(words: &[String]) -> Result<BTreeMap<String, String>, Fault> {
+fn read_names(words: &[String]) -> Result<BTreeMap<String, String>, CcsError> {
     let name = |word: &String| match word.split_once('=') {
         Some((old, new)) if !old.is_empty() && !new.is_empty() => Ok((old.to_lowercase(), new.to_owned())),
-        _ => Err(Fault::usage(format!("invalid argument '{word}'; to rename a node, use OLD=NEW"))),
+        _ => Err(CcsError::usage(format!("invalid argument '{word}'; to rename a node, use OLD=NEW"))),
     };
     words.iter().map(name).collect()
 }
 
-fn write(import: &Import, file: &Path, options: &Options) -> Result<(), Fault> {
+fn write(import: &Import, file: &Path, options: &Options) -> Result<(), CcsError> {
     let Some(document) = &import.document else {
-        return Err(Fault::new("nothing was written: the files name no nodes"));
+        return Err(CcsError::new("nothing was written: the files name no nodes"));
     };
     let mut target = Target::File(file.to_owned());
     let source = target.nothing()?;
-    target.write(&source, &document.print(), Terms::of(options))
+    target.write(&source, &document.print(), WriteOptions::of(options))
 }
 
-fn read_folder(directory: &Path, renamed: BTreeMap<String, String>) -> Result<Folder, Fault> {
+fn read_folder(directory: &Path, renamed: BTreeMap<String, String>) -> Result<Folder, CcsError> {
     if !directory.is_dir() {
-        return Err(Fault::new(format!("{} is not a directory", directory.display())));
+        return Err(CcsError::new(format!("{} is not a directory", directory.display())));
     }
     let keys = directory.join("authkeys");
     let scripts = directory.join("resource.d");
@@ -198,7 +203,7 @@ fn read_folder(directory: &Path, renamed: BTreeMap<String, String>) -> Result<Fo
 }
 
 /// Reads `ldirectord.cf` and similar files, which Heartbeat also keeps in a second folder.
-fn read_directors(directory: &Path) -> Result<BTreeMap<String, String>, Fault> {
+fn read_directors(directory: &Path) -> Result<BTreeMap<String, String>, CcsError> {
     let mut files = BTreeMap::new();
     for folder in [directory.join("conf"), directory.to_owned()] {
         let is_director = |name: &String| name.ends_with(".cf") && name != "ha.cf";
@@ -210,14 +215,14 @@ fn read_directors(directory: &Path) -> Result<BTreeMap<String, String>, Fault> {
 }
 
 /// `None`: there is no such file.
-fn read(path: &Path) -> Result<Option<String>, Fault> {
+fn read(path: &Path) -> Result<Option<String>, CcsError> {
     // A character takes up to four bytes; longer input is rejected by the length check.
     Ok(read_bytes(path, 4 * BYTES_MAX)?.map(|bytes| decode(&bytes)))
 }
 
 /// Reads a little more than `limit`, so that the caller notices a longer file.
-fn read_bytes(path: &Path, limit: usize) -> Result<Option<Vec<u8>>, Fault> {
-    let failed = |error| Fault::new(format!("cannot read {} ({error})", path.display()));
+fn read_bytes(path: &Path, limit: usize) -> Result<Option<Vec<u8>>, CcsError> {
+    let failed = |error| CcsError::new(format!("cannot read {} ({error})", path.display()));
     let file = match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         opened => opened.map_err(failed)?,

@@ -19,10 +19,10 @@ use shared::sentence::Text;
 use shared::status::{Command, Request};
 
 use super::cluster::{Nodes, unblocked};
-use super::fault::Fault;
-use super::home::{Home, write};
+use super::fault::CcsError;
+use super::home::{StateFolder, write};
 use super::options::Options;
-use super::target::{Target, Terms, origin};
+use super::target::{Target, WriteOptions, origin};
 use super::wording;
 use crate::clock;
 use crate::console::{complain, print};
@@ -38,19 +38,19 @@ pub(super) struct TaskFile {
 }
 
 impl TaskFile {
-    pub(super) fn lock(id: &str) -> std::result::Result<Self, Fault> {
-        let path = Home::open()?.task_path(id);
+    pub(super) fn lock(id: &str) -> std::result::Result<Self, CcsError> {
+        let path = StateFolder::open()?.task_path(id);
         let lock = File::create(path.with_extension("lock"));
-        let lock = lock.map_err(|error| Fault::new(format!("cannot create {}: {error}", path.display())))?;
+        let lock = lock.map_err(|error| CcsError::new(format!("cannot create {}: {error}", path.display())))?;
         if matches!(lock.try_lock(), Err(std::fs::TryLockError::WouldBlock)) {
-            return Err(Fault::new(format!("the task {id} is still running")));
+            return Err(CcsError::new(format!("the task {id} is still running")));
         }
         Ok(Self { id: id.to_owned(), path, _lock: lock })
     }
 
-    pub(super) fn read(&self) -> std::result::Result<Option<SavedTask>, Fault> {
+    pub(super) fn read(&self) -> std::result::Result<Option<SavedTask>, CcsError> {
         let saved = std::fs::read_to_string(&self.path).ok().map(|text| SavedTask::parse(&text)).transpose();
-        saved.map_err(|error| Fault::new(format!("{} is damaged ({error})", self.path.display())))
+        saved.map_err(|error| CcsError::new(format!("{} is damaged ({error})", self.path.display())))
     }
 
     /// A file that stays behind does no harm.
@@ -70,7 +70,7 @@ pub(super) struct Journal<'a> {
     nodes: &'a Nodes,
     saved: Mutex<SavedTask>,
     secret: Option<String>,
-    terms: Terms,
+    terms: WriteOptions,
     backs_up: bool,
     /// When each step last printed its progress.
     printed: Mutex<BTreeMap<(i64, i64), Instant>>,
@@ -85,7 +85,7 @@ impl<'a> Journal<'a> {
         secret: Option<String>,
     ) -> Self {
         saved.revision.run += 1;
-        let terms = Terms { takes_over: matches!(saved.plan, Plan::Keepalived(_)), ..Terms::of(options) };
+        let terms = WriteOptions { takes_over: matches!(saved.plan, Plan::Keepalived(_)), ..WriteOptions::of(options) };
         Self {
             file,
             nodes,

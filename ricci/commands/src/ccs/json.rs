@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::fault::Fault;
+use super::fault::CcsError;
 
 static FIELDS: Mutex<BTreeMap<&str, Value>> = Mutex::new(BTreeMap::new());
 
@@ -37,7 +37,7 @@ pub(super) fn finding(severity: impl Serialize, text: &str, remedy: &str) -> Val
 }
 
 /// `printed`: what the command has printed before its result.
-pub(super) fn render(printed: String, result: &Result<String, Fault>) -> String {
+pub(super) fn render(printed: String, result: &Result<String, CcsError>) -> String {
     set("ok", result.is_ok().into());
     set("output", (printed + result.as_deref().unwrap_or_default()).into());
     if let Err(fault) = result {

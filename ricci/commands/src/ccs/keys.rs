@@ -3,7 +3,7 @@
 use shared::agents::mapping;
 use shared::conf::elements::{self, CLIENT_CHECK, Element, Values};
 
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::options::is_name;
 use crate::definition::{Key, Keys, OptionDefinition, key};
 use crate::likeness::suggestion;
@@ -50,7 +50,7 @@ fn typed(name: &'static str, values: Values, effect: &'static str) -> Key {
 }
 
 /// Refuses a key that the command does not have, and spells the others as it does: `Read-Address` is `read_address`.
-pub(super) fn check(option: &OptionDefinition, words: &mut [String]) -> Result<(), Fault> {
+pub(super) fn check(option: &OptionDefinition, words: &mut [String]) -> Result<(), CcsError> {
     let Keys::Only(lists) = option.keys else { return Ok(()) };
     let names = Vec::from_iter(lists.iter().copied().flatten().map(|key| key.name));
     for word in words.iter_mut().skip(usize::from(option.value.is_some())) {
@@ -64,10 +64,10 @@ pub(super) fn check(option: &OptionDefinition, words: &mut [String]) -> Result<(
     Ok(())
 }
 
-pub(super) fn unknown(command: &str, typed: &str, names: &[&str]) -> Fault {
+pub(super) fn unknown(command: &str, typed: &str, names: &[&str]) -> CcsError {
     let advice = match suggestion(typed, names.iter().copied()) {
         Some(name) => format!("did you mean {name}=?"),
         None => format!("use {}", names.join(", ")),
     };
-    Fault::usage(format!("{typed}= is not an option of --{command}; {advice}"))
+    CcsError::usage(format!("{typed}= is not an option of --{command}; {advice}"))
 }

@@ -9,7 +9,7 @@ use shared::conf::elements::find;
 use shared::conf::secret::{MASK, holds_secret, shown};
 use shared::conf::{Document, ElementId};
 
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::json;
 
 /// The sections of `--lsmisc`, with their titles.
@@ -27,7 +27,7 @@ pub(super) const MISC: [(&str, &str); 10] = [
 ];
 
 /// The output of one option; `None` if it is not a list option.
-pub(super) fn render(command: &str, words: &[String], document: &Document) -> Option<Result<String, Fault>> {
+pub(super) fn render(command: &str, words: &[String], document: &Document) -> Option<Result<String, CcsError>> {
     Some(Ok(match command {
         "lsnodes" => named(document, "/cluster/clusternodes/clusternode"),
         "lsfencedev" => named(document, "/cluster/fencedevices/fencedevice"),
@@ -75,7 +75,7 @@ fn domains(document: &Document) -> String {
     out
 }
 
-fn instances(document: &Document, only: Option<&str>) -> Result<String, Fault> {
+fn instances(document: &Document, only: Option<&str>) -> Result<String, CcsError> {
     let mut out = String::new();
     for node in document.select("/cluster/clusternodes/clusternode") {
         if only.is_some_and(|only| only != name(document, node)) {
@@ -95,7 +95,7 @@ fn instances(document: &Document, only: Option<&str>) -> Result<String, Fault> {
     }
     match only {
         Some(only) if out.is_empty() => {
-            Err(Fault::new(format!("Node '{only}' does not currently exist in cluster.conf.")))
+            Err(CcsError::new(format!("Node '{only}' does not currently exist in cluster.conf.")))
         }
         _ => Ok(out),
     }
@@ -135,7 +135,7 @@ fn tags(document: &Document, wanted: &[(&str, &str)]) -> String {
 const UNLISTED: [&str; 3] = ["name", "ref", "hardrecovery"];
 
 /// `--lsserviceopts` and `--lsresourceopts`: all types, or the attributes of one.
-pub(super) fn render_kinds(command: &str, only: Option<&str>) -> Result<String, Fault> {
+pub(super) fn render_kinds(command: &str, only: Option<&str>) -> Result<String, CcsError> {
     let of_services = command == "lsserviceopts";
     let wanted = |kind: &&ResourceKind| of_services == (kind.name == "vm");
     let Some(only) = only else {
@@ -150,7 +150,7 @@ pub(super) fn render_kinds(command: &str, only: Option<&str>) -> Result<String, 
         return Ok(options_of("service - A group of resources", "name", optional));
     }
     let kind = mapping::kinds().iter().filter(wanted).find(|kind| kind.name == only);
-    let kind = kind.ok_or_else(|| Fault::new(format!("unknown type '{only}'; list all types with --{command}")))?;
+    let kind = kind.ok_or_else(|| CcsError::new(format!("unknown type '{only}'; list all types with --{command}")))?;
     let optional = kind.attributes.iter().map(|attribute| attribute.name).filter(|name| *name != kind.primary);
     Ok(options_of(&format!("{} - {}", kind.name, kind.title), kind.primary, optional))
 }
@@ -172,12 +172,12 @@ fn options_of(title: &str, primary: &str, optional: impl Iterator<Item = &'stati
 }
 
 /// Lists the parameters in a fence agent's metadata, except those common to all agents.
-pub(super) fn render_fence_agent(agent: &str, metadata: &str) -> Result<String, Fault> {
+pub(super) fn render_fence_agent(agent: &str, metadata: &str) -> Result<String, CcsError> {
     const OF_EVERY_AGENT: [&str; 7] = ["verbose", "debug", "version", "help", "option", "action", "separator"];
     let (document, _) = Document::parse(metadata);
     let described = document.select("/resource-agent");
     let Some(top) = described.first() else {
-        return Err(Fault::new(format!("{agent} returned invalid metadata")));
+        return Err(CcsError::new(format!("{agent} returned invalid metadata")));
     };
     let shortdesc = document.attribute(*top, "shortdesc").unwrap_or_default();
     let mut out = format!("{agent} - {shortdesc}\n");

@@ -3,19 +3,19 @@
 use procedures::pairings::{self, Pairings};
 
 use super::cluster::Nodes;
-use super::fault::{Fault, warn};
+use super::fault::{CcsError, warn};
 use super::json;
 use super::options::Options;
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::block_on;
 use crate::clock::Zone;
 
-pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn list(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [] = words else { return Err(options.misused()) };
     let Pairings { managers, gaps } = block_on(Pairings::read(&Nodes::of_host(options, host)?))?;
     gaps.iter().for_each(warn);
     if managers.is_empty() && !gaps.is_empty() {
-        return Err(Fault::new("no node has reported its managers"));
+        return Err(CcsError::new("no node has reported its managers"));
     }
     json::extend("items", &managers);
     if managers.is_empty() {
@@ -29,7 +29,7 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
     Ok(Vec::from_iter(lines).join("\n") + "\n")
 }
 
-pub(super) fn revoke(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn revoke(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [fingerprint] = words else { return Err(options.misused()) };
     let revoked = block_on(pairings::revoke(&Nodes::of_host(options, host)?, fingerprint))?;
     revoked.gaps.iter().for_each(warn);

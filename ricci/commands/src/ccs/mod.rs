@@ -54,13 +54,13 @@ use shared::conf::{Document, Severity, load};
 use shared::status::{Membership, NodeStatus};
 
 pub use self::definition::{DEFINITION, TOPICS, Topic};
-use self::fault::{Fault, warn};
-use self::home::Home;
+use self::fault::{CcsError, warn};
+use self::home::StateFolder;
 use self::hosts::Hosts;
 pub use self::keys::keys_of;
-use self::options::{Options, Parsed, parse};
-use self::remote::{QUICK, Remote};
-use self::target::{Target, Terms};
+use self::options::{CliAction, Options, parse};
+use self::remote::{NodeConnection, QUICK};
+use self::target::{Target, WriteOptions};
 use super::conf_file::render_findings;
 use super::console::{capture, complain, print};
 use super::{getopt, rgmanager_status};
@@ -69,9 +69,9 @@ use super::{getopt, rgmanager_status};
 pub fn main() -> ExitCode {
     let mut options = Options::default();
     let (result, printed) = match parse(&mut options, getopt::process_arguments()) {
-        Ok(Parsed::Run) if options.json => capture(|| run(&options)),
-        Ok(Parsed::Run) => (run(&options), String::new()),
-        Ok(Parsed::Print(text)) => (Ok(text), String::new()),
+        Ok(CliAction::Run) if options.json => capture(|| run(&options)),
+        Ok(CliAction::Run) => (run(&options), String::new()),
+        Ok(CliAction::Print(text)) => (Ok(text), String::new()),
         Err(fault) => (Err(fault), String::new()),
     };
     if options.json {
@@ -85,14 +85,14 @@ pub fn main() -> ExitCode {
 }
 
 /// Returns the output for stdout.
-fn run(options: &Options) -> Result<String, Fault> {
+fn run(options: &Options) -> Result<String, CcsError> {
     if options.defer && options.command.is_some_and(is_immediate) {
-        return Err(Fault::usage("--defer requires a command that only edits the configuration"));
+        return Err(CcsError::usage("--defer requires a command that only edits the configuration"));
     }
     let can_predict =
         |command| command == "setup" || plans::has_dry_run(command) || !(is_immediate(command) || command == "discard");
     if options.dry_run && !options.command.is_some_and(can_predict) {
-        return Err(Fault::usage("--dry-run cannot be used with this command"));
+        return Err(CcsError::usage("--dry-run cannot be used with this command"));
     }
     let said = match options.command {
         None if options.backup => target(options)?.back_up().map(|()| String::new())?,
@@ -138,28 +138,28 @@ fn draft_name(options: &Options) -> Option<String> {
     options.host.as_deref().map(remote::address).or_else(local)
 }
 
-fn discard(options: &Options) -> Result<String, Fault> {
+fn discard(options: &Options) -> Result<String, CcsError> {
     let name =
-        draft_name(options).ok_or_else(|| Fault::usage("--discard cannot be used with -f: a file has no draft"))?;
-    Home::open()?.drop_draft(&name).map(|()| String::new())
+        draft_name(options).ok_or_else(|| CcsError::usage("--discard cannot be used with -f: a file has no draft"))?;
+    StateFolder::open()?.drop_draft(&name).map(|()| String::new())
 }
 
 /// `--activate`: sends the deferred changes. Returns whether there were any.
-fn activate(options: &Options) -> Result<bool, Fault> {
+fn activate(options: &Options) -> Result<bool, CcsError> {
     // Without a home directory there are no drafts.
-    let (Some(name), Ok(home)) = (draft_name(options), Home::open()) else { return Ok(false) };
+    let (Some(name), Ok(home)) = (draft_name(options), StateFolder::open()) else { return Ok(false) };
     if !home.draft(&name)?.is_some_and(|draft| draft.is_deferred) {
         return Ok(false);
     }
     let mut target = match &options.host {
-        Some(host) => Target::Host(Remote::of(options, host)?),
+        Some(host) => Target::Host(NodeConnection::of(options, host)?),
         None => Target::local()?,
     };
     if let Target::File(_) = target {
-        return Err(Fault::new("cannot activate the draft: rgmanager is not running on this node"));
+        return Err(CcsError::new("cannot activate the draft: rgmanager is not running on this node"));
     }
     let source = target.read()?;
-    target.write(&source, &source.text, Terms::of(options)).map(|()| true)
+    target.write(&source, &source.text, WriteOptions::of(options)).map(|()| true)
 }
 
 /// Whether a command edits the configuration and takes arguments, so that extra words are a typo rather than another
@@ -171,13 +171,16 @@ fn is_edit_of_words(command: &str) -> bool {
 }
 
 /// Moves inline secrets to files on each node and replaces them with references.
-fn move_secrets(options: &Options) -> Result<String, Fault> {
+fn move_secrets(options: &Options) -> Result<String, CcsError> {
     if options.backup {
-        return Err(Fault::usage("--backup cannot be used with --movesecrets: the backup would contain the secrets"));
+        return Err(CcsError::usage(
+            "--backup cannot be used with --movesecrets: the backup would contain the secrets",
+        ));
     }
-    let home = Home::open()?;
+    let home = StateFolder::open()?;
     let credentials = options.credentials();
-    let from = Remote::selected(options, Fault::usage("--movesecrets requires -h HOST: ricci stores the secrets"))?;
+    let from =
+        NodeConnection::selected(options, CcsError::usage("--movesecrets requires -h HOST: ricci stores the secrets"))?;
     let moved = Hosts::new(options, &home, &credentials).move_secrets(&from)?;
     Ok(match moved {
         0 => "The configuration contains no secrets.\n".to_owned(),
@@ -186,17 +189,17 @@ fn move_secrets(options: &Options) -> Result<String, Fault> {
     })
 }
 
-fn target(options: &Options) -> Result<Target, Fault> {
+fn target(options: &Options) -> Result<Target, CcsError> {
     match (&options.file, &options.host) {
-        (Some(_), Some(_)) => Err(Fault::usage("specify either a host or a file (only --setconf accepts both)")),
+        (Some(_), Some(_)) => Err(CcsError::usage("specify either a host or a file (only --setconf accepts both)")),
         (Some(path), None) => Ok(Target::File(path.clone())),
-        (None, Some(host)) => Ok(Target::Host(Remote::of(options, host)?)),
+        (None, Some(host)) => Ok(Target::Host(NodeConnection::of(options, host)?)),
         (None, None) => Target::local(),
     }
 }
 
 /// Runs the list and edit commands.
-fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
+fn on_configuration(command: &str, options: &Options) -> Result<String, CcsError> {
     let mut target = target(options)?;
     let source = if edit::creates(command) { target.nothing()? } else { target.read()? };
     let (document, findings) = Document::parse(&source.text);
@@ -206,7 +209,7 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
         return Ok(format!("{}{line_end}", source.text));
     }
     if let Some(finding) = findings.first().filter(|_| !edit::creates(command)) {
-        return Err(Fault::new(format!("invalid cluster.conf: line {}: {}", finding.place.line, finding.text)));
+        return Err(CcsError::new(format!("invalid cluster.conf: line {}: {}", finding.place.line, finding.text)));
     }
     if command == "getversion" {
         return Ok(format!("{}\n", edit::version(&document)?));
@@ -219,7 +222,7 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
         return listed;
     }
     let Some(edited) = edit::edit(command, options, &document) else {
-        return Err(Fault::usage(format!("invalid use of --{command}")));
+        return Err(CcsError::usage(format!("invalid use of --{command}")));
     };
     let mut edited = edited?;
     // A file may be meant for RHEL 6, and the deferred commands that luci shows must give exactly its result.
@@ -231,7 +234,7 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
     if options.backup {
         target.back_up()?;
     }
-    target.write(&source, &edited.document.print(), Terms::of(options))?;
+    target.write(&source, &edited.document.print(), WriteOptions::of(options))?;
     let is_own_file = matches!(target, Target::File(_)) && options.file.is_none();
     if is_own_file && !options.sync && !options.dry_run && root::Root::here().is_ok() {
         warn("rgmanager is not running, so only this node has the change; a running cluster can replace it");
@@ -243,25 +246,25 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
 }
 
 /// Sends the `-f` file to the `-h` host, or to this node's cluster, without changing its version.
-fn set_conf(options: &Options) -> Result<String, Fault> {
+fn set_conf(options: &Options) -> Result<String, CcsError> {
     let Some(file) = &options.file else {
-        return Err(Fault::usage("Error: must specify a filename and host when using --setconf"));
+        return Err(CcsError::usage("Error: must specify a filename and host when using --setconf"));
     };
     let text = Target::File(file.clone()).read()?.text;
     let mut target = match &options.host {
-        Some(host) => Target::Host(Remote::of(options, host)?),
+        Some(host) => Target::Host(NodeConnection::of(options, host)?),
         None => Target::local()?,
     };
     let source = target.nothing()?;
     if options.backup {
         target.back_up()?;
     }
-    target.write(&source, &text, Terms::of(options))?;
+    target.write(&source, &text, WriteOptions::of(options))?;
     Ok(String::new())
 }
 
 /// Runs our own checks, then verifies that all nodes have the configuration, as in RHEL 6.
-fn check_conf(options: &Options) -> Result<String, Fault> {
+fn check_conf(options: &Options) -> Result<String, CcsError> {
     let mut target = target(options)?;
     let text = target.read()?.text;
     let name = options.file.as_ref().map_or("cluster.conf".to_owned(), |file| file.display().to_string());
@@ -272,9 +275,9 @@ fn check_conf(options: &Options) -> Result<String, Fault> {
         complain(findings.trim_end());
     }
     if loaded.has_errors() {
-        return Err(Fault::new(format!("{name} has errors; correct them first")));
+        return Err(CcsError::new(format!("{name} has errors; correct them first")));
     }
-    let (home, credentials) = (Home::open()?, options.credentials());
+    let (home, credentials) = (StateFolder::open()?, options.credentials());
     let hosts = Hosts::new(options, &home, &credentials);
     match &target {
         Target::Host(remote) => hosts.compare(&text, Some(&remote.address)),
@@ -284,8 +287,8 @@ fn check_conf(options: &Options) -> Result<String, Fault> {
 }
 
 /// rgmanager tracks which version each member has stored.
-fn compare_members() -> Result<String, Fault> {
-    let status = rgmanager_status::ask(QUICK).map_err(Fault::new)?;
+fn compare_members() -> Result<String, CcsError> {
+    let status = rgmanager_status::ask(QUICK).map_err(CcsError::new)?;
     let in_force = status.conf.map(|conf| conf.version);
     let other = |node: &&NodeStatus| node.member == Membership::Member && node.conf_version != in_force;
     let differing: Vec<String> =
@@ -296,13 +299,17 @@ fn compare_members() -> Result<String, Fault> {
     if !absent.is_empty() {
         warn(format!("only members were compared, not {}", wording::list(absent)));
     }
-    if differing.is_empty() { Ok(format!("All {compared} in sync.\n")) } else { Err(Fault::new(differing.join("\n"))) }
+    if differing.is_empty() {
+        Ok(format!("All {compared} in sync.\n"))
+    } else {
+        Err(CcsError::new(differing.join("\n")))
+    }
 }
 
-fn operate(command: &str, options: &Options) -> Result<String, Fault> {
-    let remote = Remote::selected(options, Fault::new(format!("--{command} requires -h HOST")))?;
+fn operate(command: &str, options: &Options) -> Result<String, CcsError> {
+    let remote = NodeConnection::selected(options, CcsError::new(format!("--{command} requires -h HOST")))?;
     let kind = if command.starts_with("start") { HostOperationKind::Start } else { HostOperationKind::Stop };
-    let (home, credentials) = (Home::open()?, options.credentials());
+    let (home, credentials) = (StateFolder::open()?, options.credentials());
     let hosts = Hosts::new(options, &home, &credentials);
     if kind == HostOperationKind::Stop {
         tasks::warn_of_claims(&remote);
@@ -311,23 +318,24 @@ fn operate(command: &str, options: &Options) -> Result<String, Fault> {
         hosts.operate(&remote, kind, options.keep_boot)?;
         return Ok(String::new());
     }
-    let conf = target::host_conf(&remote)?
-        .ok_or_else(|| Fault::new(format!("{} has no cluster.conf; create one with --createcluster", remote.host)))?;
+    let conf = target::host_conf(&remote)?.ok_or_else(|| {
+        CcsError::new(format!("{} has no cluster.conf; create one with --createcluster", remote.host))
+    })?;
     hosts.operate_all(&conf.text, &remote.address, kind, options.keep_boot)
 }
 
-fn sync(options: &Options) -> Result<(), Fault> {
-    let (home, credentials) = (Home::open()?, options.credentials());
+fn sync(options: &Options) -> Result<(), CcsError> {
+    let (home, credentials) = (StateFolder::open()?, options.credentials());
     let hosts = Hosts::new(options, &home, &credentials);
     match (&options.host, &options.file) {
-        (Some(host), _) => hosts.sync(&Remote::open(&home, host, &credentials)?),
+        (Some(host), _) => hosts.sync(&NodeConnection::open(&home, host, &credentials)?),
         (None, Some(file)) => hosts.sync_text(&Target::File(file.clone()).read()?.text),
         (None, None) => match Target::local()? {
             Target::Local(_) => {
                 name_absent_nodes();
                 Ok(())
             }
-            _ => hosts.sync(&Remote::selected(options, Fault::new("--sync requires -h HOST or -f FILE"))?),
+            _ => hosts.sync(&NodeConnection::selected(options, CcsError::new("--sync requires -h HOST or -f FILE"))?),
         },
     }
 }
@@ -345,19 +353,19 @@ fn name_absent_nodes() {
     }
 }
 
-fn fence_options(options: &Options) -> Result<String, Fault> {
+fn fence_options(options: &Options) -> Result<String, CcsError> {
     if options.file.is_some() {
-        return Err(Fault::usage("--lsfenceopts lists installed agents and cannot be used with -f"));
+        return Err(CcsError::usage("--lsfenceopts lists installed agents and cannot be used with -f"));
     }
     let agent = options.words.first();
     let Some(host) = &options.host else {
-        let home = Home::open()?;
+        let home = StateFolder::open()?;
         return match agent {
             None => hosts::fence_agents_here(&home),
             Some(agent) => list::render_fence_agent(agent, &hosts::fence_agent_here(&home, agent)?),
         };
     };
-    let remote = Remote::of(options, host)?;
+    let remote = NodeConnection::of(options, host)?;
     match agent {
         None => hosts::fence_agents(&remote),
         Some(agent) => list::render_fence_agent(agent, &hosts::fence_agent(&remote, agent)?),

@@ -4,12 +4,12 @@ use procedures::network_work::{NetworkWork, effect};
 use procedures::{Cluster as _, check_edits};
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::options::{Options, take};
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::{block_on, start};
 
-pub(super) fn run(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn run(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (plan, effect) = match words {
         [] => return Ok(format!("{}\n", effect(&check_edits(&block_on(nodes.conf())?, &[])?))),

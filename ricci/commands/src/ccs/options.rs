@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use super::definition::{DEFINITION, find};
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::{completion, help, keys};
 use crate::getopt::{Getopt, Item};
 use crate::likeness::suggestion;
@@ -46,8 +46,8 @@ impl Options {
     }
 
     /// The error for words that do not fit the command.
-    pub(super) fn misused(&self) -> Fault {
-        Fault::usage(format!("invalid use of --{}", self.command.unwrap_or_default()))
+    pub(super) fn misused(&self) -> CcsError {
+        CcsError::usage(format!("invalid use of --{}", self.command.unwrap_or_default()))
     }
 }
 
@@ -60,52 +60,52 @@ pub(super) struct Credentials {
 }
 
 /// What the command line asks for.
-pub(super) enum Parsed {
+pub(super) enum CliAction {
     Run,
     /// The help or the version.
     Print(String),
 }
 
 /// Reads the command line into `options`, which has what was understood also after an error.
-pub(super) fn parse(options: &mut Options, arguments: Vec<String>) -> Result<Parsed, Fault> {
+pub(super) fn parse(options: &mut Options, arguments: Vec<String>) -> Result<CliAction, CcsError> {
     match arguments.split_first() {
-        Some((first, words)) if first == "complete" => return Ok(Parsed::Print(completion::candidates(words))),
-        Some((first, words)) if first == "help" => return help::about(words).map(Parsed::Print),
+        Some((first, words)) if first == "complete" => return Ok(CliAction::Print(completion::candidates(words))),
+        Some((first, words)) if first == "help" => return help::about(words).map(CliAction::Print),
         Some((first, words @ [_, ..]))
             if first == "--help"
                 && let Ok(text) = help::about(words) =>
         {
-            return Ok(Parsed::Print(text));
+            return Ok(CliAction::Print(text));
         }
         _ => {}
     }
-    if let Parsed::Print(text) = read(options, arguments)? {
-        return Ok(Parsed::Print(text));
+    if let CliAction::Print(text) = read(options, arguments)? {
+        return Ok(CliAction::Print(text));
     }
     if options.defer && (options.activate || options.sync) {
-        return Err(Fault::usage("--defer cannot be used with --activate or --sync"));
+        return Err(CcsError::usage("--defer cannot be used with --activate or --sync"));
     }
     if options.dry_run && (options.defer || options.activate || options.sync) {
-        return Err(Fault::usage("--dry-run cannot be used with --defer, --activate or --sync"));
+        return Err(CcsError::usage("--dry-run cannot be used with --defer, --activate or --sync"));
     }
     if let Some(command) = options.command.and_then(find) {
-        return keys::check(command, &mut options.words).map(|()| Parsed::Run);
+        return keys::check(command, &mut options.words).map(|()| CliAction::Run);
     }
     match (&options.words[..], options.sync || options.activate || options.backup) {
-        ([first, words @ ..], _) if first == "help" => help::about(words).map(Parsed::Print),
-        ([], true) => Ok(Parsed::Run),
-        ([word, ..], true) => Err(Fault::usage(format!("unexpected argument '{word}'"))),
+        ([first, words @ ..], _) if first == "help" => help::about(words).map(CliAction::Print),
+        ([], true) => Ok(CliAction::Run),
+        ([word, ..], true) => Err(CcsError::usage(format!("unexpected argument '{word}'"))),
         (words, false) => {
             let meant =
                 words.first().and_then(|word| suggestion(word, DEFINITION.options.iter().filter_map(|it| it.long)));
             let advice = meant.map(|name| format!("; did you mean '--{name}'?")).unwrap_or_default();
-            Err(Fault::usage(format!("no command specified{advice}")))
+            Err(CcsError::usage(format!("no command specified{advice}")))
         }
     }
 }
 
 /// Reads the options without checking that they fit together.
-pub(super) fn read(options: &mut Options, arguments: Vec<String>) -> Result<Parsed, Fault> {
+pub(super) fn read(options: &mut Options, arguments: Vec<String>) -> Result<CliAction, CcsError> {
     // An error can come before this option.
     options.json = Getopt::new(&DEFINITION, arguments.clone()).any(|item| item == Item::Value('o', "json".into()));
     let mut getopt = Getopt::new(&DEFINITION, arguments);
@@ -120,7 +120,7 @@ pub(super) fn read(options: &mut Options, arguments: Vec<String>) -> Result<Pars
             Item::Value('o', format) if format.eq_ignore_ascii_case("json") => options.json = true,
             Item::Value('o', format) if format.eq_ignore_ascii_case("text") => options.json = false,
             Item::Value('o', format) => {
-                return Err(Fault::usage(format!("unknown output format '{format}'; use text or json")));
+                return Err(CcsError::usage(format!("unknown output format '{format}'; use text or json")));
             }
             Item::Value('h', text) | Item::Long("host", Some(text)) => options.host = Some(text),
             Item::Value('f', text) | Item::Long("file", Some(text)) => options.file = Some(text.into()),
@@ -136,47 +136,47 @@ pub(super) fn read(options: &mut Options, arguments: Vec<String>) -> Result<Pars
             Item::Long("dry-run", _) => options.dry_run = true,
             Item::Long("nounfence", _) => options.nounfence = true,
             Item::Long("noenable" | "nodisable", _) => options.keep_boot = true,
-            Item::Long("version", _) => return Ok(Parsed::Print(format!("ccs {}\n", crate::VERSION))),
+            Item::Long("version", _) => return Ok(CliAction::Print(format!("ccs {}\n", crate::VERSION))),
             Item::Long("despiteagents", _) => options.despite_agents = true,
             Item::Flag('b') | Item::Long("backup", _) => options.backup = true,
             Item::Long("usealt", _) => options.use_alt = true,
             Item::Long("getschema", _) => {
-                return Err(Fault::new(
+                return Err(CcsError::new(
                     "--getschema is not supported; check a cluster.conf with --checkconf or ccs_config_validate, and list options with --lsserviceopts and --lsfenceopts",
                 ));
             }
             Item::Long(command, value) => {
                 if let Some(first) = options.command {
-                    return Err(Fault::usage(format!(
+                    return Err(CcsError::usage(format!(
                         "only one command is allowed, not both --{first} and --{command}"
                     )));
                 }
                 options.command = Some(command);
                 options.words.extend(value);
             }
-            Item::Unknown(sentence) => return Err(Fault::usage(sentence)),
+            Item::Unknown(sentence) => return Err(CcsError::usage(sentence)),
             Item::Flag(letter) | Item::Value(letter, _) => {
-                return Err(Fault::usage(format!("invalid option -- '{letter}'")));
+                return Err(CcsError::usage(format!("invalid option -- '{letter}'")));
             }
         }
     }
     options.words.extend(getopt.into_operands());
     Ok(match options.command.or(last).and_then(find) {
-        _ if !wants_help => Parsed::Run,
-        Some(option) => Parsed::Print(help::of_option(option, &options.words)),
-        None => Parsed::Print(help::OVERVIEW.to_owned()),
+        _ if !wants_help => CliAction::Run,
+        Some(option) => CliAction::Print(help::of_option(option, &options.words)),
+        None => CliAction::Print(help::OVERVIEW.to_owned()),
     })
 }
 
-fn number(option: &str, text: &str) -> Result<u32, Fault> {
-    text.parse().map_err(|_| Fault::new(format!("{option} requires a number, not '{text}'")))
+fn number(option: &str, text: &str) -> Result<u32, CcsError> {
+    text.parse().map_err(|_| CcsError::new(format!("{option} requires a number, not '{text}'")))
 }
 
 /// `key=value` words as attributes, in the order typed.
-pub(super) fn attributes(words: &[String]) -> Result<Vec<(String, String)>, Fault> {
+pub(super) fn attributes(words: &[String]) -> Result<Vec<(String, String)>, CcsError> {
     let attribute = |word: &String| match word.split_once('=') {
         Some((name, value)) if is_name(name) => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(Fault::new(format!("Invalid option: {word}"))),
+        _ => Err(CcsError::new(format!("Invalid option: {word}"))),
     };
     words.iter().map(attribute).collect()
 }
@@ -186,14 +186,14 @@ pub(super) fn take<const N: usize>(
     command: &str,
     words: &[String],
     names: [&str; N],
-) -> Result<[Option<String>; N], Fault> {
+) -> Result<[Option<String>; N], CcsError> {
     let mut values: [Option<String>; N] = [const { None }; N];
     for (name, value) in attributes(words)? {
         let Some(place) = names.iter().position(|known| name == *known) else {
             return Err(keys::unknown(command, &name, &names));
         };
         if values[place].replace(value).is_some() {
-            return Err(Fault::usage(format!("{name}= is given twice")));
+            return Err(CcsError::usage(format!("{name}= is given twice")));
         }
     }
     Ok(values)

@@ -8,18 +8,18 @@ use shared::conf::{Document, Edit, apply, view};
 use shared::ids::ServiceName;
 
 use super::edit::pairs;
-use super::fault::Fault;
+use super::fault::CcsError;
 
 const RULES: &str = "a rule is: apart SERVICE SERVICE... [always], together SERVICE SERVICE..., or require|prefer \
     SERVICE attribute=NAME equals=VALUE|at_least=NUMBER";
 
 /// `--addrule` and `--rmrule`.
-pub(super) fn change_rule(document: &mut Document, words: &[&str], add: bool) -> Result<(), Fault> {
+pub(super) fn change_rule(document: &mut Document, words: &[&str], add: bool) -> Result<(), CcsError> {
     let rule = parse_rule(document, words)?;
     Ok(apply(document, &if add { Edit::AddRule { rule } } else { Edit::RemoveRule { rule } })?)
 }
 
-fn parse_rule(document: &Document, words: &[&str]) -> Result<PlacementRule, Fault> {
+fn parse_rule(document: &Document, words: &[&str]) -> Result<PlacementRule, CcsError> {
     let conf = view::read(document).0;
     let exists = |name: &ServiceName| conf.as_ref().is_some_and(|conf| conf.service(name).is_some());
     // A virtual machine needs no `vm:` unless a service has the same name.
@@ -42,34 +42,39 @@ fn parse_rule(document: &Document, words: &[&str]) -> Result<PlacementRule, Faul
         ["prefer", service, rest @ ..] => {
             PlacementRule::Prefer { service: complete(ServiceName::parse(service)), condition: parse_condition(rest)? }
         }
-        _ => return Err(Fault::usage(RULES)),
+        _ => return Err(CcsError::usage(RULES)),
     })
 }
 
-fn parse_condition(words: &[&str]) -> Result<Condition, Fault> {
+fn parse_condition(words: &[&str]) -> Result<Condition, CcsError> {
     let mut condition = Condition { attribute: String::new(), equals: None, at_least: None };
     for (name, value) in pairs(words)? {
         match name.as_str() {
             "attribute" => condition.attribute = value,
             "equals" => condition.equals = Some(value),
             "at_least" => {
-                let invalid = |_| Fault::new(format!("at_least requires a whole number, not '{value}'"));
+                let invalid = |_| CcsError::new(format!("at_least requires a whole number, not '{value}'"));
                 condition.at_least = Some(value.parse::<i64>().map_err(invalid)?);
             }
-            _ => return Err(Fault::usage(RULES)),
+            _ => return Err(CcsError::usage(RULES)),
         }
     }
     Ok(condition)
 }
 
 /// `--setnode`, or with `own_attributes` `--setnodeattr`. An empty value removes the setting.
-pub(super) fn set_node(document: &mut Document, node: &str, words: &[&str], own_attributes: bool) -> Result<(), Fault> {
+pub(super) fn set_node(
+    document: &mut Document,
+    node: &str,
+    words: &[&str],
+    own_attributes: bool,
+) -> Result<(), CcsError> {
     let attributes: AttributeChanges = pairs(words)?.into_iter().map(|(name, value)| (name, Some(value))).collect();
     if own_attributes {
         return Ok(apply(document, &Edit::SetNodeAttributes { node: node.into(), attributes })?);
     }
     if let Some(other) = attributes.keys().find(|name| !matches!(name.as_str(), "memory" | "cpus" | "votes")) {
-        return Err(Fault::new(format!("--setnode sets memory, cpus and votes; set {other} with --setnodeattr")));
+        return Err(CcsError::new(format!("--setnode sets memory, cpus and votes; set {other} with --setnodeattr")));
     }
     Ok(apply(document, &Edit::SetNode { name: node.into(), attributes, altname: None })?)
 }

@@ -18,16 +18,16 @@ use shared::conf::edit::{Edit, apply_all};
 use shared::ids::{NodeName, ServiceName};
 
 use super::cluster::Nodes;
-use super::fault::{Fault, warn};
+use super::fault::{CcsError, warn};
 use super::options::{Options, attributes, take};
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::{admit, block_on, predict, retry, start, warn_of_trials};
 use super::target::{Target, host_conf, refuse_errors};
 use super::{applications, backups, storage, take_over, tasks, witness, wording};
 use crate::console::print;
 
 /// Returns the last lines of the output.
-type Command = fn(&Options, Remote, &[String]) -> Result<String, Fault>;
+type Command = fn(&Options, NodeConnection, &[String]) -> Result<String, CcsError>;
 
 /// The option of each command, and whether it supports `--dry-run`.
 const COMMANDS: &[(&str, Command, bool)] = &[
@@ -82,46 +82,46 @@ pub(super) fn has_dry_run(command: &str) -> bool {
         || COMMANDS.iter().any(|(name, _, has_dry_run)| *name == command && *has_dry_run)
 }
 
-pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
-    let missing = Fault::usage(format!("--{command} requires -h HOST"));
+pub(super) fn run(command: &str, options: &Options) -> Result<String, CcsError> {
+    let missing = CcsError::usage(format!("--{command} requires -h HOST"));
     if command == "destroycluster" && options.words.len() != 1 {
-        return Err(Fault::usage("--destroycluster requires the name of the cluster"));
+        return Err(CcsError::usage("--destroycluster requires the name of the cluster"));
     }
     if needs_host(command) && options.host.is_none() {
         return Err(missing);
     }
-    let host = Remote::selected(options, missing)?;
+    let host = NodeConnection::selected(options, missing)?;
     match COMMANDS.iter().find(|(name, ..)| *name == command) {
         Some((_, command, _)) => command(options, host, &options.words),
         None => storage::run(command, options, host),
     }
 }
 
-fn continue_task(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn continue_task(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [id] = words else { return Err(options.misused()) };
     retry(options, host, id)
 }
 
 /// The name confirms which cluster is meant.
-fn destroy(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn destroy(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name] = words else { return Err(options.misused()) };
-    let conf = host_conf(&host)?.ok_or_else(|| Fault::new(format!("{} has no cluster.conf", host.host)))?;
+    let conf = host_conf(&host)?.ok_or_else(|| CcsError::new(format!("{} has no cluster.conf", host.host)))?;
     let own = shared::conf::load(&conf.text).conf.map(|conf| conf.name).unwrap_or_default();
     if own != *name {
-        return Err(Fault::new(format!("{} belongs to the cluster {own}, not to {name}", host.host)));
+        return Err(CcsError::new(format!("{} belongs to the cluster {own}, not to {name}", host.host)));
     }
     let nodes = Nodes::of_text(options, host, &conf.text)?;
     start(options, &nodes, DestroyCluster { name: own, nodes: nodes.names() }, None)
 }
 
 /// Prints the warnings and the changes; fails with the errors.
-pub(super) fn announce(review: &Review) -> Result<(), Fault> {
+pub(super) fn announce(review: &Review) -> Result<(), CcsError> {
     let findings = review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy));
     wording::findings(findings).map_err(|fault| match review.other_data.as_slice() {
         [] => fault,
         nodes => {
             let names = nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
-            Fault::new(format!("{}\nThe option is: replace={names}", fault.text))
+            CcsError::new(format!("{}\nThe option is: replace={names}", fault.text))
         }
     })?;
     print(&wording::changes(&review.changes));
@@ -134,7 +134,7 @@ pub(super) fn refuse_used_addresses(
     options: &Options,
     nodes: &Nodes,
     edits: impl FnOnce(&str) -> procedures::Result<Vec<Edit>>,
-) -> Result<(), Fault> {
+) -> Result<(), CcsError> {
     let text = block_on(nodes.conf())?;
     let mut document = Document::parse(&text).0;
     apply_all(&mut document, &edits(&text)?).map_err(|(_, error)| error)?;
@@ -143,13 +143,13 @@ pub(super) fn refuse_used_addresses(
     refuse_errors(&findings)
 }
 
-fn add_database(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn add_database(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let names = ["type", "address", "probe_port", "clients", "nodes", "source", "read_address", "mode", "replace"];
     let [kind, address, probe_port, clients, nodes, source, read_address, mode, replace] =
         take("adddatabase", rest, names)?.map(Option::unwrap_or_default);
     if kind.is_empty() {
-        return Err(Fault::usage("type= is missing"));
+        return Err(CcsError::usage("type= is missing"));
     }
     let name = name.clone();
     let entries = NewDatabase {
@@ -168,21 +168,21 @@ fn add_database(options: &Options, host: Remote, words: &[String]) -> Result<Str
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, database) = block_on(AddDatabase::plan(&nodes, &entries))?;
     announce(&review)?;
-    let database = database.ok_or_else(|| Fault::new("no node can hold the database"))?;
+    let database = database.ok_or_else(|| CcsError::new("no node can hold the database"))?;
     refuse_used_addresses(options, &nodes, |_| Ok(database.creation.edits.clone()))?;
     start(options, &nodes, database, None)
 }
 
-fn add_copy(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn add_copy(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, node, rest @ ..] = words else { return Err(options.misused()) };
     let [replace] = take("addcopy", rest, ["replace"])?.map(Option::unwrap_or_default);
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, copy) = block_on(AddCopy::plan(&nodes, &ServiceName::parse(name), node, &replace))?;
     announce(&review)?;
-    start(options, &nodes, copy.ok_or_else(|| Fault::new("the node cannot hold a copy"))?, None)
+    start(options, &nodes, copy.ok_or_else(|| CcsError::new("the node cannot hold a copy"))?, None)
 }
 
-fn restart_database(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn restart_database(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name] = words else { return Err(options.misused()) };
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let restart = block_on(RollingRestart::plan(&nodes, &ServiceName::parse(name)))?;
@@ -190,34 +190,35 @@ fn restart_database(options: &Options, host: Remote, words: &[String]) -> Result
 }
 
 /// The options have the names of the API's fields.
-fn wanted(name: &str, words: &[String]) -> Result<ServiceFromTemplate, Fault> {
+fn wanted(name: &str, words: &[String]) -> Result<ServiceFromTemplate, CcsError> {
     let given = attributes(words)?;
     if !given.iter().any(|(key, id)| key == "template" && ServiceTemplate::parse(&id.to_lowercase()).is_some()) {
         let all: Vec<&str> = ServiceTemplate::ALL.iter().map(|template| template.id()).collect();
         let typed = given.iter().find(|(key, _)| key == "template");
         let meant = typed.and_then(|(_, id)| crate::likeness::suggestion(id, all.iter().copied()));
         let advice = meant.map(|id| format!("; did you mean {id}?")).unwrap_or_default();
-        return Err(Fault::usage(format!("template= must be one of {}{advice}", all.join(", "))));
+        return Err(CcsError::usage(format!("template= must be one of {}{advice}", all.join(", "))));
     }
     let mut fields = serde_json::Map::from_iter([("name".to_owned(), name.into())]);
     for (key, value) in given {
         let value: Value = match key.as_str() {
-            "port" | "probe_port" => {
-                value.parse::<u16>().map_err(|_| Fault::usage(format!("{key}= requires a port, not '{value}'")))?.into()
-            }
+            "port" | "probe_port" => value
+                .parse::<u16>()
+                .map_err(|_| CcsError::usage(format!("{key}= requires a port, not '{value}'")))?
+                .into(),
             "template" | "cloud" => value.to_lowercase().into(),
             _ => value.into(),
         };
         if fields.insert(key.clone(), value).is_some() {
-            return Err(Fault::usage(format!("{key}= is given twice")));
+            return Err(CcsError::usage(format!("{key}= is given twice")));
         }
     }
     serde_json::from_value(fields.into())
         .map(ServiceFromTemplate::trimmed)
-        .map_err(|error| Fault::usage(error.to_string()))
+        .map_err(|error| CcsError::usage(error.to_string()))
 }
 
-fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn add_from_template(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let wanted = wanted(name, rest)?;
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
@@ -225,7 +226,7 @@ fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Resul
     review.details().iter().for_each(|(label, value)| print(&format!("{label}: {value}\n")));
     wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy))).map_err(|fault| {
         match review.lacks_files_source {
-            true => Fault::new(format!("{}\nThe option is: files_from=NODE", fault.text)),
+            true => CcsError::new(format!("{}\nThe option is: files_from=NODE", fault.text)),
             false => fault,
         }
     })?;
@@ -245,7 +246,7 @@ fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Resul
     start(options, &nodes, review.creation, None)
 }
 
-fn rehearse(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn rehearse(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name] = words else { return Err(options.misused()) };
     let nodes = Nodes::of_host(options, host)?;
     let (rehearsal, absent) = block_on(Rehearsal::plan(&nodes, &ServiceName::parse(name)))?;
@@ -254,17 +255,17 @@ fn rehearse(options: &Options, host: Remote, words: &[String]) -> Result<String,
 }
 
 /// Refuses at once what cannot begin now and would not wait in line.
-fn admit_and_start(options: &Options, nodes: &Nodes, plan: Plan) -> Result<String, Fault> {
+fn admit_and_start(options: &Options, nodes: &Nodes, plan: Plan) -> Result<String, CcsError> {
     admit(nodes, &plan)?;
     start(options, nodes, plan, None)
 }
 
-fn maintain(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn maintain(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let (switches, rest): (Vec<String>, Vec<String>) = words.iter().cloned().partition(|word| !word.contains('='));
     let has = |name: &str| switches.iter().any(|word| word.eq_ignore_ascii_case(name));
     let (update, reboot) = (has("update"), has("reboot"));
     if switches.is_empty() || switches.len() != usize::from(update) + usize::from(reboot) {
-        return Err(Fault::usage("--rollingmaintenance requires update, reboot, or both"));
+        return Err(CcsError::usage("--rollingmaintenance requires update, reboot, or both"));
     }
     let [listed] = take("rollingmaintenance", &rest, ["nodes"])?;
     let nodes = Nodes::of_host(options, host)?;
@@ -277,7 +278,7 @@ fn maintain(options: &Options, host: Remote, words: &[String]) -> Result<String,
     admit_and_start(options, &nodes, maintenance.into())
 }
 
-fn test_fencing(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn test_fencing(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let (listed, depth) = match words {
         [listed] => (listed, Depth::Checks),
         [listed, word] if word.eq_ignore_ascii_case("powercycle") => (listed, Depth::EveryMethod),
@@ -286,7 +287,7 @@ fn test_fencing(options: &Options, host: Remote, words: &[String]) -> Result<Str
     let (nodes, mut names) = (Nodes::of_host(options, host)?, Vec::new());
     for name in listed.split(',').map(|name| NodeName::from(name.trim())) {
         if !nodes.names().contains(&name) {
-            return Err(Fault::new(format!("there is no node {name}")));
+            return Err(CcsError::new(format!("there is no node {name}")));
         }
         if !names.contains(&name) {
             names.push(name);
@@ -299,11 +300,11 @@ fn test_fencing(options: &Options, host: Remote, words: &[String]) -> Result<Str
     admit_and_start(options, &nodes, test.into())
 }
 
-fn run_drill(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn run_drill(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let target = match take("rundrill", words, ["node", "service"])? {
         [Some(node), None] => DrillTarget::Node(node.into()),
         [None, Some(service)] => DrillTarget::Service(ServiceName::parse(&service)),
-        _ => return Err(Fault::usage("--rundrill requires either node=NODE or service=SERVICE")),
+        _ => return Err(CcsError::usage("--rundrill requires either node=NODE or service=SERVICE")),
     };
     let nodes = Nodes::of_host(options, host)?;
     if let (DrillTarget::Node(node), false) = (&target, options.dry_run) {
@@ -324,7 +325,7 @@ fn run_drill(options: &Options, host: Remote, words: &[String]) -> Result<String
         return Ok("Nothing was changed.\n".to_owned());
     }
     admit(&nodes, &plan).map_err(|fault| match fault.text.contains(" is untested on ") {
-        true => Fault::new(format!("{}\nTest it with --runfencetest NODE powercycle, or add -i.", fault.text)),
+        true => CcsError::new(format!("{}\nTest it with --runfencetest NODE powercycle, or add -i.", fault.text)),
         false => fault,
     })?;
     start(options, &nodes, plan, None)

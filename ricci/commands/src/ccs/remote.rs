@@ -15,8 +15,8 @@ use serde::de::DeserializeOwned;
 use shared::status::{ClusterStatus, StreamItem};
 use tokio::runtime::Runtime;
 
-use super::fault::Fault;
-use super::home::{Home, Identity};
+use super::fault::CcsError;
+use super::home::{Identity, StateFolder};
 use super::options::{Credentials, Options};
 use super::root::{LoginError, Root};
 use crate::client::{NOTICE_AFTER, NOTICE_QUERY_LIMIT};
@@ -29,7 +29,7 @@ const TIMEOUTS: Timeouts = Timeouts { connect: Duration::from_secs(5), brief: QU
 
 /// A connection to one node.
 #[derive(Debug, Clone)]
-pub(super) struct Remote {
+pub(super) struct NodeConnection {
     /// The host name as the user entered it.
     pub(super) host: String,
     /// The address, including the port.
@@ -43,25 +43,25 @@ pub(super) struct Remote {
 }
 
 /// The runtime of all connections.
-pub(super) fn runtime() -> Result<&'static Runtime, Fault> {
+pub(super) fn runtime() -> Result<&'static Runtime, CcsError> {
     static RUNTIME: OnceLock<std::io::Result<Runtime>> = OnceLock::new();
     let built = RUNTIME.get_or_init(|| tokio::runtime::Builder::new_current_thread().enable_all().build());
-    built.as_ref().map_err(|error| Fault::new(format!("cannot create a network connection: {error}")))
+    built.as_ref().map_err(|error| CcsError::new(format!("cannot create a network connection: {error}")))
 }
 
-impl Remote {
-    pub(super) fn of(options: &Options, host: &str) -> Result<Self, Fault> {
-        Self::open(&Home::open()?, host, &options.credentials())
+impl NodeConnection {
+    pub(super) fn of(options: &Options, host: &str) -> Result<Self, CcsError> {
+        Self::open(&StateFolder::open()?, host, &options.credentials())
     }
 
     /// The node of `-h`, or else this one for its root. `missing`: the error if there is neither.
-    pub(super) fn selected(options: &Options, missing: Fault) -> Result<Self, Fault> {
+    pub(super) fn selected(options: &Options, missing: CcsError) -> Result<Self, CcsError> {
         match (&options.host, &options.file) {
             (Some(host), _) => Self::of(options, host),
             (None, Some(_)) => Err(missing),
             (None, None) => match Root::here() {
                 Ok(root) => Ok(Self { is_implied: true, ..Self::of(options, &root.host())? }),
-                Err(why) => Err(Fault { text: format!("{} ({why})", missing.text), ..missing }),
+                Err(why) => Err(CcsError { text: format!("{} ({why})", missing.text), ..missing }),
             },
         }
     }
@@ -72,9 +72,9 @@ impl Remote {
     }
 
     /// Connects to the node, and logs in or pairs if necessary.
-    pub(super) fn open(home: &Home, host: &str, credentials: &Credentials) -> Result<Self, Fault> {
+    pub(super) fn open(home: &StateFolder, host: &str, credentials: &Credentials) -> Result<Self, CcsError> {
         let known = home.fingerprint(&address(host))?;
-        let connect = |identity: &Identity, trust| -> Result<Self, Fault> {
+        let connect = |identity: &Identity, trust| -> Result<Self, CcsError> {
             let ricci = pool(identity, trust)?.ricci(host.into(), address(host));
             let (host, address, debug) = (host.to_owned(), address(host), credentials.debug);
             Ok(Self { host, address, ricci, is_implied: false, session_with: None, debug })
@@ -87,7 +87,7 @@ impl Remote {
                 let alive =
                     connect(&Identity::temporary()?, Trust::Any(Arc::clone(&seen)))?.fetch(calls::ALIVE, &())?;
                 let seen = seen.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
-                let strange = || Fault::new(format!("{} is not a ricci server", address(host)));
+                let strange = || CcsError::new(format!("{} is not a ricci server", address(host)));
                 seen.filter(|_| alive.program == "ricci").ok_or_else(strange)?
             }
         };
@@ -116,7 +116,7 @@ impl Remote {
     }
 
     /// Logs in. Only the refusal by a node of the own cluster needs an explanation.
-    fn accepts(&self, root: &Root, server: &Fingerprint) -> Result<bool, Fault> {
+    fn accepts(&self, root: &Root, server: &Fingerprint) -> Result<bool, CcsError> {
         match runtime()?.block_on(Box::pin(root.log_in(&self.ricci, server))) {
             Ok(()) => Ok(true),
             Err(LoginError::Silent(error)) => Err(self.fault(&error)),
@@ -130,7 +130,7 @@ impl Remote {
         }
     }
 
-    fn is_paired(&self) -> Result<bool, Fault> {
+    fn is_paired(&self) -> Result<bool, CcsError> {
         match self.call(calls::NODE, &()) {
             Ok(_) => Ok(true),
             Err(error) if error.code() == Some(ProblemCode::NotPaired) => Ok(false),
@@ -138,7 +138,7 @@ impl Remote {
         }
     }
 
-    fn pair(&self, credentials: &Credentials) -> Result<(), Fault> {
+    fn pair(&self, credentials: &Credentials) -> Result<(), CcsError> {
         let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let label = format!("ccs of {} on {hostname}", crate::operator());
         let request = match (&credentials.token, &credentials.password) {
@@ -150,14 +150,18 @@ impl Remote {
             Ok(_) => Ok(()),
             Err(error) if error.code() == Some(ProblemCode::PairingRefused) => {
                 let why = self.fault(&error).text;
-                Err(Fault::new(format!("Unable to authenticate with ricci node, please check password. ({why})")))
+                Err(CcsError::new(format!("Unable to authenticate with ricci node, please check password. ({why})")))
             }
             Err(error) => Err(self.fault(&error)),
         }
     }
 
     /// A call for which every failure is fatal.
-    pub(super) fn fetch<Q: Serialize, A: DeserializeOwned>(&self, call: Call<Q, A>, request: &Q) -> Result<A, Fault> {
+    pub(super) fn fetch<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        call: Call<Q, A>,
+        request: &Q,
+    ) -> Result<A, CcsError> {
         self.call(call, request).map_err(|error| self.fault(&error))
     }
 
@@ -262,14 +266,14 @@ impl Remote {
     }
 
     /// The message for an error of this node.
-    pub(super) fn fault(&self, error: &RicciError) -> Fault {
+    pub(super) fn fault(&self, error: &RicciError) -> CcsError {
         describe(&self.host, error)
     }
 }
 
 /// The message for an error of a host, with its findings.
-pub(super) fn describe(host: &str, error: &RicciError) -> Fault {
-    let fault = Fault::new(match error {
+pub(super) fn describe(host: &str, error: &RicciError) -> CcsError {
+    let fault = CcsError::new(match error {
         RicciError::Problem { problem, .. } => {
             let mut text = format!("{host}: {}", problem.text);
             for finding in problem.findings.iter().take(20) {
@@ -294,7 +298,7 @@ pub(super) fn describe(host: &str, error: &RicciError) -> Fault {
         }
         other => other.to_string(),
     });
-    Fault { is_silent: matches!(error, RicciError::Silent { .. }), ..fault }
+    CcsError { is_silent: matches!(error, RicciError::Silent { .. }), ..fault }
 }
 
 /// `host`, `host:port`, `[::1]`, `[::1]:port` or a bare IPv6 address, with the port.
@@ -309,11 +313,11 @@ pub(super) fn address(host: &str) -> String {
 }
 
 /// Reads the password from a terminal without echo, or from a pipe.
-pub(super) fn ask_password(host: &str) -> Result<String, Fault> {
+pub(super) fn ask_password(host: &str) -> Result<String, CcsError> {
     ask_password_of("", host)
 }
 
-fn ask_password_of(user: &str, host: &str) -> Result<String, Fault> {
+fn ask_password_of(user: &str, host: &str) -> Result<String, CcsError> {
     let stdin = std::io::stdin();
     let answer = if stdin.is_terminal() {
         let shown = rustix::termios::tcgetattr(&stdin).ok();
@@ -334,14 +338,14 @@ fn ask_password_of(user: &str, host: &str) -> Result<String, Fault> {
         read_line()
     };
     answer.ok_or_else(|| {
-        Fault::new(format!(
+        CcsError::new(format!(
             "Error: Not yet authenticated with {host} (try -p option, or --token with what 'ricci token' prints there)"
         ))
     })
 }
 
-fn pool(identity: &Identity, trust: Trust) -> Result<Pool, Fault> {
-    let failed = |error: &dyn std::error::Error| Fault::new(format!("cannot use TLS: {error}"));
+fn pool(identity: &Identity, trust: Trust) -> Result<Pool, CcsError> {
+    let failed = |error: &dyn std::error::Error| CcsError::new(format!("cannot use TLS: {error}"));
     let mut config =
         pinning::client_config(trust, &identity.certificate, &identity.key).map_err(|error| failed(&error))?;
     // With the legacy protocol enabled, ricci treats a client without ALPN as a legacy client.

@@ -15,7 +15,7 @@ use node::fingerprint::Fingerprint;
 use shared::ids::NodeName;
 
 use super::home::Identity;
-use crate::root_ticket::{self, LOGIN_TOPIC, Purpose, Ticket};
+use crate::root_ticket::{self, LOGIN_TOPIC, Ticket, TicketPurpose};
 use crate::{conf_file, peer_client};
 
 pub(super) struct Root {
@@ -77,7 +77,7 @@ impl Root {
     /// `ricci` uses `identity`, and is pinned to `server`. Both sides prove the corosync key.
     pub(super) async fn log_in(&self, ricci: &Ricci, server: &Fingerprint) -> Result<(), LoginError> {
         let (client, nonce) = (Fingerprint::of(&self.identity.certificate), uuid::Uuid::new_v4().to_string());
-        let _ticket = Ticket::create(&root_ticket::run_dir(), Purpose::Login, &client, &nonce)
+        let _ticket = Ticket::create(&root_ticket::run_dir(), TicketPurpose::Login, &client, &nonce)
             .map_err(|error| LoginError::Refused(shared::chain(&error)))?;
         let proof = peer_client::question(&self.key, LOGIN_TOPIC, server);
         let why = match ricci.call(calls::ROOT_LOGIN, &RootLogin { proof, node: self.node.clone(), nonce }).await {

@@ -9,25 +9,25 @@ use shared::conf::load_view;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::journal::{Journal, TaskFile};
 use super::options::Options;
-use super::remote::{Remote, ask_password, runtime};
-use super::tasks::{self, Unfinished};
+use super::remote::{NodeConnection, ask_password, runtime};
+use super::tasks::{self, UnfinishedTask};
 use super::{progress, wording};
 
 /// Waits for a review.
-pub(super) fn block_on<T>(work: impl Future<Output = procedures::Result<T>>) -> Result<T, Fault> {
+pub(super) fn block_on<T>(work: impl Future<Output = procedures::Result<T>>) -> Result<T, CcsError> {
     Ok(runtime()?.block_on(Box::pin(work))?)
 }
 
 /// Fails if the procedure cannot begin now, unless it will wait in line; returns whether it will.
-pub(super) fn admit(nodes: &Nodes, plan: &Plan) -> Result<bool, Fault> {
+pub(super) fn admit(nodes: &Nodes, plan: &Plan) -> Result<bool, CcsError> {
     block_on(procedures::admit(plan.procedure(), &plan.procedure().steps(), nodes))
 }
 
 /// Prints the failed trials of the services that the procedure moves.
-pub(super) fn warn_of_trials(nodes: &Nodes, plan: &Plan) -> Result<(), Fault> {
+pub(super) fn warn_of_trials(nodes: &Nodes, plan: &Plan) -> Result<(), CcsError> {
     let moves = plan.procedure().moves();
     if !moves.is_empty()
         && let Some(status) = runtime()?.block_on(nodes.view()).live()
@@ -43,7 +43,7 @@ pub(super) fn start(
     nodes: &Nodes,
     plan: impl Into<Plan>,
     secret: Option<String>,
-) -> Result<String, Fault> {
+) -> Result<String, CcsError> {
     let plan = plan.into();
     warn_of_trials(nodes, &plan)?;
     if options.dry_run {
@@ -56,11 +56,11 @@ pub(super) fn start(
 
 /// The stop of a service ends the programs that use its folder, and that could be this one.
 /// A new folder leaves the user's shell among the originals, where no edit has an effect.
-pub(super) fn outside_directory(task: impl FnOnce() -> Result<String, Fault>) -> Result<String, Fault> {
+pub(super) fn outside_directory(task: impl FnOnce() -> Result<String, CcsError>) -> Result<String, CcsError> {
     let directory = std::env::current_dir().unwrap_or_default();
     let device = || std::fs::metadata(&directory).ok().map(|about| about.dev());
     let before = device();
-    std::env::set_current_dir("/").map_err(|error| Fault::new(format!("cannot change to /: {error}")))?;
+    std::env::set_current_dir("/").map_err(|error| CcsError::new(format!("cannot change to /: {error}")))?;
     let done = task();
     if device() != before {
         let command = management::formats::commands::line(["cd", &directory.to_string_lossy()]);
@@ -70,15 +70,15 @@ pub(super) fn outside_directory(task: impl FnOnce() -> Result<String, Fault>) ->
 }
 
 /// `--dry-run`: runs the checks that come before the first step.
-pub(super) fn predict(nodes: &Nodes, plan: &Plan) -> Result<String, Fault> {
+pub(super) fn predict(nodes: &Nodes, plan: &Plan) -> Result<String, CcsError> {
     let waits = if admit(nodes, plan)? { "The task would wait for another one. " } else { "" };
     Ok(format!("{waits}Nothing was changed.\n"))
 }
 
 /// `--retry`.
-pub(super) fn retry(options: &Options, host: Remote, id: &str) -> Result<String, Fault> {
+pub(super) fn retry(options: &Options, host: NodeConnection, id: &str) -> Result<String, CcsError> {
     let file = TaskFile::lock(id)?;
-    let Unfinished { saved, mut nodes, .. } = tasks::find(options, host, id, file.read()?)?.stopped()?;
+    let UnfinishedTask { saved, mut nodes, .. } = tasks::find(options, host, id, file.read()?)?.stopped()?;
     let plan = saved.plan.clone();
     tasks::refuse_own_reboot(&nodes, &tasks::still_rebooted(&saved))?;
     let mut secret = None;
@@ -90,7 +90,7 @@ pub(super) fn retry(options: &Options, host: Remote, id: &str) -> Result<String,
 }
 
 /// `--canceltask`: stops a task that runs or waits, as Ctrl-C does, or ends one that has stopped.
-pub(super) fn cancel(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn cancel(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [id] = words else { return Err(options.misused()) };
     let file = TaskFile::lock(id);
     let found = tasks::find(options, host, id, file.as_ref().map_or(Ok(None), TaskFile::read)?)?;
@@ -121,13 +121,13 @@ async fn undo(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> procedures::
     }
 }
 
-fn aftermath(plan: &Plan, journal: &Journal<'_>) -> Result<Option<&'static str>, Fault> {
+fn aftermath(plan: &Plan, journal: &Journal<'_>) -> Result<Option<&'static str>, CcsError> {
     let steps = block_on(journal.steps())?;
     let open = steps.iter().find(|step| step.state != procedures::StepState::Done && journal.has_begun());
     Ok(open.and_then(|step| wording::aftermath(plan, step)))
 }
 
-pub(super) fn chap_password(plan: &management::setup::storage::Plan) -> Result<Option<String>, Fault> {
+pub(super) fn chap_password(plan: &management::setup::storage::Plan) -> Result<Option<String>, CcsError> {
     match plan {
         management::setup::storage::Plan::LogIn { target, user: Some(_), .. } => ask_password(target).map(Some),
         _ => Ok(None),
@@ -144,7 +144,7 @@ async fn interruption() {
     }
 }
 
-fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Fault> {
+fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, CcsError> {
     let procedure = plan.procedure();
     block_on(journal.share(Progress::Running))?;
     let end = runtime()?.block_on(async {
@@ -181,7 +181,7 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
             return Err(failures
                 .into_iter()
                 .next()
-                .map_or_else(|| Fault::new("nothing was changed"), |(_, it)| it.into()));
+                .map_or_else(|| CcsError::new("nothing was changed"), |(_, it)| it.into()));
         }
         Some(Ok(RunOutcome::Failed(failures))) => {
             let lines = failures.iter().map(|(step, error)| {
@@ -201,20 +201,20 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
         lines.extend(aftermath(plan, journal)?.map(str::to_owned));
         let command = format!("{} --retry {}", nodes.host.ccs(), journal.id());
         lines.push(format!("The steps above are done. To continue, run: {command}"));
-        return Err(Fault::new(lines.join("\n")));
+        return Err(CcsError::new(lines.join("\n")));
     } else {
         lines.push("The cluster recovers by itself, but services are not moved back; see clustat.".to_owned());
     }
     journal.file.remove();
-    Err(Fault::new(lines.join("\n")))
+    Err(CcsError::new(lines.join("\n")))
 }
 
-fn closing(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Fault> {
+fn closing(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, CcsError> {
     let services = || {
         let view = runtime()?.block_on(nodes.view());
         let all = view.live().into_iter().flat_map(|status| &status.services);
         let lines = all.map(|it| format!("{}: {} {}\n", it.name, it.state.name(), wording::list(it.running_on())));
-        Ok::<String, Fault>(lines.collect())
+        Ok::<String, CcsError>(lines.collect())
     };
     Ok(match plan {
         Plan::DestroyCluster(_) => "Deleted the configuration and the key on all nodes.\n".to_owned(),
@@ -237,7 +237,7 @@ fn closing(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, 
             let record: Option<DrillRecord> =
                 journal.noted(NoteKey::Drill).and_then(|note| serde_json::from_value(note).ok());
             if record.is_none_or(|record| record.result != DrillResult::AsPredicted) {
-                return Err(Fault::new("the result differs from the prediction"));
+                return Err(CcsError::new("the result differs from the prediction"));
             }
             "The cluster did what was predicted, and the services are back in place.\n".to_owned()
         }

@@ -6,13 +6,13 @@ use shared::conf::network_work;
 use shared::conf::{Document, Edit, ElementId, apply};
 
 use super::edit::pairs;
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::options::is_name;
 
 type Pairs = Vec<(String, String)>;
 
 /// Applies one of these options; `None` for any other option.
-pub(super) fn edit(command: &str, words: &[&str], document: &Document) -> Result<Option<Document>, Fault> {
+pub(super) fn edit(command: &str, words: &[&str], document: &Document) -> Result<Option<Document>, CcsError> {
     let changed = match (command, words) {
         ("settotem", _) => set_known(document, "totem", words, |attributes| Edit::SetTotem { attributes })?,
         ("setcman", _) => set_known(document, "cman", words, |attributes| Edit::SetCman { attributes })?,
@@ -28,13 +28,13 @@ pub(super) fn edit(command: &str, words: &[&str], document: &Document) -> Result
         ("addlogging", _) => {
             let attributes = pairs(words)?;
             if !attributes.iter().any(|(name, _)| name == "name") {
-                return Err(Fault::new("--addlogging requires name=DAEMON"));
+                return Err(CcsError::new("--addlogging requires name=DAEMON"));
             }
             add_to(document, "logging", "logging_daemon", &attributes)?
         }
         ("rmlogging", _) => remove_matching(document, "/cluster/logging/logging_daemon", "logging_daemon", words)?,
         ("addheuristic", []) => {
-            return Err(Fault::new("You must specify at least one option when adding a heuristic."));
+            return Err(CcsError::new("You must specify at least one option when adding a heuristic."));
         }
         ("addheuristic", _) => add_to(document, "quorumd", "heuristic", &pairs(words)?)?,
         ("rmheuristic", _) => remove_matching(document, "/cluster/quorumd/heuristic", "heuristic", words)?,
@@ -44,7 +44,7 @@ pub(super) fn edit(command: &str, words: &[&str], document: &Document) -> Result
         ("expset", [location, rest @ ..]) if !rest.is_empty() => set_anything(document, location, rest)?,
         ("exprm", [location]) => {
             let element = locate(document, root(document)?, location)
-                .ok_or_else(|| Fault::new(format!("Unable to find {location}")))?;
+                .ok_or_else(|| CcsError::new(format!("Unable to find {location}")))?;
             without(document, element)
         }
         _ => return Ok(None),
@@ -52,8 +52,8 @@ pub(super) fn edit(command: &str, words: &[&str], document: &Document) -> Result
     Ok(Some(changed))
 }
 
-fn root(document: &Document) -> Result<ElementId, Fault> {
-    document.root().ok_or_else(|| Fault::new("cannot edit cluster.conf: correct its errors in a text editor first"))
+fn root(document: &Document) -> Result<ElementId, CcsError> {
+    document.root().ok_or_else(|| CcsError::new("cannot edit cluster.conf: correct its errors in a text editor first"))
 }
 
 /// Replaces all settings of the section with the arguments, as in RHEL 6.
@@ -62,7 +62,7 @@ fn set_known(
     name: &str,
     words: &[&str],
     edit: impl Fn(AttributeChanges) -> Edit,
-) -> Result<Document, Fault> {
+) -> Result<Document, CcsError> {
     let section = document.child(root(document)?, name);
     let present = section.map(|id| document.attributes(id)).unwrap_or_default();
     let mut changes: AttributeChanges = present.iter().map(|(name, _)| (name.clone(), None)).collect();
@@ -75,7 +75,7 @@ fn set_known(
 }
 
 /// Adds the section if it is missing.
-fn ensure(document: &Document, name: &str) -> Result<(Document, ElementId), Fault> {
+fn ensure(document: &Document, name: &str) -> Result<(Document, ElementId), CcsError> {
     let parent = root(document)?;
     let mut document = document.clone();
     let section = match document.child(parent, name) {
@@ -85,7 +85,7 @@ fn ensure(document: &Document, name: &str) -> Result<(Document, ElementId), Faul
     Ok((document, section))
 }
 
-fn with_child(document: &Document, parent: ElementId, name: &str, attributes: &Pairs) -> Result<Document, Fault> {
+fn with_child(document: &Document, parent: ElementId, name: &str, attributes: &Pairs) -> Result<Document, CcsError> {
     let mut changed = document.clone();
     changed.add_element(parent, name, attributes)?;
     Ok(changed)
@@ -97,18 +97,18 @@ fn without(document: &Document, element: ElementId) -> Document {
     changed
 }
 
-fn set_section(document: &Document, name: &str, attributes: &Pairs) -> Result<Document, Fault> {
+fn set_section(document: &Document, name: &str, attributes: &Pairs) -> Result<Document, CcsError> {
     let (mut document, section) = ensure(document, name)?;
     document.replace_attributes(section, attributes)?;
     Ok(document)
 }
 
-fn add_to(document: &Document, section: &str, name: &str, attributes: &Pairs) -> Result<Document, Fault> {
+fn add_to(document: &Document, section: &str, name: &str, attributes: &Pairs) -> Result<Document, CcsError> {
     let (document, section) = ensure(document, section)?;
     with_child(&document, section, name, attributes)
 }
 
-fn set_multicast(document: &Document, name: &str, words: &[&str]) -> Result<Document, Fault> {
+fn set_multicast(document: &Document, name: &str, words: &[&str]) -> Result<Document, CcsError> {
     let (mut document, cman) = ensure(document, "cman")?;
     if let Some(present) = document.child(cman, name) {
         document.remove(present);
@@ -128,35 +128,35 @@ fn matching(document: &Document, path: &str, wanted: &Pairs) -> Option<ElementId
 }
 
 /// Removes the first element that has all these attributes.
-fn remove_matching(document: &Document, path: &str, title: &str, words: &[&str]) -> Result<Document, Fault> {
+fn remove_matching(document: &Document, path: &str, title: &str, words: &[&str]) -> Result<Document, CcsError> {
     let found = matching(document, path, &pairs(words)?)
-        .ok_or_else(|| Fault::new(format!("Unable to find matching {title}: {}", words.join(", "))))?;
+        .ok_or_else(|| CcsError::new(format!("Unable to find matching {title}: {}", words.join(", "))))?;
     Ok(without(document, found))
 }
 
-fn set_uidgid(document: &Document, words: &[&str]) -> Result<Document, Fault> {
+fn set_uidgid(document: &Document, words: &[&str]) -> Result<Document, CcsError> {
     let attributes = pairs(words)?;
     let of_it = |(name, _): &(String, String)| matches!(name.as_str(), "uid" | "gid");
     if attributes.is_empty() || !attributes.iter().all(of_it) {
-        return Err(Fault::new("--setuidgid requires uid=, gid= or both"));
+        return Err(CcsError::new("--setuidgid requires uid=, gid= or both"));
     }
     let same = |id: &ElementId| {
         document.attributes(*id).len() == attributes.len()
             && attributes.iter().all(|(name, value)| document.attribute(*id, name) == Some(value))
     };
     if document.select("/cluster/uidgid").iter().any(same) {
-        return Err(Fault::new(format!("uidgid {} already exists in cluster.conf.", words.join(", "))));
+        return Err(CcsError::new(format!("uidgid {} already exists in cluster.conf.", words.join(", "))));
     }
     with_child(document, root(document)?, "uidgid", &attributes)
 }
 
-fn add_anything(document: &Document, tag: &str, words: &[&str]) -> Result<Document, Fault> {
+fn add_anything(document: &Document, tag: &str, words: &[&str]) -> Result<Document, CcsError> {
     check_name(tag)?;
     let top = root(document)?;
     let (parent, rest) = match words.split_first() {
         Some((location, rest)) if !location.contains('=') => {
             let parent =
-                locate(document, top, location).ok_or_else(|| Fault::new(format!("Unable to find {location}")))?;
+                locate(document, top, location).ok_or_else(|| CcsError::new(format!("Unable to find {location}")))?;
             (parent, rest)
         }
         _ => (top, words),
@@ -165,9 +165,9 @@ fn add_anything(document: &Document, tag: &str, words: &[&str]) -> Result<Docume
 }
 
 /// Sets some attributes of an element; an empty value removes one.
-fn set_anything(document: &Document, location: &str, words: &[&str]) -> Result<Document, Fault> {
-    let element =
-        locate(document, root(document)?, location).ok_or_else(|| Fault::new(format!("Unable to find {location}")))?;
+fn set_anything(document: &Document, location: &str, words: &[&str]) -> Result<Document, CcsError> {
+    let element = locate(document, root(document)?, location)
+        .ok_or_else(|| CcsError::new(format!("Unable to find {location}")))?;
     let mut attributes = document.attributes(element).to_vec();
     for (name, value) in pairs(words)? {
         match attributes.iter().position(|(known, _)| *known == name) {
@@ -181,8 +181,8 @@ fn set_anything(document: &Document, location: &str, words: &[&str]) -> Result<D
     Ok(changed)
 }
 
-fn check_name(name: &str) -> Result<(), Fault> {
-    if is_name(name) { Ok(()) } else { Err(Fault::new(format!("invalid element name '{name}'"))) }
+fn check_name(name: &str) -> Result<(), CcsError> {
+    if is_name(name) { Ok(()) } else { Err(CcsError::new(format!("invalid element name '{name}'"))) }
 }
 
 fn owner(document: &Document, name: &str) -> Option<ElementId> {
@@ -192,8 +192,8 @@ fn owner(document: &Document, name: &str) -> Option<ElementId> {
         .find(|id| document.attribute(*id, "name") == Some(name))
 }
 
-fn service(document: &Document, name: &str) -> Result<ElementId, Fault> {
-    owner(document, name).ok_or_else(|| Fault::new(format!("Unable to find service: {name}")))
+fn service(document: &Document, name: &str) -> Result<ElementId, CcsError> {
+    owner(document, name).ok_or_else(|| CcsError::new(format!("Unable to find service: {name}")))
 }
 
 /// `type[index]:type[index]`, counted from 0 among the children of that type.
@@ -208,12 +208,12 @@ fn locate(document: &Document, from: ElementId, location: &str) -> Option<Elemen
 }
 
 /// `--addsubservice`: the last step of the path is the type of the new resource.
-pub(super) fn add_below(document: &Document, name: &str, path: &str, words: &[&str]) -> Result<Document, Fault> {
+pub(super) fn add_below(document: &Document, name: &str, path: &str, words: &[&str]) -> Result<Document, CcsError> {
     let service = service(document, name)?;
     let (parent, kind) = match path.rsplit_once(':') {
         Some((location, kind)) => {
             let parent = locate(document, service, location)
-                .ok_or_else(|| Fault::new(format!("Unable to find service {location}")))?;
+                .ok_or_else(|| CcsError::new(format!("Unable to find service {location}")))?;
             (parent, kind)
         }
         None => (service, path),
@@ -223,14 +223,14 @@ pub(super) fn add_below(document: &Document, name: &str, path: &str, words: &[&s
 }
 
 /// `--rmsubservice`.
-pub(super) fn remove_below(document: &Document, name: &str, path: &str) -> Result<Document, Fault> {
+pub(super) fn remove_below(document: &Document, name: &str, path: &str) -> Result<Document, CcsError> {
     let found = locate(document, service(document, name)?, path)
-        .ok_or_else(|| Fault::new(format!("Unable to find service {path}")))?;
+        .ok_or_else(|| CcsError::new(format!("Unable to find service {path}")))?;
     Ok(without(document, found))
 }
 
 /// The service, virtual machine or shared resource with this name.
-fn acting(document: &Document, name: &str) -> Result<ElementId, Fault> {
+fn acting(document: &Document, name: &str) -> Result<ElementId, CcsError> {
     let resource = || {
         let resources = document.select("/cluster/rm/resources").into_iter();
         let mut all = resources.flat_map(|resources| document.children(resources).collect::<Vec<_>>());
@@ -238,11 +238,11 @@ fn acting(document: &Document, name: &str) -> Result<ElementId, Fault> {
     };
     owner(document, name)
         .or_else(resource)
-        .ok_or_else(|| Fault::new(format!("Unable to find a service, virtual machine or resource named {name}")))
+        .ok_or_else(|| CcsError::new(format!("Unable to find a service, virtual machine or resource named {name}")))
 }
 
 /// `--addaction`.
-pub(super) fn add_action(document: &Document, of: &str, action: &str, words: &[&str]) -> Result<Document, Fault> {
+pub(super) fn add_action(document: &Document, of: &str, action: &str, words: &[&str]) -> Result<Document, CcsError> {
     let parent = acting(document, of)?;
     let mut attributes = vec![("name".to_owned(), action.to_owned())];
     attributes.extend(pairs(words)?.into_iter().filter(|(name, _)| name != "name"));
@@ -250,7 +250,7 @@ pub(super) fn add_action(document: &Document, of: &str, action: &str, words: &[&
 }
 
 /// `--rmaction`: those with this name and these attributes, or all.
-pub(super) fn remove_actions(document: &Document, of: &str, words: &[&str]) -> Result<Document, Fault> {
+pub(super) fn remove_actions(document: &Document, of: &str, words: &[&str]) -> Result<Document, CcsError> {
     let mut wanted = Pairs::new();
     if let Some((action, rest)) = words.split_first() {
         wanted.push(("name".to_owned(), (*action).to_owned()));
@@ -268,7 +268,7 @@ pub(super) fn remove_actions(document: &Document, of: &str, words: &[&str]) -> R
         removed += 1;
     }
     if removed == 0 {
-        return Err(Fault::new(format!("Unable to find a matching action of {of}: {}", words.join(", "))));
+        return Err(CcsError::new(format!("Unable to find a matching action of {of}: {}", words.join(", "))));
     }
     Ok(document)
 }

@@ -9,13 +9,13 @@ use shared::conf::edit::{Edit, ServiceSpec, apply};
 use shared::ids::{NodeName, ServiceName};
 
 use super::cluster::Nodes;
-use super::fault::{Fault, warn};
+use super::fault::{CcsError, warn};
 use super::json;
 use super::options::Options;
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::block_on;
 
-pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn list(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [] = words else { return Err(options.misused()) };
     let ccs = host.ccs();
     let nodes = Nodes::of_host(options, host)?;
@@ -43,7 +43,7 @@ pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<
         + &format!("To protect one: {ccs} --addfromtemplate NAME template=systemd unit=UNIT address=ADDRESS/PREFIX\n"))
 }
 
-pub(super) fn guard_first_server(name: &str, before: &Document, after: &mut Document) -> Result<(), Fault> {
+pub(super) fn guard_first_server(name: &str, before: &Document, after: &mut Document) -> Result<(), CcsError> {
     let name = ServiceName::parse(name);
     let Some((old, new)) = ServiceSpec::read(before, &name).zip(ServiceSpec::read(after, &name)) else { return Ok(()) };
     let attributes = guard_for(&old, &new.resources);

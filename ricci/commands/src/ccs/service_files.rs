@@ -8,30 +8,30 @@ use shared::ids::{NodeName, ServiceName};
 use shared::text::shell_word;
 
 use super::cluster::Nodes;
-use super::fault::{Fault, warn};
+use super::fault::{CcsError, warn};
 use super::json;
 use super::options::{Options, take};
 use super::plans::announce;
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::{block_on, start};
 use crate::clock::Zone;
 
-pub(super) fn sync(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn sync(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let [paths, except, from, version, also] =
         take("syncfiles", rest, ["paths", "except", "from", "version", "also"])?.map(Option::unwrap_or_default);
     let choice = FileChoice { paths, except, from, version, also, accept: true };
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, plan) = block_on(SyncFiles::plan(&nodes, &ServiceName::parse(name), &choice))?;
-    announce(&review).map_err(|fault| Fault::new(format!("{}\nThe option is: from=NODE", fault.text)))?;
+    announce(&review).map_err(|fault| CcsError::new(format!("{}\nThe option is: from=NODE", fault.text)))?;
     start(options, &nodes, plan.ok_or_else(|| options.misused())?, None)
 }
 
-pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn list(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name] = words else { return Err(options.misused()) };
     let (nodes, service) = (Nodes::of_host(options, host)?, ServiceName::parse(name));
     let conf = shared::conf::load_view(&block_on(nodes.conf())?).filter(|conf| conf.service(&service).is_some());
-    let conf = conf.ok_or_else(|| Fault::new(format!("there is no service {name}")))?;
+    let conf = conf.ok_or_else(|| CcsError::new(format!("there is no service {name}")))?;
     let found = block_on(async { Ok(versions(&nodes, &conf, &service).await) })?;
     found.gaps.iter().for_each(warn);
     json::extend("items", found.versions.iter().map(|kept| json!(kept)));

@@ -9,9 +9,9 @@ use shared::conf::load_view;
 use shared::conf::model::Conf;
 
 use super::cluster::Nodes;
-use super::fault::Fault;
+use super::fault::CcsError;
 use super::options::Options;
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::{block_on, chap_password, start};
 use super::storage_plan::plan;
 use super::target::Target;
@@ -29,9 +29,9 @@ pub(super) const COMMANDS: [&str; 9] = [
     "addsbd",
 ];
 
-pub(super) fn run(command: &str, options: &Options, host: Remote) -> Result<String, Fault> {
+pub(super) fn run(command: &str, options: &Options, host: NodeConnection) -> Result<String, CcsError> {
     let text = Target::Host(host.clone()).read()?.text;
-    let conf = load_view(&text).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
+    let conf = load_view(&text).ok_or_else(|| CcsError::new("correct the errors in cluster.conf first"))?;
     let mut nodes = Nodes::of_text(options, host, &text)?;
     nodes.uses_draft = true;
     let plan = match (command, &options.words[..]) {
@@ -41,12 +41,12 @@ pub(super) fn run(command: &str, options: &Options, host: Remote) -> Result<Stri
     };
     let (findings, storage) = block_on(Storage::plan(&nodes, &plan))?;
     wording::findings(findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
-    start(options, &nodes, storage.ok_or_else(|| Fault::new("nothing was changed"))?, chap_password(&plan)?)
+    start(options, &nodes, storage.ok_or_else(|| CcsError::new("nothing was changed"))?, chap_password(&plan)?)
 }
 
-fn targets(host: &Remote, portal: &str) -> Result<String, Fault> {
+fn targets(host: &NodeConnection, portal: &str) -> Result<String, CcsError> {
     if !portal.chars().all(|c| c.is_ascii_alphanumeric() || ".-:[]".contains(c)) {
-        return Err(Fault::usage(format!("'{portal}' is not an address")));
+        return Err(CcsError::usage(format!("'{portal}' is not an address")));
     }
     let found = host.fetch(calls::STORAGE_TARGETS.with("portal", portal), &())?;
     json::extend("items", &found);

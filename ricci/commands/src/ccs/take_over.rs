@@ -10,18 +10,18 @@ use shared::conf::load;
 
 use super::cluster::Nodes;
 use super::declared::read;
-use super::fault::Fault;
-use super::home::Home;
+use super::fault::CcsError;
+use super::home::StateFolder;
 use super::hosts::Hosts;
 use super::import::{checked_report, split_answers};
 use super::options::Options;
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::{block_on, start};
 use super::target::Target;
 use super::wording;
 use crate::console::print;
 
-pub(super) fn take_over(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn take_over(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     match words.split_first() {
         Some((manager, answers)) if manager.eq_ignore_ascii_case("pacemaker") => from_pacemaker(options, host, answers),
         Some((manager, [])) if manager.eq_ignore_ascii_case("keepalived") && !options.dry_run => {
@@ -31,12 +31,12 @@ pub(super) fn take_over(options: &Options, host: Remote, words: &[String]) -> Re
     }
 }
 
-fn open(options: &Options, host: Remote, text: &str) -> Result<Nodes, Fault> {
+fn open(options: &Options, host: NodeConnection, text: &str) -> Result<Nodes, CcsError> {
     load(text).accept().map_err(Failure::Findings)?;
     Nodes::of_text(options, host, text)
 }
 
-fn from_pacemaker(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+fn from_pacemaker(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let file = options.file.as_ref().map(|file| Target::File(file.clone()).read()).transpose()?.map(|it| it.text);
     let record = host.fetch(calls::TAKE_OVER_RECORD, &())?.text;
     if let Some(record) = record.filter(|record| !options.dry_run && file.as_ref().is_none_or(|file| file == record)) {
@@ -63,31 +63,31 @@ fn from_pacemaker(options: &Options, host: Remote, words: &[String]) -> Result<S
 }
 
 /// Imports the files of the host, and prints the report.
-fn translate(host: &Remote, words: &[String]) -> Result<(String, ConfSource), Fault> {
+fn translate(host: &NodeConnection, words: &[String]) -> Result<(String, ConfSource), CcsError> {
     let (answers, others) = split_answers(words.iter());
     if let Some(word) = others.first() {
-        return Err(Fault::usage(format!("unexpected argument '{word}'; running nodes cannot be renamed")));
+        return Err(CcsError::usage(format!("unexpected argument '{word}'; running nodes cannot be renamed")));
     }
     let imported = take_over::translate(host.fetch(calls::PACEMAKER_FILES, &())?, answers.clone());
     let (report, errors) = checked_report(&imported.report, Some(answers.clone()));
     print(&format!("{report}\n"));
     let document = imported.document.filter(|_| errors == 0);
-    let document = document.ok_or_else(|| Fault::new("nothing was changed: the import has errors"))?;
+    let document = document.ok_or_else(|| CcsError::new("nothing was changed: the import has errors"))?;
     Ok((document.print(), ConfSource::Cib { answers: answers.0, previewed: preview_digest(&document) }))
 }
 
-pub(super) fn hand_back(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn hand_back(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     if !words.is_empty() {
         return Err(options.misused());
     }
     let record = host.fetch(calls::TAKE_OVER_RECORD, &())?.text;
-    let record = record.ok_or_else(|| Fault::new(format!("{} was not taken over from Pacemaker", host.host)))?;
+    let record = record.ok_or_else(|| CcsError::new(format!("{} was not taken over from Pacemaker", host.host)))?;
     let nodes = open(options, host, &record)?;
     start(options, &nodes, HandBack { nodes: nodes.names() }, None)
 }
 
-fn from_keepalived(options: &Options, host: Remote) -> Result<String, Fault> {
-    let missing = || Fault::usage("--take-over keepalived requires -f FILE, the result of --import-keepalived");
+fn from_keepalived(options: &Options, host: NodeConnection) -> Result<String, CcsError> {
+    let missing = || CcsError::usage("--take-over keepalived requires -f FILE, the result of --import-keepalived");
     let mut wanted = read(options.file.as_ref().ok_or_else(missing)?)?;
     let rm = wanted.select("/cluster/rm").into_iter().next().ok_or_else(missing)?;
     let text = wanted.print();
@@ -98,7 +98,7 @@ fn from_keepalived(options: &Options, host: Remote) -> Result<String, Fault> {
         // As with --sync and --startall: the cluster of the file, without its services.
         block_on(plan.check_fencing(&nodes))?;
         wanted.remove(rm);
-        let (home, credentials, text) = (Home::open()?, options.credentials(), wanted.print());
+        let (home, credentials, text) = (StateFolder::open()?, options.credentials(), wanted.print());
         let hosts = Hosts::new(options, &home, &credentials);
         hosts.sync_text(&text)?;
         print(&hosts.operate_all(&text, &nodes.host.address, HostOperationKind::Start, false)?);

@@ -19,11 +19,11 @@ use shared::socket::{CHECK_LIMIT, PutConfResult, Reply, SocketRequest};
 use shared::why::{Assumption, Prediction};
 
 use super::declared::in_words;
-use super::fault::{Fault, warn};
-use super::home::{Draft, Home, write};
+use super::fault::{CcsError, warn};
+use super::home::{Draft, StateFolder, write};
 use super::json;
 use super::options::Options;
-use super::remote::{QUICK, Remote};
+use super::remote::{NodeConnection, QUICK};
 use crate::client::{AskError, Client, socket_path};
 use crate::conf_file::{ConfFileError, default_path, news_of, read, render_findings};
 use crate::console::{complain, print};
@@ -72,11 +72,11 @@ pub(super) enum Target {
     File(PathBuf),
     /// rgmanager of this node.
     Local(Client),
-    Host(Remote),
+    Host(NodeConnection),
 }
 
 /// A configuration as it was found.
-pub(super) struct Source {
+pub(super) struct FetchedConf {
     pub(super) text: String,
     /// The stored configuration, if any, ignoring the draft.
     present: Option<String>,
@@ -99,7 +99,7 @@ pub(super) enum Timing {
 
 /// When to write a version, and which errors to tolerate.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Terms {
+pub(super) struct WriteOptions {
     /// Errors from our own checks. Cluster members reject these regardless.
     pub(super) ignore: bool,
     /// Errors reported by resource agents.
@@ -109,7 +109,7 @@ pub(super) struct Terms {
     pub(super) timing: Timing,
 }
 
-impl Terms {
+impl WriteOptions {
     pub(super) fn of(options: &Options) -> Self {
         let timing = match (options.defer, options.activate) {
             _ if options.dry_run => Timing::Predict,
@@ -122,16 +122,16 @@ impl Terms {
 }
 
 impl Target {
-    pub(super) fn host(&self) -> Option<&Remote> {
+    pub(super) fn host(&self) -> Option<&NodeConnection> {
         if let Self::Host(remote) = self { Some(remote) } else { None }
     }
 
     /// This node: through rgmanager if it runs, else its file.
-    pub(super) fn local() -> Result<Self, Fault> {
+    pub(super) fn local() -> Result<Self, CcsError> {
         match Client::connect(&socket_path(), QUICK) {
             Ok(client) => Ok(Self::Local(client)),
             Err(AskError::NotRunning { .. }) => Ok(Self::File(default_path())),
-            Err(error) => Err(Fault::new(shared::chain(&error))),
+            Err(error) => Err(CcsError::new(shared::chain(&error))),
         }
     }
 
@@ -154,41 +154,41 @@ impl Target {
     }
 
     /// Reads the configuration, or its pending draft.
-    pub(super) fn read(&mut self) -> Result<Source, Fault> {
+    pub(super) fn read(&mut self) -> Result<FetchedConf, CcsError> {
         let present = self.present()?;
         let draft = match self.draft_name() {
-            Some(name) => Home::open()?.draft(name)?.map(|draft| (name, draft)),
+            Some(name) => StateFolder::open()?.draft(name)?.map(|draft| (name, draft)),
             None => None,
         };
         if let Some((name, draft)) = draft {
             if draft.base != present.as_deref().map(digest) {
-                return Err(Fault::new(format!(
+                return Err(CcsError::new(format!(
                     "the configuration of {} has changed since the draft {} was started; remove that file and make the change again",
                     self.name(),
-                    Home::open()?.draft_path(name).display()
+                    StateFolder::open()?.draft_path(name).display()
                 )));
             }
-            return Ok(Source { text: draft.text, present, is_deferred: draft.is_deferred });
+            return Ok(FetchedConf { text: draft.text, present, is_deferred: draft.is_deferred });
         }
         let text = present.clone().ok_or_else(|| {
-            Fault::new(format!("{} has no cluster.conf; create one with --createcluster", self.name()))
+            CcsError::new(format!("{} has no cluster.conf; create one with --createcluster", self.name()))
         })?;
-        Ok(Source { text, present, is_deferred: false })
+        Ok(FetchedConf { text, present, is_deferred: false })
     }
 
     /// Reads the configuration; the text is empty if there is none yet. Fails if there is a draft, which a new version
     /// would make useless.
-    pub(super) fn read_without_draft(&mut self) -> Result<Source, Fault> {
+    pub(super) fn read_without_draft(&mut self) -> Result<FetchedConf, CcsError> {
         if let Some(name) = self.draft_name()
-            && Home::open()?.draft(name)?.is_some()
+            && StateFolder::open()?.draft(name)?.is_some()
         {
-            return Err(Fault::new("there is a draft; apply it with --activate, or delete it with --discard"));
+            return Err(CcsError::new("there is a draft; apply it with --activate, or delete it with --discard"));
         }
         let present = match self {
             Self::File(path) if !path.exists() => None,
             _ => self.present()?,
         };
-        Ok(Source { text: present.clone().unwrap_or_default(), present, is_deferred: false })
+        Ok(FetchedConf { text: present.clone().unwrap_or_default(), present, is_deferred: false })
     }
 
     /// The value of a secret, if it can be read.
@@ -204,15 +204,15 @@ impl Target {
     }
 
     /// An empty source that ignores the existing configuration.
-    pub(super) fn nothing(&mut self) -> Result<Source, Fault> {
+    pub(super) fn nothing(&mut self) -> Result<FetchedConf, CcsError> {
         let present = match self {
             Self::File(_) => None,
             Self::Local(_) | Self::Host(_) => self.present()?,
         };
-        Ok(Source { text: String::new(), present, is_deferred: false })
+        Ok(FetchedConf { text: String::new(), present, is_deferred: false })
     }
 
-    fn present(&mut self) -> Result<Option<String>, Fault> {
+    fn present(&mut self) -> Result<Option<String>, CcsError> {
         match self {
             Self::File(path) => read_file(path).map(Some),
             Self::Local(client) => conf_in_force(client).map(|(_, text)| Some(text)),
@@ -222,7 +222,7 @@ impl Target {
 
     /// `--backup`: saves the current configuration, not the draft, and prints the path. Does nothing if the file does
     /// not exist yet.
-    pub(super) fn back_up(&mut self) -> Result<(), Fault> {
+    pub(super) fn back_up(&mut self) -> Result<(), CcsError> {
         let present = match self {
             Self::File(path) if !path.exists() => None,
             _ => self.present()?,
@@ -231,13 +231,13 @@ impl Target {
             complain(&format!("ccs: {} has no configuration yet; there is nothing to back up", self.name()));
             return Ok(());
         };
-        let kept = Home::open()?.back_up(&text)?;
+        let kept = StateFolder::open()?.back_up(&text)?;
         complain(&format!("ccs: backup of the configuration of {}: {}", self.name(), kept.display()));
         Ok(())
     }
 
     /// Writes the edited version of `source`.
-    pub(super) fn write(&mut self, source: &Source, text: &str, terms: Terms) -> Result<(), Fault> {
+    pub(super) fn write(&mut self, source: &FetchedConf, text: &str, terms: WriteOptions) -> Result<(), CcsError> {
         if terms.timing == Timing::Predict {
             return self.predict(source.present.as_deref().unwrap_or_default(), text, terms);
         }
@@ -270,7 +270,7 @@ impl Target {
         news.retain(|finding| !terms.takes_over || finding.rule != "address-in-use");
         complain_of("cluster.conf", &news);
         match draft_name {
-            Some(name) => Home::open()?.drop_draft(&name),
+            Some(name) => StateFolder::open()?.drop_draft(&name),
             None => Ok(()),
         }
     }
@@ -294,7 +294,7 @@ impl Target {
     }
 
     /// `--dry-run`: prints the changes, and what a running cluster would do.
-    fn predict(&mut self, present: &str, text: &str, terms: Terms) -> Result<(), Fault> {
+    fn predict(&mut self, present: &str, text: &str, terms: WriteOptions) -> Result<(), CcsError> {
         if !terms.ignore {
             refuse_new_errors(text, present)?;
         }
@@ -320,7 +320,7 @@ impl Target {
             },
         };
         if let Some(refusal) = &prediction.refused {
-            return Err(Fault::new(format!("the cluster would refuse this: {}", refusal.text)));
+            return Err(CcsError::new(format!("the cluster would refuse this: {}", refusal.text)));
         }
         print(&render_course(&prediction));
         Ok(())
@@ -328,14 +328,14 @@ impl Target {
 
     /// What a running cluster finds when it gets this version: it asks the agents, and pings new addresses. Earlier
     /// releases cannot say that beforehand.
-    pub(super) fn objections(&mut self, text: &str, despite_agents: bool) -> Result<Vec<Finding>, Fault> {
+    pub(super) fn objections(&mut self, text: &str, despite_agents: bool) -> Result<Vec<Finding>, CcsError> {
         let text = text.to_owned();
         let mut findings = match self {
             Self::File(_) => Vec::new(),
             Self::Local(client) => match client.ask(&SocketRequest::CheckConf { text }, CHECK_LIMIT) {
                 Ok(Reply::Findings { findings }) => findings,
                 Ok(_) => Vec::new(),
-                Err(error) => return Err(Fault::new(shared::chain(&error))),
+                Err(error) => return Err(CcsError::new(shared::chain(&error))),
             },
             Self::Host(remote) => match remote.call(calls::TRY_CONF, &CheckConf { text, agents: true }) {
                 Ok(checked) => checked.findings,
@@ -352,22 +352,28 @@ impl Target {
     }
 
     /// Keeps a version until `--activate`. Errors are only printed, because a later change may correct them.
-    fn defer(&self, source: &Source, text: &str) -> Result<(), Fault> {
+    fn defer(&self, source: &FetchedConf, text: &str) -> Result<(), CcsError> {
         let Some(name) = self.draft_name() else {
-            return Err(Fault::usage("--defer requires -h HOST or a cluster that is running on this node"));
+            return Err(CcsError::usage("--defer requires -h HOST or a cluster that is running on this node"));
         };
         if let Some(finding) = Document::parse(text).1.first() {
             return Err(refused(&[finding], ""));
         }
         let base = source.present.as_deref().map(digest);
-        Home::open()?.keep_draft(name, &Draft { base, text: text.to_owned(), is_deferred: true })?;
+        StateFolder::open()?.keep_draft(name, &Draft { base, text: text.to_owned(), is_deferred: true })?;
         complain_of("draft", &news_of(text, &source.text, &[]));
         complain("ccs: saved in the draft; apply it with --activate, or delete it with --discard");
         Ok(())
     }
 
-    fn keep_draft(&self, name: &str, source: &Source, text: &str, incomplete: &[&Finding]) -> Result<(), Fault> {
-        let home = Home::open()?;
+    fn keep_draft(
+        &self,
+        name: &str,
+        source: &FetchedConf,
+        text: &str,
+        incomplete: &[&Finding],
+    ) -> Result<(), CcsError> {
+        let home = StateFolder::open()?;
         let base = source.present.as_deref().map(digest);
         home.keep_draft(name, &Draft { base, text: text.to_owned(), is_deferred: false })?;
         let why: Vec<&str> = incomplete.iter().map(|finding| finding.text.as_str()).collect();
@@ -381,7 +387,7 @@ impl Target {
     }
 
     /// Sends the configuration to the cluster and waits until it is active. Returns the findings.
-    fn put(&mut self, text: &str, despite_agents: bool) -> Result<Vec<Finding>, Fault> {
+    fn put(&mut self, text: &str, despite_agents: bool) -> Result<Vec<Finding>, CcsError> {
         match self {
             Self::File(path) => write(path, text.as_bytes(), FILE_MODE).map(|()| Vec::new()),
             Self::Local(client) => {
@@ -394,7 +400,7 @@ impl Target {
                         let errors: Vec<&Finding> =
                             findings.iter().filter(|finding| finding.severity == Severity::Error).collect();
                         let fault = refused(&errors, overruling(&findings));
-                        Err(Fault::new(crate::clustat::waiting::after(fault.text)))
+                        Err(CcsError::new(crate::clustat::waiting::after(fault.text)))
                     }
                     _ => Err(unexpected()),
                 }
@@ -405,7 +411,7 @@ impl Target {
 }
 
 /// Names the data that a version takes from its service, and refuses one that would serve older files.
-fn announce_data(present: &str, text: &str, terms: Terms) -> Result<(), Fault> {
+fn announce_data(present: &str, text: &str, terms: WriteOptions) -> Result<(), CcsError> {
     // Loading a large configuration takes time.
     if !["mountpoint", "<compose", GENERATION].iter().any(|word| present.contains(word)) {
         return Ok(());
@@ -433,7 +439,7 @@ fn overruling(findings: &[Finding]) -> &'static str {
     if shared::conf::validation::only_agents_refuse(findings) { OVERRULING } else { "" }
 }
 
-fn read_file(path: &Path) -> Result<String, Fault> {
+fn read_file(path: &Path) -> Result<String, CcsError> {
     read(path).map_err(|error| match &error {
         ConfFileError::Unreadable { source, .. } => {
             let hint = match source.kind() {
@@ -442,9 +448,9 @@ fn read_file(path: &Path) -> Result<String, Fault> {
                 }
                 _ => "",
             };
-            Fault::new(format!("Unable to open file: {} ({source}){hint}", path.display()))
+            CcsError::new(format!("Unable to open file: {} ({source}){hint}", path.display()))
         }
-        _ => Fault::new(shared::chain(&error)),
+        _ => CcsError::new(shared::chain(&error)),
     })
 }
 
@@ -463,48 +469,51 @@ fn new_errors(text: &str, before: &str) -> Vec<Finding> {
     findings
 }
 
-pub(super) fn refuse_new_errors(text: &str, before: &str) -> Result<(), Fault> {
+pub(super) fn refuse_new_errors(text: &str, before: &str) -> Result<(), CcsError> {
     let errors = new_errors(text, before);
     if errors.is_empty() { Ok(()) } else { Err(refused(&errors.iter().collect::<Vec<_>>(), "")) }
 }
 
-pub(super) fn refuse_errors(findings: &[Finding]) -> Result<(), Fault> {
+pub(super) fn refuse_errors(findings: &[Finding]) -> Result<(), CcsError> {
     let errors = Vec::from_iter(findings.iter().filter(|finding| finding.severity == Severity::Error));
     if errors.is_empty() { Ok(()) } else { Err(refused(&errors, overruling(findings))) }
 }
 
-fn refused(findings: &[&Finding], what_to_do: &str) -> Fault {
+fn refused(findings: &[&Finding], what_to_do: &str) -> CcsError {
     json::findings(findings.iter().copied());
     let told: Vec<String> = findings.iter().map(|finding| format!("{}; {}", finding.text, finding.hint)).collect();
-    Fault::new(format!("nothing was changed: {}{what_to_do}", told.join("\n")))
+    CcsError::new(format!("nothing was changed: {}{what_to_do}", told.join("\n")))
 }
 
-fn ask_rgmanager(client: &mut Client, ask: &SocketRequest) -> Result<Reply, Fault> {
+fn ask_rgmanager(client: &mut Client, ask: &SocketRequest) -> Result<Reply, CcsError> {
     let is_change = matches!(ask, SocketRequest::PutConf { .. });
     match if is_change { client.put_conf(ask) } else { client.ask(ask, QUICK_HERE) } {
-        Ok(Reply::PermissionDenied) => Err(Fault::new("Permission denied; run this command as root")),
-        Ok(Reply::Error { text }) => Err(Fault::new(crate::clustat::waiting::after(text))),
+        Ok(Reply::PermissionDenied) => Err(CcsError::new("Permission denied; run this command as root")),
+        Ok(Reply::Error { text }) => Err(CcsError::new(crate::clustat::waiting::after(text))),
         Ok(reply) => Ok(reply),
-        Err(error) => Err(Fault::new(shared::chain(&error))),
+        Err(error) => Err(CcsError::new(shared::chain(&error))),
     }
 }
 
-fn unexpected() -> Fault {
-    Fault::new("unexpected response from rgmanager; check that rgmanager and this command have the same version")
+fn unexpected() -> CcsError {
+    CcsError::new("unexpected response from rgmanager; check that rgmanager and this command have the same version")
 }
 
-fn conf_in_force(client: &mut Client) -> Result<(ConfVersion, String), Fault> {
+fn conf_in_force(client: &mut Client) -> Result<(ConfVersion, String), CcsError> {
     match ask_rgmanager(client, &SocketRequest::Conf)? {
         Reply::Conf { version, text, .. } => Ok((version, text)),
         _ => Err(unexpected()),
     }
 }
 
-fn wait_until(wanted: ConfVersion, mut in_force: impl FnMut() -> Result<ConfVersion, Fault>) -> Result<(), Fault> {
+fn wait_until(
+    wanted: ConfVersion,
+    mut in_force: impl FnMut() -> Result<ConfVersion, CcsError>,
+) -> Result<(), CcsError> {
     let begun = Instant::now();
     while in_force()? < wanted {
         if begun.elapsed() >= SWITCH_LIMIT {
-            return Err(Fault::new(format!(
+            return Err(CcsError::new(format!(
                 "all members saved version {wanted}, but it did not become active within {} seconds; check the members with clustat",
                 SWITCH_LIMIT.as_secs()
             )));
@@ -515,7 +524,7 @@ fn wait_until(wanted: ConfVersion, mut in_force: impl FnMut() -> Result<ConfVers
 }
 
 /// The cluster.conf of a host; `None` if it has none.
-pub(super) fn host_conf(remote: &Remote) -> Result<Option<ConfDocument>, Fault> {
+pub(super) fn host_conf(remote: &NodeConnection) -> Result<Option<ConfDocument>, CcsError> {
     match remote.call(calls::CONF, &()) {
         Ok(found) => Ok(Some(found)),
         Err(error) if error.code() == Some(ProblemCode::NotFound) => Ok(None),
@@ -525,7 +534,7 @@ pub(super) fn host_conf(remote: &Remote) -> Result<Option<ConfDocument>, Fault> 
 
 /// Sends the configuration to the running cluster, or to the host's disk if no cluster runs there. Returns the
 /// findings.
-pub(super) fn put_to_host(remote: &Remote, text: &str, despite_agents: bool) -> Result<Vec<Finding>, Fault> {
+pub(super) fn put_to_host(remote: &NodeConnection, text: &str, despite_agents: bool) -> Result<Vec<Finding>, CcsError> {
     let put = |offline| -> Result<ConfAccepted, calls::RicciError> {
         let body = management::wire::api::PutConf { text: text.to_owned(), origin: origin(), offline, despite_agents };
         remote.call(calls::PUT_CONF, &body)
@@ -537,7 +546,7 @@ pub(super) fn put_to_host(remote: &Remote, text: &str, despite_agents: bool) -> 
     let accepted = accepted.map_err(|error| {
         let what_to_do = error.problem().map_or("", |problem| overruling(&problem.findings));
         let fault = remote.fault(&error);
-        Fault { text: format!("{}{what_to_do}", fault.text), ..fault }
+        CcsError { text: format!("{}{what_to_do}", fault.text), ..fault }
     })?;
     wait_until(accepted.version, || Ok(host_conf(remote)?.map_or(ConfVersion::default(), |found| found.version)))?;
     Ok(accepted.findings)

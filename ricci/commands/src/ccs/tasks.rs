@@ -7,16 +7,16 @@ use shared::conf::load_view;
 use shared::ids::NodeName;
 
 use super::cluster::Nodes;
-use super::fault::{Fault, warn};
+use super::fault::{CcsError, warn};
 use super::json;
 use super::options::Options;
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::block_on;
 use super::target::origin;
 use crate::clustat::LIMIT;
 use crate::rgmanager_status;
 
-pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn list(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [] = words else { return Err(options.misused()) };
     let nodes = Nodes::of_host(options, host)?;
     let (leases, view) = block_on(async { Ok((claims::all(&nodes).await?, nodes.view().await)) })?;
@@ -50,18 +50,18 @@ fn row(id: &str, state: &str, title: &str, origin: &str) -> String {
 }
 
 /// The latest state of a task of `ccs` that has not ended.
-pub(super) struct Unfinished {
+pub(super) struct UnfinishedTask {
     pub(super) saved: SavedTask,
     pub(super) nodes: Nodes,
     /// Set if the nodes have received it a moment ago.
     pub(super) running: Option<TaskCopy>,
 }
 
-impl Unfinished {
+impl UnfinishedTask {
     /// Fails while it runs on another machine. On this one, the lock of its file shows that.
-    pub(super) fn stopped(self) -> Result<Self, Fault> {
+    pub(super) fn stopped(self) -> Result<Self, CcsError> {
         match self.running.as_ref().filter(|copy| copy.origin != origin()) {
-            Some(TaskCopy { id, origin, .. }) => Err(Fault::new(format!(
+            Some(TaskCopy { id, origin, .. }) => Err(CcsError::new(format!(
                 "the task {id} is still running ({origin}); if its program has ended, try again in a minute"
             ))),
             None => Ok(self),
@@ -70,7 +70,12 @@ impl Unfinished {
 }
 
 /// `own`: from this user's file. Another machine may have continued the task since.
-pub(super) fn find(options: &Options, host: Remote, id: &str, own: Option<SavedTask>) -> Result<Unfinished, Fault> {
+pub(super) fn find(
+    options: &Options,
+    host: NodeConnection,
+    id: &str,
+    own: Option<SavedTask>,
+) -> Result<UnfinishedTask, CcsError> {
     let mut nodes = match &own {
         Some(own) => Nodes::open(options, host, own.addresses.clone())?,
         None => Nodes::of_host(options, host)?,
@@ -78,7 +83,7 @@ pub(super) fn find(options: &Options, host: Remote, id: &str, own: Option<SavedT
     // A version is saved through the host.
     if let Some(conf) = nodes.host.call(calls::CONF, &()).ok().and_then(|conf| load_view(&conf.text)) {
         if !nodes.names().iter().any(|name| conf.node(name).is_some()) {
-            return Err(Fault::new(format!("{} is not a node of the task {id}", nodes.host.host)));
+            return Err(CcsError::new(format!("{} is not a node of the task {id}", nodes.host.host)));
         }
         nodes.cluster = Some(conf.name);
     }
@@ -89,19 +94,19 @@ pub(super) fn find(options: &Options, host: Remote, id: &str, own: Option<SavedT
     ) {
         (Some(own), _) => own,
         (None, None) => {
-            return Err(Fault::new(format!(
+            return Err(CcsError::new(format!(
                 "ccs has no unfinished task {id}; see --lstasks. For a task of luci, use luci"
             )));
         }
         (None, Some(copy)) if copy.progress.has_ended() => {
-            return Err(Fault::new(format!("the task {id} has already ended ({})", copy.origin)));
+            return Err(CcsError::new(format!("the task {id} has already ended ({})", copy.origin)));
         }
         (None, Some(copy)) => {
-            let unknown = |error| Fault::new(format!("cannot read the task {id} ({error}); upgrade ccs"));
+            let unknown = |error| CcsError::new(format!("cannot read the task {id} ({error}); upgrade ccs"));
             SavedTask { addresses: nodes.addresses(), ..SavedTask::parse(&copy.saved).map_err(unknown)? }
         }
     };
-    Ok(Unfinished { saved, nodes, running: copy.filter(|copy| copy.progress.is_running()) })
+    Ok(UnfinishedTask { saved, nodes, running: copy.filter(|copy| copy.progress.is_running()) })
 }
 
 /// The nodes that later steps reboot. An interrupted step may have done so already.
@@ -112,7 +117,7 @@ pub(super) fn still_rebooted(saved: &SavedTask) -> Vec<NodeName> {
 }
 
 /// Before a node is stopped. An older ricci has no leases.
-pub(super) fn warn_of_claims(host: &Remote) {
+pub(super) fn warn_of_claims(host: &NodeConnection) {
     let leases = host.call(calls::CLAIM, &claims::inquiry()).unwrap_or_default();
     for Lease { title, origin, claim, .. } in leases {
         let node = if let Claim::Node(node) = claim { format!("; it takes {node} down") } else { String::new() };
@@ -127,13 +132,13 @@ pub(super) fn own_node(view: &View) -> Option<NodeName> {
 }
 
 /// A task that reboots its own machine would end there, with the node in standby.
-pub(super) fn refuse_own_reboot(nodes: &Nodes, rebooted: &[NodeName]) -> Result<(), Fault> {
+pub(super) fn refuse_own_reboot(nodes: &Nodes, rebooted: &[NodeName]) -> Result<(), CcsError> {
     if rebooted.is_empty() {
         return Ok(());
     }
     let own = own_node(&block_on(async { Ok(nodes.view().await) })?).filter(|own| rebooted.contains(own));
     own.map_or(Ok(()), |own| {
-        Err(Fault::new(format!(
+        Err(CcsError::new(format!(
             "this command runs on {own}, and would end when {own} reboots; nothing was changed.\n\
              Leave out {own} here, and run the command for {own} on another node. Or use luci."
         )))

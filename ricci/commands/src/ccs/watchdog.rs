@@ -4,17 +4,17 @@ use management::setup::fencing::{edits, methods, watchdog_position, watchdogs};
 use shared::conf::edit::Attributes;
 use shared::conf::{Document, Edit, apply};
 
-use super::fault::Fault;
+use super::fault::CcsError;
 
 /// Can be repeated: it changes the attributes, and gives the method to the nodes that lack it.
-pub(super) fn add(document: &mut Document, attributes: &Attributes) -> Result<(), Fault> {
+pub(super) fn add(document: &mut Document, attributes: &Attributes) -> Result<(), CcsError> {
     Ok(edits(document, &[], Some(attributes)).iter().try_for_each(|edit| apply(document, edit))?)
 }
 
-pub(super) fn remove(document: &mut Document) -> Result<(), Fault> {
+pub(super) fn remove(document: &mut Document) -> Result<(), CcsError> {
     let devices = watchdogs(document);
     if devices.is_empty() {
-        return Err(Fault::new("cluster.conf has no watchdog as a fence method".to_owned()));
+        return Err(CcsError::new("cluster.conf has no watchdog as a fence method".to_owned()));
     }
     for (node, mut methods) in methods(document) {
         if let Some(index) = watchdog_position(document, &methods) {

@@ -11,19 +11,19 @@ use procedures::witness::Witness;
 use shared::conf::qdevice::PORT;
 
 use super::cluster::Nodes;
-use super::fault::{Fault, warn};
+use super::fault::{CcsError, warn};
 use super::options::Options;
-use super::remote::Remote;
+use super::remote::NodeConnection;
 use super::run::{block_on, start};
 
 const PROGRAM: &str = "/usr/sbin/cluster-witness";
 
 /// The names of the form's fields are no options of the command.
-fn checked<T>(review: impl Future<Output = procedures::Result<T>>) -> Result<T, Fault> {
+fn checked<T>(review: impl Future<Output = procedures::Result<T>>) -> Result<T, CcsError> {
     block_on(async { review.await.map_err(|error| Failure::refused(error.text())) })
 }
 
-pub(super) fn set(options: &Options, near: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn set(options: &Options, near: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let (typed, file) = match words {
         [host] => (host, None),
         [host, word] if let Some(file) = word.strip_prefix("certificate=") => (host, Some(file)),
@@ -41,7 +41,7 @@ pub(super) fn set(options: &Options, near: Remote, words: &[String]) -> Result<S
     start(options, &nodes, witness, Some(certificate.text))
 }
 
-pub(super) fn remove(options: &Options, near: Remote, words: &[String]) -> Result<String, Fault> {
+pub(super) fn remove(options: &Options, near: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     if !words.is_empty() {
         return Err(options.misused());
     }
@@ -49,16 +49,16 @@ pub(super) fn remove(options: &Options, near: Remote, words: &[String]) -> Resul
     start(options, &nodes, checked(Witness::plan(&nodes, None))?.0, None)
 }
 
-fn read_certificate(file: &str) -> Result<WitnessCertificate, Fault> {
+fn read_certificate(file: &str) -> Result<WitnessCertificate, CcsError> {
     let mut text = String::new();
     let read = std::fs::File::open(file).and_then(|it| it.take(CERTIFICATE_BYTES_MAX as u64).read_to_string(&mut text));
-    read.map_err(|error| Fault::new(format!("cannot read the certificate {file}: {error}")))?;
+    read.map_err(|error| CcsError::new(format!("cannot read the certificate {file}: {error}")))?;
     Ok(WitnessCertificate { text })
 }
 
 /// Runs `cluster-witness` on the host: directly if that is this machine, otherwise through SSH. Both names are
 /// checked, so they are safe in the remote shell.
-fn request_certificate(host: &str, cluster: &str) -> Result<WitnessCertificate, Fault> {
+fn request_certificate(host: &str, cluster: &str) -> Result<WitnessCertificate, CcsError> {
     let is_here = Path::new(PROGRAM).exists() && is_this_machine(host);
     let mut command = Command::new(if is_here { PROGRAM } else { "ssh" });
     if !is_here {
@@ -69,7 +69,7 @@ fn request_certificate(host: &str, cluster: &str) -> Result<WitnessCertificate, 
         Ok(output) if output.status.success() => {
             Ok(WitnessCertificate { text: String::from_utf8_lossy(&output.stdout).into_owned() })
         }
-        _ => Err(Fault::new(format!(
+        _ => Err(CcsError::new(format!(
             "cannot get a certificate from {host}. Run 'cluster-witness certificate {cluster} >FILE' there as root, \
              copy the file, and add certificate=FILE to this command"
         ))),

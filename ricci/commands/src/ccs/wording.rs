@@ -12,7 +12,7 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::fault::{Fault, warn};
+use super::fault::{CcsError, warn};
 use super::json;
 use super::remote::describe;
 use crate::conf_file::render_findings;
@@ -125,7 +125,7 @@ pub(super) fn titled(title: &str, text: &str) -> String {
 }
 
 /// For a failure before the first step.
-impl From<Failure> for Fault {
+impl From<Failure> for CcsError {
     fn from(error: Failure) -> Self {
         match error {
             Failure::Refused(_) | Failure::Findings(_) => Self::new(titled("nothing was changed", &failure(&error))),
@@ -135,7 +135,7 @@ impl From<Failure> for Fault {
 }
 
 /// Prints the warnings of a review; fails with its errors. Each finding is its severity, its text and its remedy.
-pub(super) fn findings<'a>(all: impl Iterator<Item = (Severity, &'a Text, &'a Text)>) -> Result<(), Fault> {
+pub(super) fn findings<'a>(all: impl Iterator<Item = (Severity, &'a Text, &'a Text)>) -> Result<(), CcsError> {
     let mut errors = Vec::new();
     let all = Vec::from_iter(all);
     json::extend(
@@ -148,7 +148,7 @@ pub(super) fn findings<'a>(all: impl Iterator<Item = (Severity, &'a Text, &'a Te
             _ => warn(format!("{text}. {remedy}")),
         }
     }
-    if errors.is_empty() { Ok(()) } else { Err(Fault::new(errors.join("\n"))) }
+    if errors.is_empty() { Ok(()) } else { Err(CcsError::new(errors.join("\n"))) }
 }
 
 pub(super) fn changes(changes: &[Text]) -> String {

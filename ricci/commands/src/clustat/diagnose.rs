@@ -8,7 +8,7 @@ use shared::ids::ServiceName;
 use shared::status::ServiceStatus;
 use shared::text::ServiceState;
 
-use super::diagnosis::{Places, gather};
+use super::diagnosis::{NodePaths, gather};
 use super::{EXIT_UNKNOWN_NAME, LIMIT};
 use crate::console::{complain, print};
 use crate::likeness::closest_service;
@@ -59,7 +59,7 @@ fn facts(service: Option<&ServiceName>) -> Result<Facts, String> {
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot run programs: {error}"))?;
-    Ok(runtime.block_on(Box::pin(gather(&Places::default(), service))))
+    Ok(runtime.block_on(Box::pin(gather(&NodePaths::default(), service))))
 }
 
 fn render(diagnosis: &Diagnosis, service: Option<&ServiceStatus>) -> String {

@@ -30,14 +30,14 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use self::facts::{Facts, NoFacts};
 pub use self::options::DEFINITION;
-use self::options::{Format, Options, Parsed, parse};
+use self::options::{CliAction, Format, Options, parse};
 pub use self::page::{EXIT_UNKNOWN_NAME, Page};
 pub use self::text::render_text;
 pub use self::xml::render_xml;
 use super::clock::{self, Zone};
 use super::console::{complain, print, terminal_width, wants_color};
-use super::definition::Live;
-use super::likeness::{Closest, closest, closest_service};
+use super::definition::ClusterNameKind;
+use super::likeness::{ClosestMatch, closest, closest_service};
 use super::{VERSION, getopt, live, members};
 
 /// Time limit for the response of a daemon.
@@ -89,34 +89,34 @@ usage: clustat [options]
 /// Runs the command.
 pub fn main() -> ExitCode {
     let options = match parse(getopt::process_arguments()) {
-        Parsed::Run(options) => options,
-        Parsed::LocalId => return ExitCode::from(print_local_id()),
-        Parsed::Why { service, node, json } => return ExitCode::from(why::show(&service, node.as_deref(), json)),
-        Parsed::WhatIfLost { node, json } => return ExitCode::from(what_if::show(&node, json)),
-        Parsed::Survival { pairs, json } => return ExitCode::from(survival::show(pairs, json)),
-        Parsed::Problems { ready, tries, json } => return ExitCode::from(problems::show(ready, tries, json)),
-        Parsed::Diagnose { service, json } => return ExitCode::from(diagnose::show(service.as_deref(), json)),
-        Parsed::Bundle(order) => return ExitCode::from(bundle::save(&order)),
-        Parsed::Detection { json } => return ExitCode::from(detection::show(json)),
-        Parsed::Version => {
+        CliAction::Run(options) => options,
+        CliAction::LocalId => return ExitCode::from(print_local_id()),
+        CliAction::Why { service, node, json } => return ExitCode::from(why::show(&service, node.as_deref(), json)),
+        CliAction::WhatIfLost { node, json } => return ExitCode::from(what_if::show(&node, json)),
+        CliAction::Survival { pairs, json } => return ExitCode::from(survival::show(pairs, json)),
+        CliAction::Problems { ready, tries, json } => return ExitCode::from(problems::show(ready, tries, json)),
+        CliAction::Diagnose { service, json } => return ExitCode::from(diagnose::show(service.as_deref(), json)),
+        CliAction::Bundle(order) => return ExitCode::from(bundle::save(&order)),
+        CliAction::Detection { json } => return ExitCode::from(detection::show(json)),
+        CliAction::Version => {
             print(&format!("clustat version {VERSION}\n"));
             return ExitCode::SUCCESS;
         }
-        Parsed::Complete(kind) => {
-            let known = Live::ALL.into_iter().find(|live| live.name() == kind);
+        CliAction::Complete(kind) => {
+            let known = ClusterNameKind::ALL.into_iter().find(|live| live.name() == kind);
             known.inspect(|live| print(&live::names(*live)));
             return if known.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
         }
-        Parsed::Usage => {
+        CliAction::Usage => {
             print(USAGE);
             return ExitCode::SUCCESS;
         }
         // As in RHEL 6, an unknown option prints the usage and exits with 0.
-        Parsed::UnknownOption(sentence) => {
+        CliAction::UnknownOption(sentence) => {
             complain(&format!("clustat: {sentence}\n{USAGE}"));
             return ExitCode::SUCCESS;
         }
-        Parsed::Refused(sentence) => {
+        CliAction::Refused(sentence) => {
             complain(&sentence);
             return ExitCode::FAILURE;
         }
@@ -225,7 +225,7 @@ fn complain_of_gaps(page: &Page<'_>, facts: &Facts) {
         && facts.status.node(member).is_none()
     {
         let known = facts.status.nodes.iter().map(|node| node.name.as_str());
-        let meant = if let Closest::One(one) = closest(member.as_str(), known) { Some(one) } else { None };
+        let meant = if let ClosestMatch::One(one) = closest(member.as_str(), known) { Some(one) } else { None };
         complain_of_name("member", member.as_str(), meant);
     }
     if let Some(service) = &page.only_service

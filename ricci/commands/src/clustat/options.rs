@@ -1,8 +1,10 @@
 //! Command line parser of `clustat` (rhel6.md#clustat-options).
 
-use super::bundle::Order;
+use super::bundle::BundleOptions;
 use crate::console::complain;
-use crate::definition::{Completes, Definition, HELP, Live, Operands, flag, long, long_value, value, version};
+use crate::definition::{
+    ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, long, long_value, value, version,
+};
 use crate::getopt::{Getopt, Item};
 
 /// Options of `clustat`.
@@ -10,16 +12,26 @@ pub const DEFINITION: Definition = Definition {
     program: "clustat",
     purpose: "show the status of a cluster",
     options: &[
-        value('i', "SECONDS", Completes::Nothing, "refresh every SECONDS"),
+        value('i', "SECONDS", CompletionSource::Nothing, "refresh every SECONDS"),
         flag('l', "show services in the long format"),
-        value('m', "MEMBER", Completes::Live(Live::Nodes), "show only this member"),
-        value('s', "SERVICE", Completes::Live(Live::Services), "show only this service"),
+        value('m', "MEMBER", CompletionSource::Live(ClusterNameKind::Nodes), "show only this member"),
+        value('s', "SERVICE", CompletionSource::Live(ClusterNameKind::Services), "show only this service"),
         flag('x', "print XML"),
-        value('o', "FORMAT", Completes::Words(&["text", "xml", "json"]), "output format"),
+        value('o', "FORMAT", CompletionSource::Words(&["text", "xml", "json"]), "output format"),
         long("json", "the same as -o json"),
-        long_value("why", "SERVICE", Completes::Live(Live::Services), "explain the state and placement of SERVICE")
-            .then("[NODE]"),
-        long_value("what-if-lost", "MEMBER", Completes::Live(Live::Nodes), "predict what happens if MEMBER fails"),
+        long_value(
+            "why",
+            "SERVICE",
+            CompletionSource::Live(ClusterNameKind::Services),
+            "explain the state and placement of SERVICE",
+        )
+        .then("[NODE]"),
+        long_value(
+            "what-if-lost",
+            "MEMBER",
+            CompletionSource::Live(ClusterNameKind::Nodes),
+            "predict what happens if MEMBER fails",
+        ),
         long("survival", "try every single failure in a simulation"),
         long("pairs", "with --survival, also try pairs of nodes"),
         long("problems", "list the problems with their causes and what to do"),
@@ -27,8 +39,8 @@ pub const DEFINITION: Definition = Definition {
         long("try", "with --ready or --problems: repeat the checks first"),
         long("diagnose", "find out why a node has not joined or a service does not run").then("[SERVICE]"),
         long("bundle", "save configuration, status and logs of all nodes as an archive").then("[FILE]"),
-        long_value("since", "TIME", Completes::Nothing, "with --bundle: start of the period"),
-        long_value("until", "TIME", Completes::Nothing, "with --bundle: end of the period"),
+        long_value("since", "TIME", CompletionSource::Nothing, "with --bundle: start of the period"),
+        long_value("until", "TIME", CompletionSource::Nothing, "with --bundle: end of the period"),
         long("detection", "show how soon a failed node is noticed, and a safe token timeout"),
         flag('Q', "no output; exit code 0 quorate, 1 inquorate"),
         flag('I', "show the ID of this node"),
@@ -36,9 +48,9 @@ pub const DEFINITION: Definition = Definition {
         version('v'),
         HELP,
         flag('?', "show this help").hidden(),
-        long_value("complete", "KIND", Completes::Nothing, "print names for shell completion").hidden(),
+        long_value("complete", "KIND", CompletionSource::Nothing, "print names for shell completion").hidden(),
     ],
-    operands: Operands::Each(Completes::Live(Live::Nodes)),
+    operands: Operands::Each(CompletionSource::Live(ClusterNameKind::Nodes)),
 };
 
 /// The parsed options.
@@ -63,7 +75,7 @@ pub(super) enum Format {
 
 /// Result of parsing. Some options stop the parser immediately.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Parsed {
+pub(super) enum CliAction {
     Run(Options),
     LocalId,
     /// `--why`, for one node or all.
@@ -94,7 +106,7 @@ pub(super) enum Parsed {
         json: bool,
     },
     /// `--bundle`.
-    Bundle(Order),
+    Bundle(BundleOptions),
     /// `--detection`.
     Detection {
         json: bool,
@@ -108,20 +120,20 @@ pub(super) enum Parsed {
     Refused(String),
 }
 
-pub(super) fn parse(arguments: Vec<String>) -> Parsed {
+pub(super) fn parse(arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let (mut options, mut why, mut lost, mut detection) = (Options::default(), None, None, false);
     let (mut diagnose, mut problems) = (false, false);
     let (mut ready, mut tries) = (false, false);
     let (mut survival, mut pairs) = (false, false);
-    let (mut bundle, mut order) = (false, Order::default());
+    let (mut bundle, mut order) = (false, BundleOptions::default());
     for item in getopt.by_ref() {
         match item {
-            Item::Flag('I') => return Parsed::LocalId,
-            Item::Flag('v') | Item::Long("version", _) => return Parsed::Version,
-            Item::Long("complete", Some(kind)) => return Parsed::Complete(kind),
+            Item::Flag('I') => return CliAction::LocalId,
+            Item::Flag('v') | Item::Long("version", _) => return CliAction::Version,
+            Item::Long("complete", Some(kind)) => return CliAction::Complete(kind),
             Item::Flag('x') if options.interval.is_some() => {
-                return Parsed::Refused("Error: Options '-i' and '-x' are mutually exclusive".into());
+                return CliAction::Refused("Error: Options '-i' and '-x' are mutually exclusive".into());
             }
             Item::Flag('x') => options.format = Format::Xml,
             Item::Long("json", _) => options.format = Format::Json,
@@ -146,67 +158,72 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Value('o', name) => match format(&name) {
                 Some(format) => options.format = format,
                 None => {
-                    return Parsed::Refused(format!("clustat: unknown output format '{name}'; use text, xml or json"));
+                    return CliAction::Refused(format!(
+                        "clustat: unknown output format '{name}'; use text, xml or json"
+                    ));
                 }
             },
-            Item::Unknown(sentence) => return Parsed::UnknownOption(sentence),
-            Item::Flag(_) | Item::Value(..) | Item::Long(..) => return Parsed::Usage,
+            Item::Unknown(sentence) => return CliAction::UnknownOption(sentence),
+            Item::Flag(_) | Item::Value(..) | Item::Long(..) => return CliAction::Usage,
         }
     }
     let mut operands = getopt.into_operands();
     if bundle {
         return match operands.get(1) {
-            Some(word) => Parsed::Refused(format!("clustat: unexpected argument '{word}'; usage: --bundle [FILE]")),
-            None => Parsed::Bundle(Order { target: operands.pop(), ..order }),
+            Some(word) => CliAction::Refused(format!("clustat: unexpected argument '{word}'; usage: --bundle [FILE]")),
+            None => CliAction::Bundle(BundleOptions { target: operands.pop(), ..order }),
         };
     }
-    if order != Order::default() {
-        return Parsed::Refused("clustat: --since and --until require --bundle".into());
+    if order != BundleOptions::default() {
+        return CliAction::Refused("clustat: --since and --until require --bundle".into());
     }
     if tries && !(problems || ready) {
-        return Parsed::Refused("clustat: --try requires --ready or --problems".into());
+        return CliAction::Refused("clustat: --try requires --ready or --problems".into());
     }
     if survival || pairs {
         return match operands.first() {
             Some(word) => {
-                Parsed::Refused(format!("clustat: unexpected argument '{word}'; usage: --survival [--pairs]"))
+                CliAction::Refused(format!("clustat: unexpected argument '{word}'; usage: --survival [--pairs]"))
             }
-            None => Parsed::Survival { pairs, json: options.format == Format::Json },
+            None => CliAction::Survival { pairs, json: options.format == Format::Json },
         };
     }
     if problems || ready {
         return match operands.first() {
-            Some(word) => Parsed::Refused(format!("clustat: unexpected argument '{word}'; usage: --problems")),
-            None => Parsed::Problems { ready, tries, json: options.format == Format::Json },
+            Some(word) => CliAction::Refused(format!("clustat: unexpected argument '{word}'; usage: --problems")),
+            None => CliAction::Problems { ready, tries, json: options.format == Format::Json },
         };
     }
     if diagnose {
         if let Some(word) = operands.get(usize::from(options.service.is_none())) {
-            return Parsed::Refused(format!("clustat: unexpected argument '{word}'; usage: --diagnose [SERVICE]"));
+            return CliAction::Refused(format!("clustat: unexpected argument '{word}'; usage: --diagnose [SERVICE]"));
         }
-        return Parsed::Diagnose { service: options.service.or(operands.pop()), json: options.format == Format::Json };
+        return CliAction::Diagnose {
+            service: options.service.or(operands.pop()),
+            json: options.format == Format::Json,
+        };
     }
     if let Some(service) = why {
         if operands.len() > 1 {
-            return Parsed::Refused(format!(
+            return CliAction::Refused(format!(
                 "clustat: unexpected argument '{}'; usage: --why SERVICE [NODE]",
                 operands[1]
             ));
         }
-        return Parsed::Why { service, node: operands.pop(), json: options.format == Format::Json };
+        return CliAction::Why { service, node: operands.pop(), json: options.format == Format::Json };
     }
     if let Some(node) = lost {
         return match operands.first() {
             Some(word) => {
-                Parsed::Refused(format!("clustat: unexpected argument '{word}'; usage: --what-if-lost MEMBER"))
+                CliAction::Refused(format!("clustat: unexpected argument '{word}'; usage: --what-if-lost MEMBER"))
             }
-            None => Parsed::WhatIfLost { node, json: options.format == Format::Json },
+            None => CliAction::WhatIfLost { node, json: options.format == Format::Json },
         };
     }
     for operand in operands {
         complain(&format!("clustat: ignoring '{operand}'; use -m MEMBER or -s SERVICE"));
     }
-    if detection { Parsed::Detection { json: options.format == Format::Json } } else { Parsed::Run(options) }
+    if detection { CliAction::Detection { json: options.format == Format::Json } } else { CliAction::Run(options) }
 }
 
 fn format(name: &str) -> Option<Format> {
@@ -228,14 +245,14 @@ fn seconds(text: &str) -> u64 {
 mod tests {
     use super::*;
 
-    fn parsed(arguments: &[&str]) -> Parsed {
+    fn parsed(arguments: &[&str]) -> CliAction {
         parse(arguments.iter().map(|text| (*text).to_owned()).collect())
     }
 
     #[test]
     fn xml_after_an_interval_is_rejected() {
-        assert!(matches!(parsed(&["-i", "5", "-x"]), Parsed::Refused(_)));
-        let Parsed::Run(options) = parsed(&["-xi5"]) else { panic!("refused") };
+        assert!(matches!(parsed(&["-i", "5", "-x"]), CliAction::Refused(_)));
+        let CliAction::Run(options) = parsed(&["-xi5"]) else { panic!("refused") };
         assert_eq!((options.format, options.interval), (Format::Xml, Some(5)));
     }
 
@@ -248,10 +265,10 @@ mod tests {
 
     #[test]
     fn version_and_local_id_stop_the_parser() {
-        assert_eq!(parsed(&["-Iz"]), Parsed::LocalId);
-        assert_eq!(parsed(&["-v", "-z"]), Parsed::Version);
-        assert_eq!(parsed(&["-z", "-v"]), Parsed::UnknownOption("invalid option -- 'z'".into()));
-        assert_eq!(parsed(&["-h"]), Parsed::Usage);
-        assert_eq!(parsed(&["-?"]), Parsed::Usage);
+        assert_eq!(parsed(&["-Iz"]), CliAction::LocalId);
+        assert_eq!(parsed(&["-v", "-z"]), CliAction::Version);
+        assert_eq!(parsed(&["-z", "-v"]), CliAction::UnknownOption("invalid option -- 'z'".into()));
+        assert_eq!(parsed(&["-h"]), CliAction::Usage);
+        assert_eq!(parsed(&["-?"]), CliAction::Usage);
     }
 }

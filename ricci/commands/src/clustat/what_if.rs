@@ -8,7 +8,7 @@ use shared::why::{Assumption, PredictedChange, Prediction};
 use super::LIMIT;
 use crate::client::{Client, socket_path};
 use crate::console::{complain, print};
-use crate::likeness::{Closest, closest};
+use crate::likeness::{ClosestMatch, closest};
 use crate::prediction::render_course;
 
 /// No response, or unknown member.
@@ -61,8 +61,8 @@ fn meant(client: &mut Client, node: &str) -> String {
         return String::new();
     }
     match closest(node, status.nodes.iter().map(|node| node.name.as_str())) {
-        Closest::One(one) => format!("; did you mean '{one}'?"),
-        Closest::None | Closest::Several => String::new(),
+        ClosestMatch::One(one) => format!("; did you mean '{one}'?"),
+        ClosestMatch::None | ClosestMatch::Several => String::new(),
     }
 }
 

@@ -18,12 +18,12 @@ use shared::status::{ClusterStatus, Command, Request};
 use shared::text::ResultCode;
 
 pub use self::options::DEFINITION;
-use self::options::{Action, Job, LockAction, Output, Parsed, parse};
+use self::options::{Action, CliAction, Job, LockAction, Output, parse};
 use self::progress::Progress;
 use super::console::{complain, print};
-use super::likeness::{Closest, closest, closest_service};
+use super::likeness::{ClosestMatch, closest, closest_service};
 use super::request::{
-    Answered, Failed, Finished, Unreachable, ask_status, carry_out, connect, request, warn_of_trials,
+    ConnectError, RequestError, RequestResponse, RequestResult, ask_status, carry_out, connect, request, warn_of_trials,
 };
 use super::{VERSION, getopt};
 
@@ -68,20 +68,20 @@ usage: clusvcadm [action] [options]
 /// Runs the command.
 pub fn main() -> ExitCode {
     let result = match parse(getopt::process_arguments()) {
-        Parsed::Do(job) => run(&job),
-        Parsed::Lock { action, output } => run_lock(action, output),
-        Parsed::Standby { node, standby, output } => run_standby(&node, standby, output),
-        Parsed::Rebalance { apply, output } => rebalance::run(apply, output),
-        Parsed::Risk(wish, output) => risks::run(wish, output),
-        Parsed::Version => {
+        CliAction::Do(job) => run(&job),
+        CliAction::Lock { action, output } => run_lock(action, output),
+        CliAction::Standby { node, standby, output } => run_standby(&node, standby, output),
+        CliAction::Rebalance { apply, output } => rebalance::run(apply, output),
+        CliAction::Risk(wish, output) => risks::run(wish, output),
+        CliAction::Version => {
             print(&format!("{VERSION}\n"));
             return ExitCode::SUCCESS;
         }
-        Parsed::Help => {
+        CliAction::Help => {
             print(USAGE);
             return ExitCode::SUCCESS;
         }
-        Parsed::Usage(sentence) => {
+        CliAction::Usage(sentence) => {
             if let Some(sentence) = sentence {
                 complain(&format!("clusvcadm: {sentence}"));
                 complain(USAGE);
@@ -90,18 +90,18 @@ pub fn main() -> ExitCode {
             }
             return ExitCode::FAILURE;
         }
-        Parsed::Refused(sentence) => Err(Failed(sentence)),
+        CliAction::Refused(sentence) => Err(RequestError(sentence)),
     };
     match result {
         Ok(code) => ExitCode::from(code),
-        Err(Failed(sentence)) => {
+        Err(RequestError(sentence)) => {
             complain(&sentence);
             ExitCode::FAILURE
         }
     }
 }
 
-fn run(job: &Job) -> Result<u8, Failed> {
+fn run(job: &Job) -> Result<u8, RequestError> {
     let say = |text: &str| {
         if job.output == Output::Text {
             print(text);
@@ -110,22 +110,22 @@ fn run(job: &Job) -> Result<u8, Failed> {
     let opening = opening(job);
     let mut client = match connect() {
         Ok(client) => client,
-        Err(Unreachable::Forbidden) if job.plan => {
-            return Err(Failed("Permission denied: --plan requires root".into()));
+        Err(ConnectError::Forbidden) if job.plan => {
+            return Err(RequestError("Permission denied: --plan requires root".into()));
         }
-        Err(Unreachable::Forbidden) => {
+        Err(ConnectError::Forbidden) => {
             say(&format!("{opening}{}\n", ResultCode::PermissionDenied.text()));
             complain("Run clusvcadm as root.");
             return Ok(ResultCode::PermissionDenied.exit_status());
         }
-        Err(Unreachable::Other(failed)) => return Err(failed),
+        Err(ConnectError::Other(failed)) => return Err(failed),
     };
     let status = ask_status(&mut client)?;
     let target = job.member.as_deref().map(|name| find_member(&status, name)).transpose()?;
     if let (Action::Migrate, Some(target)) = (job.action, &target)
         && !status.node(target).is_some_and(|node| node.online)
     {
-        return Err(Failed(format!("'{target}' is offline")));
+        return Err(RequestError(format!("'{target}' is offline")));
     }
     warn_of_trials(&status, &[command(job, target.as_ref())]);
     if job.plan {
@@ -180,7 +180,7 @@ fn warn_of_files(job: &Job, before: &ClusterStatus, request: &Request, owner: &N
 }
 
 /// Prints the request and its result as one JSON object.
-fn print_json(request: &Request, answer: &Answered) -> Result<(), Failed> {
+fn print_json(request: &Request, answer: &RequestResponse) -> Result<(), RequestError> {
     let finished = answer.finished.as_ref();
     let told = serde_json::json!({
         "request": request.id,
@@ -192,7 +192,7 @@ fn print_json(request: &Request, answer: &Answered) -> Result<(), Failed> {
         "explanation": finished.map(|finished| &finished.explanation),
     });
     let text = serde_json::to_string_pretty(&told)
-        .map_err(|error| Failed(format!("clusvcadm: cannot create JSON output: {error}")))?;
+        .map_err(|error| RequestError(format!("clusvcadm: cannot create JSON output: {error}")))?;
     print(&format!("{text}\n"));
     Ok(())
 }
@@ -243,23 +243,23 @@ fn command(job: &Job, target: Option<&NodeName>) -> Command {
 }
 
 /// Rejects unknown names. RHEL 6 continued with the closest match.
-fn find_member(status: &ClusterStatus, name: &str) -> Result<NodeName, Failed> {
+fn find_member(status: &ClusterStatus, name: &str) -> Result<NodeName, RequestError> {
     let known = || status.nodes.iter().map(|node| node.name.as_str());
     if known().any(|one| one == name) {
         return Ok(NodeName::from(name));
     }
     let second = match closest(name, known()) {
-        Closest::One(one) => format!("Closest match: '{one}'"),
-        Closest::None => format!("No matches for '{name}' found"),
-        Closest::Several => format!("More than one possible match for '{name}' found"),
+        ClosestMatch::One(one) => format!("Closest match: '{one}'"),
+        ClosestMatch::None => format!("No matches for '{name}' found"),
+        ClosestMatch::Several => format!("More than one possible match for '{name}' found"),
     };
-    Err(Failed(format!(
+    Err(RequestError(format!(
         "'{name}' not in membership list\n{second}\nNothing was changed. Use the full name of the member."
     )))
 }
 
 /// rgmanager of earlier releases reports a failed start without a reason; the status of the service has it.
-fn add_last_failure(finished: &mut Finished, service: &ServiceName) {
+fn add_last_failure(finished: &mut RequestResult, service: &ServiceName) {
     if finished.code != ResultCode::Failure || !finished.explanation.is_empty() {
         return;
     }
@@ -271,7 +271,7 @@ fn add_last_failure(finished: &mut Finished, service: &ServiceName) {
 }
 
 /// Prints the explanation of a failure on stderr. A request can succeed on another node after a failure.
-fn explain(job: &Job, status: &ClusterStatus, finished: &Finished) {
+fn explain(job: &Job, status: &ClusterStatus, finished: &RequestResult) {
     if !finished.explanation.is_empty() {
         complain(&finished.explanation);
     }
@@ -283,25 +283,26 @@ fn explain(job: &Job, status: &ClusterStatus, finished: &Finished) {
     }
 }
 
-fn run_lock(action: LockAction, output: Output) -> Result<u8, Failed> {
+fn run_lock(action: LockAction, output: Output) -> Result<u8, RequestError> {
     let failure = match action {
         LockAction::Lock => "Lock operation failed",
         LockAction::Unlock => "Unlock operation failed",
         LockAction::Query => "Query operation failed",
     };
-    let failed = |why: &str| Failed(if why.is_empty() { failure.to_owned() } else { format!("{failure}: {why}") });
+    let failed =
+        |why: &str| RequestError(if why.is_empty() { failure.to_owned() } else { format!("{failure}: {why}") });
     let mut client = match connect() {
         Ok(client) => client,
-        Err(Unreachable::Forbidden) => return Err(failed("run this command as root")),
-        Err(Unreachable::Other(Failed(why))) => return Err(failed(&why)),
+        Err(ConnectError::Forbidden) => return Err(failed("run this command as root")),
+        Err(ConnectError::Other(RequestError(why))) => return Err(failed(&why)),
     };
-    let status = ask_status(&mut client).map_err(|Failed(why)| failed(&why))?;
+    let status = ask_status(&mut client).map_err(|RequestError(why)| failed(&why))?;
     let locked = match action {
         LockAction::Query => status.locked,
         LockAction::Lock | LockAction::Unlock => {
             let command = if action == LockAction::Lock { Command::Lock } else { Command::Unlock };
             let answer = carry_out(DEFINITION.program, client, request(&status, command), true)
-                .map_err(|Failed(why)| failed(&why))?;
+                .map_err(|RequestError(why)| failed(&why))?;
             if let Some(finished) = answer.finished.filter(|finished| finished.code.exit_status() != 0) {
                 return Err(failed(&format!("{}. {}", finished.code.text(), finished.explanation)));
             }
@@ -318,27 +319,27 @@ fn run_lock(action: LockAction, output: Output) -> Result<u8, Failed> {
 }
 
 /// Starts or ends standby of a node. Does not wait until the services have moved.
-fn run_standby(node: &str, standby: bool, output: Output) -> Result<u8, Failed> {
-    let failed = |why: &str| Failed(format!("Standby operation failed: {why}"));
+fn run_standby(node: &str, standby: bool, output: Output) -> Result<u8, RequestError> {
+    let failed = |why: &str| RequestError(format!("Standby operation failed: {why}"));
     let mut client = match connect() {
         Ok(client) => client,
-        Err(Unreachable::Forbidden) => return Err(failed("run this command as root")),
-        Err(Unreachable::Other(Failed(why))) => return Err(failed(&why)),
+        Err(ConnectError::Forbidden) => return Err(failed("run this command as root")),
+        Err(ConnectError::Other(RequestError(why))) => return Err(failed(&why)),
     };
-    let status = ask_status(&mut client).map_err(|Failed(why)| failed(&why))?;
+    let status = ask_status(&mut client).map_err(|RequestError(why)| failed(&why))?;
     let known = status.nodes.iter().map(|node| node.name.as_str());
     if !known.clone().any(|name| name == node) {
         let hint = match closest(node, known) {
-            Closest::One(one) => format!("; did you mean '{one}'?"),
-            Closest::None | Closest::Several => String::new(),
+            ClosestMatch::One(one) => format!("; did you mean '{one}'?"),
+            ClosestMatch::None | ClosestMatch::Several => String::new(),
         };
         return Err(failed(&format!("'{node}' not in membership list{hint}")));
     }
     let name = NodeName::from(node);
     let command = if standby { Command::Standby { node: name } } else { Command::Unstandby { node: name } };
     warn_of_trials(&status, std::slice::from_ref(&command));
-    let answer =
-        carry_out(DEFINITION.program, client, request(&status, command), true).map_err(|Failed(why)| failed(&why))?;
+    let answer = carry_out(DEFINITION.program, client, request(&status, command), true)
+        .map_err(|RequestError(why)| failed(&why))?;
     if let Some(finished) = answer.finished.filter(|finished| finished.code.exit_status() != 0) {
         return Err(failed(&format!("{}. {}", finished.code.text(), finished.explanation)));
     }

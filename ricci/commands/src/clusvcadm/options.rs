@@ -3,12 +3,14 @@
 
 use shared::ids::ServiceName;
 
-use super::risks::Wish;
-use crate::definition::{Completes, Definition, HELP, Live, Operands, flag, long, long_value, value, version};
+use super::risks::RiskOptions;
+use crate::definition::{
+    ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, long, long_value, value, version,
+};
 use crate::getopt::{Getopt, Item};
 
-const SERVICE: Completes = Completes::Live(Live::Services);
-const MEMBER: Completes = Completes::Live(Live::Nodes);
+const SERVICE: CompletionSource = CompletionSource::Live(ClusterNameKind::Services);
+const MEMBER: CompletionSource = CompletionSource::Live(ClusterNameKind::Nodes);
 
 /// Options of `clusvcadm`.
 pub const DEFINITION: Definition = Definition {
@@ -39,13 +41,13 @@ pub const DEFINITION: Definition = Definition {
         long_value("unstandby", "NODE", MEMBER, "end standby of NODE"),
         long("rebalance", "show the moves that would bring services to better nodes"),
         long("apply", "with --rebalance: make the moves"),
-        long_value("accept-risk", "RISK", Completes::Nothing, "do not count RISK as a problem for a time"),
-        long_value("reason", "TEXT", Completes::Nothing, "with --accept-risk: why"),
-        long_value("days", "DAYS", Completes::Nothing, "with --accept-risk: for how long"),
-        long_value("reopen-risk", "RISK", Completes::Nothing, "count an accepted RISK again"),
+        long_value("accept-risk", "RISK", CompletionSource::Nothing, "do not count RISK as a problem for a time"),
+        long_value("reason", "TEXT", CompletionSource::Nothing, "with --accept-risk: why"),
+        long_value("days", "DAYS", CompletionSource::Nothing, "with --accept-risk: for how long"),
+        long_value("reopen-risk", "RISK", CompletionSource::Nothing, "count an accepted RISK again"),
         long("wait", "wait for completion (default)"),
         long("no-wait", "return when the request is accepted"),
-        value('o', "FORMAT", Completes::Words(&["text", "json"]), "output format"),
+        value('o', "FORMAT", CompletionSource::Words(&["text", "json"]), "output format"),
         flag('q', "no output on standard output"),
         version('v'),
         HELP,
@@ -128,7 +130,7 @@ pub(super) enum Output {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Parsed {
+pub(super) enum CliAction {
     Do(Job),
     Lock {
         action: LockAction,
@@ -144,7 +146,7 @@ pub(super) enum Parsed {
         apply: bool,
         output: Output,
     },
-    Risk(Wish, Output),
+    Risk(RiskOptions, Output),
     Version,
     Help,
     /// Print the usage after an invalid command line or `-h`, and exit with 1. The message describes the error.
@@ -153,21 +155,21 @@ pub(super) enum Parsed {
     Refused(String),
 }
 
-pub(super) fn parse(arguments: Vec<String>) -> Parsed {
+pub(super) fn parse(arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let (mut wanted, mut member, mut by_domain) = (None, None, false);
     let (mut wait, mut plan, mut output) = (true, false, Output::Text);
     let (mut rebalance, mut apply) = (false, false);
-    let mut wish = Wish::default();
+    let mut wish = RiskOptions::default();
     for item in getopt.by_ref() {
         match item {
-            Item::Flag('l') => return Parsed::Lock { action: LockAction::Lock, output },
-            Item::Flag('u') => return Parsed::Lock { action: LockAction::Unlock, output },
-            Item::Flag('S') => return Parsed::Lock { action: LockAction::Query, output },
-            Item::Flag('v') | Item::Long("version", _) => return Parsed::Version,
-            Item::Long("help", _) => return Parsed::Help,
-            Item::Long("standby", Some(node)) => return Parsed::Standby { node, standby: true, output },
-            Item::Long("unstandby", Some(node)) => return Parsed::Standby { node, standby: false, output },
+            Item::Flag('l') => return CliAction::Lock { action: LockAction::Lock, output },
+            Item::Flag('u') => return CliAction::Lock { action: LockAction::Unlock, output },
+            Item::Flag('S') => return CliAction::Lock { action: LockAction::Query, output },
+            Item::Flag('v') | Item::Long("version", _) => return CliAction::Version,
+            Item::Long("help", _) => return CliAction::Help,
+            Item::Long("standby", Some(node)) => return CliAction::Standby { node, standby: true, output },
+            Item::Long("unstandby", Some(node)) => return CliAction::Standby { node, standby: false, output },
             Item::Long("rebuild", Some(name)) => wanted = Some((Action::Rebuild, name)),
             Item::Long("discard", Some(name)) => wanted = Some((Action::Discard, name)),
             Item::Long("accept-loss", Some(name)) => wanted = Some((Action::AcceptLoss, name)),
@@ -186,74 +188,80 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
                 "text" => output = Output::Text,
                 "json" => output = Output::Json,
                 _ => {
-                    return Parsed::Refused(format!("clusvcadm: unknown output format '{name}'; use text or json"));
+                    return CliAction::Refused(format!("clusvcadm: unknown output format '{name}'; use text or json"));
                 }
             },
             Item::Flag('F') => by_domain = true,
             Item::Value('m' | 'n', name) => member = Some(name),
             Item::Value(letter, name) => wanted = Action::of_letter(letter).map(|action| (action, name)),
-            Item::Unknown(sentence) => return Parsed::Usage(Some(sentence)),
-            Item::Flag(_) | Item::Long(..) => return Parsed::Usage(None),
+            Item::Unknown(sentence) => return CliAction::Usage(Some(sentence)),
+            Item::Flag(_) | Item::Long(..) => return CliAction::Usage(None),
         }
         if by_domain && member.is_some() {
-            return Parsed::Refused("Cannot use '-F' with '-n' or '-m'".into());
+            return CliAction::Refused("Cannot use '-F' with '-n' or '-m'".into());
         }
     }
-    if wish != Wish::default() {
+    if wish != RiskOptions::default() {
         if wanted.is_some() || rebalance || plan || !getopt.into_operands().is_empty() {
-            return Parsed::Refused(
+            return CliAction::Refused(
                 "clusvcadm: a risk takes no other action or argument; quote text with spaces".into(),
             );
         }
-        return Parsed::Risk(wish, output);
+        return CliAction::Risk(wish, output);
     }
     if rebalance {
         if wanted.is_some() || member.is_some() || !getopt.into_operands().is_empty() {
-            return Parsed::Refused("clusvcadm: --rebalance takes no service or member".into());
+            return CliAction::Refused("clusvcadm: --rebalance takes no service or member".into());
         }
-        return Parsed::Rebalance { apply: apply && !plan, output };
+        return CliAction::Rebalance { apply: apply && !plan, output };
     }
     if apply {
-        return Parsed::Refused("clusvcadm: --apply requires --rebalance".into());
+        return CliAction::Refused("clusvcadm: --apply requires --rebalance".into());
     }
-    let Some((action, name)) = wanted else { return Parsed::Usage(None) };
+    let Some((action, name)) = wanted else { return CliAction::Usage(None) };
     for operand in getopt.into_operands() {
         if !action.takes_target() || by_domain {
-            return Parsed::Usage(Some(format!("unexpected argument '{operand}'")));
+            return CliAction::Usage(Some(format!("unexpected argument '{operand}'")));
         }
         match &member {
             Some(first) if *first != operand => {
-                return Parsed::Usage(Some(format!("only one target is allowed, not both '{first}' and '{operand}'")));
+                return CliAction::Usage(Some(format!(
+                    "only one target is allowed, not both '{first}' and '{operand}'"
+                )));
             }
             _ => member = Some(operand),
         }
     }
     if action == Action::Migrate && member.is_none() {
-        return Parsed::Refused("Migration requires a target cluster member".into());
+        return CliAction::Refused("Migration requires a target cluster member".into());
     }
     if matches!(action, Action::Rebuild | Action::Discard) && member.is_none() {
-        return Parsed::Refused("clusvcadm: name the node of the copy with -m MEMBER".into());
+        return CliAction::Refused("clusvcadm: name the node of the copy with -m MEMBER".into());
     }
     if action == Action::AcceptLoss && member.is_some() {
-        return Parsed::Refused("clusvcadm: --accept-loss takes no member; the most advanced copy is promoted".into());
+        return CliAction::Refused(
+            "clusvcadm: --accept-loss takes no member; the most advanced copy is promoted".into(),
+        );
     }
     if action == Action::StartEmpty && member.is_some() {
-        return Parsed::Refused("clusvcadm: --start-empty takes no member; the database starts on its source".into());
+        return CliAction::Refused(
+            "clusvcadm: --start-empty takes no member; the database starts on its source".into(),
+        );
     }
-    Parsed::Do(Job { action, service: ServiceName::parse(&name), member, by_domain, wait, plan, output })
+    CliAction::Do(Job { action, service: ServiceName::parse(&name), member, by_domain, wait, plan, output })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parsed(arguments: &[&str]) -> Parsed {
+    fn parsed(arguments: &[&str]) -> CliAction {
         parse(arguments.iter().map(|text| (*text).to_owned()).collect())
     }
 
     fn job(arguments: &[&str]) -> Job {
         match parsed(arguments) {
-            Parsed::Do(job) => job,
+            CliAction::Do(job) => job,
             other => panic!("{other:?}"),
         }
     }
@@ -286,7 +294,7 @@ mod tests {
             &["-r", "web", "-m", "node2", "node3"],
             &["-F", "-e", "web", "node2"],
         ] {
-            assert!(matches!(parsed(arguments), Parsed::Usage(Some(_))), "{arguments:?}");
+            assert!(matches!(parsed(arguments), CliAction::Usage(Some(_))), "{arguments:?}");
         }
     }
 
@@ -297,32 +305,35 @@ mod tests {
             (&["--apply", "--rebalance"], true),
             (&["--rebalance", "--apply", "--plan"], false),
         ] {
-            assert_eq!(parsed(arguments), Parsed::Rebalance { apply, output: Output::Text });
+            assert_eq!(parsed(arguments), CliAction::Rebalance { apply, output: Output::Text });
         }
         for arguments in [&["--apply"][..], &["--rebalance", "web"], &["--rebalance", "-r", "web"]] {
-            assert!(matches!(parsed(arguments), Parsed::Refused(_)), "{arguments:?}");
+            assert!(matches!(parsed(arguments), CliAction::Refused(_)), "{arguments:?}");
         }
     }
 
     #[test]
     fn lock_options_stop_the_parser() {
-        assert_eq!(parsed(&["-l", "-q", "-e"]), Parsed::Lock { action: LockAction::Lock, output: Output::Text });
-        assert_eq!(parsed(&["-e", "web", "-qu"]), Parsed::Lock { action: LockAction::Unlock, output: Output::Nothing });
-        assert_eq!(parsed(&["-S"]), Parsed::Lock { action: LockAction::Query, output: Output::Text });
+        assert_eq!(parsed(&["-l", "-q", "-e"]), CliAction::Lock { action: LockAction::Lock, output: Output::Text });
+        assert_eq!(
+            parsed(&["-e", "web", "-qu"]),
+            CliAction::Lock { action: LockAction::Unlock, output: Output::Nothing }
+        );
+        assert_eq!(parsed(&["-S"]), CliAction::Lock { action: LockAction::Query, output: Output::Text });
     }
 
     #[test]
     fn domain_order_and_target_are_mutually_exclusive() {
         for arguments in [&["-F", "-m", "node1", "-e", "web"][..], &["-e", "web", "-n", "node1", "-F"]] {
-            assert_eq!(parsed(arguments), Parsed::Refused("Cannot use '-F' with '-n' or '-m'".into()));
+            assert_eq!(parsed(arguments), CliAction::Refused("Cannot use '-F' with '-n' or '-m'".into()));
         }
     }
 
     #[test]
     fn migration_requires_target_and_action_requires_service() {
-        assert_eq!(parsed(&["-M", "vm:a"]), Parsed::Refused("Migration requires a target cluster member".into()));
+        assert_eq!(parsed(&["-M", "vm:a"]), CliAction::Refused("Migration requires a target cluster member".into()));
         assert_eq!(job(&["-M", "vm:a", "node1"]).service.as_str(), "vm:a");
-        assert_eq!(parsed(&["-m", "node1"]), Parsed::Usage(None));
-        assert_eq!(parsed(&["-e"]), Parsed::Usage(Some("option requires an argument -- 'e'".into())));
+        assert_eq!(parsed(&["-m", "node1"]), CliAction::Usage(None));
+        assert_eq!(parsed(&["-e"]), CliAction::Usage(Some("option requires an argument -- 'e'".into())));
     }
 }

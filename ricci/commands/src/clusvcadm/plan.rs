@@ -8,10 +8,10 @@ use super::options::Output;
 use crate::client::Client;
 use crate::console::print;
 use crate::prediction::render_course;
-use crate::request::{Failed, QUICK, no_reply, unexpected};
+use crate::request::{QUICK, RequestError, no_reply, unexpected};
 
 /// Prints the prediction and returns the exit code: 0, or 1 if the request would be refused.
-pub(super) fn show(client: &mut Client, command: Command, output: Output) -> Result<u8, Failed> {
+pub(super) fn show(client: &mut Client, command: Command, output: Output) -> Result<u8, RequestError> {
     let ask = SocketRequest::Predict { assumption: Assumption::Request { command } };
     let prediction = match client.ask(&ask, QUICK) {
         Ok(Reply::Prediction { prediction }) => *prediction,
@@ -22,7 +22,7 @@ pub(super) fn show(client: &mut Client, command: Command, output: Output) -> Res
         Output::Text => print(&render(&prediction)),
         Output::Json => match serde_json::to_string_pretty(&prediction) {
             Ok(text) => print(&format!("{text}\n")),
-            Err(error) => return Err(Failed(format!("clusvcadm: cannot create JSON output: {error}"))),
+            Err(error) => return Err(RequestError(format!("clusvcadm: cannot create JSON output: {error}"))),
         },
         Output::Nothing => {}
     }

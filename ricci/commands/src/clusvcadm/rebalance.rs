@@ -8,27 +8,29 @@ use super::DEFINITION;
 use super::options::Output;
 use crate::client::Client;
 use crate::console::{complain, print};
-use crate::request::{Failed, QUICK, Unreachable, ask_status, carry_out, connect, no_reply, request, warn_of_trials};
+use crate::request::{
+    ConnectError, QUICK, RequestError, ask_status, carry_out, connect, no_reply, request, warn_of_trials,
+};
 
-fn open() -> Result<Client, Failed> {
+fn open() -> Result<Client, RequestError> {
     connect().map_err(|error| match error {
-        Unreachable::Forbidden => Failed("Permission denied: --rebalance requires root".into()),
-        Unreachable::Other(failed) => failed,
+        ConnectError::Forbidden => RequestError("Permission denied: --rebalance requires root".into()),
+        ConnectError::Other(failed) => failed,
     })
 }
 
 /// Returns the exit code: 0, or that of the first move that fails.
-pub(super) fn run(apply: bool, output: Output) -> Result<u8, Failed> {
+pub(super) fn run(apply: bool, output: Output) -> Result<u8, RequestError> {
     let mut client = open()?;
     let status = ask_status(&mut client)?;
     let reply = client
         .ask(&SocketRequest::Predict { assumption: Assumption::Rebalance }, QUICK)
         .map_err(|error| no_reply(&error))?;
     let Reply::Prediction { prediction } = reply else {
-        return Err(Failed("Cannot rebalance: rgmanager is too old. Run: systemctl reload rgmanager".into()));
+        return Err(RequestError("Cannot rebalance: rgmanager is too old. Run: systemctl reload rgmanager".into()));
     };
     if let Some(refusal) = &prediction.refused {
-        return Err(Failed(format!("Cannot rebalance: {}", refusal.text)));
+        return Err(RequestError(format!("Cannot rebalance: {}", refusal.text)));
     }
     let requests = prediction.requests();
     warn_of_trials(&status, &requests);

@@ -9,22 +9,22 @@ use super::options::Output;
 use crate::client::ACCEPT_LIMIT;
 use crate::clock;
 use crate::console::{complain, print};
-use crate::request::{Failed, Unreachable, ask_status, connect};
+use crate::request::{ConnectError, RequestError, ask_status, connect};
 
 const DAYS_DEFAULT: u64 = 30;
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
 /// The options, as they were typed.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Wish {
+pub(super) struct RiskOptions {
     /// The key of the problem, and whether it is accepted or reopened.
     pub(super) risk: Option<(String, bool)>,
     pub(super) reason: String,
     pub(super) days: Option<String>,
 }
 
-pub(super) fn run(Wish { risk, reason, days }: Wish, output: Output) -> Result<u8, Failed> {
-    let fail = |text: &str| Failed(format!("clusvcadm: {text}"));
+pub(super) fn run(RiskOptions { risk, reason, days }: RiskOptions, output: Output) -> Result<u8, RequestError> {
+    let fail = |text: &str| RequestError(format!("clusvcadm: {text}"));
     let (key, accepts) = risk.ok_or_else(|| fail("--reason and --days require --accept-risk"))?;
     let days =
         days.map_or(Some(DAYS_DEFAULT), |days| days.trim().parse().ok()).filter(|it| (1..=DAYS_MAX).contains(it));
@@ -34,8 +34,8 @@ pub(super) fn run(Wish { risk, reason, days }: Wish, output: Output) -> Result<u
     }
     let denied = || fail("Permission denied; run this command as root");
     let mut client = connect().map_err(|error| match error {
-        Unreachable::Forbidden => denied(),
-        Unreachable::Other(failed) => failed,
+        ConnectError::Forbidden => denied(),
+        ConnectError::Other(failed) => failed,
     })?;
     let (status, now, key) = (ask_status(&mut client)?, clock::now(), key.trim().to_owned());
     let problems = health(&Observation::Live(&status), &[], &Records::of_members(&status), now).problems;

@@ -9,7 +9,7 @@ use shared::conf::{Severity, load};
 use shared::ids::ConfVersion;
 use shared::socket::{PutConfResult, Reply, SocketRequest};
 
-use super::options::Terms;
+use super::options::ActivationOptions;
 use crate::client::{Client, socket_path};
 
 use crate::conf_file::{default_path, news_of, read, render_findings};
@@ -28,7 +28,7 @@ const SWITCH_POLL: Duration = Duration::from_millis(100);
 /// Hint if only agents reported errors.
 const OVERRULING: &str = "\nTo activate it despite errors reported by agents, use: cman_tool version -r -D warn";
 
-pub(super) fn activate(terms: Terms) -> Result<(), String> {
+pub(super) fn activate(terms: ActivationOptions) -> Result<(), String> {
     let (path, text) = newest()?;
     let loaded = load(&text);
     let asked = ask_in_force();

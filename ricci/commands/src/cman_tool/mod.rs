@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 pub(super) use self::facts::block_on;
 use self::layout::{render_nodes, render_status, render_version};
 pub use self::options::DEFINITION;
-use self::options::{Parsed, parse};
+use self::options::{CliAction, parse};
 use super::console::{complain, print};
 use super::fence_domain::render_domain;
 use super::{VERSION, getopt, rgmanager_status};
@@ -70,30 +70,30 @@ pub fn main() -> ExitCode {
 }
 
 /// The text for stdout and the exit code, or an error message.
-fn run(parsed: Parsed) -> Result<(String, u8), String> {
+fn run(parsed: CliAction) -> Result<(String, u8), String> {
     let done = |()| (String::new(), 0);
     match parsed {
-        Parsed::Status => Ok((render_status(&facts::collect(LIMIT)?), 0)),
-        Parsed::Nodes(view) => {
+        CliAction::Status => Ok((render_status(&facts::collect(LIMIT)?), 0)),
+        CliAction::Nodes(view) => {
             let facts = facts::collect(LIMIT)?;
             let text = render_nodes(&facts, &view);
             text.map(|text| (text, 0)).ok_or_else(|| orders::no_node(&facts, &view.only.unwrap_or_default()))
         }
-        Parsed::Services => Ok((render_domain(&rgmanager_status::ask(LIMIT)?), 0)),
-        Parsed::Version => {
+        CliAction::Services => Ok((render_domain(&rgmanager_status::ask(LIMIT)?), 0)),
+        CliAction::Version => {
             let status = rgmanager_status::ask(LIMIT)?;
             Ok((render_version(status.conf.map(|conf| conf.version)), 0))
         }
-        Parsed::Activate(terms) => activate::activate(terms).map(done),
-        Parsed::Wait { quorate, limit } => Ok((String::new(), wait(quorate, limit)?)),
-        Parsed::Expected(votes) => orders::set_expected(votes).map(done),
-        Parsed::Votes { votes, node } => orders::set_votes(votes, node.as_deref()).map(done),
-        Parsed::Kill(nodes) => orders::kill(&nodes).map(done),
-        Parsed::Leave => orders::leave().map(done),
-        Parsed::ProgramVersion => Ok((format!("cman_tool {VERSION}\n"), 0)),
-        Parsed::Usage => Ok((USAGE.to_owned(), 0)),
-        Parsed::Refused { sentence, usage: true } => Err(format!("{sentence}\n{}", USAGE.trim_end())),
-        Parsed::Refused { sentence, usage: false } => Err(sentence),
+        CliAction::Activate(terms) => activate::activate(terms).map(done),
+        CliAction::Wait { quorate, limit } => Ok((String::new(), wait(quorate, limit)?)),
+        CliAction::Expected(votes) => orders::set_expected(votes).map(done),
+        CliAction::Votes { votes, node } => orders::set_votes(votes, node.as_deref()).map(done),
+        CliAction::Kill(nodes) => orders::kill(&nodes).map(done),
+        CliAction::Leave => orders::leave().map(done),
+        CliAction::ProgramVersion => Ok((format!("cman_tool {VERSION}\n"), 0)),
+        CliAction::Usage => Ok((USAGE.to_owned(), 0)),
+        CliAction::Refused { sentence, usage: true } => Err(format!("{sentence}\n{}", USAGE.trim_end())),
+        CliAction::Refused { sentence, usage: false } => Err(sentence),
     }
 }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::layout::{Column, NodesView};
-use crate::definition::{Completes, Definition, HELP, Live, Operands, flag, value, version};
+use crate::definition::{ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, value, version};
 use crate::getopt::{Getopt, Item};
 
 /// `-D`: how to handle errors reported by resource agents.
@@ -17,18 +17,23 @@ pub const DEFINITION: Definition = Definition {
     options: &[
         flag('a', "with nodes: also show addresses"),
         flag('f', "with nodes: also show the last fencing"),
-        value('F', "COLUMNS", Completes::Words(&["id", "name", "type", "addr"]), "with nodes: show only these columns"),
-        value('n', "NODE", Completes::Live(Live::Nodes), "with nodes, votes and kill: the node"),
+        value(
+            'F',
+            "COLUMNS",
+            CompletionSource::Words(&["id", "name", "type", "addr"]),
+            "with nodes: show only these columns",
+        ),
+        value('n', "NODE", CompletionSource::Live(ClusterNameKind::Nodes), "with nodes, votes and kill: the node"),
         flag('r', "with version: activate cluster.conf on all members"),
         flag('S', "with version -r: ignored, for compatibility").hidden(),
-        value('D', "WORD", Completes::Words(&WORDS_OF_D), "with version -r: how to treat agent errors"),
+        value('D', "WORD", CompletionSource::Words(&WORDS_OF_D), "with version -r: how to treat agent errors"),
         flag('q', "with wait: wait for quorum"),
-        value('t', "SECONDS", Completes::Nothing, "with wait: timeout"),
-        value('e', "VOTES", Completes::Nothing, "with expected: the expected votes"),
-        value('v', "VOTES", Completes::Nothing, "with votes: the votes of the node"),
+        value('t', "SECONDS", CompletionSource::Nothing, "with wait: timeout"),
+        value('e', "VOTES", CompletionSource::Nothing, "with expected: the expected votes"),
+        value('v', "VOTES", CompletionSource::Nothing, "with votes: the votes of the node"),
         flag('d', "ignored, for compatibility").hidden(),
         // Options of join. The error message refers to cluster.conf.
-        value('c', "NAME", Completes::Nothing, "no longer supported").hidden(),
+        value('c', "NAME", CompletionSource::Nothing, "no longer supported").hidden(),
         flag('w', "no longer supported").hidden(),
         flag('x', "no longer supported").hidden(),
         flag('X', "no longer supported").hidden(),
@@ -39,18 +44,18 @@ pub const DEFINITION: Definition = Definition {
     ],
     operands: Operands::Words(
         &["status", "nodes", "services", "version", "wait", "expected", "votes", "kill", "leave"],
-        Completes::Nothing,
+        CompletionSource::Nothing,
     ),
 };
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Parsed {
+pub(super) enum CliAction {
     Status,
     Nodes(NodesView),
     Services,
     Version,
     /// `version -r`.
-    Activate(Terms),
+    Activate(ActivationOptions),
     Wait {
         quorate: bool,
         /// `None`: no limit.
@@ -73,7 +78,7 @@ pub(super) enum Parsed {
 
 /// `version -r -D`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Terms {
+pub(super) struct ActivationOptions {
     /// Treat errors from agents as warnings.
     pub(super) despite_agents: bool,
     /// Suppress warnings.
@@ -82,20 +87,20 @@ pub(super) struct Terms {
 
 /// The options given with the subcommand.
 #[derive(Default)]
-struct Given {
+struct SubcommandOptions {
     view: NodesView,
     nodes: Vec<String>,
     activate: bool,
-    terms: Terms,
+    terms: ActivationOptions,
     quorate: bool,
     timeout: Option<String>,
     expected: Option<String>,
     votes: Option<String>,
 }
 
-pub(super) fn parse(arguments: Vec<String>) -> Parsed {
+pub(super) fn parse(arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
-    let mut given = Given::default();
+    let mut given = SubcommandOptions::default();
     for item in getopt.by_ref() {
         match item {
             Item::Flag('a') => given.view.addresses = true,
@@ -105,13 +110,13 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             // All members receive and validate a new version together, so no step can be skipped.
             Item::Flag('S' | 'd') => {}
             Item::Value('D', word) => match word.to_ascii_lowercase().as_str() {
-                "fail" => given.terms = Terms::default(),
-                "warn" => given.terms = Terms { despite_agents: true, is_silent: false },
-                "none" => given.terms = Terms { despite_agents: true, is_silent: true },
+                "fail" => given.terms = ActivationOptions::default(),
+                "warn" => given.terms = ActivationOptions { despite_agents: true, is_silent: false },
+                "none" => given.terms = ActivationOptions { despite_agents: true, is_silent: true },
                 _ => return wrong(format!("-D requires fail, warn or none, not '{word}'")),
             },
-            Item::Flag('V') | Item::Long("version", _) => return Parsed::ProgramVersion,
-            Item::Flag('h' | '?') => return Parsed::Usage,
+            Item::Flag('V') | Item::Long("version", _) => return CliAction::ProgramVersion,
+            Item::Flag('h' | '?') => return CliAction::Usage,
             Item::Value('n', node) => given.nodes.push(node),
             Item::Value('t', text) => given.timeout = Some(text),
             Item::Value('e', text) => given.expected = Some(text),
@@ -127,37 +132,37 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Flag(letter) | Item::Value(letter, _) => {
                 return elsewhere(&format!("-{letter} is no longer supported: corosync is configured in cluster.conf"));
             }
-            Item::Long(..) => return Parsed::Usage,
+            Item::Long(..) => return CliAction::Usage,
         }
     }
     word(given, getopt.into_operands())
 }
 
-fn word(mut given: Given, operands: Vec<String>) -> Parsed {
+fn word(mut given: SubcommandOptions, operands: Vec<String>) -> CliAction {
     let operands: Vec<&str> = operands.iter().map(String::as_str).collect();
     match operands[..] {
         [] => wrong("no command specified".into()),
-        ["status"] => Parsed::Status,
+        ["status"] => CliAction::Status,
         ["nodes"] => {
             given.view.only = given.nodes.pop();
-            Parsed::Nodes(given.view)
+            CliAction::Nodes(given.view)
         }
-        ["services"] => Parsed::Services,
+        ["services"] => CliAction::Services,
         // The version was once an argument of -r; it now comes from the file.
-        ["version"] | ["version", _] if given.activate => Parsed::Activate(given.terms),
-        ["version"] => Parsed::Version,
+        ["version"] | ["version", _] if given.activate => CliAction::Activate(given.terms),
+        ["version"] => CliAction::Version,
         ["wait"] => wait(&given),
         ["expected"] => match number(given.expected.as_deref()) {
-            Some(votes) => Parsed::Expected(votes),
+            Some(votes) => CliAction::Expected(votes),
             None => wrong("expected requires -e VOTES, a number of 1 or higher".into()),
         },
         ["votes"] => match number(given.votes.as_deref()) {
-            Some(votes) => Parsed::Votes { votes, node: given.nodes.pop() },
+            Some(votes) => CliAction::Votes { votes, node: given.nodes.pop() },
             None => wrong("votes requires -v VOTES, a number of 1 or higher".into()),
         },
         ["kill"] if given.nodes.is_empty() => wrong("kill requires -n NODE".into()),
-        ["kill"] => Parsed::Kill(given.nodes),
-        ["leave"] => Parsed::Leave,
+        ["kill"] => CliAction::Kill(given.nodes),
+        ["leave"] => CliAction::Leave,
         ["leave", "remove"] => elsewhere(
             "'leave remove' is no longer supported: remove the node from cluster.conf to lower the expected votes",
         ),
@@ -175,12 +180,12 @@ fn word(mut given: Given, operands: Vec<String>) -> Parsed {
     }
 }
 
-fn wait(given: &Given) -> Parsed {
+fn wait(given: &SubcommandOptions) -> CliAction {
     match given.timeout.as_deref() {
         // In RHEL 6, 0 meant no limit.
-        None | Some("0") => Parsed::Wait { quorate: given.quorate, limit: None },
+        None | Some("0") => CliAction::Wait { quorate: given.quorate, limit: None },
         Some(text) => match text.parse() {
-            Ok(seconds) => Parsed::Wait { quorate: given.quorate, limit: Some(Duration::from_secs(seconds)) },
+            Ok(seconds) => CliAction::Wait { quorate: given.quorate, limit: Some(Duration::from_secs(seconds)) },
             Err(_) => wrong(format!("-t requires a number of seconds, not '{text}'")),
         },
     }
@@ -190,10 +195,10 @@ fn number(text: Option<&str>) -> Option<u32> {
     text?.parse().ok().filter(|number| *number > 0)
 }
 
-fn wrong(sentence: String) -> Parsed {
-    Parsed::Refused { sentence, usage: true }
+fn wrong(sentence: String) -> CliAction {
+    CliAction::Refused { sentence, usage: true }
 }
 
-fn elsewhere(sentence: &str) -> Parsed {
-    Parsed::Refused { sentence: sentence.to_owned(), usage: false }
+fn elsewhere(sentence: &str) -> CliAction {
+    CliAction::Refused { sentence: sentence.to_owned(), usage: false }
 }

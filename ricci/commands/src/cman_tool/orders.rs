@@ -10,7 +10,7 @@ use tokio::process::Command;
 use super::facts::{block_on, collect, no_corosync};
 use super::layout::Facts;
 use crate::client::{AskError, Client, socket_path};
-use crate::likeness::{Closest, closest};
+use crate::likeness::{ClosestMatch, closest};
 use node::corosync::query;
 
 /// Timeout for each command.
@@ -79,8 +79,8 @@ fn find(facts: &Facts, name: &str) -> Result<NodeId, String> {
 pub(super) fn no_node(facts: &Facts, name: &str) -> String {
     let known = facts.nodes.iter().filter_map(|node| node.name.as_ref().map(|name| name.as_str()));
     let hint = match closest(name, known) {
-        Closest::One(one) => format!("; did you mean '{one}'?"),
-        Closest::None | Closest::Several => String::new(),
+        ClosestMatch::One(one) => format!("; did you mean '{one}'?"),
+        ClosestMatch::None | ClosestMatch::Several => String::new(),
     };
     format!("unknown node '{name}'{hint}")
 }

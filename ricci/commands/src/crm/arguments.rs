@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Code, Fault};
+use super::{Code, CrmError};
 
 /// The letter, the long names, and whether a value follows. The first name stands for the option.
-pub(super) type Known = (char, &'static [&'static str], bool);
+pub(super) type OptionSpec = (char, &'static [&'static str], bool);
 
 /// The options of a call. The last value of each counts.
 #[derive(Debug, Default)]
@@ -15,14 +15,15 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    pub(super) fn parse(words: &[String], known: &[Known]) -> Result<Self, Fault> {
+    pub(super) fn parse(words: &[String], known: &[OptionSpec]) -> Result<Self, CrmError> {
         let (mut parsed, mut words) = (Self::default(), words.iter());
         while let Some(word) = words.next() {
-            let mut next = || words.next().cloned().ok_or_else(|| Fault(Code::Usage, format!("{word} needs a value")));
+            let mut next =
+                || words.next().cloned().ok_or_else(|| CrmError(Code::Usage, format!("{word} needs a value")));
             if let Some(long) = word.strip_prefix("--") {
                 let (name, attached) = long.split_once('=').map_or((long, None), |(name, value)| (name, Some(value)));
                 let option = known.iter().find(|(_, names, _)| names.contains(&name));
-                let (_, names, has_value) = option.ok_or_else(|| Fault::unsupported(word))?;
+                let (_, names, has_value) = option.ok_or_else(|| CrmError::unsupported(word))?;
                 let value =
                     if *has_value && attached.is_none() { next()? } else { attached.unwrap_or_default().to_owned() };
                 parsed.options.extend(names.first().map(|name| (*name, value)));
@@ -38,13 +39,13 @@ impl Arguments {
     fn take_letters(
         &mut self,
         letters: &str,
-        known: &[Known],
-        next: impl FnOnce() -> Result<String, Fault>,
-    ) -> Result<(), Fault> {
+        known: &[OptionSpec],
+        next: impl FnOnce() -> Result<String, CrmError>,
+    ) -> Result<(), CrmError> {
         let mut letters = letters.chars();
         while let Some(letter) = letters.next() {
             let option = known.iter().find(|(own, ..)| *own == letter).and_then(|it| Some((*it.1.first()?, it.2)));
-            let (name, has_value) = option.ok_or_else(|| Fault::unsupported(&format!("-{letter}")))?;
+            let (name, has_value) = option.ok_or_else(|| CrmError::unsupported(&format!("-{letter}")))?;
             if has_value {
                 let value = if letters.as_str().is_empty() { next()? } else { letters.as_str().to_owned() };
                 self.options.insert(name, value);

@@ -2,10 +2,10 @@
 
 use shared::attributes::{AttributeChange, Scope, score_name};
 
-use super::arguments::{Arguments, Known};
-use super::{Cluster, Code, Effect, Fault};
+use super::arguments::{Arguments, OptionSpec};
+use super::{Cluster, Code, CrmError, Effect};
 
-const OF_CRM_ATTRIBUTE: &[Known] = &[
+const OF_CRM_ATTRIBUTE: &[OptionSpec] = &[
     ('n', &["name", "attr-name"], true),
     ('v', &["update", "attr-value"], true),
     ('G', &["query", "get-value"], false),
@@ -25,7 +25,7 @@ const OF_CRM_ATTRIBUTE: &[Known] = &[
     ('V', &["verbose"], false),
 ];
 
-const OF_ATTRD_UPDATER: &[Known] = &[
+const OF_ATTRD_UPDATER: &[OptionSpec] = &[
     ('n', &["name"], true),
     ('U', &["update"], true),
     ('v', &["update"], true),
@@ -46,7 +46,7 @@ const OF_ATTRD_UPDATER: &[Known] = &[
     ('V', &["verbose"], false),
 ];
 
-pub(super) fn crm_attribute(words: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+pub(super) fn crm_attribute(words: &[String], cluster: &Cluster) -> Result<Effect, CrmError> {
     let call = Arguments::parse(words, OF_CRM_ATTRIBUTE)?;
     let Some(resource) = call.get("promotion") else {
         return access(&call, (scope(&call, None, cluster)?, name(&call)?.to_owned()), cluster);
@@ -55,13 +55,13 @@ pub(super) fn crm_attribute(words: &[String], cluster: &Cluster) -> Result<Effec
     access(&call, (scope(&call, Some("reboot"), cluster)?, score_name(resource)), cluster)
 }
 
-pub(super) fn crm_master(words: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+pub(super) fn crm_master(words: &[String], cluster: &Cluster) -> Result<Effect, CrmError> {
     let call = Arguments::parse(words, OF_CRM_ATTRIBUTE)?;
     let name = score_name(cluster.resource(call.get("resource"))?);
     access(&call, (scope(&call, Some("forever"), cluster)?, name), cluster)
 }
 
-pub(super) fn attrd_updater(words: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+pub(super) fn attrd_updater(words: &[String], cluster: &Cluster) -> Result<Effect, CrmError> {
     let call = Arguments::parse(words, OF_ATTRD_UPDATER)?;
     if call.has("refresh") {
         return Ok(Effect::default());
@@ -76,23 +76,23 @@ pub(super) fn attrd_updater(words: &[String], cluster: &Cluster) -> Result<Effec
     if lines.is_empty() { Err(missing(name)) } else { Ok(Effect::print(lines)) }
 }
 
-fn name(call: &Arguments) -> Result<&str, Fault> {
-    call.get("name").ok_or_else(|| Fault(Code::Usage, "name the attribute with -n".into()))
+fn name(call: &Arguments) -> Result<&str, CrmError> {
+    call.get("name").ok_or_else(|| CrmError(Code::Usage, "name the attribute with -n".into()))
 }
 
-fn missing(name: &str) -> Fault {
-    Fault(Code::NoSuchObject, format!("the attribute {name} is not set"))
+fn missing(name: &str) -> CrmError {
+    CrmError(Code::NoSuchObject, format!("the attribute {name} is not set"))
 }
 
 /// `usual`: the lifetime if the call names none.
-fn scope(call: &Arguments, usual: Option<&str>, cluster: &Cluster) -> Result<Scope, Fault> {
+fn scope(call: &Arguments, usual: Option<&str>, cluster: &Cluster) -> Result<Scope, CrmError> {
     let node = || cluster.node_name(call.get("node"));
     match call.get("lifetime").or(call.get("type")).or(usual) {
         Some("reboot" | "status") => node().map(Scope::Boot),
         Some("forever" | "nodes") => node().map(Scope::Node),
         None if call.has("node") => node().map(Scope::Node),
         None | Some("crm_config") => Ok(Scope::Cluster),
-        Some(other) => Err(Fault::unsupported(other)),
+        Some(other) => Err(CrmError::unsupported(other)),
     }
 }
 
@@ -104,11 +104,11 @@ fn write(call: &Arguments, scope: Scope, name: String) -> Effect {
     })
 }
 
-fn access(call: &Arguments, (scope, name): (Scope, String), cluster: &Cluster) -> Result<Effect, Fault> {
+fn access(call: &Arguments, (scope, name): (Scope, String), cluster: &Cluster) -> Result<Effect, CrmError> {
     let own = own_value(&scope, &name, cluster);
     if call.has("update") || call.has("delete") {
         return if own.is_some() {
-            Err(Fault::unsupported(&format!("a change of {name}")))
+            Err(CrmError::unsupported(&format!("a change of {name}")))
         } else {
             Ok(write(call, scope, name))
         };

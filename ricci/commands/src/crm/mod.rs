@@ -39,9 +39,9 @@ enum Code {
 
 /// Why a call fails.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Fault(Code, pub String);
+pub struct CrmError(Code, pub String);
 
-impl Fault {
+impl CrmError {
     fn unsupported(what: &str) -> Self {
         Self(Code::Usage, format!("{what} is not supported with rgmanager; use clustat, clusvcadm or ccs"))
     }
@@ -74,7 +74,7 @@ impl Effect {
 
 impl Cluster {
     /// The node with this name, or else this node. Agents pass host names, often in lower case or without a domain.
-    fn node(&self, name: Option<&str>) -> Result<&NodeStatus, Fault> {
+    fn node(&self, name: Option<&str>) -> Result<&NodeStatus, CrmError> {
         let nodes = || self.status.nodes.iter().filter(|node| node.configured);
         let short = |name: &str| name.split('.').next().unwrap_or(name).to_ascii_lowercase();
         let found = match name.filter(|name| !matches!(*name, "" | "auto" | "localhost")) {
@@ -83,18 +83,19 @@ impl Cluster {
                 .find(|node| node.name.as_str().eq_ignore_ascii_case(name))
                 .or_else(|| nodes().find(|node| short(node.name.as_str()) == short(name))),
         };
-        let unknown = || Fault(Code::NoSuchObject, format!("node {} is not in cluster.conf", name.unwrap_or_default()));
+        let unknown =
+            || CrmError(Code::NoSuchObject, format!("node {} is not in cluster.conf", name.unwrap_or_default()));
         found.ok_or_else(unknown)
     }
 
-    fn node_name(&self, name: Option<&str>) -> Result<NodeName, Fault> {
+    fn node_name(&self, name: Option<&str>) -> Result<NodeName, CrmError> {
         self.node(name).map(|node| node.name.clone())
     }
 
     /// The resource that a call names, or else that of the calling agent, without the number of a clone instance.
-    fn resource<'a>(&'a self, given: Option<&'a str>) -> Result<&'a str, Fault> {
+    fn resource<'a>(&'a self, given: Option<&'a str>) -> Result<&'a str, CrmError> {
         let name = given.filter(|name| !name.is_empty()).or(self.instance.as_deref());
-        let name = name.ok_or_else(|| Fault(Code::Usage, "name the resource with -r".into()))?;
+        let name = name.ok_or_else(|| CrmError(Code::Usage, "name the resource with -r".into()))?;
         Ok(name.split(':').next().unwrap_or(name))
     }
 }
@@ -107,12 +108,12 @@ pub fn main(tool: &str) -> ExitCode {
         Err(error) => Err(match real_tool(tool).filter(|_| matches!(error, AskError::NotRunning { .. })) {
             Some(path) => {
                 let error = Command::new(&path).arg0(tool).args(std::env::args_os().skip(1)).exec();
-                Fault(Code::Error, format!("cannot run {}: {error}", path.display()))
+                CrmError(Code::Error, format!("cannot run {}: {error}", path.display()))
             }
-            None => Fault(Code::NotConnected, error.to_string()),
+            None => CrmError(Code::NotConnected, error.to_string()),
         }),
     };
-    let Err(Fault(code, text)) = result else { return ExitCode::SUCCESS };
+    let Err(CrmError(code, text)) = result else { return ExitCode::SUCCESS };
     complain(&format!("{tool}: {text}"));
     ExitCode::from(code as u8)
 }
@@ -124,17 +125,17 @@ fn real_tool(tool: &str) -> Option<PathBuf> {
     paths.into_iter().find(|path| path.canonicalize().is_ok_and(|target| target != own))
 }
 
-fn run(mut client: Client, tool: &str, arguments: &[String]) -> Result<(), Fault> {
+fn run(mut client: Client, tool: &str, arguments: &[String]) -> Result<(), CrmError> {
     let mut ask = |ask: SocketRequest| match client.ask(&ask, ACCEPT_LIMIT) {
-        Ok(Reply::Error { text }) => Err(Fault(Code::Error, text)),
-        Ok(Reply::PermissionDenied) => Err(Fault(Code::Error, "permission denied; run this command as root".into())),
+        Ok(Reply::Error { text }) => Err(CrmError(Code::Error, text)),
+        Ok(Reply::PermissionDenied) => Err(CrmError(Code::Error, "permission denied; run this command as root".into())),
         Ok(reply) => Ok(reply),
-        Err(error) => Err(Fault(Code::NotConnected, error.to_string())),
+        Err(error) => Err(CrmError(Code::NotConnected, error.to_string())),
     };
     let (Reply::Status { status }, Reply::Attributes { attributes }) =
         (ask(SocketRequest::Status)?, ask(SocketRequest::Attributes)?)
     else {
-        return Err(Fault(Code::Error, "unexpected response from rgmanager".into()));
+        return Err(CrmError(Code::Error, "unexpected response from rgmanager".into()));
     };
     let instance = std::env::var("OCF_RESOURCE_INSTANCE").ok();
     let Effect { output, changes } =
@@ -147,7 +148,7 @@ fn run(mut client: Client, tool: &str, arguments: &[String]) -> Result<(), Fault
 }
 
 /// The effect of a call, without carrying it out.
-pub fn answer(tool: &str, arguments: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+pub fn answer(tool: &str, arguments: &[String], cluster: &Cluster) -> Result<Effect, CrmError> {
     match tool {
         "attrd_updater" => attribute::attrd_updater(arguments, cluster),
         "cibadmin" => monitor::cibadmin(arguments, cluster),

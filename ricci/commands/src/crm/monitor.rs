@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use shared::attributes::{ROLE_PREFIX, Role};
 use shared::status::{Membership, NodeStatus};
 
-use super::arguments::{Arguments, Known};
-use super::{Cluster, Effect, Fault};
+use super::arguments::{Arguments, OptionSpec};
+use super::{Cluster, CrmError, Effect};
 
-const OF_CRM_MON: &[Known] = &[
+const OF_CRM_MON: &[OptionSpec] = &[
     ('X', &["as-xml"], false),
     (' ', &["output-as"], true),
     ('A', &["show-node-attributes"], false),
@@ -24,21 +24,21 @@ const OF_CRM_MON: &[Known] = &[
     ('U', &["exclude"], true),
 ];
 
-pub(super) fn crm_mon(words: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+pub(super) fn crm_mon(words: &[String], cluster: &Cluster) -> Result<Effect, CrmError> {
     let call = Arguments::parse(words, OF_CRM_MON)?;
     let lines = match call.get("output-as") {
         Some("xml") => xml(cluster, "pacemaker-result"),
         None if call.has("as-xml") => xml(cluster, "crm_mon"),
         None | Some("text") => text(cluster, call.has("show-node-attributes")),
-        Some(other) => return Err(Fault::unsupported(other)),
+        Some(other) => return Err(CrmError::unsupported(other)),
     };
     Ok(Effect::print(lines.join("\n") + "\n"))
 }
 
 /// Agents only pass the result on to `crm_mon`.
-pub(super) fn cibadmin(words: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+pub(super) fn cibadmin(words: &[String], cluster: &Cluster) -> Result<Effect, CrmError> {
     if !Arguments::parse(words, &[('Q', &["query"], false), ('l', &["local"], false)])?.has("query") {
-        return Err(Fault::unsupported("this call"));
+        return Err(CrmError::unsupported("this call"));
     }
     let node = |node: &NodeStatus| format!("      <node id=\"{}\" uname=\"{}\"/>\n", node.id, node.name);
     Ok(Effect::print(format!(

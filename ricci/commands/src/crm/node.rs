@@ -1,9 +1,9 @@
 //! `crm_node`: the name of this node, the members, and quorum.
 
-use super::arguments::{Arguments, Known};
-use super::{Cluster, Effect, Fault};
+use super::arguments::{Arguments, OptionSpec};
+use super::{Cluster, CrmError, Effect};
 
-const KNOWN: &[Known] = &[
+const KNOWN: &[OptionSpec] = &[
     ('n', &["name"], false),
     ('i', &["cluster-id"], false),
     ('l', &["list"], false),
@@ -12,7 +12,7 @@ const KNOWN: &[Known] = &[
     ('Q', &["quiet"], false),
 ];
 
-pub(super) fn crm_node(words: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+pub(super) fn crm_node(words: &[String], cluster: &Cluster) -> Result<Effect, CrmError> {
     let call = Arguments::parse(words, KNOWN)?;
     let nodes = cluster.status.nodes.iter().filter(|node| node.configured);
     let lines = if call.has("name") {
@@ -26,7 +26,7 @@ pub(super) fn crm_node(words: &[String], cluster: &Cluster) -> Result<Effect, Fa
     } else if call.has("list") {
         nodes.map(|it| format!("{} {} {}", it.id, it.name, if it.online { "member" } else { "lost" })).collect()
     } else {
-        return Err(Fault::unsupported("this call"));
+        return Err(CrmError::unsupported("this call"));
     };
     Ok(Effect::print(lines.join("\n") + "\n"))
 }

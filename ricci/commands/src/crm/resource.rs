@@ -3,10 +3,10 @@
 use shared::attributes::{AttributeChange, Role, Scope, ban_name};
 use shared::ids::NodeName;
 
-use super::arguments::{Arguments, Known};
-use super::{Cluster, Effect, Fault};
+use super::arguments::{Arguments, OptionSpec};
+use super::{Cluster, CrmError, Effect};
 
-const KNOWN: &[Known] = &[
+const KNOWN: &[OptionSpec] = &[
     ('r', &["resource"], true),
     ('N', &["node"], true),
     ('W', &["locate"], false),
@@ -15,7 +15,7 @@ const KNOWN: &[Known] = &[
     ('Q', &["quiet"], false),
 ];
 
-pub(super) fn crm_resource(words: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+pub(super) fn crm_resource(words: &[String], cluster: &Cluster) -> Result<Effect, CrmError> {
     let call = Arguments::parse(words, KNOWN)?;
     let resource = cluster.resource(call.get("resource"))?;
     let ban = |node, value| AttributeChange { scope: Scope::Node(node), name: ban_name(resource), value };
@@ -34,6 +34,6 @@ pub(super) fn crm_resource(words: &[String], cluster: &Cluster) -> Result<Effect
         let changes = cluster.attributes.kept.nodes.keys().map(|node| ban(node.clone(), None)).collect();
         Ok(Effect { output: String::new(), changes })
     } else {
-        Err(Fault::unsupported("this call"))
+        Err(CrmError::unsupported("this call"))
     }
 }

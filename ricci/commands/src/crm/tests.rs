@@ -28,7 +28,7 @@ fn call(cluster: &mut Cluster, line: &str) -> String {
             changes.iter().for_each(|change| assert!(cluster.attributes.apply(change).is_ok(), "{change:?}"));
             output.trim_end().to_owned()
         }
-        Err(Fault(code, _)) => format!("exit {}", code as u8),
+        Err(CrmError(code, _)) => format!("exit {}", code as u8),
     }
 }
 
@@ -114,7 +114,7 @@ fn any_words_give_an_answer_or_an_exit_code() {
         let arguments: Vec<String> = (0..below(6)).map(|_| words[below(words.len())].to_owned()).collect();
         match answer(TOOLS[below(TOOLS.len())], &arguments, &cluster) {
             Ok(effect) => changed += effect.changes.iter().filter(|it| cluster.attributes.apply(it).is_ok()).count(),
-            Err(Fault(_, text)) => assert!(!text.is_empty(), "{arguments:?}"),
+            Err(CrmError(_, text)) => assert!(!text.is_empty(), "{arguments:?}"),
         }
     }
     assert!(changed > 20, "only {changed} calls were valid changes");

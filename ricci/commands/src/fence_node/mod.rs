@@ -18,13 +18,13 @@ use shared::status::FenceAttempt;
 
 pub use self::direct::run_agents;
 pub(super) use self::direct::run_here;
+use self::options::{CliAction, parse};
 pub use self::options::{DEFINITION, Job};
-use self::options::{Parsed, parse};
 pub use self::report::Report;
 use super::client::{AskError, Client, socket_path};
 use super::conf_file::{default_path, read, render_findings};
 use super::console::{complain, print};
-use super::likeness::{Closest, closest};
+use super::likeness::{ClosestMatch, closest};
 use super::{VERSION, getopt, members};
 
 /// Time limit for queries.
@@ -50,22 +50,22 @@ Exit code: 0 success, 1 failure, 2 no fence method in cluster.conf.
 /// Runs the command.
 pub fn main() -> ExitCode {
     match parse(getopt::process_arguments()) {
-        Parsed::Do(job) => match run(&job) {
+        CliAction::Do(job) => match run(&job) {
             Ok(code) => ExitCode::from(code),
             Err(sentence) => {
                 complain(&format!("fence_node: {sentence}"));
                 ExitCode::FAILURE
             }
         },
-        Parsed::Version => {
+        CliAction::Version => {
             print(&format!("fence_node {VERSION}\n"));
             ExitCode::SUCCESS
         }
-        Parsed::Usage => {
+        CliAction::Usage => {
             print(USAGE);
             ExitCode::SUCCESS
         }
-        Parsed::Unknown(sentence) => {
+        CliAction::Unknown(sentence) => {
             complain(&format!("fence_node: {sentence}\n{USAGE}"));
             ExitCode::FAILURE
         }
@@ -149,8 +149,8 @@ fn node_name(job: &Job, conf: &Conf) -> Result<NodeName, String> {
 
 fn unknown_node(job: &Job, conf: &Conf, name: &NodeName) -> u8 {
     let hint = match closest(name.as_str(), conf.nodes.iter().map(|node| node.name.as_str())) {
-        Closest::One(one) => format!("; did you mean '{one}'?"),
-        Closest::None | Closest::Several => String::new(),
+        ClosestMatch::One(one) => format!("; did you mean '{one}'?"),
+        ClosestMatch::None | ClosestMatch::Several => String::new(),
     };
     complain(&format!("fence_node: unknown node '{name}' in cluster {}{hint}", conf.name));
     let report = Report { operation: job.operation, node: name, attempts: &[], verbosity: 0, conf: None };

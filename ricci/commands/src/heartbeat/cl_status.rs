@@ -17,7 +17,7 @@ use crate::VERSION;
 use crate::client::{AskError, ask_once};
 use crate::cman_tool::block_on;
 use crate::console::{complain, print};
-use crate::definition::{Completes, Definition, HELP, Live, Operands, flag, version};
+use crate::definition::{ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, version};
 use crate::getopt::{self, Getopt, Item};
 use node::corosync::query::{self, Link, NodeLinks};
 
@@ -84,7 +84,7 @@ pub const DEFINITION: Definition = Definition {
         version('V'),
         HELP,
     ],
-    operands: Operands::Words(SUBCOMMANDS, Completes::Live(Live::Nodes)),
+    operands: Operands::Words(SUBCOMMANDS, CompletionSource::Live(ClusterNameKind::Nodes)),
 };
 
 /// A parsed command line.
@@ -102,7 +102,7 @@ struct Job {
     only_ping: bool,
 }
 
-enum Parsed {
+enum CliAction {
     Do(Job),
     Version,
     Help,
@@ -110,25 +110,25 @@ enum Parsed {
 }
 
 /// Output and exit code.
-struct Shown(String, u8);
+struct StatusOutput(String, u8);
 
 /// Message for stderr and exit code.
-struct Failed(String, u8);
+struct StatusError(String, u8);
 
 /// Runs the command.
 pub fn main() -> ExitCode {
     let shown = match parse(getopt::process_arguments()) {
-        Parsed::Do(job) => run(&job),
-        Parsed::Version => Ok(Shown(format!("cl_status {VERSION}\n"), 0)),
-        Parsed::Help => Ok(Shown(USAGE.to_owned(), 0)),
-        Parsed::Refused(sentence) => Err(Failed(sentence, EXIT_USAGE)),
+        CliAction::Do(job) => run(&job),
+        CliAction::Version => Ok(StatusOutput(format!("cl_status {VERSION}\n"), 0)),
+        CliAction::Help => Ok(StatusOutput(USAGE.to_owned(), 0)),
+        CliAction::Refused(sentence) => Err(StatusError(sentence, EXIT_USAGE)),
     };
     let code = match shown {
-        Ok(Shown(text, code)) => {
+        Ok(StatusOutput(text, code)) => {
             print(&text);
             code
         }
-        Err(Failed(sentence, code)) => {
+        Err(StatusError(sentence, code)) => {
             complain(&format!("cl_status: {sentence}"));
             code
         }
@@ -136,7 +136,7 @@ pub fn main() -> ExitCode {
     ExitCode::from(code)
 }
 
-fn parse(arguments: Vec<String>) -> Parsed {
+fn parse(arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let mut job = Job::default();
     for item in getopt.by_ref() {
@@ -145,66 +145,66 @@ fn parse(arguments: Vec<String>) -> Parsed {
             Item::Flag('v') => job.details = true,
             Item::Flag('n') => job.only_normal = true,
             Item::Flag('p') => job.only_ping = true,
-            Item::Long("help", _) | Item::Flag('h') => return Parsed::Help,
-            Item::Unknown(sentence) => return Parsed::Refused(sentence),
-            Item::Flag(_) | Item::Long(..) | Item::Value(..) => return Parsed::Version,
+            Item::Long("help", _) | Item::Flag('h') => return CliAction::Help,
+            Item::Unknown(sentence) => return CliAction::Refused(sentence),
+            Item::Flag(_) | Item::Long(..) | Item::Value(..) => return CliAction::Version,
         }
     }
     job.only_ping &= !job.only_normal;
     let mut operands = getopt.into_operands().into_iter();
     // As in Heartbeat, without a subcommand the usage is shown.
-    let Some(subcommand) = operands.next() else { return Parsed::Help };
+    let Some(subcommand) = operands.next() else { return CliAction::Help };
     if !SUBCOMMANDS.contains(&subcommand.as_str()) {
-        return Parsed::Refused(format!("{subcommand}: invalid sub-command."));
+        return CliAction::Refused(format!("{subcommand}: invalid sub-command."));
     }
     job.subcommand = subcommand;
     job.arguments = operands.collect();
-    Parsed::Do(job)
+    CliAction::Do(job)
 }
 
-fn run(job: &Job) -> Result<Shown, Failed> {
+fn run(job: &Job) -> Result<StatusOutput, StatusError> {
     let status = match ask_once(&SocketRequest::Status, LIMIT) {
         Ok(Reply::Status { status }) => *status,
-        Ok(_) => return Err(Failed("unexpected response from rgmanager".into(), EXIT_OTHER)),
+        Ok(_) => return Err(StatusError("unexpected response from rgmanager".into(), EXIT_OTHER)),
         Err(error) => return without_status(job, &error),
     };
     match job.subcommand.as_str() {
         "hbstatus" => hbstatus(job, &status),
-        "listnodes" => Ok(Shown(listnodes(job, &status)?, 0)),
+        "listnodes" => Ok(StatusOutput(listnodes(job, &status)?, 0)),
         "rscstatus" => rscstatus(job, &status),
         "hbparameter" => hbparameter(job, &status),
         _ => of_node(job, &status),
     }
 }
 
-fn without_status(job: &Job, error: &AskError) -> Result<Shown, Failed> {
+fn without_status(job: &Job, error: &AskError) -> Result<StatusOutput, StatusError> {
     let reason = shared::chain(error);
     match (error, job.subcommand.as_str()) {
-        (AskError::Late { .. }, _) => Err(Failed(reason, EXIT_TIMEOUT)),
+        (AskError::Late { .. }, _) => Err(StatusError(reason, EXIT_TIMEOUT)),
         (AskError::NotRunning { .. }, "hbstatus") => {
-            Ok(Shown("Heartbeat is stopped on this machine.\n".into(), EXIT_DOWN))
+            Ok(StatusOutput("Heartbeat is stopped on this machine.\n".into(), EXIT_DOWN))
         }
         (AskError::NoPermission { .. }, "hbstatus") => {
             let text = "Heartbeat is apparently running on this machine, but refuses my connection\n";
-            Ok(Shown(text.into(), 0))
+            Ok(StatusOutput(text.into(), 0))
         }
-        _ => Err(Failed(format!("Cannot signon with heartbeat\nREASON: {reason}"), EXIT_DOWN)),
+        _ => Err(StatusError(format!("Cannot signon with heartbeat\nREASON: {reason}"), EXIT_DOWN)),
     }
 }
 
-fn hbstatus(job: &Job, status: &ClusterStatus) -> Result<Shown, Failed> {
+fn hbstatus(job: &Job, status: &ClusterStatus) -> Result<StatusOutput, StatusError> {
     if !job.details {
-        return Ok(Shown("Heartbeat is running on this machine.\n".into(), 0));
+        return Ok(StatusOutput("Heartbeat is running on this machine.\n".into(), 0));
     }
     let head = if job.sentences {
         format!("Heartbeat version {VERSION}\nResources controlled by rgmanager.\n")
     } else {
         format!("version:\t{VERSION}\nmanaged by:\trgmanager\n")
     };
-    Ok(Shown(head + &listnodes(job, status)?, 0))
+    Ok(StatusOutput(head + &listnodes(job, status)?, 0))
 }
 
-fn listnodes(job: &Job, status: &ClusterStatus) -> Result<String, Failed> {
+fn listnodes(job: &Job, status: &ClusterStatus) -> Result<String, StatusError> {
     let mut text = String::from(if job.sentences { "The nodes are as follow:\n" } else { "" });
     let links = if job.details && !job.only_ping { ask_links()? } else { Vec::new() };
     // Writing to a String cannot fail.
@@ -231,15 +231,15 @@ fn listnodes(job: &Job, status: &ClusterStatus) -> Result<String, Failed> {
 }
 
 /// Subcommands about one node.
-fn of_node(job: &Job, status: &ClusterStatus) -> Result<Shown, Failed> {
+fn of_node(job: &Job, status: &ClusterStatus) -> Result<StatusOutput, StatusError> {
     let needed = if matches!(job.subcommand.as_str(), "hblinkstatus" | "clientstatus") { 2 } else { 1 };
     if job.arguments.len() < needed {
-        return Err(Failed("Not enough parameters.".into(), EXIT_USAGE));
+        return Err(StatusError("Not enough parameters.".into(), EXIT_USAGE));
     }
     let name = &job.arguments[0];
     let shown = |sentence: String, word: &str, code| {
         let text = if job.sentences { sentence } else { word.to_owned() };
-        Ok(Shown(format!("{text}\n"), code))
+        Ok(StatusOutput(format!("{text}\n"), code))
     };
     let ping = ping_nodes(status).iter().find(|target| target.name.eq_ignore_ascii_case(name));
     match (job.subcommand.as_str(), ping) {
@@ -252,7 +252,7 @@ fn of_node(job: &Job, status: &ClusterStatus) -> Result<Shown, Failed> {
         _ => {}
     }
     let Some(node) = status.nodes.iter().find(|node| node.name.as_str().eq_ignore_ascii_case(name)) else {
-        return Err(Failed(format!("{name} is not a node of this cluster"), EXIT_USAGE));
+        return Err(StatusError(format!("{name} is not a node of this cluster"), EXIT_USAGE));
     };
     match job.subcommand.as_str() {
         "nodestatus" => {
@@ -266,11 +266,11 @@ fn of_node(job: &Job, status: &ClusterStatus) -> Result<Shown, Failed> {
             let (state, code) = client_state(node, &job.arguments[1]);
             shown(state.to_owned(), state, code)
         }
-        "listhblinks" => Ok(Shown(list_links(job, of_name(&ask_links()?, &node.name)), 0)),
+        "listhblinks" => Ok(StatusOutput(list_links(job, of_name(&ask_links()?, &node.name)), 0)),
         _ => {
             let (links, wanted) = (ask_links()?, &job.arguments[1]);
             let Some(link) = of_name(&links, &node.name).iter().find(|link| link_name(link) == *wanted) else {
-                return Err(Failed(format!("{name} has no link {wanted}"), EXIT_OTHER));
+                return Err(StatusError(format!("{name} has no link {wanted}"), EXIT_OTHER));
             };
             let sentence = format!("The node {name}'s heartbeat link {wanted} is {}", link_state(link));
             shown(sentence, link_state(link), if link.connected { 0 } else { EXIT_DOWN })
@@ -304,9 +304,9 @@ fn client_state(node: &NodeStatus, client: &str) -> (&'static str, u8) {
     }
 }
 
-fn ask_links() -> Result<Vec<NodeLinks>, Failed> {
-    let links = block_on(query::link_status(LIMIT)).map_err(|error| Failed(error, EXIT_OTHER))?;
-    links.map_err(|error| Failed(shared::chain(&error), EXIT_OTHER))
+fn ask_links() -> Result<Vec<NodeLinks>, StatusError> {
+    let links = block_on(query::link_status(LIMIT)).map_err(|error| StatusError(error, EXIT_OTHER))?;
+    links.map_err(|error| StatusError(shared::chain(&error), EXIT_OTHER))
 }
 
 fn of_name<'l>(links: &'l [NodeLinks], name: &NodeName) -> &'l [Link] {
@@ -330,10 +330,10 @@ fn list_links(job: &Job, links: &[Link]) -> String {
     text
 }
 
-fn rscstatus(job: &Job, status: &ClusterStatus) -> Result<Shown, Failed> {
+fn rscstatus(job: &Job, status: &ClusterStatus) -> Result<StatusOutput, StatusError> {
     let held = held(status, &ask_conf()?);
     let text = if job.sentences { format!("This node is holding {held} resources.\n") } else { format!("{held}\n") };
-    Ok(Shown(text, 0))
+    Ok(StatusOutput(text, 0))
 }
 
 /// Heartbeat supported two nodes. `all` also applies to a node that runs every service, regardless of their
@@ -357,18 +357,20 @@ fn held(status: &ClusterStatus, conf: &Conf) -> &'static str {
     }
 }
 
-fn ask_conf() -> Result<Conf, Failed> {
+fn ask_conf() -> Result<Conf, StatusError> {
     match ask_once(&SocketRequest::Conf, LIMIT) {
         Ok(Reply::Conf { text, .. }) => {
-            load_view(&text).ok_or_else(|| Failed("cluster.conf is invalid".into(), EXIT_OTHER))
+            load_view(&text).ok_or_else(|| StatusError("cluster.conf is invalid".into(), EXIT_OTHER))
         }
-        Ok(_) => Err(Failed("this node has no configuration yet".into(), EXIT_OTHER)),
-        Err(error) => Err(Failed(shared::chain(&error), EXIT_OTHER)),
+        Ok(_) => Err(StatusError("this node has no configuration yet".into(), EXIT_OTHER)),
+        Err(error) => Err(StatusError(shared::chain(&error), EXIT_OTHER)),
     }
 }
 
-fn hbparameter(job: &Job, status: &ClusterStatus) -> Result<Shown, Failed> {
-    let Some(name) = job.arguments.first() else { return Err(Failed("parameter name required".into(), EXIT_USAGE)) };
+fn hbparameter(job: &Job, status: &ClusterStatus) -> Result<StatusOutput, StatusError> {
+    let Some(name) = job.arguments.first() else {
+        return Err(StatusError("parameter name required".into(), EXIT_USAGE));
+    };
     let value = match name.as_str() {
         "hbversion" => Some(VERSION.to_owned()),
         "cluster" => Some(status.cluster.clone()),
@@ -378,8 +380,8 @@ fn hbparameter(job: &Job, status: &ClusterStatus) -> Result<Shown, Failed> {
         "initdead" => ask_conf()?.fence_daemon.post_join_delay_s.map(|seconds| seconds.to_string()),
         _ => None,
     };
-    let Some(value) = value else { return Err(Failed(format!("Cannot get parameter {name}'s value"), EXIT_DOWN)) };
+    let Some(value) = value else { return Err(StatusError(format!("Cannot get parameter {name}'s value"), EXIT_DOWN)) };
     let text =
         if job.sentences { format!("Heartbeat parameter {name}'s value: {value}\n") } else { format!("{value}\n") };
-    Ok(Shown(text, 0))
+    Ok(StatusOutput(text, 0))
 }

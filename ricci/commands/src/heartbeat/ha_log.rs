@@ -16,7 +16,7 @@ use crate::VERSION;
 use crate::client::{AskError, Client, socket_path};
 use crate::clock::Zone;
 use crate::console::{complain, print};
-use crate::definition::{Completes, Definition, HELP, Operands, long, version};
+use crate::definition::{CompletionSource, Definition, HELP, Operands, long, version};
 use crate::getopt::{self, Getopt, Item};
 use crate::request::QUICK;
 
@@ -38,7 +38,7 @@ pub const DEFINITION: Definition = Definition {
     program: "ha_log",
     purpose: "print cluster events as lines of ha-log",
     options: &[long("follow", "keep printing new events").or('f'), version('V'), HELP],
-    operands: Operands::Each(Completes::Nothing),
+    operands: Operands::Each(CompletionSource::Nothing),
 };
 
 /// rgmanager messages and their Heartbeat equivalents.

@@ -15,7 +15,7 @@ use shared::ids::NodeName;
 use shared::socket::{Reply, SocketRequest};
 
 use super::client::Client;
-use super::request::{Failed, QUICK, no_reply, unexpected};
+use super::request::{QUICK, RequestError, no_reply, unexpected};
 
 /// Whether the node is a first choice of the service. Without a failover domain, every node is.
 fn is_home(conf: &Conf, service: &Service, node: &NodeName) -> bool {
@@ -25,9 +25,9 @@ fn is_home(conf: &Conf, service: &Service, node: &NodeName) -> bool {
 }
 
 /// The active configuration.
-fn ask_conf(client: &mut Client) -> Result<Conf, Failed> {
+fn ask_conf(client: &mut Client) -> Result<Conf, RequestError> {
     match client.ask(&SocketRequest::Conf, QUICK) {
-        Ok(Reply::Conf { text, .. }) => load_view(&text).ok_or_else(|| Failed("cluster.conf is invalid".into())),
+        Ok(Reply::Conf { text, .. }) => load_view(&text).ok_or_else(|| RequestError("cluster.conf is invalid".into())),
         Ok(other) => Err(unexpected(other)),
         Err(error) => Err(no_reply(&error)),
     }

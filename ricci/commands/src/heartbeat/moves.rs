@@ -14,9 +14,11 @@ use crate::VERSION;
 use crate::client::Client;
 use crate::clock::Zone;
 use crate::console::{complain, print};
-use crate::definition::{Completes, Definition, HELP, Operands, OptionDefinition, long, version};
+use crate::definition::{CompletionSource, Definition, HELP, Operands, OptionDefinition, long, version};
 use crate::getopt::{self, Getopt, Item};
-use crate::request::{Failed, Finished, Unreachable, ask_status, await_result, carry_out, connect, request};
+use crate::request::{
+    ConnectError, RequestError, RequestResult, ask_status, await_result, carry_out, connect, request,
+};
 
 /// A service was not moved, or rgmanager does not respond.
 const EXIT_NOT_MOVED: u8 = 2;
@@ -26,7 +28,8 @@ pub(super) const OPTIONS: &[OptionDefinition] =
     &[long("wait", "wait until the services have moved"), version('V'), HELP];
 
 /// Operands of both commands.
-pub(super) const OPERANDS: Operands = Operands::Words(&["all", "foreign", "local", "failback"], Completes::Nothing);
+pub(super) const OPERANDS: Operands =
+    Operands::Words(&["all", "foreign", "local", "failback"], CompletionSource::Nothing);
 
 /// Which services to move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +63,7 @@ pub(super) enum Direction {
     Here,
 }
 
-enum Parsed {
+enum CliAction {
     Move { class: Class, wait: bool },
     Version,
     Help,
@@ -70,38 +73,38 @@ enum Parsed {
 /// Runs one of the commands.
 pub(super) fn main(definition: &Definition, usage: &str, direction: Direction) -> ExitCode {
     match parse(definition, getopt::process_arguments()) {
-        Parsed::Move { class, wait } => match run(definition.program, direction, class, wait) {
+        CliAction::Move { class, wait } => match run(definition.program, direction, class, wait) {
             Ok(true) => ExitCode::SUCCESS,
             Ok(false) => ExitCode::from(EXIT_NOT_MOVED),
-            Err(Failed(sentence)) => {
+            Err(RequestError(sentence)) => {
                 complain(&format!("{}: {sentence}", definition.program));
                 ExitCode::from(EXIT_NOT_MOVED)
             }
         },
-        Parsed::Version => {
+        CliAction::Version => {
             print(&format!("{} {VERSION}\n", definition.program));
             ExitCode::SUCCESS
         }
-        Parsed::Help => {
+        CliAction::Help => {
             print(usage);
             ExitCode::SUCCESS
         }
-        Parsed::Refused(sentence) => {
+        CliAction::Refused(sentence) => {
             complain(&format!("{}: {sentence}\n{usage}", definition.program));
             ExitCode::FAILURE
         }
     }
 }
 
-fn parse(definition: &Definition, arguments: Vec<String>) -> Parsed {
+fn parse(definition: &Definition, arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(definition, arguments);
     let mut wait = false;
     for item in getopt.by_ref() {
         match item {
             Item::Long("wait", _) => wait = true,
-            Item::Long("help", _) | Item::Flag('h') => return Parsed::Help,
-            Item::Unknown(sentence) => return Parsed::Refused(sentence),
-            Item::Flag(_) | Item::Long(..) | Item::Value(..) => return Parsed::Version,
+            Item::Long("help", _) | Item::Flag('h') => return CliAction::Help,
+            Item::Unknown(sentence) => return CliAction::Refused(sentence),
+            Item::Flag(_) | Item::Long(..) | Item::Value(..) => return CliAction::Version,
         }
     }
     let class = match &getopt.into_operands()[..] {
@@ -110,13 +113,13 @@ fn parse(definition: &Definition, arguments: Vec<String>) -> Parsed {
         _ => None,
     };
     match class {
-        Some(class) => Parsed::Move { class, wait },
-        None => Parsed::Refused("specify all, foreign, local or failback".into()),
+        Some(class) => CliAction::Move { class, wait },
+        None => CliAction::Refused("specify all, foreign, local or failback".into()),
     }
 }
 
 /// Returns whether every service was accepted or, with `wait`, has moved.
-fn run(program: &str, direction: Direction, class: Class, wait: bool) -> Result<bool, Failed> {
+fn run(program: &str, direction: Direction, class: Class, wait: bool) -> Result<bool, RequestError> {
     let mut client = reach()?;
     let status = ask_status(&mut client)?;
     let conf = ask_conf(&mut client)?;
@@ -143,15 +146,15 @@ fn run(program: &str, direction: Direction, class: Class, wait: bool) -> Result<
     Ok(!has_failed)
 }
 
-fn reach() -> Result<Client, Failed> {
+fn reach() -> Result<Client, RequestError> {
     connect().map_err(|error| match error {
-        Unreachable::Forbidden => Failed("permission denied; run this command as root".into()),
-        Unreachable::Other(failed) => failed,
+        ConnectError::Forbidden => RequestError("permission denied; run this command as root".into()),
+        ConnectError::Other(failed) => failed,
     })
 }
 
 /// Prints the result of a move. Returns whether it succeeded.
-fn report(service: &ServiceName, finished: &Finished) -> bool {
+fn report(service: &ServiceName, finished: &RequestResult) -> bool {
     match (&finished.owner, finished.code) {
         (Some(owner), ResultCode::Success) => print(&format!("{service} is now running on {owner}\n")),
         (None, ResultCode::Success) => {}

@@ -14,9 +14,9 @@ use super::describe::{Marks, render_trees};
 pub fn render_delta(old: &Conf, new: &Conf) -> String {
     let delta = Delta::between(old, new);
     let mut out = String::from("=== Old Resource Tree ===\n");
-    out.push_str(&render_trees(old, &marks(&delta, Side::Old)));
+    out.push_str(&render_trees(old, &marks(&delta, DeltaSide::Old)));
     out.push_str("=== New Resource Tree ===\n");
-    out.push_str(&render_trees(new, &marks(&delta, Side::New)));
+    out.push_str(&render_trees(new, &marks(&delta, DeltaSide::New)));
     out.push_str("=== Operations (down-phase) ===\n");
     for service in &delta.services {
         for name in down(service) {
@@ -35,22 +35,22 @@ pub fn render_delta(old: &Conf, new: &Conf) -> String {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Side {
+enum DeltaSide {
     Old,
     New,
 }
 
-fn marks(delta: &Delta, side: Side) -> Marks {
+fn marks(delta: &Delta, side: DeltaSide) -> Marks {
     let mut marks = Marks::default();
     for service in &delta.services {
         let (word, names) = match side {
-            Side::Old => ("NEEDSTOP", &service.tree.stop),
-            Side::New => ("NEEDSTART", &service.tree.start),
+            DeltaSide::Old => ("NEEDSTOP", &service.tree.stop),
+            DeltaSide::New => ("NEEDSTART", &service.tree.start),
         };
         let own = match (service.change, side) {
-            (ServiceChange::Removed, Side::Old) => Some("NEEDSTOP"),
-            (ServiceChange::Added { starts: true }, Side::New) => Some("NEEDSTART"),
-            (ServiceChange::Changed, Side::New) if !service.attributes.is_empty() => Some("RECONFIG"),
+            (ServiceChange::Removed, DeltaSide::Old) => Some("NEEDSTOP"),
+            (ServiceChange::Added { starts: true }, DeltaSide::New) => Some("NEEDSTART"),
+            (ServiceChange::Changed, DeltaSide::New) if !service.attributes.is_empty() => Some("RECONFIG"),
             _ => None,
         };
         marks.services.extend(own.map(|own| (service.name.clone(), own)));
@@ -61,7 +61,7 @@ fn marks(delta: &Delta, side: Side) -> Marks {
             marks.resources.insert((service.name.clone(), name.clone()), word);
         };
         names.iter().for_each(|name| mark(name, word));
-        if side == Side::New {
+        if side == DeltaSide::New {
             service.tree.reconfigure.iter().for_each(|name| mark(name, "RECONFIG"));
         }
     }

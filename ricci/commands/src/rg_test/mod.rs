@@ -19,10 +19,12 @@ use shared::conf::{LoadedConf, Severity, load};
 pub use self::delta::render_delta;
 pub use self::describe::{render_conf, render_rules};
 pub use self::noop::{NotFound, Operation, render_noop};
-pub use self::rank::{Imagined, Ranked, Unfit, rank, render_rank};
+pub use self::rank::{ArgumentError, RankOptions, RankedNode, rank, render_rank};
 use super::conf_file::{read, render_findings};
 use super::console::{complain, print};
-use super::definition::{Completes, Definition, HELP, Live, Operands, flag, long_value, value, version};
+use super::definition::{
+    ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, long_value, value, version,
+};
 use super::{VERSION, getopt};
 
 const USAGE: &str = "\
@@ -50,19 +52,19 @@ pub const DEFINITION: Definition = Definition {
     program: "rg_test",
     purpose: "analyze and test a cluster.conf",
     options: &[
-        long_value("online", "NODES", Completes::Live(Live::Nodes), "with rank: the online nodes"),
-        long_value("owner", "NODE", Completes::Live(Live::Nodes), "with rank: the current owner"),
-        long_value("state", "STATE", Completes::Nothing, "with rank: the state of the service"),
-        value('o', "FORMAT", Completes::Words(&["json"]), "with delta and rank: output format"),
+        long_value("online", "NODES", CompletionSource::Live(ClusterNameKind::Nodes), "with rank: the online nodes"),
+        long_value("owner", "NODE", CompletionSource::Live(ClusterNameKind::Nodes), "with rank: the current owner"),
+        long_value("state", "STATE", CompletionSource::Nothing, "with rank: the state of the service"),
+        value('o', "FORMAT", CompletionSource::Words(&["json"]), "with delta and rank: output format"),
         version('v'),
         flag('V', "show the version").hidden(),
         HELP.hidden(),
         flag('?', "show this help").hidden(),
     ],
-    operands: Operands::Words(&["test", "noop", "delta", "rank", "rules"], Completes::File),
+    operands: Operands::Words(&["test", "noop", "delta", "rank", "rules"], CompletionSource::File),
 };
 
-enum Parsed {
+enum CliAction {
     Test(PathBuf),
     Noop {
         file: PathBuf,
@@ -79,12 +81,12 @@ enum Parsed {
     Delta {
         old: PathBuf,
         new: PathBuf,
-        form: Form,
+        form: OutputFormat,
     },
     Rank {
         file: PathBuf,
-        imagined: Imagined,
-        form: Form,
+        imagined: RankOptions,
+        form: OutputFormat,
     },
     Rules,
     Version,
@@ -95,7 +97,7 @@ enum Parsed {
 
 /// Output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Form {
+enum OutputFormat {
     Text,
     Json,
 }
@@ -103,56 +105,60 @@ enum Form {
 /// Runs the command.
 pub fn main() -> ExitCode {
     match parse(&getopt::process_arguments()) {
-        Parsed::Test(file) => test(&file),
-        Parsed::Noop { file, operation, kind, name } => noop(&file, operation, &kind, &name),
-        Parsed::Execute { file, operation, kind, name } => match usable(&file) {
+        CliAction::Test(file) => test(&file),
+        CliAction::Noop { file, operation, kind, name } => noop(&file, operation, &kind, &name),
+        CliAction::Execute { file, operation, kind, name } => match usable(&file) {
             Some(conf) => execute::execute(&file, &conf, operation, &kind, &name),
             None => ExitCode::FAILURE,
         },
-        Parsed::Delta { old, new, form } => delta(&old, &new, form),
-        Parsed::Rank { file, imagined, form } => rank_nodes(&file, &imagined, form),
-        Parsed::Rules => {
+        CliAction::Delta { old, new, form } => delta(&old, &new, form),
+        CliAction::Rank { file, imagined, form } => rank_nodes(&file, &imagined, form),
+        CliAction::Rules => {
             print(&render_rules());
             ExitCode::SUCCESS
         }
-        Parsed::Version => {
+        CliAction::Version => {
             print(&format!("rg_test version {VERSION}\n"));
             ExitCode::SUCCESS
         }
-        Parsed::Usage => {
+        CliAction::Usage => {
             print(USAGE);
             ExitCode::SUCCESS
         }
-        Parsed::Unknown(sentence) => {
+        CliAction::Unknown(sentence) => {
             complain(&format!("rg_test: {sentence}\n{USAGE}"));
             ExitCode::FAILURE
         }
     }
 }
 
-fn parse(arguments: &[String]) -> Parsed {
+fn parse(arguments: &[String]) -> CliAction {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words[..] {
-        ["test", file] => Parsed::Test(file.into()),
+        ["test", file] => CliAction::Test(file.into()),
         ["noop", file, operation, kind, name] => match Operation::parse(operation) {
-            Some(operation) => Parsed::Noop { file: file.into(), operation, kind: kind.into(), name: name.into() },
-            None => Parsed::Unknown(format!("unknown operation '{operation}'; use start, stop or status")),
+            Some(operation) => CliAction::Noop { file: file.into(), operation, kind: kind.into(), name: name.into() },
+            None => CliAction::Unknown(format!("unknown operation '{operation}'; use start, stop or status")),
         },
         ["test", file, operation, kind, name] => match Operation::parse(operation) {
-            Some(operation) => Parsed::Execute { file: file.into(), operation, kind: kind.into(), name: name.into() },
-            None => Parsed::Unknown(format!("unknown operation '{operation}'; use start, stop or status")),
+            Some(operation) => {
+                CliAction::Execute { file: file.into(), operation, kind: kind.into(), name: name.into() }
+            }
+            None => CliAction::Unknown(format!("unknown operation '{operation}'; use start, stop or status")),
         },
-        ["delta", old, new] => Parsed::Delta { old: old.into(), new: new.into(), form: Form::Text },
-        ["delta", old, new, "-o", "json"] => Parsed::Delta { old: old.into(), new: new.into(), form: Form::Json },
-        ["rank", file, service, ref rest @ ..] => parse_rank(file, service, rest),
-        ["rules"] => Parsed::Rules,
-        ["-v" | "-V" | "--version"] => Parsed::Version,
-        ["-h" | "-?" | "--help"] => Parsed::Usage,
-        [] => Parsed::Unknown("no command specified".into()),
-        ["test" | "noop" | "delta" | "rank" | "rules", ..] => {
-            Parsed::Unknown(format!("wrong number of arguments for '{}'", words[0]))
+        ["delta", old, new] => CliAction::Delta { old: old.into(), new: new.into(), form: OutputFormat::Text },
+        ["delta", old, new, "-o", "json"] => {
+            CliAction::Delta { old: old.into(), new: new.into(), form: OutputFormat::Json }
         }
-        [other, ..] => Parsed::Unknown(format!("unknown command '{other}'")),
+        ["rank", file, service, ref rest @ ..] => parse_rank(file, service, rest),
+        ["rules"] => CliAction::Rules,
+        ["-v" | "-V" | "--version"] => CliAction::Version,
+        ["-h" | "-?" | "--help"] => CliAction::Usage,
+        [] => CliAction::Unknown("no command specified".into()),
+        ["test" | "noop" | "delta" | "rank" | "rules", ..] => {
+            CliAction::Unknown(format!("wrong number of arguments for '{}'", words[0]))
+        }
+        [other, ..] => CliAction::Unknown(format!("unknown command '{other}'")),
     }
 }
 
@@ -165,39 +171,42 @@ fn test(file: &std::path::Path) -> ExitCode {
     if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-fn parse_rank(file: &str, service: &str, options: &[&str]) -> Parsed {
-    let mut imagined = Imagined { service: service.to_owned(), ..Imagined::default() };
-    let mut form = Form::Text;
+fn parse_rank(file: &str, service: &str, options: &[&str]) -> CliAction {
+    let mut imagined = RankOptions { service: service.to_owned(), ..RankOptions::default() };
+    let mut form = OutputFormat::Text;
     for pair in options.chunks(2) {
         match *pair {
             ["--online", nodes] => imagined.online = Some(nodes.split(',').map(str::to_owned).collect()),
             ["--owner", node] => imagined.owner = Some(node.to_owned()),
             ["--state", state] => imagined.state = Some(state.to_owned()),
-            ["-o", "json"] => form = Form::Json,
-            [option, ..] => return Parsed::Unknown(format!("unknown option or missing value: '{option}'")),
+            ["-o", "json"] => form = OutputFormat::Json,
+            [option, ..] => return CliAction::Unknown(format!("unknown option or missing value: '{option}'")),
             [] => {}
         }
     }
-    Parsed::Rank { file: file.into(), imagined, form }
+    CliAction::Rank { file: file.into(), imagined, form }
 }
 
-fn delta(old: &std::path::Path, new: &std::path::Path, form: Form) -> ExitCode {
+fn delta(old: &std::path::Path, new: &std::path::Path, form: OutputFormat) -> ExitCode {
     let (Some(old), Some(new)) = (usable(old), usable(new)) else { return ExitCode::FAILURE };
     match form {
-        Form::Text => print(&format!("Running in test mode.\n{}", render_delta(&old, &new))),
-        Form::Json => print_json(&Delta::between(&old, &new)),
+        OutputFormat::Text => print(&format!("Running in test mode.\n{}", render_delta(&old, &new))),
+        OutputFormat::Json => print_json(&Delta::between(&old, &new)),
     }
     ExitCode::SUCCESS
 }
 
-fn rank_nodes(file: &std::path::Path, imagined: &Imagined, form: Form) -> ExitCode {
+fn rank_nodes(file: &std::path::Path, imagined: &RankOptions, form: OutputFormat) -> ExitCode {
     let Some(conf) = usable(file) else { return ExitCode::FAILURE };
     match (rank(&conf, imagined), form) {
-        (Ok(ranked), Form::Text) => print(&render_rank(&ranked)),
-        (Ok(ranked), Form::Json) => print_json(&ranked),
+        (Ok(ranked), OutputFormat::Text) => print(&render_rank(&ranked)),
+        (Ok(ranked), OutputFormat::Json) => print_json(&ranked),
         (Err(unfit), _) => {
-            let place =
-                if matches!(unfit, Unfit::NoState(_)) { String::new() } else { format!(" in {}", file.display()) };
+            let place = if matches!(unfit, ArgumentError::NoState(_)) {
+                String::new()
+            } else {
+                format!(" in {}", file.display())
+            };
             complain(&format!("rg_test: {unfit}{place}"));
             return ExitCode::FAILURE;
         }

@@ -10,7 +10,7 @@ use shared::placement::{NodeRating, RatingContext, evaluate};
 
 /// The situation from the command line.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Imagined {
+pub struct RankOptions {
     pub service: String,
     /// `None`: all nodes.
     pub online: Option<Vec<String>>,
@@ -21,7 +21,7 @@ pub struct Imagined {
 
 /// One line of the output.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Ranked {
+pub struct RankedNode {
     pub node: NodeName,
     #[serde(flatten)]
     pub judgement: NodeRating,
@@ -30,7 +30,7 @@ pub struct Ranked {
 
 /// The arguments do not match the file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unfit {
+pub enum ArgumentError {
     #[error("{0} does not exist")]
     NoService(ServiceName),
     #[error("node {0} does not exist")]
@@ -40,11 +40,11 @@ pub enum Unfit {
 }
 
 /// The nodes, best first. Ties are ordered by node ID.
-pub fn rank(conf: &Conf, imagined: &Imagined) -> Result<Vec<Ranked>, Unfit> {
+pub fn rank(conf: &Conf, imagined: &RankOptions) -> Result<Vec<RankedNode>, ArgumentError> {
     let name = ServiceName::parse(&imagined.service);
-    let service = conf.service(&name).ok_or(Unfit::NoService(name))?;
-    let find = |node: &String| -> Result<NodeId, Unfit> {
-        conf.node(&NodeName(node.clone())).map(|node| node.id).ok_or_else(|| Unfit::NoNode(node.clone()))
+    let service = conf.service(&name).ok_or(ArgumentError::NoService(name))?;
+    let find = |node: &String| -> Result<NodeId, ArgumentError> {
+        conf.node(&NodeName(node.clone())).map(|node| node.id).ok_or_else(|| ArgumentError::NoNode(node.clone()))
     };
     let online: Vec<NodeId> = match &imagined.online {
         Some(names) => names.iter().map(find).collect::<Result<_, _>>()?,
@@ -57,15 +57,15 @@ pub fn rank(conf: &Conf, imagined: &Imagined) -> Result<Vec<Ranked>, Unfit> {
             "stopped" | "stopping" | "failed" | "uninitialized" | "checking" | "recoverable" | "recovering"
             | "disabled" | "migrating",
         ) => false,
-        Some(other) => return Err(Unfit::NoState(other.to_owned())),
+        Some(other) => return Err(ArgumentError::NoState(other.to_owned())),
     };
     let situation = RatingContext { online: &online, owner, running };
-    let mut ranked: Vec<(NodeId, Ranked)> = conf
+    let mut ranked: Vec<(NodeId, RankedNode)> = conf
         .nodes
         .iter()
         .map(|node| {
             let judgement = evaluate(conf, service, node.id, situation);
-            (node.id, Ranked { node: node.name.clone(), judgement, text: judgement.why.text() })
+            (node.id, RankedNode { node: node.name.clone(), judgement, text: judgement.why.text() })
         })
         .collect();
     ranked.sort_by_key(|(id, ranked)| (std::cmp::Reverse(ranked.judgement.level), *id));
@@ -73,9 +73,9 @@ pub fn rank(conf: &Conf, imagined: &Imagined) -> Result<Vec<Ranked>, Unfit> {
 }
 
 /// `NODE LEVEL reason`, one per line.
-pub fn render_rank(ranked: &[Ranked]) -> String {
+pub fn render_rank(ranked: &[RankedNode]) -> String {
     let mut out = String::new();
-    for Ranked { node, judgement, text } in ranked {
+    for RankedNode { node, judgement, text } in ranked {
         // Writing to a String cannot fail.
         let _ = writeln!(out, "{node} {} {text}", judgement.level.name());
     }

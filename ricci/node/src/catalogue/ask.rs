@@ -11,9 +11,9 @@ use shared::agents::metadata::AgentClass;
 use shared::conf::secret::is_secret_argument;
 
 use super::installed::provider_and_agent;
-use super::kept::Told;
+use super::kept::CachedMetadata;
 use crate::process::{ProcessError, Run};
-use crate::secrets::Resolved;
+use crate::secrets::ResolvedArguments;
 
 /// Agents for clouds load their Python libraries first, as for validate-all. The request for it has 25 s.
 const METADATA_WAIT: Duration = Duration::from_secs(20);
@@ -47,7 +47,12 @@ fn borrowed(environment: &[(String, OsString)]) -> Vec<(&str, OsString)> {
 }
 
 /// Reads the agent's metadata.
-pub(super) async fn metadata(ocf_root: &Path, class: AgentClass, name: &str, path: &Path) -> Result<Told, String> {
+pub(super) async fn metadata(
+    ocf_root: &Path,
+    class: AgentClass,
+    name: &str,
+    path: &Path,
+) -> Result<CachedMetadata, String> {
     let environment = environment(ocf_root, name);
     let environment = borrowed(&environment);
     let (arguments, environment): (&[&str], &[_]) = match class {
@@ -56,7 +61,7 @@ pub(super) async fn metadata(ocf_root: &Path, class: AgentClass, name: &str, pat
     };
     let run = Run { program: path, arguments, environment, stdin: b"", wait: METADATA_WAIT };
     let ended = run.end().await.map_err(|error| shared::chain(&error))?;
-    Told::read(class, ended.stdout).map_err(|why| {
+    CachedMetadata::read(class, ended.stdout).map_err(|why| {
         let said: String = ended.stderr.trim().chars().take(COMPLAINT_MAX_CHARS).collect();
         format!("{why} (exit status {:?}) {said}", ended.code).trim_end().to_owned()
     })
@@ -67,9 +72,9 @@ pub(super) async fn validate(
     ocf_root: &Path,
     name: &str,
     path: &Path,
-    parameters: &Resolved,
+    parameters: &ResolvedArguments,
 ) -> Result<AgentOutput, ProcessError> {
-    let Resolved { arguments: parameters, secrets } = parameters;
+    let ResolvedArguments { arguments: parameters, secrets } = parameters;
     let mut environment = environment(ocf_root, name);
     for (name, value) in parameters {
         environment.push((format!("OCF_RESKEY_{name}"), value.into()));

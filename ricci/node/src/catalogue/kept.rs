@@ -19,13 +19,13 @@ const FAILURE_AGE_MAX: Duration = Duration::from_secs(600);
 
 /// The metadata that an agent returned.
 #[derive(Debug)]
-pub(super) struct Told {
+pub(super) struct CachedMetadata {
     pub(super) xml: String,
     pub(super) schema: AgentSchema,
     pub(super) digest: String,
 }
 
-impl Told {
+impl CachedMetadata {
     /// Parses an agent's output.
     pub(super) fn read(class: AgentClass, xml: String) -> Result<Self, String> {
         let schema = metadata::parse(class, &xml).map_err(|error| error.to_string())?;
@@ -35,40 +35,40 @@ impl Told {
 }
 
 /// One agent's metadata, or the error.
-pub(super) type Answer = Result<Arc<Told>, Arc<str>>;
+pub(super) type MetadataResult = Result<Arc<CachedMetadata>, Arc<str>>;
 
 #[derive(Debug)]
-struct Entry {
+struct CacheEntry {
     class: AgentClass,
     identity: FileIdentity,
-    answer: Answer,
+    answer: MetadataResult,
     at: Instant,
 }
 
 /// The cache.
 #[derive(Debug, Default)]
-pub(super) struct Kept {
-    entries: HashMap<PathBuf, Entry>,
+pub(super) struct MetadataCache {
+    entries: HashMap<PathBuf, CacheEntry>,
 }
 
 /// A line of the file.
 #[derive(Debug, Serialize, Deserialize)]
-struct Line {
+struct CacheLine {
     path: PathBuf,
     class: AgentClass,
     identity: FileIdentity,
     xml: String,
 }
 
-impl Kept {
+impl MetadataCache {
     /// Loads the cache. An unreadable file counts as empty, because the agents can be run again.
     pub(super) fn open(file: &Path) -> Self {
         let bytes = files::read(file).ok().flatten().unwrap_or_default();
-        let lines: Vec<Line> = serde_json::from_slice(&bytes).unwrap_or_default();
+        let lines: Vec<CacheLine> = serde_json::from_slice(&bytes).unwrap_or_default();
         let at = Instant::now();
         let entries = lines.into_iter().take(AGENTS_MAX).filter_map(|line| {
-            let told = Told::read(line.class, line.xml).ok()?;
-            Some((line.path, Entry { class: line.class, identity: line.identity, answer: Ok(Arc::new(told)), at }))
+            let told = CachedMetadata::read(line.class, line.xml).ok()?;
+            Some((line.path, CacheEntry { class: line.class, identity: line.identity, answer: Ok(Arc::new(told)), at }))
         });
         Self { entries: entries.collect() }
     }
@@ -78,23 +78,23 @@ impl Kept {
         let lines = self.entries.iter().filter_map(|(path, entry)| {
             let told = entry.answer.as_ref().ok()?;
             let xml = told.xml.clone();
-            Some(Line { path: path.clone(), class: entry.class, identity: entry.identity, xml })
+            Some(CacheLine { path: path.clone(), class: entry.class, identity: entry.identity, xml })
         });
         serde_json::to_vec(&lines.collect::<Vec<_>>()).unwrap_or_default()
     }
 
     /// The cached result for this version of the file.
-    pub(super) fn answer(&self, path: &Path, identity: FileIdentity) -> Option<Answer> {
+    pub(super) fn answer(&self, path: &Path, identity: FileIdentity) -> Option<MetadataResult> {
         let known = self.entries.get(path).filter(|entry| entry.identity == identity)?;
         let stale = known.answer.is_err() && known.at.elapsed() > FAILURE_AGE_MAX;
         (!stale).then(|| known.answer.clone())
     }
 
-    pub(super) fn keep(&mut self, class: AgentClass, path: &Path, identity: FileIdentity, answer: Answer) {
+    pub(super) fn keep(&mut self, class: AgentClass, path: &Path, identity: FileIdentity, answer: MetadataResult) {
         if self.entries.len() >= AGENTS_MAX && !self.entries.contains_key(path) {
             self.entries.clear();
         }
-        self.entries.insert(path.to_owned(), Entry { class, identity, answer, at: Instant::now() });
+        self.entries.insert(path.to_owned(), CacheEntry { class, identity, answer, at: Instant::now() });
     }
 
     /// Removes agents of this class that are no longer installed.

@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use self::installed::Folders;
-use self::kept::{Answer, Kept};
+use self::kept::{MetadataCache, MetadataResult};
 use crate::files::{self, FileIdentity};
 use crate::process::ProcessError;
 use crate::secrets::{SecretError, Secrets};
@@ -36,15 +36,15 @@ const ASKED_AT_ONCE: usize = 8;
 /// The installed agents.
 #[derive(Debug)]
 pub struct Catalogue {
-    inner: Arc<Inner>,
+    inner: Arc<CatalogueState>,
     refreshes: [Mutex<Option<JoinHandle<()>>>; 2],
 }
 
 #[derive(Debug)]
-struct Inner {
+struct CatalogueState {
     folders: Folders,
     file: PathBuf,
-    kept: Mutex<Kept>,
+    kept: Mutex<MetadataCache>,
     asking: Semaphore,
     secrets: Secrets,
 }
@@ -52,9 +52,9 @@ struct Inner {
 impl Catalogue {
     /// `file` is the metadata cache.
     pub fn new(ocf_root: PathBuf, fence_dir: PathBuf, file: PathBuf, secrets: Secrets) -> Self {
-        let kept = Mutex::new(Kept::open(&file));
+        let kept = Mutex::new(MetadataCache::open(&file));
         let folders = Folders { ocf_root, fence_dir };
-        let inner = Inner { folders, file, kept, asking: Semaphore::new(ASKED_AT_ONCE), secrets };
+        let inner = CatalogueState { folders, file, kept, asking: Semaphore::new(ASKED_AT_ONCE), secrets };
         Self { inner: Arc::new(inner), refreshes: Default::default() }
     }
 
@@ -135,7 +135,7 @@ impl Catalogue {
         path.ok_or_else(|| CatalogueError::NotInstalled(name.to_owned()))
     }
 
-    async fn ask(&self, class: AgentClass, name: &str) -> Result<Arc<kept::Told>, CatalogueError> {
+    async fn ask(&self, class: AgentClass, name: &str) -> Result<Arc<kept::CachedMetadata>, CatalogueError> {
         let path = self.path(class, name)?;
         let answer = match self.inner.known(&path) {
             Some(answer) => answer,
@@ -179,17 +179,17 @@ impl Drop for Catalogue {
 struct Agent {
     name: String,
     path: PathBuf,
-    answer: Option<Answer>,
+    answer: Option<MetadataResult>,
 }
 
-impl Inner {
+impl CatalogueState {
     fn look(&self, class: AgentClass) -> Vec<Agent> {
         let installed = self.folders.list(class);
         let agents = installed.into_iter().map(|(name, path)| Agent { answer: self.known(&path), name, path });
         agents.collect()
     }
 
-    fn known(&self, path: &Path) -> Option<Answer> {
+    fn known(&self, path: &Path) -> Option<MetadataResult> {
         let identity = FileIdentity::of(path)?;
         lock(&self.kept).answer(path, identity)
     }
@@ -199,7 +199,7 @@ impl Inner {
     }
 
     /// Queries the agent, unless another query has filled the cache meanwhile.
-    async fn ask(&self, class: AgentClass, name: &str, path: &Path) -> Answer {
+    async fn ask(&self, class: AgentClass, name: &str, path: &Path) -> MetadataResult {
         let identity = FileIdentity::of(path).ok_or("its file was removed")?;
         if let Some(known) = self.known(path) {
             return known;

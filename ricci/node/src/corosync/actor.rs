@@ -69,7 +69,7 @@ pub enum MulticastError {
 
 /// How the thread ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum ThreadExit {
     /// We left the group on request, or all handles or the event receiver were dropped.
     Left,
     /// The connection was lost, as the last event reported.
@@ -82,14 +82,14 @@ enum Command {
 }
 
 /// State shared by the handles and the thread.
-struct Line {
+struct ThreadLink {
     wake: OwnedFd,
     bytes_waiting: AtomicUsize,
     /// All handles were dropped.
     abandoned: AtomicBool,
 }
 
-impl Line {
+impl ThreadLink {
     fn ring(&self) {
         // Increments of one cannot overflow an eventfd in practice, so there is no error to handle.
         let _ = rustix::io::write(&self.wake, &1_u64.to_ne_bytes());
@@ -97,14 +97,14 @@ impl Line {
 }
 
 /// State shared by all clones of a handle.
-struct Shared {
+struct HandleState {
     commands: SyncSender<Command>,
-    line: Arc<Line>,
-    thread: Mutex<Option<JoinHandle<Outcome>>>,
+    line: Arc<ThreadLink>,
+    thread: Mutex<Option<JoinHandle<ThreadExit>>>,
     local: Member,
 }
 
-impl Drop for Shared {
+impl Drop for HandleState {
     fn drop(&mut self) {
         self.line.abandoned.store(true, Ordering::Release);
         self.line.ring();
@@ -115,7 +115,7 @@ impl Drop for Shared {
 /// had died.
 #[derive(Clone)]
 pub struct Handle {
-    shared: Arc<Shared>,
+    shared: Arc<HandleState>,
 }
 
 impl Handle {
@@ -148,9 +148,9 @@ impl Handle {
     }
 
     /// Blocks until the thread exits and returns its outcome. `None` if a clone has already joined it.
-    pub fn join(&self) -> Option<Outcome> {
+    pub fn join(&self) -> Option<ThreadExit> {
         let thread = self.shared.thread.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take()?;
-        Some(thread.join().unwrap_or_else(|_| Outcome::Lost { reason: "the thread for corosync crashed".into() }))
+        Some(thread.join().unwrap_or_else(|_| ThreadExit::Lost { reason: "the thread for corosync crashed".into() }))
     }
 
     fn send(&self, command: Command) -> Result<(), MulticastError> {
@@ -173,7 +173,7 @@ impl Corosync {
     pub fn spawn(group: &str) -> Result<(Handle, mpsc::Receiver<Event>), SpawnError> {
         let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)
             .map_err(|errno| SpawnError::Thread(errno.into()))?;
-        let line = Arc::new(Line { wake, bytes_waiting: AtomicUsize::new(0), abandoned: AtomicBool::new(false) });
+        let line = Arc::new(ThreadLink { wake, bytes_waiting: AtomicUsize::new(0), abandoned: AtomicBool::new(false) });
         let (commands, commands_in) = sync_channel(QUEUE_MESSAGES);
         let (events_out, events) = mpsc::channel(EVENTS);
         let (started, start) = std::sync::mpsc::channel();
@@ -190,7 +190,7 @@ impl Corosync {
             .recv()
             .map_err(|_| SpawnError::Ended)?
             .map_err(|source| SpawnError::Join { group: group.to_owned(), source })?;
-        let shared = Shared { commands, line, thread: Mutex::new(Some(thread)), local };
+        let shared = HandleState { commands, line, thread: Mutex::new(Some(thread)), local };
         Ok((Handle { shared: Arc::new(shared) }, events))
     }
 }
@@ -198,11 +198,11 @@ impl Corosync {
 /// The thread's main function. A panic is reported as a lost connection, so that receivers do not wait forever.
 fn run(
     group: String,
-    line: &Line,
+    line: &ThreadLink,
     commands: &Receiver<Command>,
     events: &mpsc::Sender<Event>,
     started: &std::sync::mpsc::Sender<Result<Member, CallError>>,
-) -> Outcome {
+) -> ThreadExit {
     let ended = catch_unwind(AssertUnwindSafe(|| {
         let mut session = match Session::open(group, line, commands, events) {
             Ok(session) => session,
@@ -217,12 +217,12 @@ fn run(
         session.serve()
     }));
     let reason = match ended {
-        Ok(Ok(())) => return Outcome::Left,
+        Ok(Ok(())) => return ThreadExit::Left,
         Ok(Err(error)) => error.to_string(),
         Err(_) => "the thread for corosync crashed".to_owned(),
     };
     let _ = events.blocking_send(Event::Lost { reason: reason.clone() });
-    Outcome::Lost { reason }
+    ThreadExit::Lost { reason }
 }
 
 /// Whether the loop continues.
@@ -237,7 +237,7 @@ struct Session<'a> {
     quorum: Quorum,
     group: String,
     local: Member,
-    line: &'a Line,
+    line: &'a ThreadLink,
     commands: &'a Receiver<Command>,
     events: &'a mpsc::Sender<Event>,
     /// The command to retry because corosync was busy. Later commands wait, to preserve the order.
@@ -247,7 +247,7 @@ struct Session<'a> {
 impl<'a> Session<'a> {
     fn open(
         group: String,
-        line: &'a Line,
+        line: &'a ThreadLink,
         commands: &'a Receiver<Command>,
         events: &'a mpsc::Sender<Event>,
     ) -> Result<Self, CallError> {

@@ -31,7 +31,7 @@ const DEATH_POLLS: u32 = 60;
 #[derive(Debug, Clone, Copy)]
 pub struct ForcedGather {
     pub node: NodeId,
-    /// From [`Steady`](super::Steady).
+    /// From [`Steady`](super::LastToken).
     pub rings: u64,
     pub consensus_ms: u32,
     /// After this time, the confirmations of the other members are too old.

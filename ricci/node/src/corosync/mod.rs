@@ -18,12 +18,12 @@ mod token;
 
 use std::time::{Duration, Instant};
 
-pub use actor::{Corosync, Handle, MAX_MESSAGE_BYTES, MulticastError, Outcome, SpawnError};
+pub use actor::{Corosync, Handle, MAX_MESSAGE_BYTES, MulticastError, SpawnError, ThreadExit};
 pub use event::{Event, JoinReason, LeftReason, Member, RingId};
 pub use ffi::{CallError, Value};
 pub use rotation::token_rotates;
-pub use running::{Listed, Running};
-pub use token::{Steady, TokenSeen, TokenWatch};
+pub use running::{NodeListEntry, RuntimeConf};
+pub use token::{LastToken, TokenSample, TokenWatch};
 
 /// Delay before a retry if corosync is busy. Flow control and ring changes last a few milliseconds.
 const RETRY: Duration = Duration::from_millis(3);

@@ -16,7 +16,7 @@ use super::query::{self, QueryError};
 const PREFIXES: [&str; 7] =
     ["totem.", "nodelist.node.", "quorum.", "runtime.members.", DIGEST_KEY, TIME_KEYS[0], TIME_KEYS[1]];
 
-/// The keys of [`Running::times`].
+/// The keys of [`RuntimeConf::times`].
 pub(super) const TIME_KEYS: [&str; 5] = [
     "runtime.config.totem.token",
     "runtime.config.totem.consensus",
@@ -27,11 +27,11 @@ pub(super) const TIME_KEYS: [&str; 5] = [
 
 /// corosync's keys and values.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Running(pub(super) Vec<(String, Value)>);
+pub struct RuntimeConf(pub(super) Vec<(String, Value)>);
 
 /// One entry of corosync's node list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listed {
+pub struct NodeListEntry {
     /// `None`: corosync derives it from the address.
     pub id: Option<NodeId>,
     pub name: Option<String>,
@@ -40,14 +40,14 @@ pub struct Listed {
     pub votes: u64,
 }
 
-impl Listed {
+impl NodeListEntry {
     /// The name, or else the address.
     pub fn label(&self) -> &str {
         self.name.as_deref().unwrap_or(&self.address)
     }
 }
 
-impl Running {
+impl RuntimeConf {
     /// Queries the local corosync.
     pub async fn query(deadline: Duration) -> Result<Self, QueryError> {
         query::values_with(&PREFIXES, deadline).await.map(Self)
@@ -96,9 +96,9 @@ impl Running {
     }
 
     /// The node list. Empty if corosync finds its members by multicast.
-    pub fn nodes(&self) -> Vec<Listed> {
+    pub fn nodes(&self) -> Vec<NodeListEntry> {
         let entries = self.0.iter().filter_map(|(key, _)| key.strip_suffix(".ring0_addr"));
-        let listed = entries.map(|entry| Listed {
+        let listed = entries.map(|entry| NodeListEntry {
             id: self.number(&format!("{entry}.nodeid")).and_then(|id| id.try_into().ok()).map(NodeId),
             name: self.text(&format!("{entry}.name")).map(str::to_owned),
             address: self.text(&format!("{entry}.ring0_addr")).unwrap_or_default().to_owned(),
@@ -140,19 +140,22 @@ mod tests {
 
     #[test]
     fn packaged_configuration_of_debian_is_recognized() {
-        let found = Running::of(DEBIAN);
+        let found = RuntimeConf::of(DEBIAN);
         assert_eq!((found.name(), found.labels(), found.is_packaged()), ("debian", vec!["node1".to_owned()], true));
-        assert!(!Running::of(&DEBIAN.replace("=none", "=aes256")).is_packaged(), "our own cluster of one node");
-        assert!(!Running::of(&DEBIAN.replace("127.0.0.1", "10.0.0.1")).is_packaged(), "the first node of a cluster");
+        assert!(!RuntimeConf::of(&DEBIAN.replace("=none", "=aes256")).is_packaged(), "our own cluster of one node");
+        assert!(
+            !RuntimeConf::of(&DEBIAN.replace("127.0.0.1", "10.0.0.1")).is_packaged(),
+            "the first node of a cluster"
+        );
     }
 
     #[test]
     fn nodes_without_names_are_labelled_by_address() {
         let listed =
             "nodelist.node.0.name=db1\nnodelist.node.0.ring0_addr=10.0.0.1\nnodelist.node.1.ring0_addr=10.0.0.2";
-        assert_eq!(Running::of(listed).labels(), ["db1", "10.0.0.2"]);
+        assert_eq!(RuntimeConf::of(listed).labels(), ["db1", "10.0.0.2"]);
         let found = "runtime.members.1.ip=r(0) ip(10.0.0.1)\nruntime.members.1.status=joined\n\
                      runtime.members.2.ip=r(0) ip(10.0.0.2)";
-        assert_eq!(Running::of(found).labels(), ["10.0.0.1", "10.0.0.2"]);
+        assert_eq!(RuntimeConf::of(found).labels(), ["10.0.0.1", "10.0.0.2"]);
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use shared::conf::watchdog::CorosyncTimes;
 
 use super::ffi::{CallError, Cmap, Map, STALL_LIMIT, Synchronization, Value, VoteQuorum, is_readable, on_stall};
-use super::running::{Running, TIME_KEYS};
+use super::running::{RuntimeConf, TIME_KEYS};
 
 /// Sampling resumes after this time even if no end of the change was reported.
 const CHANGE_MAX: Duration = Duration::from_secs(120);
@@ -27,14 +27,14 @@ pub struct TokenWatch {
     formations: Option<(u64, u64)>,
     /// When the current change of the membership was noticed.
     changing_since: Option<Instant>,
-    steady: Option<Steady>,
+    steady: Option<LastToken>,
 }
 
 /// The last time that a token arrived in a complete ring. It can be a repetition, except at the node that follows a
 /// failed one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Steady {
-    /// As in [`TokenSeen`]. While it stays the same, no membership change is under way.
+pub struct LastToken {
+    /// As in [`TokenSample`]. While it stays the same, no membership change is under way.
     pub rings: u64,
     /// The token arrived between the previous sample and this time.
     pub token_at: Instant,
@@ -42,7 +42,7 @@ pub struct Steady {
 
 /// One sample.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct TokenSeen {
+pub struct TokenSample {
     /// Time since the token was last here, excluding the time that members hold it.
     pub late_ms: u64,
     /// How many times corosync has begun to form a new ring.
@@ -78,7 +78,7 @@ impl TokenWatch {
         Ok(self.changing_since.is_some_and(|since| since.elapsed() < CHANGE_MAX))
     }
 
-    pub fn look(&mut self) -> Result<TokenSeen, CallError> {
+    pub fn look(&mut self) -> Result<TokenSample, CallError> {
         // Taken before the query, so that a delay of this thread is not mistaken for a late token.
         let mut away_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
         let tokens = number(&self.statistics, "stats.srp.orf_token_rx")?;
@@ -89,14 +89,14 @@ impl TokenWatch {
         let begun = number(&self.statistics, "stats.srp.gather_entered")?;
         let finished = number(&self.statistics, "stats.srp.operational_entered")?;
         if has_token && self.formations == Some((begun, finished)) {
-            self.steady = Some(Steady { rings: begun, token_at: self.since });
+            self.steady = Some(LastToken { rings: begun, token_at: self.since });
         }
         if self.formations.replace((begun, finished)).is_some_and(|before| before.0 != begun && before.1 == finished) {
             self.changing_since = Some(Instant::now());
         }
         // How long an idle member holds the token. It changes with the token timeout while corosync runs.
         let hold_ms = number(&self.conf, "runtime.config.totem.hold")?;
-        Ok(TokenSeen { late_ms: away_ms.saturating_sub(hold_ms), rings: begun })
+        Ok(TokenSample { late_ms: away_ms.saturating_sub(hold_ms), rings: begun })
     }
 
     /// The timeouts in effect.
@@ -105,11 +105,11 @@ impl TokenWatch {
         for key in TIME_KEYS {
             values.extend(self.conf.value(key)?.map(|value| (key.to_owned(), value)));
         }
-        Ok(Running(values).times())
+        Ok(RuntimeConf(values).times())
     }
 
     /// As of the last sample.
-    pub fn steady(&self) -> Option<Steady> {
+    pub fn steady(&self) -> Option<LastToken> {
         self.steady
     }
 

@@ -18,8 +18,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio_util::sync::CancellationToken;
 
-use self::output::{Collector, Keep};
-pub use self::query::{Ended, ProcessError, Run, capture};
+use self::output::{CaptureMode, Collector};
+pub use self::query::{ProcessError, ProgramOutput, Run, capture};
 
 /// Between SIGTERM and SIGKILL. Long enough for an agent's trap to remove its lock file, short enough to be negligible
 /// next to any declared timeout.
@@ -64,15 +64,15 @@ impl Program {
 
 /// How it ended.
 #[derive(Debug)]
-pub struct Finished {
-    pub how: How,
+pub struct ProcessResult {
+    pub how: Termination,
     /// The tail of standard output and standard error, interleaved.
     pub output: String,
     pub duration: Duration,
 }
 
 #[derive(Debug)]
-pub enum How {
+pub enum Termination {
     Exited(i32),
     /// Killed by another process.
     Signalled(i32),
@@ -84,7 +84,7 @@ pub enum How {
 }
 
 /// Runs the program until it exits. Cancelling `abort` kills the whole process group; dropping the future does not.
-pub async fn run(mut program: Program, abort: CancellationToken) -> Finished {
+pub async fn run(mut program: Program, abort: CancellationToken) -> ProcessResult {
     let input = program.stdin.as_mut().map(std::mem::take);
     run_with_input(program, std::future::ready(input.unwrap_or_default()), abort).await
 }
@@ -94,10 +94,10 @@ pub async fn run_with_input(
     program: Program,
     input: impl Future<Output = Vec<u8>> + Send + 'static,
     abort: CancellationToken,
-) -> Finished {
+) -> ProcessResult {
     let begun = Instant::now();
     let started = async {
-        let (log, writer) = Collector::start(Keep::Log)?;
+        let (log, writer) = Collector::start(CaptureMode::Log)?;
         let mut command = command(&program);
         command.stdout(writer.try_clone()?).stderr(writer);
         Ok((spawn(command).await?, log))
@@ -109,9 +109,9 @@ pub async fn run_with_input(
             }
             (wait(&mut child, program, abort).await, log.finish().await)
         }
-        Err(error) => (How::NotStarted(error), String::new()),
+        Err(error) => (Termination::NotStarted(error), String::new()),
     };
-    Finished { how, output, duration: begun.elapsed() }
+    ProcessResult { how, output, duration: begun.elapsed() }
 }
 
 fn command(program: &Program) -> Command {
@@ -138,11 +138,11 @@ async fn spawn(mut command: Command) -> std::io::Result<Child> {
     command.spawn()
 }
 
-async fn wait(child: &mut Child, program: Program, abort: CancellationToken) -> How {
+async fn wait(child: &mut Child, program: Program, abort: CancellationToken) -> Termination {
     let how = tokio::select! {
         status = child.wait() => return exit(status),
-        () = deadline(program.timeout) => How::TimedOut,
-        () = abort.cancelled() => How::Aborted,
+        () = deadline(program.timeout) => Termination::TimedOut,
+        () = abort.cancelled() => Termination::Aborted,
     };
     kill_group(child).await;
     how
@@ -164,14 +164,14 @@ async fn deadline(timeout: Option<Duration>) {
     }
 }
 
-fn exit(status: std::io::Result<std::process::ExitStatus>) -> How {
+fn exit(status: std::io::Result<std::process::ExitStatus>) -> Termination {
     match status {
         Ok(status) => match (status.code(), status.signal()) {
-            (Some(code), _) => How::Exited(code),
-            (None, Some(signal)) => How::Signalled(signal),
-            (None, None) => How::NotStarted(std::io::Error::other("no exit code and no signal")),
+            (Some(code), _) => Termination::Exited(code),
+            (None, Some(signal)) => Termination::Signalled(signal),
+            (None, None) => Termination::NotStarted(std::io::Error::other("no exit code and no signal")),
         },
-        Err(error) => How::NotStarted(error),
+        Err(error) => Termination::NotStarted(error),
     }
 }
 

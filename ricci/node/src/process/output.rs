@@ -25,7 +25,7 @@ static LEFT_OPEN: Semaphore = Semaphore::const_new(LEFT_OPEN_MAX);
 
 /// Which part of a long output is kept.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Keep {
+pub(super) enum CaptureMode {
     /// The beginning, unchanged.
     Answer,
     /// The last whole lines.
@@ -35,20 +35,20 @@ pub(super) enum Keep {
 
 /// The kept bytes of a stream.
 #[derive(Debug, Default)]
-struct Kept {
-    keep: Keep,
+struct OutputBuffer {
+    keep: CaptureMode,
     bytes: Vec<u8>,
     cut: bool,
 }
 
-impl Kept {
+impl OutputBuffer {
     fn push(&mut self, more: &[u8]) {
         self.bytes.extend_from_slice(more);
         match self.keep {
-            Keep::Answer => self.bytes.truncate(ANSWER_KEPT_BYTES),
+            CaptureMode::Answer => self.bytes.truncate(ANSWER_KEPT_BYTES),
             // Compact only at twice the limit, so that each byte is moved at most once.
-            Keep::Log if self.bytes.len() > 2 * OUTPUT_KEPT_BYTES => self.cut_to_size(),
-            Keep::Log => {}
+            CaptureMode::Log if self.bytes.len() > 2 * OUTPUT_KEPT_BYTES => self.cut_to_size(),
+            CaptureMode::Log => {}
         }
     }
 
@@ -62,7 +62,7 @@ impl Kept {
     /// Converts to text. After truncation the first line is dropped: half a line is no use, and half a password could
     /// not be recognised and masked.
     fn into_text(mut self) -> String {
-        if self.keep == Keep::Answer {
+        if self.keep == CaptureMode::Answer {
             return String::from_utf8_lossy(&self.bytes).into_owned();
         }
         self.cut_to_size();
@@ -82,7 +82,7 @@ pub(super) struct Collector {
 
 impl Collector {
     /// Starts reading a new pipe, and returns its write end for the child.
-    pub(super) fn start(keep: Keep) -> std::io::Result<(Self, PipeWriter)> {
+    pub(super) fn start(keep: CaptureMode) -> std::io::Result<(Self, PipeWriter)> {
         let (reader, writer) = std::io::pipe()?;
         let receiver = pipe::Receiver::from_owned_fd(OwnedFd::from(reader))?;
         let (ended, on_end) = oneshot::channel();
@@ -107,11 +107,11 @@ impl Collector {
 
 async fn collect(
     receiver: pipe::Receiver,
-    keep: Keep,
+    keep: CaptureMode,
     mut on_end: oneshot::Receiver<()>,
     give: oneshot::Sender<String>,
 ) {
-    let mut kept = Kept { keep, ..Kept::default() };
+    let mut kept = OutputBuffer { keep, ..OutputBuffer::default() };
     let mut buffer = vec![0; 16 * 1024];
     let closed = loop {
         tokio::select! {
@@ -139,7 +139,7 @@ async fn collect(
 }
 
 /// `None`: no data available. `Some(0)`: closed.
-fn read_some(receiver: &pipe::Receiver, buffer: &mut [u8], kept: &mut Kept) -> Option<usize> {
+fn read_some(receiver: &pipe::Receiver, buffer: &mut [u8], kept: &mut OutputBuffer) -> Option<usize> {
     match receiver.try_read(buffer) {
         Ok(count) => {
             kept.push(&buffer[..count]);
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn tail_is_kept_and_partial_line_is_dropped() {
-        let mut kept = Kept::default();
+        let mut kept = OutputBuffer::default();
         for number in 0..100_000 {
             kept.push(format!("line {number}\n").as_bytes());
         }

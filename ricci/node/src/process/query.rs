@@ -10,8 +10,8 @@ use rustix::process::Signal;
 use tokio::process::Child;
 use tokio_util::sync::CancellationToken;
 
-use super::output::{Collector, Keep};
-use super::{How, Program, command, feed, pid_of, signal_group, spawn, wait};
+use super::output::{CaptureMode, Collector};
+use super::{Program, Termination, command, feed, pid_of, signal_group, spawn, wait};
 
 /// What to run.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct Run<'a> {
 
 /// The result of a program that exited.
 #[derive(Debug)]
-pub struct Ended {
+pub struct ProgramOutput {
     /// `None`: killed by a signal.
     pub code: Option<i32>,
     pub stdout: String,
@@ -47,7 +47,11 @@ pub enum ProcessError {
 }
 
 /// Runs a program that needs neither input nor variables.
-pub async fn capture(program: impl AsRef<Path>, arguments: &[&str], wait: Duration) -> Result<Ended, ProcessError> {
+pub async fn capture(
+    program: impl AsRef<Path>,
+    arguments: &[&str],
+    wait: Duration,
+) -> Result<ProgramOutput, ProcessError> {
     let run = Run { program: program.as_ref(), arguments, environment: &[], stdin: b"", wait };
     Box::pin(run.end()).await
 }
@@ -70,7 +74,7 @@ impl Run<'_> {
     }
 
     /// Runs the program until it exits.
-    pub async fn end(self) -> Result<Ended, ProcessError> {
+    pub async fn end(self) -> Result<ProgramOutput, ProcessError> {
         let begun = Instant::now();
         let failed = |source| ProcessError::Start { program: self.program.to_owned(), source };
         let program = Program {
@@ -80,30 +84,35 @@ impl Run<'_> {
             stdin: Some(Vec::new()),
             timeout: Some(self.wait),
         };
-        let (stdout, to_stdout) = Collector::start(Keep::Answer).map_err(failed)?;
-        let (stderr, to_stderr) = Collector::start(Keep::Answer).map_err(failed)?;
+        let (stdout, to_stdout) = Collector::start(CaptureMode::Answer).map_err(failed)?;
+        let (stderr, to_stderr) = Collector::start(CaptureMode::Answer).map_err(failed)?;
         let mut command = command(&program);
         command.envs(self.environment.iter().map(|(name, value)| (name, value))).stdout(to_stdout).stderr(to_stderr);
-        let mut group = Group(spawn(command).await.map_err(failed)?);
+        let mut group = ProcessGroupGuard(spawn(command).await.map_err(failed)?);
         if let Some(stdin) = group.0.stdin.take() {
             tokio::spawn(feed(stdin, self.stdin.to_vec()));
         }
         let code = match wait(&mut group.0, program, CancellationToken::new()).await {
-            How::Exited(code) => Some(code),
-            How::Signalled(_) | How::Aborted => None,
-            How::NotStarted(source) => return Err(failed(source)),
-            How::TimedOut => {
+            Termination::Exited(code) => Some(code),
+            Termination::Signalled(_) | Termination::Aborted => None,
+            Termination::NotStarted(source) => return Err(failed(source)),
+            Termination::TimedOut => {
                 return Err(ProcessError::TooSlow { program: self.name(), seconds: self.wait.as_secs() });
             }
         };
-        Ok(Ended { code, stdout: stdout.finish().await, stderr: stderr.finish().await, duration: begun.elapsed() })
+        Ok(ProgramOutput {
+            code,
+            stdout: stdout.finish().await,
+            stderr: stderr.finish().await,
+            duration: begun.elapsed(),
+        })
     }
 }
 
 /// Kills the process group on drop, unless its leader has exited and is reaped.
-struct Group(Child);
+struct ProcessGroupGuard(Child);
 
-impl Drop for Group {
+impl Drop for ProcessGroupGuard {
     fn drop(&mut self) {
         if let Some(leader) = pid_of(&self.0) {
             signal_group(leader, Signal::KILL);

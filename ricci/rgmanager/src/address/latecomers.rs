@@ -26,14 +26,14 @@ const SYN: u8 = 0x02;
 const ACK: u8 = 0x10;
 
 /// Copies of incoming packets, including those that the firewall drops.
-pub(super) struct Latecomers {
+pub(super) struct PacketCapture {
     address: Ipv4Addr,
     packets: OwnedFd,
     announcements: OwnedFd,
     out: OwnedFd,
 }
 
-impl Latecomers {
+impl PacketCapture {
     /// Starts storing requests.
     pub(super) fn open(address: Ipv4Addr) -> io::Result<Self> {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;

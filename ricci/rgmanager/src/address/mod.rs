@@ -21,11 +21,11 @@ use engine::Operation;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use self::latecomers::Latecomers;
+use self::latecomers::PacketCapture;
 pub(super) use self::leftover::remove_leftover;
 use super::agents::{AGENT_STATE, RunSpec, Runner, essentials};
 use super::{address_probe, netlink};
-use node::process::{self, How, Program};
+use node::process::{self, Program, Termination};
 
 /// Time for responses that the server has started. New connections wait meanwhile.
 const ANSWERS_LIMIT: Duration = Duration::from_secs(1);
@@ -136,7 +136,7 @@ fn announce(send_arp: &Path, address: Ipv4Addr, link: &str) {
     let task = tokio::spawn(async move {
         let ended = run.await;
         // The agent's stop action kills the announcer.
-        if !matches!(ended.how, How::Exited(0) | How::Signalled(_) | How::Aborted) {
+        if !matches!(ended.how, Termination::Exited(0) | Termination::Signalled(_) | Termination::Aborted) {
             tracing::warn!("cannot announce {address}: {}", ended.output);
         }
     });
@@ -158,7 +158,7 @@ pub(super) async fn hand_over(spec: &RunSpec) -> bool {
     }
     end_announcement(address).await;
     let Ok(Some(place)) = place::find(address) else { return false };
-    match Latecomers::open(address) {
+    match PacketCapture::open(address) {
         Ok(latecomers) => drop(std::thread::spawn(move || latecomers.pass_on())),
         Err(error) => tracing::debug!("cannot hand over connections to {address}: {error}"),
     }
@@ -234,7 +234,7 @@ async fn firewall(rules: String) {
         timeout: Some(FIREWALL_TIMEOUT),
     };
     let ended = process::run(program, CancellationToken::new()).await;
-    if !matches!(ended.how, How::Exited(0)) {
+    if !matches!(ended.how, Termination::Exited(0)) {
         tracing::debug!("nft: {:?} {}", ended.how, ended.output);
     }
 }

@@ -14,7 +14,7 @@ use shared::status::{Alarm, AlarmKind};
 use shared::tree::start_order;
 use tokio::sync::watch;
 
-use super::{Context, Report, Source};
+use super::{AlarmReport, AlarmSource, Context};
 use crate::agents::instance;
 
 /// The agent `lvs` keeps the configuration of each running load balancer here.
@@ -38,7 +38,7 @@ pub(super) async fn run(Context { node, clock, reports }: Context, mut conf: wat
             Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Other, cause, remedy, clock.now()) }
         };
         let alarms = found.iter().filter(|one| before.contains(*one)).map(alarm).collect();
-        if reports.send(Report::Found(Source::Balancers, alarms)).await.is_err() {
+        if reports.send(AlarmReport::Found(AlarmSource::Balancers, alarms)).await.is_err() {
             return;
         }
         before = found;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::corosync::Running;
+use node::corosync::RuntimeConf;
 use node::files::off_loop;
 use node::managers::{self, Manager};
 use shared::agents::sbd::SbdUse;
@@ -14,7 +14,7 @@ use shared::sentence;
 use shared::status::{Alarm, AlarmKind};
 use tokio::sync::watch;
 
-use super::{Context, Report, Source};
+use super::{AlarmReport, AlarmSource, Context};
 use crate::files::Paths;
 use crate::{admission, identity};
 
@@ -39,7 +39,7 @@ pub(super) async fn run(context: Context, local: NodeId, paths: Paths, conf: wat
         let active = conf.borrow().clone();
         let of_sbd = check_sbd(node, active.as_deref(), now).await;
         // While corosync does not respond, the last result counts.
-        if let (Some(conf), Ok(running)) = (active, Running::query(admission::DEADLINE).await) {
+        if let (Some(conf), Ok(running)) = (active, RuntimeConf::query(admission::DEADLINE).await) {
             let difference = identity::difference(&conf, &running, local)
                 .map(|it| it.alarm(node, (&conf, &running), &paths.corosync_conf, now))
                 .or_else(|| identity::other_times(node, &conf, &running, now));
@@ -57,7 +57,7 @@ pub(super) async fn run(context: Context, local: NodeId, paths: Paths, conf: wat
         }
         let manager = off_loop(managers::running).await.map(|manager| other_manager(node, manager, now));
         let alarms = manager.into_iter().chain(of_corosync.iter().cloned()).chain(of_sbd).collect();
-        if context.reports.send(Report::Found(Source::Checks, alarms)).await.is_err() {
+        if context.reports.send(AlarmReport::Found(AlarmSource::Checks, alarms)).await.is_err() {
             return;
         }
         tokio::time::sleep(EVERY).await;

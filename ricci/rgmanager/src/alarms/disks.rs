@@ -11,7 +11,7 @@ use rustix::io::Errno;
 use shared::sentence;
 use shared::status::{Alarm, AlarmKind};
 
-use super::{Context, Report, Source};
+use super::{AlarmReport, AlarmSource, Context};
 use crate::files::Paths;
 
 const EVERY: Duration = Duration::from_secs(2);
@@ -26,7 +26,7 @@ pub(super) async fn run(context: Context, paths: Paths) {
     let folders: Vec<PathBuf> = [paths.corosync_state.as_path()].into_iter().chain(of_files).map(Into::into).collect();
     let report = async |failed: &[(PathBuf, String)]| {
         let alarms = failed.iter().map(|(folder, why)| alarm(&context, &paths, folder, why)).collect();
-        context.reports.send(Report::Found(Source::Disks, alarms)).await.is_ok()
+        context.reports.send(AlarmReport::Found(AlarmSource::Disks, alarms)).await.is_ok()
     };
     let mut before: Vec<(PathBuf, String)> = Vec::new();
     loop {

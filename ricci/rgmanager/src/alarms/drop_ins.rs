@@ -4,7 +4,7 @@ use shared::sentence;
 use shared::status::{Alarm, AlarmKind};
 use tokio::sync::watch;
 
-use super::{Context, Report, Source};
+use super::{AlarmReport, AlarmSource, Context};
 use crate::systemd::drop_ins::Faults;
 
 /// A systemd that hangs is a fault of every server. Other alarms of the node must find room.
@@ -19,7 +19,7 @@ pub(super) async fn run(Context { node, clock, reports }: Context, mut faults: w
             Alarm::new(AlarmKind::Other, cause, remedy, clock.now())
         };
         let alarms = faults.borrow().iter().take(ALARMS_MAX).map(alarm).collect();
-        if reports.send(Report::Found(Source::DropIns, alarms)).await.is_err() {
+        if reports.send(AlarmReport::Found(AlarmSource::DropIns, alarms)).await.is_err() {
             return;
         }
     }

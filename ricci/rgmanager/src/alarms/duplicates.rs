@@ -18,9 +18,9 @@ use shared::status::{Alarm, AlarmKind, ClusterStatus, Phase, ServiceStatus};
 use shared::text::ServiceState;
 use tokio::sync::{broadcast, mpsc, watch};
 
-use super::Report;
+use super::AlarmReport;
 use crate::address;
-use crate::kernel_events::{self, Appeared};
+use crate::kernel_events::{self, NodeChange};
 use crate::netlink::{self, OwnAddress};
 use crate::options::Options;
 use crate::systemd::{Bus, Server, path_of};
@@ -34,7 +34,7 @@ const UNITS_GATHERING: Duration = Duration::from_millis(200);
 
 /// What a resource makes active on a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Thing {
+enum ActiveObject {
     Address(IpAddr),
     Unit(String),
 }
@@ -43,7 +43,7 @@ enum Thing {
 #[derive(Debug)]
 pub(super) struct Duplicates {
     /// Without things that can overlap.
-    configured: BTreeMap<ServiceName, Vec<Thing>>,
+    configured: BTreeMap<ServiceName, Vec<ActiveObject>>,
     /// The names of the cluster's links. A node must never lose their addresses.
     links: Vec<String>,
     corosync_dir: PathBuf,
@@ -57,9 +57,11 @@ pub(super) struct Duplicates {
     removed: BTreeMap<IpAddr, Alarm>,
 }
 
-fn things(service: &Service) -> Vec<Thing> {
+fn things(service: &Service) -> Vec<ActiveObject> {
     let targets = shared::tree::start_order(service).into_iter().filter_map(kernel_events::address_and_unit);
-    targets.flat_map(|(address, unit)| address.map(Thing::Address).into_iter().chain(unit.map(Thing::Unit))).collect()
+    targets
+        .flat_map(|(address, unit)| address.map(ActiveObject::Address).into_iter().chain(unit.map(ActiveObject::Unit)))
+        .collect()
 }
 
 impl Duplicates {
@@ -78,7 +80,7 @@ impl Duplicates {
 
     pub(super) fn follow(&mut self, conf: &Conf) {
         let overlapping = conf.services.iter().map(shared::conf::overlap::overlapping);
-        let anywhere: BTreeSet<Thing> = overlapping.flat_map(|service| things(&service)).collect();
+        let anywhere: BTreeSet<ActiveObject> = overlapping.flat_map(|service| things(&service)).collect();
         let exclusive = |service| things(service).into_iter().filter(|thing| !anywhere.contains(thing)).collect();
         self.configured = conf.services.iter().map(|service| (service.name.clone(), exclusive(service))).collect();
         self.with_leftovers = conf.services.iter().filter(|it| it.allows_leftovers).map(|it| it.name.clone()).collect();
@@ -86,7 +88,7 @@ impl Duplicates {
     }
 
     /// The things of services that are settled on another node, unless a service here may use them too.
-    fn forbidden<'a>(&self, status: &'a ClusterStatus) -> BTreeMap<Thing, (&'a ServiceStatus, &'a NodeName)> {
+    fn forbidden<'a>(&self, status: &'a ClusterStatus) -> BTreeMap<ActiveObject, (&'a ServiceStatus, &'a NodeName)> {
         let local = status.nodes.iter().find(|node| node.local).map(|node| &node.name);
         let (mut forbidden, mut allowed) = (BTreeMap::new(), BTreeSet::new());
         for service in status.services.iter().filter(|_| status.phase == Phase::Member && status.quorum.quorate) {
@@ -112,12 +114,12 @@ impl Duplicates {
         self.removed.retain(|_, alarm| status.at.since_ms(alarm.since) < REMOVED_SHOWN_MS);
         for (thing, place) in forbidden {
             match thing {
-                Thing::Address(address) => {
+                ActiveObject::Address(address) => {
                     for found in own.iter().filter(|found| found.address == address) {
                         alarms.extend(self.take_address(node, (found, &own), place, status.at));
                     }
                 }
-                Thing::Unit(unit) => {
+                ActiveObject::Unit(unit) => {
                     alarms.extend(self.units.get(&unit).map(|stop| unit_alarm(node, &unit, stop, place, status.at)));
                     units.insert(unit, self.with_leftovers.contains(&place.0.name));
                 }
@@ -181,7 +183,7 @@ impl Duplicates {
             |it: &&ServiceStatus| it.owner.as_ref().and_then(|owner| status.node(owner)).is_some_and(|it| it.local);
         let Some(service) = service.filter(is_here).filter(|it| it.state == ServiceState::Started) else { return };
         for thing in self.configured.get(&service.name).into_iter().flatten() {
-            if let (Thing::Address(IpAddr::V4(address)), true) = (thing, self.sets_addresses) {
+            if let (ActiveObject::Address(IpAddr::V4(address)), true) = (thing, self.sets_addresses) {
                 address::announce_again(*address);
             }
         }
@@ -192,8 +194,8 @@ impl Duplicates {
         &self,
         systemd: PathBuf,
         conf: watch::Receiver<Option<Arc<Conf>>>,
-        mut appeared: broadcast::Receiver<Appeared>,
-        reports: mpsc::Sender<Report>,
+        mut appeared: broadcast::Receiver<NodeChange>,
+        reports: mpsc::Sender<AlarmReport>,
     ) -> impl Future<Output = ()> + use<> {
         let mut forbidden = self.forbidden_units.subscribe();
         async move {
@@ -203,8 +205,8 @@ impl Duplicates {
                 let has_changed = tokio::select! {
                     Ok(()) = forbidden.changed() => true,
                     event = appeared.recv() => match event {
-                        Ok(Appeared::Address | Appeared::Link) => false,
-                        Ok(Appeared::Unit(path)) => paths.contains(&path),
+                        Ok(NodeChange::Address | NodeChange::Link) => false,
+                        Ok(NodeChange::Unit(path)) => paths.contains(&path),
                         Err(broadcast::error::RecvError::Lagged(_)) => true,
                         Err(broadcast::error::RecvError::Closed) => return,
                     },
@@ -213,7 +215,7 @@ impl Duplicates {
                         let units = forbidden.borrow().clone();
                         let all = conf.borrow().as_deref().map(servers::all_of).unwrap_or_default();
                         let running = Box::pin(running(Bus::at(&systemd), units, &all, &mut paths)).await;
-                        if running != known && reports.send(Report::Units(running.clone())).await.is_err() {
+                        if running != known && reports.send(AlarmReport::Units(running.clone())).await.is_err() {
                             return;
                         }
                         known = running;

@@ -9,7 +9,7 @@ use node::corosync::{Corosync, Event, Handle, Member};
 use shared::status::Alarm;
 use tokio::sync::{mpsc, watch};
 
-use super::Report;
+use super::AlarmReport;
 
 const GROUP: &str = "rgmanager-alarms";
 /// Maximum alarms of one node. More would tell an operator nothing new.
@@ -18,13 +18,13 @@ pub(super) const ALARMS_MAX: usize = 50;
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Runs until the driver ends.
-pub(super) async fn run(mut own: watch::Receiver<Vec<Alarm>>, reports: mpsc::Sender<Report>) {
+pub(super) async fn run(mut own: watch::Receiver<Vec<Alarm>>, reports: mpsc::Sender<AlarmReport>) {
     loop {
         // The driver reports the loss of corosync.
         if let Ok(Ok((group, events))) = tokio::task::spawn_blocking(|| Corosync::spawn(GROUP)).await {
             serve(&group, events, &mut own, &reports).await;
         }
-        if reports.send(Report::Members(BTreeMap::new())).await.is_err() {
+        if reports.send(AlarmReport::Members(BTreeMap::new())).await.is_err() {
             return;
         }
         tokio::time::sleep(RETRY).await;
@@ -36,7 +36,7 @@ async fn serve(
     group: &Handle,
     mut events: mpsc::Receiver<Event>,
     own: &mut watch::Receiver<Vec<Alarm>>,
-    reports: &mpsc::Sender<Report>,
+    reports: &mpsc::Sender<AlarmReport>,
 ) -> Option<()> {
     let send = |alarms: &[Alarm]| group.multicast(serde_json::to_vec(alarms).ok()?).ok();
     let mut others: BTreeMap<Member, Vec<Alarm>> = BTreeMap::new();
@@ -67,7 +67,7 @@ async fn serve(
         }
         if others != before {
             let by_node = others.iter().map(|(member, alarms)| (member.node, alarms.clone()));
-            reports.send(Report::Members(by_node.collect())).await.ok()?;
+            reports.send(AlarmReport::Members(by_node.collect())).await.ok()?;
         }
     }
 }

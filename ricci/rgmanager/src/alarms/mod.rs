@@ -32,7 +32,7 @@ use self::duplicates::Duplicates;
 pub(super) use self::evacuation::Evacuation;
 pub(super) use self::links::DeadLinks;
 use super::clock::Clock;
-use super::kernel_events::Appeared;
+use super::kernel_events::NodeChange;
 use super::options::Options;
 use super::systemd::Servers;
 
@@ -41,7 +41,7 @@ const REPORTS_MAX: usize = 16;
 
 /// The part of the daemon that finds a group of alarms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Source {
+pub(super) enum AlarmSource {
     Balancers,
     Checks,
     Containers,
@@ -60,9 +60,9 @@ pub(super) enum Source {
 
 /// From a background task.
 #[derive(Debug)]
-pub(super) enum Report {
+pub(super) enum AlarmReport {
     /// All current alarms of a source.
-    Found(Source, Vec<Alarm>),
+    Found(AlarmSource, Vec<Alarm>),
     /// All current alarms of the other members.
     Members(BTreeMap<NodeId, Vec<Alarm>>),
     /// The units that run here although they belong on other nodes, each with the command that stops it.
@@ -75,14 +75,14 @@ struct Context {
     /// The name of this node.
     node: String,
     clock: Clock,
-    reports: mpsc::Sender<Report>,
+    reports: mpsc::Sender<AlarmReport>,
 }
 
 /// The alarms of all members. Dropping it ends the tasks.
 #[derive(Debug)]
 pub(super) struct Alarms {
     context: Context,
-    own: BTreeMap<Source, Vec<Alarm>>,
+    own: BTreeMap<AlarmSource, Vec<Alarm>>,
     others: BTreeMap<NodeId, Vec<Alarm>>,
     /// All of `own`, for the other members.
     sent: watch::Sender<Vec<Alarm>>,
@@ -93,7 +93,7 @@ pub(super) struct Alarms {
 
 impl Alarms {
     /// Nothing is checked before [`Alarms::start`].
-    pub(super) fn new(clock: Clock, options: &Options) -> (Self, mpsc::Receiver<Report>) {
+    pub(super) fn new(clock: Clock, options: &Options) -> (Self, mpsc::Receiver<AlarmReport>) {
         let (reports, receiver) = mpsc::channel(REPORTS_MAX);
         let alarms = Self {
             context: Context { node: node::corosync_conf::hostname(), clock, reports },
@@ -112,7 +112,7 @@ impl Alarms {
         &mut self,
         local: NodeId,
         options: &Options,
-        appeared: broadcast::Receiver<Appeared>,
+        appeared: broadcast::Receiver<NodeChange>,
         servers: &Servers,
     ) {
         if let Some(own) = self.conf.borrow().as_ref().and_then(|conf| conf.node_by_id(local)) {
@@ -134,7 +134,7 @@ impl Alarms {
     }
 
     /// For an observer outside of this module: the configurations, and the way for its alarms.
-    pub(super) fn connect(&self) -> (watch::Receiver<Option<Arc<Conf>>>, mpsc::Sender<Report>) {
+    pub(super) fn connect(&self) -> (watch::Receiver<Option<Arc<Conf>>>, mpsc::Sender<AlarmReport>) {
         (self.conf.subscribe(), self.context.reports.clone())
     }
 
@@ -145,11 +145,11 @@ impl Alarms {
     }
 
     /// Returns whether the status must be published again.
-    pub(super) fn take(&mut self, report: Report, status: &ClusterStatus) -> bool {
+    pub(super) fn take(&mut self, report: AlarmReport, status: &ClusterStatus) -> bool {
         match report {
             // While an alarm lasts, each report also lets `complete` and the evacuation look at the time.
-            Report::Found(source, alarms) => return self.set(source, alarms) || !self.sent.borrow().is_empty(),
-            Report::Members(members) => {
+            AlarmReport::Found(source, alarms) => return self.set(source, alarms) || !self.sent.borrow().is_empty(),
+            AlarmReport::Members(members) => {
                 let known: Vec<&Alarm> = self.others.values().flatten().collect();
                 for alarm in members.values().flatten().filter(|alarm| !known.contains(alarm)) {
                     tracing::warn!("{}. {}", alarm.cause, alarm.remedy);
@@ -159,7 +159,7 @@ impl Alarms {
                 }
                 self.others = members;
             }
-            Report::Units(running) => self.duplicates.units = running,
+            AlarmReport::Units(running) => self.duplicates.units = running,
         }
         true
     }
@@ -167,8 +167,8 @@ impl Alarms {
     /// Looks for duplicates, and adds all alarms to a status that the engine has just created.
     pub(super) fn complete(&mut self, status: &mut ClusterStatus) {
         let found = self.duplicates.check(&self.context.node, status);
-        self.set(Source::Duplicates, found);
-        self.set(Source::Leaving, crate::leaving::alarms(&self.context.node, status));
+        self.set(AlarmSource::Duplicates, found);
+        self.set(AlarmSource::Leaving, crate::leaving::alarms(&self.context.node, status));
         for node in &mut status.nodes {
             node.alarms.extend(match node.local {
                 true => self.sent.borrow().clone(),
@@ -179,7 +179,7 @@ impl Alarms {
     }
 
     /// Replaces the alarms of a source, and logs what begins and ends. Returns whether anything changed.
-    fn set(&mut self, source: Source, mut alarms: Vec<Alarm>) -> bool {
+    fn set(&mut self, source: AlarmSource, mut alarms: Vec<Alarm>) -> bool {
         let known = self.own.entry(source).or_default();
         for alarm in &mut alarms {
             match known.iter().find(|old| old.cause == alarm.cause) {

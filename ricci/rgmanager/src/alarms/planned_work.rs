@@ -8,11 +8,11 @@ use shared::sentence::Sentence;
 use shared::status::{Alarm, AlarmKind};
 use tokio::sync::watch;
 
-use super::{Context, Report, Source};
+use super::{AlarmReport, AlarmSource, Context};
 
-pub(crate) type Down = watch::Receiver<BTreeMap<String, (ServiceName, Sentence)>>;
+pub(crate) type DownServers = watch::Receiver<BTreeMap<String, (ServiceName, Sentence)>>;
 
-pub(super) async fn run(Context { node, clock, reports }: Context, mut down: Down) {
+pub(super) async fn run(Context { node, clock, reports }: Context, mut down: DownServers) {
     while down.changed().await.is_ok() {
         let alarm = |(service, work): &(ServiceName, Sentence)| {
             let name = service.bare();
@@ -21,7 +21,7 @@ pub(super) async fn run(Context { node, clock, reports }: Context, mut down: Dow
             Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Other, cause, remedy, clock.now()) }
         };
         let alarms = down.borrow().values().map(alarm).collect();
-        if reports.send(Report::Found(Source::PlannedWork, alarms)).await.is_err() {
+        if reports.send(AlarmReport::Found(AlarmSource::PlannedWork, alarms)).await.is_err() {
             return;
         }
     }

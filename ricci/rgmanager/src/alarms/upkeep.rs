@@ -15,7 +15,7 @@ use shared::text::{ServiceState, shell_word};
 use time::OffsetDateTime;
 use tokio::sync::{mpsc, watch};
 
-use super::{Report, Source};
+use super::{AlarmReport, AlarmSource};
 use crate::client_checks::tls::served_certificate;
 use crate::publish::Feed;
 use crate::systemd::{self, Bus, Server};
@@ -66,7 +66,10 @@ async fn alarms_of(service: &Service, node: &NodeName, at: Time) -> Vec<Alarm> {
 }
 
 /// Runs until the driver ends.
-pub(crate) async fn run((mut confs, reports): (watch::Receiver<Option<Arc<Conf>>>, mpsc::Sender<Report>), feed: Feed) {
+pub(crate) async fn run(
+    (mut confs, reports): (watch::Receiver<Option<Arc<Conf>>>, mpsc::Sender<AlarmReport>),
+    feed: Feed,
+) {
     let (mut resting, mut has_alarms) = (BTreeMap::<ServiceName, Instant>::new(), false);
     loop {
         tokio::time::sleep(EVERY).await;
@@ -88,7 +91,7 @@ pub(crate) async fn run((mut confs, reports): (watch::Receiver<Option<Arc<Conf>>
             alarms.extend(found);
         }
         let had_alarms = std::mem::replace(&mut has_alarms, !alarms.is_empty());
-        if (had_alarms || has_alarms) && reports.send(Report::Found(Source::Upkeep, alarms)).await.is_err() {
+        if (had_alarms || has_alarms) && reports.send(AlarmReport::Found(AlarmSource::Upkeep, alarms)).await.is_err() {
             return;
         }
     }

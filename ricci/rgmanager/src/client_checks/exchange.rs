@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Key;
-use super::tracker::Report;
+use super::tracker::CheckReport;
 
 const GROUP: &str = "rgmanager-checks";
 /// Delay before joining again.
@@ -27,7 +27,7 @@ const REFRESH_PER_CHECK: Duration = Duration::from_millis(25);
 const REPORTS_PER_MESSAGE: usize = 100;
 
 /// New reports; `None` for a check that no longer exists.
-pub(crate) type Changes = Vec<(Key, Option<Report>)>;
+pub(crate) type Changes = Vec<(Key, Option<CheckReport>)>;
 
 /// For the driver.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ type Connection = (Handle, mpsc::Receiver<Event>);
 
 struct Exchange {
     updates: mpsc::Sender<Update>,
-    own: BTreeMap<Key, Report>,
+    own: BTreeMap<Key, CheckReport>,
     news: BTreeSet<Key>,
     /// Reports that have changed since they were sent.
     stale: BTreeSet<Key>,
@@ -52,7 +52,7 @@ struct Exchange {
 
 /// Runs until the driver ends. `checks`: how many the cluster has. A cluster without checks has no group.
 pub(super) async fn run(
-    mut notes: mpsc::Receiver<(Key, Option<Report>)>,
+    mut notes: mpsc::Receiver<(Key, Option<CheckReport>)>,
     updates: mpsc::Sender<Update>,
     mut checks: watch::Receiver<u32>,
 ) -> Option<()> {
@@ -103,7 +103,7 @@ async fn next(group: &mut Option<Connection>) -> Option<Event> {
 }
 
 impl Exchange {
-    fn note(&mut self, (key, report): (Key, Option<Report>)) {
+    fn note(&mut self, (key, report): (Key, Option<CheckReport>)) {
         match (self.own.get(&key), &report) {
             (Some(before), Some(report)) if before == report => return,
             (Some(before), Some(report)) if !report.is_news(before) => self.stale.insert(key.clone()),
@@ -125,7 +125,7 @@ impl Exchange {
     }
 
     /// If corosync does not accept a message, joining again sends everything.
-    fn multicast(&mut self, changes: &[(Key, Option<Report>)]) {
+    fn multicast(&mut self, changes: &[(Key, Option<CheckReport>)]) {
         let is_sent = |(group, _): &Connection| {
             let mut messages = changes.chunks(REPORTS_PER_MESSAGE).map(serde_json::to_vec);
             messages.all(|message| message.is_ok_and(|message| group.multicast(message).is_ok()))

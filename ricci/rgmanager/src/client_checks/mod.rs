@@ -1,6 +1,6 @@
 //! Client checks: requests to each service as a client would send them, from its owner and from one other member.
 //!
-//! The driver shows each new status to [`ClientChecks`], which assigns the duties of this node, adds the results, and
+//! The driver shows each new status to [`ClientChecks`], which assigns checks to this node, adds the results, and
 //! returns the events for services that must be recovered. `prober` sends the requests of one check with `protocols`,
 //! `tracker` keeps its results, `exchange` carries them between members, and `verdict` combines them. Only a recovery
 //! passes through the engine.
@@ -33,7 +33,7 @@ use tokio::task::JoinSet;
 pub(super) use self::exchange::Update;
 pub use self::protocols::passes_client_check;
 pub(super) use self::protocols::{MysqlSession, http, read_answer, tls};
-use self::tracker::{Duty, Phase, Report, Role};
+use self::tracker::{CheckAssignment, CheckReport, Phase, Role};
 use self::verdict::{NodeReport, Situation};
 use crate::clock::Clock;
 
@@ -59,8 +59,8 @@ type Key = (ServiceName, String);
 struct Entry {
     key: Key,
     check: Arc<ClientCheck>,
-    /// For the prober, once this node has had a duty.
-    duty: Option<watch::Sender<Duty>>,
+    /// For the prober, once this node has had an assignment.
+    duty: Option<watch::Sender<CheckAssignment>>,
     /// The state that was last logged.
     logged: ClientCheckState,
     /// When this node last requested a recovery.
@@ -75,8 +75,8 @@ pub(super) struct ClientChecks {
     entries: BTreeMap<ServiceName, Vec<Entry>>,
     /// The address of each node on the first link.
     addresses: BTreeMap<NodeId, IpAddr>,
-    own: BTreeMap<Key, Report>,
-    others: BTreeMap<NodeId, BTreeMap<Key, Report>>,
+    own: BTreeMap<Key, CheckReport>,
+    others: BTreeMap<NodeId, BTreeMap<Key, CheckReport>>,
     /// When client checks caused recoveries, on any member.
     recoveries: BTreeMap<ServiceName, Vec<Time>>,
     count: watch::Sender<u32>,
@@ -230,7 +230,7 @@ impl ClientChecks {
                 }
                 let peer =
                     situation.report_of(if role == Role::Owner { Role::Observer } else { Role::Owner }, &reports);
-                let duty = Duty {
+                let duty = CheckAssignment {
                     check: Arc::clone(&entry.check),
                     role,
                     phase: phase.clone(),
@@ -254,8 +254,8 @@ impl ClientChecks {
 }
 
 impl Entry {
-    /// Passes a duty to the prober. Returns the receiver for a new prober, if one is needed.
-    fn assign(&mut self, mut duty: Duty) -> Option<watch::Receiver<Duty>> {
+    /// Passes an assignment to the prober. Returns the receiver for a new prober, if one is needed.
+    fn assign(&mut self, mut duty: CheckAssignment) -> Option<watch::Receiver<CheckAssignment>> {
         let Some(sender) = &self.duty else {
             let is_needed = duty.role != Role::Former && duty.phase != Phase::Off;
             return is_needed.then(|| self.duty.insert(watch::Sender::new(duty)).subscribe());

@@ -13,8 +13,8 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::sleep_until;
 
 use super::Key;
-use super::protocols::{Fault, FaultKind, Request, SaltedPassword};
-use super::tracker::{Duty, Phase, QUICK_MS, Report, Role, Sample, Tracker};
+use super::protocols::{FaultKind, Request, RequestFault, SaltedPassword};
+use super::tracker::{CheckAssignment, CheckReport, Phase, QUICK_MS, Role, Sample, Tracker};
 use crate::clock::Clock;
 
 /// Requests of a node that can wait for an answer at the same time.
@@ -32,7 +32,7 @@ pub(super) struct Context {
     clock: Clock,
     secrets: Secrets,
     /// `None`: the check no longer exists.
-    notes: mpsc::Sender<(Key, Option<Report>)>,
+    notes: mpsc::Sender<(Key, Option<CheckReport>)>,
     open: Semaphore,
     programs: Semaphore,
     /// The earliest time of the next additional request.
@@ -40,7 +40,7 @@ pub(super) struct Context {
 }
 
 impl Context {
-    pub(super) fn new(clock: Clock, secrets: Secrets, notes: mpsc::Sender<(Key, Option<Report>)>) -> Self {
+    pub(super) fn new(clock: Clock, secrets: Secrets, notes: mpsc::Sender<(Key, Option<CheckReport>)>) -> Self {
         let (open, programs) = (Semaphore::new(OPEN_MAX), Semaphore::new(PROGRAMS_MAX));
         Self { clock, secrets, notes, open, programs, next_extra: Mutex::new(Instant::now()) }
     }
@@ -71,7 +71,7 @@ struct Prober {
 pub(super) async fn run(
     context: Arc<Context>,
     key: Key,
-    mut duties: watch::Receiver<Duty>,
+    mut duties: watch::Receiver<CheckAssignment>,
     alert: watch::Receiver<Time>,
 ) {
     let tracker = Tracker::new(duties.borrow_and_update().clone(), context.clock.now());
@@ -82,7 +82,11 @@ pub(super) async fn run(
 }
 
 impl Prober {
-    async fn serve(&mut self, mut duties: watch::Receiver<Duty>, mut alert: watch::Receiver<Time>) -> Option<()> {
+    async fn serve(
+        &mut self,
+        mut duties: watch::Receiver<CheckAssignment>,
+        mut alert: watch::Receiver<Time>,
+    ) -> Option<()> {
         let clock = self.context.clock;
         // The start of the last request, and whether the next one is due regardless of it.
         let (mut last, mut is_due) = (Instant::now(), true);
@@ -124,7 +128,7 @@ impl Prober {
 
     async fn probe(&mut self, is_quick: bool) -> Sample {
         let password = self.password().await;
-        let (context, Duty { check, role, phase, .. }) = (&self.context, &self.tracker.duty);
+        let (context, CheckAssignment { check, role, phase, .. }) = (&self.context, &self.tracker.duty);
         let places = if check.kind == CheckKind::Program { &context.programs } else { &context.open };
         let _place = places.acquire().await;
         let timeout = Duration::from_millis(check.timeout_ms);
@@ -151,13 +155,13 @@ impl Prober {
         Sample { begun, ended, response_us: u32::try_from(took.as_micros()).unwrap_or(u32::MAX), result }
     }
 
-    async fn password(&mut self) -> Result<Option<String>, Fault> {
+    async fn password(&mut self) -> Result<Option<String>, RequestFault> {
         let given = self.tracker.duty.check.attribute("password");
         let Some(name) = given.and_then(referred).map(str::to_owned) else { return Ok(given.map(str::to_owned)) };
         if self.secret.as_ref().is_none_or(|(known, _)| *known != name) {
             let (secrets, wanted) = (self.context.secrets.clone(), name.clone());
             let value = off_loop(move || secrets.read(&wanted)).await;
-            let missing = |_| Fault::unsent(sentence!("the secret {name} is missing on this node", name));
+            let missing = |_| RequestFault::unsent(sentence!("the secret {name} is missing on this node", name));
             let value = value.map_err(missing)?;
             self.secret = Some((name, value));
         }

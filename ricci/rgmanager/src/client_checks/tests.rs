@@ -3,7 +3,7 @@
 use shared::sentence;
 use shared::status::{Gap, Reaction};
 
-use super::protocols::{Fault, FaultKind};
+use super::protocols::{FaultKind, RequestFault};
 use super::tracker::{Sample, Tracker};
 use super::*;
 
@@ -34,7 +34,8 @@ impl Story {
         let check = Arc::new(conf.unwrap().services.remove(0).checks.remove(0));
         let nodes = [Role::Owner, Role::Observer].map(|role| {
             let phase = Phase::Started { owner: "n1".into(), at: None };
-            let duty = Duty { check: Arc::clone(&check), role, phase, is_suspended: false, peer_failing: None };
+            let duty =
+                CheckAssignment { check: Arc::clone(&check), role, phase, is_suspended: false, peer_failing: None };
             (Tracker::new(duty, Time(0)), Time(0), true)
         });
         let (names, states) = (["n1".into(), "n2".into()], Vec::new());
@@ -47,7 +48,7 @@ impl Story {
         story
     }
 
-    fn change(&mut self, change: impl Fn(&mut Duty)) {
+    fn change(&mut self, change: impl Fn(&mut CheckAssignment)) {
         for (tracker, _, is_due) in &mut self.nodes {
             let mut duty = tracker.duty.clone();
             change(&mut duty);
@@ -72,13 +73,14 @@ impl Story {
     fn step(&mut self, node: usize, answer: Answer) {
         let peer_failing = self.nodes[1 - node].0.report.failing_since;
         let (tracker, last, is_due) = &mut self.nodes[node];
-        *is_due |= tracker.follow(Duty { peer_failing, ..tracker.duty.clone() }, self.now);
+        *is_due |= tracker.follow(CheckAssignment { peer_failing, ..tracker.duty.clone() }, self.now);
         let takes_ms = if answer == SILENT { tracker.duty.check.timeout_ms } else { 0 };
         let pause_ms = if *is_due { 0 } else { tracker.pause_ms(self.now, false) };
         let free = tracker.report.at.unwrap_or_default().max(last.plus_ms(pause_ms));
         if self.now >= free.plus_ms(takes_ms) {
             (*last, *is_due) = (Time(self.now.0 - takes_ms), false);
-            let result = answer.map_or(Ok(()), |kind| Err(Fault { kind, text: sentence!("connection refused") }));
+            let result =
+                answer.map_or(Ok(()), |kind| Err(RequestFault { kind, text: sentence!("connection refused") }));
             tracker.take(Sample { begun: *last, ended: self.now, response_us: 300, result });
             self.requests[node] += 1;
         }

@@ -8,7 +8,7 @@ use shared::conf::client_check::{CheckKind, ClientCheck};
 use shared::ids::{NodeName, Time};
 use shared::status::Gap;
 
-use super::protocols::{Fault, FaultKind};
+use super::protocols::{FaultKind, RequestFault};
 
 /// Pause between requests while the exact time of a change matters.
 pub(super) const QUICK_MS: u64 = 100;
@@ -23,7 +23,7 @@ const WARM_UP_MS: u64 = 8_000;
 
 /// What this node has to do for a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Duty {
+pub(super) struct CheckAssignment {
     pub(super) check: Arc<ClientCheck>,
     pub(super) role: Role,
     pub(super) phase: Phase,
@@ -59,14 +59,14 @@ pub(super) enum Phase {
 /// The results of one node, as all members get them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Report {
+pub(crate) struct CheckReport {
     pub(super) role: Role,
     /// The owner of the started service that the results describe.
     pub(super) owner: Option<NodeName>,
     /// The end of the last request.
     pub(super) at: Option<Time>,
     pub(super) response_us: Option<u32>,
-    pub(super) fault: Option<Fault>,
+    pub(super) fault: Option<RequestFault>,
     pub(super) failing_since: Option<Time>,
     /// The failure has lasted long enough to be reported.
     pub(super) is_confirmed: bool,
@@ -74,15 +74,15 @@ pub(crate) struct Report {
     pub(super) is_overdue: bool,
     /// A request has succeeded since the service started.
     pub(super) has_passed: bool,
-    /// `Duty::peer_failing` before the last request, if that succeeded. It shows without a common clock that the
-    /// request came after the failure on the other node.
+    /// `CheckAssignment::peer_failing` before the last request, if that succeeded. It shows without a common clock
+    /// that the request came after the failure on the other node.
     pub(super) passed_despite: Option<Time>,
     pub(super) gap: Option<Gap>,
     /// This node was not the owner when the gap began.
     pub(super) is_gap_remote: bool,
 }
 
-impl Report {
+impl CheckReport {
     /// Whether more differs than the details of the last request.
     pub(super) fn is_news(&self, before: &Self) -> bool {
         let essence = |report: &Self| {
@@ -99,13 +99,13 @@ pub(super) struct Sample {
     pub(super) begun: Time,
     pub(super) ended: Time,
     pub(super) response_us: u32,
-    pub(super) result: Result<(), Fault>,
+    pub(super) result: Result<(), RequestFault>,
 }
 
 #[derive(Debug)]
 pub(super) struct Tracker {
-    pub(super) duty: Duty,
-    pub(super) report: Report,
+    pub(super) duty: CheckAssignment,
+    pub(super) report: CheckReport,
     /// When the phase began.
     changed: Time,
     last_answer: Option<Time>,
@@ -114,8 +114,8 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    pub(super) fn new(duty: Duty, now: Time) -> Self {
-        let report = Report::default();
+    pub(super) fn new(duty: CheckAssignment, now: Time) -> Self {
+        let report = CheckReport::default();
         let mut tracker = Self { duty, report, changed: now, last_answer: None, counted_since: None };
         tracker.restart(now);
         tracker
@@ -127,13 +127,13 @@ impl Tracker {
             Phase::Started { owner, .. } => Some(owner.clone()),
             Phase::Changing | Phase::Off => None,
         };
-        let Report { gap, is_gap_remote, .. } = self.report;
-        self.report = Report { role: self.duty.role, owner, gap, is_gap_remote, ..Report::default() };
+        let CheckReport { gap, is_gap_remote, .. } = self.report;
+        self.report = CheckReport { role: self.duty.role, owner, gap, is_gap_remote, ..CheckReport::default() };
         (self.changed, self.counted_since) = (now, None);
     }
 
-    /// Takes a new duty. Returns whether a request is due at once.
-    pub(super) fn follow(&mut self, duty: Duty, now: Time) -> bool {
+    /// Takes a new assignment. Returns whether a request is due at once.
+    pub(super) fn follow(&mut self, duty: CheckAssignment, now: Time) -> bool {
         let before = std::mem::replace(&mut self.duty, duty);
         let is_new = self.duty.is_other_work(&before);
         if is_new {
@@ -152,12 +152,12 @@ impl Tracker {
         self.report.gap.is_some_and(|gap| gap.first_answer.is_none())
     }
 
-    /// Whether the node has nothing to do until its duty changes.
+    /// Whether the node has nothing to do until its assignment changes.
     pub(super) fn is_idle(&self) -> bool {
         self.duty.phase == Phase::Off || self.duty.role == Role::Former && !self.is_in_gap()
     }
 
-    /// Takes the result of a request that was sent under the present duty.
+    /// Takes the result of a request that was sent under the current assignment.
     pub(super) fn take(&mut self, Sample { begun, ended, response_us, result }: Sample) {
         if result.as_ref().is_err_and(|fault| fault.kind == FaultKind::Unsent) {
             self.restart(self.changed);
@@ -225,8 +225,8 @@ impl Tracker {
     }
 }
 
-impl Duty {
-    /// Whether the results of the other duty, and a request that was sent under it, have no meaning for this one.
+impl CheckAssignment {
+    /// Whether the results of the other assignment, and a request that was sent under it, have no meaning for this one.
     pub(super) fn is_other_work(&self, other: &Self) -> bool {
         (&self.check, self.role, &self.phase) != (&other.check, other.role, &other.phase)
     }

@@ -6,11 +6,11 @@ use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::status::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
 
-use super::protocols::{Fault, FaultKind};
-use super::tracker::{Report, Role, counts};
+use super::protocols::{FaultKind, RequestFault};
+use super::tracker::{CheckReport, Role, counts};
 
 /// A report and its node.
-pub(super) type NodeReport<'a> = (&'a NodeName, &'a Report);
+pub(super) type NodeReport<'a> = (&'a NodeName, &'a CheckReport);
 
 /// What is known about the service of a check.
 #[derive(Debug, Clone, Copy)]
@@ -33,13 +33,13 @@ impl Situation<'_> {
 }
 
 /// The confirmed failure of a node.
-fn failure(found: Option<NodeReport<'_>>) -> Option<(NodeReport<'_>, &Fault)> {
+fn failure(found: Option<NodeReport<'_>>) -> Option<(NodeReport<'_>, &RequestFault)> {
     let (node, report) = found.filter(|(_, report)| report.is_confirmed)?;
     Some(((node, report), report.fault.as_ref()?))
 }
 
 /// Why a node cannot send requests.
-fn unsent(found: Option<NodeReport<'_>>) -> Option<(NodeReport<'_>, &Fault)> {
+fn unsent(found: Option<NodeReport<'_>>) -> Option<(NodeReport<'_>, &RequestFault)> {
     let (node, report) = found?;
     Some(((node, report), report.fault.as_ref().filter(|fault| fault.kind == FaultKind::Unsent)?))
 }
@@ -85,7 +85,7 @@ pub(super) fn judge(
         let failure = report.fault.clone().map(|fault| fault.text.into());
         Some(ProbeStatus { node: node.clone(), at: report.at?, response_us: report.response_us, failure })
     };
-    let describe = |((node, _), fault): (NodeReport<'_>, &Fault)| {
+    let describe = |((node, _), fault): (NodeReport<'_>, &RequestFault)| {
         sentence!("{target} from {node}: {fault}", target = check.target(), node, fault = fault.text).into()
     };
     let status = ClientCheckStatus {

@@ -1,6 +1,6 @@
 //! Watches the disks of one copy: whether they accept writes, and whether they will be full soon.
 //!
-//! A server on a full disk may hang and still answer queries, so this runs beside the keeper and queries no server.
+//! A server on a full disk may hang and still answer queries, so this runs beside the worker and queries no server.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};

@@ -20,7 +20,7 @@ use engine::database::{FirstData, Job};
 use node::databases::{self, Contents, MARK, beside};
 use node::files::{self, off_loop};
 
-use super::server::Outcome;
+use super::server::DriverResult;
 use super::tablespaces;
 
 /// PostgreSQL's backups contain it. A restored backup has our mark, but may lack commits that this copy has confirmed.
@@ -36,7 +36,7 @@ pub(super) const RELEASED: &str = "rgmanager.released";
 const FORMER_SUFFIX: &str = "before-restore";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Holds {
+pub(super) enum FolderContents {
     Copy,
     Nothing,
     /// The distribution's empty server.
@@ -50,7 +50,7 @@ pub(super) enum Holds {
 #[derive(Debug, Clone)]
 pub(super) struct Folder {
     pub(super) path: PathBuf,
-    pub(super) holds: Holds,
+    pub(super) holds: FolderContents,
 }
 
 pub(super) fn text(error: impl std::error::Error + 'static) -> String {
@@ -67,31 +67,31 @@ impl Folder {
         };
         let is_ours = |name: &String| *name == job.database.name && has_lineage;
         let holds = match contents {
-            Contents::Nothing => Holds::Nothing,
-            Contents::Fresh => Holds::Fresh,
+            Contents::Nothing => FolderContents::Nothing,
+            Contents::Fresh => FolderContents::Fresh,
             Contents::Managed { database } if is_ours(database) && beside(&path, "unfinished").exists() => {
-                Holds::Unfinished
+                FolderContents::Unfinished
             }
-            Contents::Managed { .. } if path.join(BACKUP_LABEL).exists() => Holds::Foreign,
+            Contents::Managed { .. } if path.join(BACKUP_LABEL).exists() => FolderContents::Foreign,
             // Of any lineage: a restore after the loss of all rosters begins a new one.
             Contents::Managed { database }
                 if *database == job.database.name && restored(&path) < job.database.restored() =>
             {
-                Holds::Former
+                FolderContents::Former
             }
-            Contents::Managed { database } if is_ours(database) => Holds::Copy,
-            Contents::Managed { .. } | Contents::Data => Holds::Foreign,
+            Contents::Managed { database } if is_ours(database) => FolderContents::Copy,
+            Contents::Managed { .. } | Contents::Data => FolderContents::Foreign,
         };
         Self { path, holds }
     }
 
     /// Makes the data a copy of the job's database.
-    pub(super) async fn mark(&self, job: &Job) -> Outcome<()> {
+    pub(super) async fn mark(&self, job: &Job) -> DriverResult<()> {
         write_mark(self.path.clone(), job, job.database.restored()).await?;
         self.set_unfinished(false).await
     }
 
-    pub(super) async fn unmark(&self) -> Outcome<()> {
+    pub(super) async fn unmark(&self) -> DriverResult<()> {
         self.allow_writes().await?;
         // A full disk must not keep the data in the cluster.
         if let Err(why) = keep_lineage(&self.path).await {
@@ -101,7 +101,7 @@ impl Folder {
     }
 
     /// From now on, a server that accepts writes makes this copy a stray.
-    pub(super) async fn forbid_writes(&self) -> Outcome<()> {
+    pub(super) async fn forbid_writes(&self) -> DriverResult<()> {
         if self.is_standby() || self.is_stray() {
             return Ok(());
         }
@@ -109,13 +109,13 @@ impl Folder {
     }
 
     /// The cluster has chosen this history.
-    pub(super) async fn allow_writes(&self) -> Outcome<()> {
+    pub(super) async fn allow_writes(&self) -> DriverResult<()> {
         remove(self.path.join(STANDBY)).await?;
         remove(self.path.join(STRAY)).await
     }
 
     /// The server accepts writes, or did so. Returns whether that has made the copy a stray.
-    pub(super) async fn note_writes(&self) -> Outcome<bool> {
+    pub(super) async fn note_writes(&self) -> DriverResult<bool> {
         if !self.is_standby() {
             return Ok(false);
         }
@@ -137,7 +137,7 @@ impl Folder {
         databases::entries(self.path.parent()?).into_iter().rfind(|path| path.display().to_string().starts_with(&first))
     }
 
-    pub(super) async fn set_unfinished(&self, is_unfinished: bool) -> Outcome<()> {
+    pub(super) async fn set_unfinished(&self, is_unfinished: bool) -> DriverResult<()> {
         let path = beside(&self.path, "unfinished");
         let change = move || match is_unfinished {
             true => files::write_atomic(&path, b"rgmanager has not finished a copy or rewind of this folder.\n", 0o644),
@@ -147,8 +147,8 @@ impl Folder {
     }
 
     /// Removes what earlier attempts have left, and returns the folder for a new copy.
-    pub(super) async fn prepare_new(&self) -> Outcome<PathBuf> {
-        if self.holds == Holds::Unfinished {
+    pub(super) async fn prepare_new(&self) -> DriverResult<PathBuf> {
+        if self.holds == FolderContents::Unfinished {
             self.erase().await?;
         }
         let new = beside(&self.path, "new");
@@ -158,17 +158,17 @@ impl Folder {
     }
 
     /// Puts a complete new copy in place. With `kept_as`, an earlier copy gets that suffix, and its path is returned.
-    pub(super) async fn replace(&self, job: &Job, kept_as: Option<&str>) -> Outcome<Option<PathBuf>> {
+    pub(super) async fn replace(&self, job: &Job, kept_as: Option<&str>) -> DriverResult<Option<PathBuf>> {
         let new = beside(&self.path, "new");
         // The data tells which history it has, not the job. Only copies of PostgreSQL bring their mark along.
         write_mark(new.clone(), job, restored(&new)).await?;
         let kept = match (self.holds, kept_as) {
-            (Holds::Fresh, _) => Some(self.set_aside("distribution")?),
-            (Holds::Former, _) => Some(self.set_aside(FORMER_SUFFIX)?),
-            (Holds::Copy, Some(suffix)) => Some(self.set_aside(suffix)?),
-            (Holds::Copy, None) => rename(&self.path, &beside(&self.path, "replaced")).map(|()| None)?,
+            (FolderContents::Fresh, _) => Some(self.set_aside("distribution")?),
+            (FolderContents::Former, _) => Some(self.set_aside(FORMER_SUFFIX)?),
+            (FolderContents::Copy, Some(suffix)) => Some(self.set_aside(suffix)?),
+            (FolderContents::Copy, None) => rename(&self.path, &beside(&self.path, "replaced")).map(|()| None)?,
             // The rename below replaces only an empty folder.
-            (Holds::Nothing | Holds::Unfinished | Holds::Foreign, _) => None,
+            (FolderContents::Nothing | FolderContents::Unfinished | FolderContents::Foreign, _) => None,
         };
         self.set_unfinished(true).await?;
         rename(&new, &self.path)?;
@@ -179,20 +179,20 @@ impl Folder {
     /// Whether the data of the restore that cluster.conf names waits beside this folder.
     pub(super) fn has_restored_data(&self, job: &Job) -> bool {
         let number = std::fs::read_to_string(beside(&self.path, RESTORED_SUFFIX).join(RELEASED));
-        self.holds != Holds::Copy && number.is_ok_and(|number| number.parse() == Ok(job.database.restored()))
+        self.holds != FolderContents::Copy && number.is_ok_and(|number| number.parse() == Ok(job.database.restored()))
     }
 
     /// Puts that data in place. Returns the new path of whatever the folder had.
-    pub(super) async fn take_restored_data(&self, job: &Job) -> Outcome<Option<PathBuf>> {
+    pub(super) async fn take_restored_data(&self, job: &Job) -> DriverResult<Option<PathBuf>> {
         let restored = beside(&self.path, RESTORED_SUFFIX);
         write_mark(restored.clone(), job, job.database.restored()).await?;
-        let kept = (self.holds != Holds::Nothing).then(|| self.set_aside(FORMER_SUFFIX)).transpose()?;
+        let kept = (self.holds != FolderContents::Nothing).then(|| self.set_aside(FORMER_SUFFIX)).transpose()?;
         self.set_unfinished(false).await?;
         rename(&restored, &self.path)?;
         remove(self.path.join(RELEASED)).await.map(|()| kept)
     }
 
-    pub(super) fn set_aside(&self, reason: &str) -> Outcome<PathBuf> {
+    pub(super) fn set_aside(&self, reason: &str) -> DriverResult<PathBuf> {
         let kept = databases::set_aside(&self.path, reason);
         let kept = kept.map_err(|error| format!("cannot rename {}: {error}", self.path.display()))?;
         tracing::info!("renamed {} to {}; delete it when you no longer need it", self.path.display(), kept.display());
@@ -200,7 +200,7 @@ impl Folder {
     }
 
     /// The folder is renamed first, because a half-deleted one could still have its mark.
-    pub(super) async fn erase(&self) -> Outcome<()> {
+    pub(super) async fn erase(&self) -> DriverResult<()> {
         let replaced = beside(&self.path, "replaced");
         self.remove_beside("replaced").await?;
         if self.path.exists() {
@@ -210,7 +210,7 @@ impl Folder {
     }
 
     /// Deletes `FOLDER.SUFFIX`, with the tablespaces that only it uses.
-    async fn remove_beside(&self, suffix: &str) -> Outcome<()> {
+    async fn remove_beside(&self, suffix: &str) -> DriverResult<()> {
         let doomed = beside(&self.path, suffix);
         tablespaces::remove(&self.path, &doomed).await?;
         remove(doomed).await
@@ -245,7 +245,7 @@ pub(super) fn list_lineages(folder: &Path) -> String {
     Vec::from_iter(lineages(folder).iter().map(u64::to_string)).join("\n") + "\n"
 }
 
-async fn keep_lineage(folder: &Path) -> Outcome<()> {
+async fn keep_lineage(folder: &Path) -> DriverResult<()> {
     write_owned(folder.to_owned(), LINEAGES, list_lineages(folder)).await
 }
 
@@ -263,14 +263,14 @@ fn restored(folder: &Path) -> u64 {
     marked(folder, 2).unwrap_or(0)
 }
 
-async fn write_mark(folder: PathBuf, job: &Job, restored: u64) -> Outcome<()> {
+async fn write_mark(folder: PathBuf, job: &Job, restored: u64) -> DriverResult<()> {
     if lineage(&folder).is_some_and(|earlier| earlier != job.lineage) {
         keep_lineage(&folder).await?;
     }
     write_owned(folder, MARK, format!("{}\n{}\n{restored}\n", job.database.name, job.lineage)).await
 }
 
-async fn write_owned(folder: PathBuf, name: &'static str, content: String) -> Outcome<()> {
+async fn write_owned(folder: PathBuf, name: &'static str, content: String) -> DriverResult<()> {
     off_loop(move || {
         let path = folder.join(name);
         files::write_atomic(&path, content.as_bytes(), 0o644).map_err(text)?;
@@ -281,33 +281,33 @@ async fn write_owned(folder: PathBuf, name: &'static str, content: String) -> Ou
     .await
 }
 
-fn rename(from: &Path, to: &Path) -> Outcome<()> {
+fn rename(from: &Path, to: &Path) -> DriverResult<()> {
     let synced = || std::fs::File::open(to.parent().unwrap_or(to))?.sync_all();
     let renamed = std::fs::rename(from, to).and_then(|()| synced());
     renamed.map_err(|error| format!("cannot rename {} to {}: {error}", from.display(), to.display()))
 }
 
-pub(super) async fn remove(path: PathBuf) -> Outcome<()> {
+pub(super) async fn remove(path: PathBuf) -> DriverResult<()> {
     off_loop(move || files::remove_all(&path).map_err(text)).await
 }
 
 /// The bytes of a file system.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Room {
+pub(super) struct DiskSpace {
     pub(super) total: u64,
     pub(super) free: u64,
 }
 
-pub(super) fn room(path: &Path) -> Option<Room> {
+pub(super) fn room(path: &Path) -> Option<DiskSpace> {
     let about = rustix::fs::statvfs(path).ok()?;
-    Some(Room { total: about.f_blocks * about.f_frsize, free: about.f_bavail * about.f_frsize })
+    Some(DiskSpace { total: about.f_blocks * about.f_frsize, free: about.f_bavail * about.f_frsize })
 }
 
 /// The limit of the log that is kept for standbys.
 ///
 /// A tenth of the disk, and at most half of what is free. The log itself reduces what is free, so it never fills the
 /// disk. Powers of two change rarely.
-pub(super) fn kept_mb(room: Room) -> u64 {
+pub(super) fn kept_mb(room: DiskSpace) -> u64 {
     1 << ((room.total / 10).min(room.free / 2) >> 20).clamp(64, 1 << 20).ilog2()
 }
 
@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn log_for_standbys_is_limited_by_the_size_and_the_free_space_of_the_disk() {
-        let kept = |total: u64, free: u64| kept_mb(Room { total: total << 30, free: free << 30 });
+        let kept = |total: u64, free: u64| kept_mb(DiskSpace { total: total << 30, free: free << 30 });
         assert_eq!((kept(100, 90), kept(100, 3), kept(100, 0)), (8192, 1024, 64));
     }
 }

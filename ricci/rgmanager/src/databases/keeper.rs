@@ -10,10 +10,12 @@ use shared::ids::NodeName;
 use tokio::sync::watch;
 
 use super::disk::DiskWatch;
-use super::folder::{self, Folder, Holds, STRAY_SUFFIX};
+use super::folder::{self, Folder, FolderContents, STRAY_SUFFIX};
 use super::lags::Lags;
 use super::reporter::Reporter;
-use super::server::{ANSWER_WAIT, Context, Fit, Outcome, Seen, Server, State, Surroundings, run_folder};
+use super::server::{
+    ANSWER_WAIT, Context, DriverEnvironment, DriverResult, FollowAbility, Server, ServerObservation, State, run_folder,
+};
 use super::{restarts, unit};
 
 /// Between two looks while the cluster waits for a change, and for how long after a new job.
@@ -38,7 +40,7 @@ const REBUILDS_COUNT_FOR: Duration = Duration::from_secs(3600);
 
 /// What the main loop wants.
 #[derive(Debug, Clone)]
-pub(super) enum Order {
+pub(super) enum WorkerCommand {
     Work(JobId, Box<Job>),
     /// The node no longer has a copy of this database.
     Release {
@@ -47,10 +49,10 @@ pub(super) enum Order {
     },
 }
 
-pub(super) struct Keeper<S> {
+pub(super) struct CopyWorker<S> {
     server: S,
     reporter: Reporter,
-    surroundings: Surroundings,
+    surroundings: DriverEnvironment,
     lags: Lags,
     measured: Option<Instant>,
     /// Compares the server with its installed program, and ends when that is due again.
@@ -60,8 +62,8 @@ pub(super) struct Keeper<S> {
     rebuilds: Vec<(u64, Instant)>,
 }
 
-impl<S: Server> Keeper<S> {
-    pub(super) fn new(server: S, reporter: Reporter, surroundings: Surroundings) -> Self {
+impl<S: Server> CopyWorker<S> {
+    pub(super) fn new(server: S, reporter: Reporter, surroundings: DriverEnvironment) -> Self {
         Self {
             server,
             reporter,
@@ -75,16 +77,16 @@ impl<S: Server> Keeper<S> {
     }
 
     /// Runs until `orders` is closed and a release is complete.
-    pub(super) async fn run(mut self, mut orders: watch::Receiver<Order>) {
+    pub(super) async fn run(mut self, mut orders: watch::Receiver<WorkerCommand>) {
         loop {
             let order = orders.borrow_and_update().clone();
             let is_repeated = match order {
-                Order::Work(id, job) => {
+                WorkerCommand::Work(id, job) => {
                     self.reporter.begin(id);
                     let ctx = self.context(*job);
                     Box::pin(self.work_until_replaced(&ctx, &mut orders)).await
                 }
-                Order::Release { job, was_primary } => {
+                WorkerCommand::Release { job, was_primary } => {
                     let ctx = self.context(*job);
                     if let Err(why) = Box::pin(self.release(&ctx, was_primary)).await {
                         tracing::error!("database {}: cannot leave a plain server: {why}", ctx.job.database.name);
@@ -103,7 +105,7 @@ impl<S: Server> Keeper<S> {
     }
 
     /// Returns whether the newest order is to be started now.
-    async fn work_until_replaced(&mut self, ctx: &Context, orders: &mut watch::Receiver<Order>) -> bool {
+    async fn work_until_replaced(&mut self, ctx: &Context, orders: &mut watch::Receiver<WorkerCommand>) -> bool {
         let mut work = Box::pin(self.work(ctx));
         loop {
             tokio::select! {
@@ -115,7 +117,7 @@ impl<S: Server> Keeper<S> {
                     // A copy can take hours, so it continues under a job that would only start it again.
                     let order = orders.borrow().clone();
                     match (order, ctx.reporter.repair()) {
-                        (Order::Work(id, job), Some(condition)) if is_same_repair(&ctx.job, &job) => {
+                        (WorkerCommand::Work(id, job), Some(condition)) if is_same_repair(&ctx.job, &job) => {
                             ctx.reporter.begin(id);
                             ctx.reporter.tell(condition);
                         }
@@ -137,7 +139,7 @@ impl<S: Server> Keeper<S> {
     }
 
     /// Ends only with a failure, or to be started again after the folder has changed.
-    async fn work(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn work(&mut self, ctx: &Context) -> DriverResult<()> {
         let folder = match self.folder(&ctx.job) {
             Ok(folder) => folder,
             // A node on which the server is not installed must still be able to leave the cluster.
@@ -156,10 +158,10 @@ impl<S: Server> Keeper<S> {
         }
         match &ctx.job.role {
             Role::Create | Role::Standby { .. } if folder.has_restored_data(&ctx.job) => self.restore(ctx).await,
-            Role::Create if folder.holds == Holds::Copy => self.standby(ctx, &folder, None).await,
+            Role::Create if folder.holds == FolderContents::Copy => self.standby(ctx, &folder, None).await,
             Role::Create if ctx.job.first_data == FirstData::Empty => self.create(ctx, &folder).await,
             Role::Create if lacks_recorded_data(&folder, &ctx.job) => self.await_recorded_data(ctx).await,
-            Role::Create if folder.holds == Holds::Former => {
+            Role::Create if folder.holds == FolderContents::Former => {
                 Err(format!("{} has data from before the restore; restore again", folder.path.display()))
             }
             Role::Watch => self.watch(ctx, None).await,
@@ -170,8 +172,9 @@ impl<S: Server> Keeper<S> {
                 self.lead(ctx, acknowledgers, *waits).await
             }
             Role::Demote => {
-                let is_harmless =
-                    |seen: Seen| matches!(seen.state, State::Down | State::Starting | State::Standby { .. });
+                let is_harmless = |seen: ServerObservation| {
+                    matches!(seen.state, State::Down | State::Starting | State::Standby { .. })
+                };
                 // A server that does not respond must be stopped, too.
                 let looked = tokio::time::timeout(CALM, self.look(ctx)).await;
                 let position = match looked.is_ok_and(|seen| seen.is_ok_and(is_harmless)) {
@@ -191,12 +194,12 @@ impl<S: Server> Keeper<S> {
         }
     }
 
-    async fn demote(&mut self, ctx: &Context, folder: &Folder) -> Outcome<Option<Position>> {
+    async fn demote(&mut self, ctx: &Context, folder: &Folder) -> DriverResult<Option<Position>> {
         if !ctx.reporter.cannot_write() {
             return self.server.demote(ctx).await;
         }
         // A clean stop would write files into an emptied folder. Only asynchronous standbys need the end of the log.
-        if (folder.holds == Holds::Copy || ctx.job.database.mode == ReplicationMode::Async)
+        if (folder.holds == FolderContents::Copy || ctx.job.database.mode == ReplicationMode::Async)
             && let Ok(demoted) = tokio::time::timeout(UNWRITABLE_STOP_WAIT, self.server.demote(ctx)).await
         {
             return demoted;
@@ -206,13 +209,13 @@ impl<S: Server> Keeper<S> {
         self.server.stop(ctx).await
     }
 
-    fn folder(&mut self, job: &Job) -> Outcome<Folder> {
+    fn folder(&mut self, job: &Job) -> DriverResult<Folder> {
         let (path, contents) = self.server.folder(&job.database)?;
         Ok(Folder::judge(&path, &contents, job))
     }
 
     /// Looks at the server, and notes in its folder if it accepts writes that the cluster has not allowed.
-    async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
+    async fn look(&mut self, ctx: &Context) -> DriverResult<ServerObservation> {
         let seen = self.server.look(ctx).await?;
         let is_writable = match seen.state {
             State::Primary { .. } | State::Promoting => true,
@@ -220,10 +223,10 @@ impl<S: Server> Keeper<S> {
             State::Starting | State::Standby { .. } => false,
         };
         let folder = self.folder(&ctx.job)?;
-        if is_writable && folder.holds == Holds::Copy && folder.note_writes().await? {
+        if is_writable && folder.holds == FolderContents::Copy && folder.note_writes().await? {
             tracing::warn!("database {}: this copy was made writable outside of the cluster", ctx.job.database.name);
         }
-        let is_emptied = folder.holds != Holds::Copy && matches!(seen.state, State::Primary { .. });
+        let is_emptied = folder.holds != FolderContents::Copy && matches!(seen.state, State::Primary { .. });
         ctx.reporter.note_server_error(is_emptied.then(|| lacks_data(&folder)).or_else(|| seen.write_error.clone()));
         let is_stray = folder.is_stray() || seen.has_local_writes;
         let kept = folder.kept_stray().map(|path| path.display().to_string());
@@ -234,10 +237,10 @@ impl<S: Server> Keeper<S> {
             (figures.restart, figures.awaits_restart) = (restart, needs_restart);
             figures.replaced_program.take_if(|_| !runs);
         });
-        Ok(Seen { has_local_writes: is_stray, needs_restart, ..seen })
+        Ok(ServerObservation { has_local_writes: is_stray, needs_restart, ..seen })
     }
 
-    async fn start(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn start(&mut self, ctx: &Context) -> DriverResult<()> {
         self.program_check.take().inspect(tokio::task::JoinHandle::abort);
         ctx.reporter.note(|figures| figures.replaced_program = None);
         restarts::note_start(&ctx.job.database);
@@ -245,7 +248,7 @@ impl<S: Server> Keeper<S> {
     }
 
     /// `stopped`: the end of the log after a clean stop.
-    async fn watch(&mut self, ctx: &Context, stopped: Option<Position>) -> Outcome<()> {
+    async fn watch(&mut self, ctx: &Context, stopped: Option<Position>) -> DriverResult<()> {
         loop {
             let (folder, seen) = (self.folder(&ctx.job)?, self.look(ctx).await?);
             let condition = match (seen.state.clone(), folder.holds) {
@@ -254,11 +257,17 @@ impl<S: Server> Keeper<S> {
                     is_settled: false,
                     standbys: self.lags.judge(Instant::now(), offset, &standbys),
                 },
-                (_, Holds::Foreign) => Condition::Foreign,
-                (_, Holds::Nothing | Holds::Fresh | Holds::Unfinished | Holds::Former) => Condition::Empty,
-                (State::Down, Holds::Copy) => Condition::Stopped { position: stopped },
-                (State::Starting, Holds::Copy) => Condition::Starting,
-                (State::Standby { position, is_complete, .. }, Holds::Copy) => {
+                (_, FolderContents::Foreign) => Condition::Foreign,
+                (
+                    _,
+                    FolderContents::Nothing
+                    | FolderContents::Fresh
+                    | FolderContents::Unfinished
+                    | FolderContents::Former,
+                ) => Condition::Empty,
+                (State::Down, FolderContents::Copy) => Condition::Stopped { position: stopped },
+                (State::Starting, FolderContents::Copy) => Condition::Starting,
+                (State::Standby { position, is_complete, .. }, FolderContents::Copy) => {
                     Condition::Standby { position, is_complete }
                 }
             };
@@ -267,7 +276,7 @@ impl<S: Server> Keeper<S> {
         }
     }
 
-    async fn create(&mut self, ctx: &Context, folder: &Folder) -> Outcome<()> {
+    async fn create(&mut self, ctx: &Context, folder: &Folder) -> DriverResult<()> {
         if let (_, node::databases::Contents::Managed { database }) = self.server.folder(&ctx.job.database)?
             && database != ctx.job.database.name
         {
@@ -278,7 +287,7 @@ impl<S: Server> Keeper<S> {
         self.server.claim(ctx).await?;
         // The distribution's server may have run until now.
         let holds = self.folder(&ctx.job)?.holds;
-        if ctx.job.first_data == FirstData::Empty && !matches!(holds, Holds::Nothing | Holds::Fresh) {
+        if ctx.job.first_data == FirstData::Empty && !matches!(holds, FolderContents::Nothing | FolderContents::Fresh) {
             let kept = folder.set_aside("other")?;
             ctx.reporter.note(|figures| figures.set_aside = Some(kept.display().to_string()));
         }
@@ -289,19 +298,23 @@ impl<S: Server> Keeper<S> {
     }
 
     /// An administrator may mount the disk, or put the data back.
-    async fn await_recorded_data(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn await_recorded_data(&mut self, ctx: &Context) -> DriverResult<()> {
         self.server.stop(ctx).await?;
         loop {
             let folder = self.folder(&ctx.job)?;
             if !lacks_recorded_data(&folder, &ctx.job) || folder.has_restored_data(&ctx.job) {
                 return Ok(());
             }
-            ctx.reporter.tell(if folder.holds == Holds::Foreign { Condition::Foreign } else { Condition::Empty });
+            ctx.reporter.tell(if folder.holds == FolderContents::Foreign {
+                Condition::Foreign
+            } else {
+                Condition::Empty
+            });
             tokio::time::sleep(CALM).await;
         }
     }
 
-    async fn restore(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn restore(&mut self, ctx: &Context) -> DriverResult<()> {
         ctx.reporter.tell(Condition::Starting);
         self.server.stop(ctx).await?;
         self.server.claim(ctx).await?;
@@ -312,12 +325,12 @@ impl<S: Server> Keeper<S> {
         unit::relabel(&folder.path).await
     }
 
-    async fn erase(&mut self, ctx: &Context, folder: &Folder, keeps_folder: bool) -> Outcome<()> {
+    async fn erase(&mut self, ctx: &Context, folder: &Folder, keeps_folder: bool) -> DriverResult<()> {
         self.rebuilds.clear();
         self.server.stop(ctx).await?;
         self.server.claim(ctx).await?;
         match folder.holds {
-            Holds::Nothing | Holds::Fresh => {}
+            FolderContents::Nothing | FolderContents::Fresh => {}
             _ if keeps_folder => {
                 let kept = folder.set_aside("discarded")?;
                 ctx.reporter.note(|figures| figures.set_aside = Some(kept.display().to_string()));
@@ -327,32 +340,32 @@ impl<S: Server> Keeper<S> {
         Ok(())
     }
 
-    async fn release(&mut self, ctx: &Context, was_primary: bool) -> Outcome<()> {
+    async fn release(&mut self, ctx: &Context, was_primary: bool) -> DriverResult<()> {
         let Database { name, .. } = &ctx.job.database;
         self.server.stop(ctx).await?;
         folder::remove(run_folder(name)).await?;
         let folder = self.folder(&Job { lineage: 0, ..ctx.job.clone() })?;
-        if folder.holds == Holds::Foreign {
+        if folder.holds == FolderContents::Foreign {
             return Ok(());
         }
-        if folder.holds == Holds::Copy {
+        if folder.holds == FolderContents::Copy {
             folder.unmark().await?;
             tracing::info!("database {name} has left this node; its data stays in {}", folder.path.display());
         }
-        self.server.release(&ctx.job.database, was_primary && folder.holds == Holds::Copy).await
+        self.server.release(&ctx.job.database, was_primary && folder.holds == FolderContents::Copy).await
     }
 
-    async fn standby(&mut self, ctx: &Context, folder: &Folder, source: Option<&NodeName>) -> Outcome<()> {
+    async fn standby(&mut self, ctx: &Context, folder: &Folder, source: Option<&NodeName>) -> DriverResult<()> {
         let (repair, may_restart) = match ctx.job.role {
             Role::Standby { repair, may_restart, .. } => (repair, may_restart),
             _ => (Repair::Never, false),
         };
-        if folder.holds != Holds::Copy {
-            if folder.holds == Holds::Nothing {
+        if folder.holds != FolderContents::Copy {
+            if folder.holds == FolderContents::Nothing {
                 kill(ctx).await;
             }
             self.server.stop(ctx).await?;
-            return match source.filter(|_| repair != Repair::Never && folder.holds != Holds::Foreign) {
+            return match source.filter(|_| repair != Repair::Never && folder.holds != FolderContents::Foreign) {
                 Some(source) => self.copy(ctx, source, None).await,
                 None => self.await_other_data(ctx, folder.holds).await,
             };
@@ -370,22 +383,22 @@ impl<S: Server> Keeper<S> {
             }
         };
         let receives = matches!(&seen.state, State::Standby { receives_from: Some(node), .. } if node == source);
-        let fit = if folder.is_stray() { Fit::Stray } else { self.follow(ctx, source, receives).await? };
+        let fit = if folder.is_stray() { FollowAbility::Stray } else { self.follow(ctx, source, receives).await? };
         // The server may have been promoted during the comparison.
         let seen = self.look(ctx).await?;
-        let fit = if seen.has_local_writes { Fit::Stray } else { fit };
+        let fit = if seen.has_local_writes { FollowAbility::Stray } else { fit };
         if repair == Repair::Never {
             return self.await_repair(ctx).await;
         }
         let name = &ctx.job.database.name;
-        let may_wait = fit != Fit::NeedsRewind;
+        let may_wait = fit != FollowAbility::NeedsRewind;
         let kept_as = match fit {
-            Fit::Stray => Some(STRAY_SUFFIX),
+            FollowAbility::Stray => Some(STRAY_SUFFIX),
             _ => (repair == Repair::SetAside).then_some("diverged"),
         };
         let why = match fit {
-            Fit::Stray => "it has a history that the cluster did not create".to_owned(),
-            Fit::NeedsCopy(why) => why,
+            FollowAbility::Stray => "it has a history that the cluster did not create".to_owned(),
+            FollowAbility::NeedsCopy(why) => why,
             _ if repair == Repair::SetAside => format!("it has commits that {source} lacks"),
             _ => match self.rewind(ctx, folder, source).await {
                 Ok(()) => return Ok(()),
@@ -408,7 +421,7 @@ impl<S: Server> Keeper<S> {
     }
 
     /// Reports a standby that cannot follow, until the next job.
-    async fn await_repair(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn await_repair(&mut self, ctx: &Context) -> DriverResult<()> {
         loop {
             let seen = self.look(ctx).await?;
             let State::Standby { position, is_complete, .. } = seen.state else { return Err(left(ctx, &seen.state)) };
@@ -420,8 +433,8 @@ impl<S: Server> Keeper<S> {
     }
 
     /// An administrator may move the data away, or back.
-    async fn await_other_data(&mut self, ctx: &Context, holds: Holds) -> Outcome<()> {
-        ctx.reporter.tell(if holds == Holds::Foreign { Condition::Foreign } else { Condition::Empty });
+    async fn await_other_data(&mut self, ctx: &Context, holds: FolderContents) -> DriverResult<()> {
+        ctx.reporter.tell(if holds == FolderContents::Foreign { Condition::Foreign } else { Condition::Empty });
         while self.folder(&ctx.job)?.holds == holds {
             tokio::time::sleep(CALM).await;
         }
@@ -429,13 +442,13 @@ impl<S: Server> Keeper<S> {
     }
 
     /// Returns when the server runs as a standby with the configured settings.
-    async fn run_as_standby(&mut self, ctx: &Context, may_restart: bool) -> Outcome<Seen> {
+    async fn run_as_standby(&mut self, ctx: &Context, may_restart: bool) -> DriverResult<ServerObservation> {
         let mut has_started = false;
         loop {
             let seen = match self.look(ctx).await {
                 Err(why) if !has_started => {
                     tracing::warn!("database {}: {why}; restarting it", ctx.job.database.name);
-                    Seen::from(State::Promoting)
+                    ServerObservation::from(State::Promoting)
                 }
                 other => other?,
             };
@@ -473,19 +486,20 @@ impl<S: Server> Keeper<S> {
         }
     }
 
-    /// Reports a standby, and returns its position, the node from which it receives, and its `Seen::obstacle`.
+    /// Reports a standby, and returns its position, the node from which it receives, and its
+    /// `ServerObservation::obstacle`.
     async fn observe_standby(
         &mut self,
         ctx: &Context,
         is_urgent: bool,
-    ) -> Outcome<(Position, Option<NodeName>, Option<String>)> {
+    ) -> DriverResult<(Position, Option<NodeName>, Option<String>)> {
         let seen = self.look(ctx).await?;
         let State::Standby { position, is_complete, receives_from } = seen.state.clone() else {
             return Err(left(ctx, &seen.state));
         };
         // A server keeps running on deleted files, and would confirm commits that it cannot keep.
         let folder = self.folder(&ctx.job)?;
-        if folder.holds != Holds::Copy {
+        if folder.holds != FolderContents::Copy {
             kill(ctx).await;
             return Err(lacks_data(&folder));
         }
@@ -496,7 +510,7 @@ impl<S: Server> Keeper<S> {
     }
 
     /// Keeps a standby following. Returns only if it needs a repair.
-    async fn follow(&mut self, ctx: &Context, source: &NodeName, receives: bool) -> Outcome<Fit> {
+    async fn follow(&mut self, ctx: &Context, source: &NodeName, receives: bool) -> DriverResult<FollowAbility> {
         let begun = Instant::now();
         let mut fitted = receives.then_some(begun);
         let (mut logged, mut goal, mut streamed) = (String::new(), None, begun);
@@ -507,9 +521,9 @@ impl<S: Server> Keeper<S> {
                     return Err(left(ctx, &state));
                 }
                 match self.server.follow(ctx, source).await? {
-                    Fit::Follows { behind } => (fitted, goal) = (Some(Instant::now()), behind),
-                    Fit::Later(why) if why == logged || begun.elapsed() < QUICK_FOR => {}
-                    Fit::Later(why) => {
+                    FollowAbility::Follows { behind } => (fitted, goal) = (Some(Instant::now()), behind),
+                    FollowAbility::Later(why) if why == logged || begun.elapsed() < QUICK_FOR => {}
+                    FollowAbility::Later(why) => {
                         tracing::warn!("database {} cannot follow {source} yet: {why}", ctx.job.database.name);
                         logged = why;
                     }
@@ -534,7 +548,7 @@ impl<S: Server> Keeper<S> {
         }
     }
 
-    async fn rewind(&mut self, ctx: &Context, folder: &Folder, source: &NodeName) -> Outcome<()> {
+    async fn rewind(&mut self, ctx: &Context, folder: &Folder, source: &NodeName) -> DriverResult<()> {
         tracing::info!("database {}: rewinding this copy to follow {source}", ctx.job.database.name);
         ctx.reporter.tell(Condition::Rewinding);
         self.server.rewind(ctx, source, folder).await?;
@@ -542,14 +556,14 @@ impl<S: Server> Keeper<S> {
     }
 
     /// The earlier data stays until the new copy is complete. With `kept_as`, it is renamed then, instead of deleted.
-    async fn copy(&mut self, ctx: &Context, source: &NodeName, kept_as: Option<&str>) -> Outcome<()> {
+    async fn copy(&mut self, ctx: &Context, source: &NodeName, kept_as: Option<&str>) -> DriverResult<()> {
         tracing::info!("database {}: copying the data from {source}", ctx.job.database.name);
         ctx.reporter.tell(Condition::Copying);
         self.server.stop(ctx).await?;
         self.server.claim(ctx).await?;
         // The distribution's server may have run until now.
         let folder = self.folder(&ctx.job)?;
-        if folder.holds == Holds::Foreign {
+        if folder.holds == FolderContents::Foreign {
             return Ok(());
         }
         let new = folder.prepare_new().await?;
@@ -565,8 +579,8 @@ impl<S: Server> Keeper<S> {
         folder.set_unfinished(false).await
     }
 
-    async fn become_primary(&mut self, ctx: &Context, folder: &Folder, promote: Option<Position>) -> Outcome<()> {
-        if folder.holds != Holds::Copy {
+    async fn become_primary(&mut self, ctx: &Context, folder: &Folder, promote: Option<Position>) -> DriverResult<()> {
+        if folder.holds != FolderContents::Copy {
             return Err(lacks_data(folder));
         }
         let was_standby = folder.is_standby() || folder.is_stray();
@@ -588,7 +602,7 @@ impl<S: Server> Keeper<S> {
         self.server.promote(ctx).await
     }
 
-    async fn lead(&mut self, ctx: &Context, acknowledgers: &BTreeSet<NodeName>, waits: bool) -> Outcome<()> {
+    async fn lead(&mut self, ctx: &Context, acknowledgers: &BTreeSet<NodeName>, waits: bool) -> DriverResult<()> {
         let begun = Instant::now();
         let (mut needed, mut is_settled, mut tended) = (None, false, None::<Instant>);
         // Only standbys report this time, and an old one would mislead an operator who accepts a loss.
@@ -639,7 +653,7 @@ impl<S: Server> Keeper<S> {
     }
 
     /// If the server has ended meanwhile, the error says so.
-    async fn steer(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn steer(&mut self, ctx: &Context) -> DriverResult<()> {
         let begun = Instant::now();
         let steered = self.server.steer(ctx).await;
         self.fail_if_hung(ctx, begun).await?;
@@ -648,7 +662,7 @@ impl<S: Server> Keeper<S> {
     }
 
     /// After a step that may have waited for the server in vain, so that the next look does not wait as long again.
-    async fn fail_if_hung(&mut self, ctx: &Context, step_begun: Instant) -> Outcome<()> {
+    async fn fail_if_hung(&mut self, ctx: &Context, step_begun: Instant) -> DriverResult<()> {
         if step_begun.elapsed() < ANSWER_WAIT {
             return Ok(());
         }
@@ -680,7 +694,7 @@ impl<S: Server> Keeper<S> {
 }
 
 /// A stray is never reported as a standby.
-fn observation(condition: Condition, seen: &Seen) -> Observation {
+fn observation(condition: Condition, seen: &ServerObservation) -> Observation {
     let (condition, stray) = match condition {
         Condition::Standby { position, is_complete } if seen.has_local_writes => {
             (Condition::Diverged, Some(StrayCopy { position, is_complete }))
@@ -696,8 +710,8 @@ async fn kill(ctx: &Context) {
 
 /// Whether cluster.conf records data that the folder does not have, or only has from before a restore.
 fn lacks_recorded_data(folder: &Folder, job: &Job) -> bool {
-    let has_it =
-        folder.holds == Holds::Copy || (folder.holds != Holds::Former && folder::may_be_first(&folder.path, job));
+    let has_it = folder.holds == FolderContents::Copy
+        || (folder.holds != FolderContents::Former && folder::may_be_first(&folder.path, job));
     matches!(job.first_data, FirstData::Recorded(_)) && !has_it
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use engine::database::Link;
 use shared::ids::NodeName;
 
-use super::server::Follower;
+use super::server::StandbyProgress;
 
 /// A standby becomes current below the first age, and stays so up to the second.
 const SAVED: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
@@ -32,7 +32,7 @@ impl Lags {
         &mut self,
         now: Instant,
         offset: u64,
-        standbys: &BTreeMap<NodeName, Follower>,
+        standbys: &BTreeMap<NodeName, StandbyProgress>,
     ) -> BTreeMap<NodeName, Link> {
         if self.samples.back().is_none_or(|(at, last)| *last != offset && now - *at >= SAMPLE_EVERY) {
             self.samples.push_back((now, offset));
@@ -41,7 +41,7 @@ impl Lags {
             self.samples.pop_front();
         }
         let age = |reached| self.samples.iter().find(|(_, it)| *it > reached).map_or(Duration::ZERO, |it| now - it.0);
-        let link = |(node, standby): (&NodeName, &Follower)| {
+        let link = |(node, standby): (&NodeName, &StandbyProgress)| {
             let was = self.current.contains(node);
             let is_current = age(standby.saved) < SAVED[usize::from(was)]
                 && age(standby.replayed) < REPLAYED[usize::from(was)]
@@ -63,7 +63,8 @@ mod tests {
         let (mut lags, begun, node) = (Lags::default(), Instant::now(), NodeName::from("node2"));
         // The primary writes one byte a second.
         let mut is_current = |second: u64, saved, replayed| {
-            let standbys = BTreeMap::from([(node.clone(), Follower { saved, replayed, ..Follower::default() })]);
+            let standbys =
+                BTreeMap::from([(node.clone(), StandbyProgress { saved, replayed, ..StandbyProgress::default() })]);
             lags.judge(begun + Duration::from_secs(second), second, &standbys)[&node].is_current
         };
         assert!((0..=10).all(|second| is_current(second, 0, 0)));

@@ -1,6 +1,6 @@
 //! The copies of replicated databases on this node: carries out the engine's jobs, and reports what the copies do.
 //!
-//! Each database has one task, a `keeper`, which works through the `server` trait of its kind. `store` writes the
+//! Each database has one task, a `CopyWorker`, which works through the `server` trait of its kind. `store` writes the
 //! rosters. Nothing here decides which copy is the primary, and no server is started or promoted without a job.
 
 mod disk;
@@ -27,11 +27,11 @@ use shared::conf::database::{Database, DatabaseKind};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
-use self::keeper::{Keeper, Order};
+use self::keeper::{CopyWorker, WorkerCommand};
 pub use self::postgresql::{BackupRequest, BackupWork, reindex};
 use self::reporter::Reporter;
-use self::server::{Server, Surroundings};
-use self::store::{Known, Store};
+use self::server::{DriverEnvironment, Server};
+use self::store::{Store, StoredDatabase};
 use crate::options::Options;
 
 /// Reads a text as what database servers and their tools print. Only for tests with damaged text.
@@ -43,17 +43,17 @@ pub(crate) fn read_output(text: &str) {
 
 /// The main loop's handle to all copies.
 pub(crate) struct Databases {
-    surroundings: Surroundings,
+    surroundings: DriverEnvironment,
     store: Store,
-    copies: BTreeMap<String, Running>,
-    /// Keepers that are releasing their database. A new keeper of the same name waits for its predecessor.
+    copies: BTreeMap<String, WorkerHandle>,
+    /// Workers that are releasing their database. A new worker of the same name waits for its predecessor.
     leaving: BTreeMap<String, JoinHandle<()>>,
     wake: Arc<Notify>,
 }
 
-struct Running {
+struct WorkerHandle {
     kind: DatabaseKind,
-    orders: watch::Sender<Order>,
+    orders: watch::Sender<WorkerCommand>,
     reporter: Reporter,
     task: JoinHandle<()>,
 }
@@ -62,7 +62,7 @@ impl Databases {
     pub(crate) fn new(options: &Options) -> Self {
         let wake = Arc::new(Notify::new());
         Self {
-            surroundings: Surroundings {
+            surroundings: DriverEnvironment {
                 secrets: options.places.secrets.clone(),
                 corosync_dir: options.paths.corosync_dir().to_owned(),
             },
@@ -98,11 +98,11 @@ impl Databases {
     pub(crate) fn run(&mut self, id: JobId, job: Box<Job>) {
         tracing::debug!("database {}: job {} in term {}: {:?}", job.database.name, id.0, job.term, job.role);
         self.store.remember(&job);
-        self.order(&job.database.clone(), Order::Work(id, job));
+        self.order(&job.database.clone(), WorkerCommand::Work(id, job));
     }
 
     pub(crate) fn release(&mut self, name: &str, was_primary: bool) {
-        if let Some(Known { database, node }) = self.store.forget(name) {
+        if let Some(StoredDatabase { database, node }) = self.store.forget(name) {
             let job = Job {
                 database,
                 node,
@@ -113,7 +113,7 @@ impl Databases {
                 first_data: FirstData::Any,
                 has_older_member: false,
             };
-            self.order(&job.database.clone(), Order::Release { job: Box::new(job), was_primary });
+            self.order(&job.database.clone(), WorkerCommand::Release { job: Box::new(job), was_primary });
         }
         self.dismiss(name);
     }
@@ -123,7 +123,7 @@ impl Databases {
         self.leaving.extend(self.copies.remove(name).map(|copy| (name.to_owned(), copy.task)));
     }
 
-    fn order(&mut self, database: &Database, order: Order) {
+    fn order(&mut self, database: &Database, order: WorkerCommand) {
         if let Some(copy) = self.copies.get(&database.name).filter(|copy| copy.kind == database.kind) {
             copy.orders.send_replace(order);
             return;
@@ -138,7 +138,7 @@ impl Databases {
                 self.keep(database, redis::Redis::default(), &reporter, received)
             }
         };
-        self.copies.insert(database.name.clone(), Running { kind: database.kind, orders, reporter, task });
+        self.copies.insert(database.name.clone(), WorkerHandle { kind: database.kind, orders, reporter, task });
     }
 
     fn keep(
@@ -146,9 +146,9 @@ impl Databases {
         database: &Database,
         server: impl Server,
         reporter: &Reporter,
-        orders: watch::Receiver<Order>,
+        orders: watch::Receiver<WorkerCommand>,
     ) -> JoinHandle<()> {
-        let keeper = Keeper::new(server, reporter.clone(), self.surroundings.clone());
+        let keeper = CopyWorker::new(server, reporter.clone(), self.surroundings.clone());
         let predecessor = self.leaving.remove(&database.name);
         tokio::spawn(async move {
             if let Some(predecessor) = predecessor {

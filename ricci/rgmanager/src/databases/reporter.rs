@@ -12,15 +12,15 @@ const NUMBERS_EVERY: Duration = Duration::from_secs(1);
 const WORK_USUALLY: Duration = Duration::from_secs(120);
 const FAILURES_COUNT_FOR: Duration = Duration::from_secs(3600);
 
-/// Shared by a keeper and the main loop. Only the newest observation waits, so there is no queue.
+/// Shared by a worker and the main loop. Only the newest observation waits, so there is no queue.
 #[derive(Clone)]
 pub(super) struct Reporter {
-    inner: Arc<Mutex<Inner>>,
+    inner: Arc<Mutex<ReporterState>>,
     wake: Arc<Notify>,
 }
 
 #[derive(Default)]
-struct Inner {
+struct ReporterState {
     job: Option<JobId>,
     figures: CopyFigures,
     last: Option<(Instant, Observation)>,
@@ -34,7 +34,7 @@ struct Inner {
     working_since: Option<Instant>,
 }
 
-impl Inner {
+impl ReporterState {
     /// The figures for an observation with this condition.
     fn figures(&mut self, condition: &Condition) -> CopyFigures {
         if *condition != Condition::Copying {
@@ -63,7 +63,7 @@ impl Reporter {
         Self { inner: Arc::default(), wake }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, ReporterState> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -84,7 +84,7 @@ impl Reporter {
         change(&mut self.lock().figures);
     }
 
-    /// Reports at once, because the keeper may be waiting for a server that hangs.
+    /// Reports at once, because the worker may be waiting for a server that hangs.
     pub(super) fn note_disk(&self, error: Option<String>, low_space_bytes: Option<u64>) {
         let mut inner = self.lock();
         (inner.disk_error, inner.figures.low_space_bytes) = (error, low_space_bytes);
@@ -122,7 +122,7 @@ impl Reporter {
         self.send(&mut self.lock(), observation, is_urgent);
     }
 
-    fn send(&self, inner: &mut Inner, observation: Observation, is_urgent: bool) {
+    fn send(&self, inner: &mut ReporterState, observation: Observation, is_urgent: bool) {
         let observation = Observation { figures: Box::new(inner.figures(&observation.condition)), ..observation };
         let is_due = inner.last.as_ref().is_none_or(|(at, last)| {
             *last != observation && (is_urgent || at.elapsed() >= NUMBERS_EVERY || gist(last) != gist(&observation))

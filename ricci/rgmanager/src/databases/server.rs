@@ -25,32 +25,32 @@ use super::reporter::Reporter;
 pub(super) const ANSWER_WAIT: Duration = Duration::from_secs(30);
 
 /// The error is a text for the administrator.
-pub(super) type Outcome<T> = Result<T, String>;
+pub(super) type DriverResult<T> = Result<T, String>;
 
 /// A driver. There is one for each database of this node.
 pub(super) trait Server: Send + 'static {
     /// The data folder and its contents. Fails if the server is not installed.
-    fn folder(&mut self, database: &Database) -> Outcome<(PathBuf, Contents)>;
+    fn folder(&mut self, database: &Database) -> DriverResult<(PathBuf, Contents)>;
 
     /// Stops the distribution's unit for the data folder, and keeps it from starting.
-    fn claim(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+    fn claim(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<()>> + Send;
 
     /// Creates the data, or prepares existing data for replication. Leaves the server stopped.
-    fn create(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+    fn create(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<()>> + Send;
 
     /// Starts a stopped server as a standby of nobody.
-    fn start(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+    fn start(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<()>> + Send;
 
     /// Returns when all processes are gone. A primary first sends the rest of its log; the result is then its end.
-    fn stop(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Option<Position>>> + Send;
+    fn stop(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<Option<Position>>> + Send;
 
     /// Returns when a primary acknowledges nothing any more, with the result of `stop`. It may continue as a standby.
-    fn demote(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Option<Position>>> + Send {
+    fn demote(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<Option<Position>>> + Send {
         self.stop(ctx)
     }
 
     /// Never changes the role of the server. Fails if the server has processes but does not respond for long.
-    fn look(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Seen>> + Send;
+    fn look(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<ServerObservation>> + Send;
 
     /// Whether the files of a stopped server show that it has accepted writes since its last start as a standby.
     fn has_left_standby(&self) -> bool {
@@ -64,46 +64,50 @@ pub(super) trait Server: Send + 'static {
     fn pause(&mut self, limit: Duration) -> impl Future<Output = ()> + Send;
 
     /// Applies the settings and clients of cluster.conf to the running server. Must be fast if nothing has changed.
-    fn configure(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+    fn configure(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<()>> + Send;
 
     /// Makes a standby stop receiving, and returns its final position.
-    fn freeze(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Position>> + Send;
+    fn freeze(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<Position>> + Send;
 
     /// Makes a standby follow `source` if it can. Does not wait for the stream.
-    fn follow(&mut self, ctx: &Context, source: &NodeName) -> impl Future<Output = Outcome<Fit>> + Send;
+    fn follow(&mut self, ctx: &Context, source: &NodeName) -> impl Future<Output = DriverResult<FollowAbility>> + Send;
 
     /// Called after every look at a following standby, or at a primary whose acknowledgers are in force. For servers
     /// that do not keep replicating by themselves.
-    fn steer(&mut self, _: &Context) -> impl Future<Output = Outcome<()>> + Send {
+    fn steer(&mut self, _: &Context) -> impl Future<Output = DriverResult<()>> + Send {
         std::future::ready(Ok(()))
     }
 
     /// Takes back what a running standby has beyond its source, and leaves it running. Calls `Folder::set_unfinished`
     /// before it changes the data. After a failure, the data is copied anew.
-    fn rewind(&mut self, ctx: &Context, source: &NodeName, folder: &Folder)
-    -> impl Future<Output = Outcome<()>> + Send;
+    fn rewind(
+        &mut self,
+        ctx: &Context,
+        source: &NodeName,
+        folder: &Folder,
+    ) -> impl Future<Output = DriverResult<()>> + Send;
 
     /// Copies the data of `source` durably into the missing folder `into`, and calls `Context::copied` meanwhile.
-    fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> impl Future<Output = Outcome<()>> + Send;
+    fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> impl Future<Output = DriverResult<()>> + Send;
 
     /// Makes a frozen standby the primary, with the job's acknowledgers in force from the first commit. Also completes
     /// an interrupted promotion.
-    fn promote(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+    fn promote(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<()>> + Send;
 
     /// Gives the job's acknowledgers to a primary. Returns, when they are in force, the offset that one of them must
     /// reach.
-    fn require(&mut self, ctx: &Context) -> impl Future<Output = Outcome<u64>> + Send;
+    fn require(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<u64>> + Send;
 
     /// Housekeeping of a primary, every few seconds: accounts, and the log that is kept for standbys.
-    fn tend(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+    fn tend(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<()>> + Send;
 
     /// Gives the data of a stopped server back to the distribution's unit, and starts that if `starts`.
-    fn release(&mut self, database: &Database, starts: bool) -> impl Future<Output = Outcome<()>> + Send;
+    fn release(&mut self, database: &Database, starts: bool) -> impl Future<Output = DriverResult<()>> + Send;
 }
 
 /// The result of `Server::look`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct ServerObservation {
     pub(super) state: State,
     pub(super) needs_restart: bool,
     pub(super) last_commit: Option<Time>,
@@ -133,11 +137,11 @@ pub(super) enum State {
     Primary {
         /// The end of its saved log.
         offset: u64,
-        standbys: BTreeMap<NodeName, Follower>,
+        standbys: BTreeMap<NodeName, StandbyProgress>,
     },
 }
 
-impl From<State> for Seen {
+impl From<State> for ServerObservation {
     fn from(state: State) -> Self {
         Self {
             state,
@@ -153,7 +157,7 @@ impl From<State> for Seen {
 
 /// A streaming standby, as its primary sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Follower {
+pub(super) struct StandbyProgress {
     pub(super) saved: u64,
     pub(super) replayed: u64,
     /// `None` if the offsets are not bytes.
@@ -163,7 +167,7 @@ pub(super) struct Follower {
 
 /// Whether a standby can follow a source.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Fit {
+pub(super) enum FollowAbility {
     /// `behind`: the position of the source, if that is a standby.
     Follows {
         behind: Option<Position>,
@@ -187,7 +191,7 @@ pub(super) fn local_setting(name: &str, value: &str, is_unsafe: bool) -> LocalSe
 
 /// The paths of this daemon.
 #[derive(Debug, Clone)]
-pub(crate) struct Surroundings {
+pub(crate) struct DriverEnvironment {
     pub(crate) secrets: Secrets,
     pub(crate) corosync_dir: PathBuf,
 }
@@ -195,7 +199,7 @@ pub(crate) struct Surroundings {
 /// One job, with what a driver needs for it.
 pub(super) struct Context {
     pub(super) job: Job,
-    pub(super) surroundings: Surroundings,
+    pub(super) surroundings: DriverEnvironment,
     pub(super) reporter: Reporter,
 }
 
@@ -209,7 +213,7 @@ pub(super) fn run_folder(name: &str) -> PathBuf {
 
 impl Context {
     /// The password that an attribute of the database contains or refers to.
-    pub(super) fn password(&self, attribute: &str) -> Outcome<String> {
+    pub(super) fn password(&self, attribute: &str) -> DriverResult<String> {
         let value = self.job.database.attribute(attribute);
         let value = value.ok_or_else(|| format!("the database has no {attribute} in cluster.conf"))?;
         match referred(value) {
@@ -239,7 +243,7 @@ impl Context {
     }
 
     /// Reports the progress of a copy into `into`. Fails if the rest does not fit.
-    pub(super) fn copied(&self, into: &Path, bytes: u64, total: u64) -> Outcome<()> {
+    pub(super) fn copied(&self, into: &Path, bytes: u64, total: u64) -> DriverResult<()> {
         self.reporter.copied(bytes, total);
         let parent = into.parent().unwrap_or(into);
         match super::folder::room(parent) {

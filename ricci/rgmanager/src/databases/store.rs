@@ -23,13 +23,13 @@ const DEFINITION: &str = "definition";
 
 /// A database as of its last job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Known {
+pub(super) struct StoredDatabase {
     pub(super) database: Database,
     pub(super) node: (NodeId, NodeName),
 }
 
 #[derive(Default)]
-struct Change {
+struct PendingWrite {
     /// `None`: the file is deleted.
     content: Option<Vec<u8>>,
     /// The number of `SaveRoster` actions that this write answers.
@@ -38,13 +38,13 @@ struct Change {
 
 #[derive(Default)]
 struct Pending {
-    changes: BTreeMap<(String, &'static str), Change>,
+    changes: BTreeMap<(String, &'static str), PendingWrite>,
     answers: Vec<Event>,
 }
 
 pub(super) struct Store {
     folder: PathBuf,
-    known: BTreeMap<String, Known>,
+    known: BTreeMap<String, StoredDatabase>,
     pending: Arc<Mutex<Pending>>,
     work: Arc<Notify>,
 }
@@ -75,7 +75,8 @@ impl Store {
     }
 
     pub(super) fn remember(&mut self, job: &Job) {
-        let (name, known) = (&job.database.name, Known { database: job.database.clone(), node: job.node.clone() });
+        let (name, known) =
+            (&job.database.name, StoredDatabase { database: job.database.clone(), node: job.node.clone() });
         if self.known.get(name) != Some(&known) {
             self.change(name.clone(), DEFINITION, Some(encode(&known)), 0);
             self.known.insert(name.clone(), known);
@@ -83,7 +84,7 @@ impl Store {
     }
 
     /// Deletes both files.
-    pub(super) fn forget(&mut self, name: &str) -> Option<Known> {
+    pub(super) fn forget(&mut self, name: &str) -> Option<StoredDatabase> {
         self.change(name.to_owned(), ROSTER, None, 0);
         self.change(name.to_owned(), DEFINITION, None, 0);
         self.known.remove(name)
@@ -92,7 +93,7 @@ impl Store {
     fn change(&self, name: String, kind: &'static str, content: Option<Vec<u8>>, awaited: usize) {
         let mut pending = lock(&self.pending);
         let change = pending.changes.entry((name, kind)).or_default();
-        *change = Change { content, awaited: change.awaited + awaited };
+        *change = PendingWrite { content, awaited: change.awaited + awaited };
         self.work.notify_one();
     }
 }
@@ -114,7 +115,7 @@ async fn write_all(folder: PathBuf, pending: Arc<Mutex<Pending>>, work: Arc<Noti
     loop {
         work.notified().await;
         let changes = std::mem::take(&mut lock(&pending).changes);
-        for ((database, kind), Change { content, awaited }) in changes {
+        for ((database, kind), PendingWrite { content, awaited }) in changes {
             let path = folder.join(format!("{database}.{kind}"));
             let result = off_loop(move || match content {
                 Some(content) => crate::files::write_atomic(&path, &content, 0o600).map_err(text),

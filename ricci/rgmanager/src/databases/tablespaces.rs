@@ -8,7 +8,7 @@ use std::time::Duration;
 use node::databases::postgresql::data_version;
 use node::databases::{entries, unused_beside};
 
-use super::server::Outcome;
+use super::server::DriverResult;
 use super::unit::Account;
 
 /// Begins the name of such a subfolder.
@@ -37,7 +37,7 @@ pub(super) fn location(path: &Path) -> &Path {
 }
 
 /// The links belong to the account, so root must not delete what they lead to.
-async fn delete(path: &Path) -> Outcome<()> {
+async fn delete(path: &Path) -> DriverResult<()> {
     let command = ["rm", "-rf", "--", &path.display().to_string()];
     Account::find("postgres").await?.run(&command, "", REMOVAL_WAIT).await.map(drop)
 }
@@ -49,7 +49,7 @@ pub(super) fn free_place(theirs: &Path) -> PathBuf {
 }
 
 /// Deletes the tablespaces that only `doomed` uses. A server of another version may share their locations.
-pub(super) async fn remove(data: &Path, doomed: &Path) -> Outcome<()> {
+pub(super) async fn remove(data: &Path, doomed: &Path) -> DriverResult<()> {
     let Some(version) = data_version(doomed) else { return Ok(()) };
     let (used, start) = (in_use(data, doomed), format!("PG_{version}_"));
     for path in of(doomed).into_iter().filter(|path| !used.contains(path)) {

@@ -10,13 +10,13 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use management::formats::quotes;
-use node::process::{Ended, Run};
+use node::process::{ProgramOutput, Run};
 use rustix::process::{Pid, Signal};
 use shared::conf::database::Database;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::folder::text;
-use super::server::Outcome;
+use super::server::DriverResult;
 use crate::systemd::{Jobs, OWN_UNIT};
 use crate::withheld::FULL_OUTPUT;
 
@@ -37,7 +37,7 @@ pub(super) fn name(database: &Database) -> String {
     format!("cluster-database-{}.service", database.name)
 }
 
-async fn run(program: &str, arguments: &[&str], stdin: &str, wait: Duration) -> Outcome<Ended> {
+async fn run(program: &str, arguments: &[&str], stdin: &str, wait: Duration) -> DriverResult<ProgramOutput> {
     Run { program: Path::new(program), arguments, environment: &[], stdin: stdin.as_bytes(), wait }
         .end()
         .await
@@ -45,7 +45,7 @@ async fn run(program: &str, arguments: &[&str], stdin: &str, wait: Duration) -> 
 }
 
 /// The output of a program that must succeed.
-fn output(program: &str, ended: Ended) -> Outcome<String> {
+fn output(program: &str, ended: ProgramOutput) -> DriverResult<String> {
     if ended.code == Some(0) {
         return Ok(ended.stdout);
     }
@@ -58,12 +58,12 @@ fn failure<'a>(program: &str, lines: impl DoubleEndedIterator<Item = &'a str>) -
     if last.is_empty() { format!("{program} failed without a message") } else { last.join(" ") }
 }
 
-async fn systemctl(arguments: &[&str], wait: Duration) -> Outcome<String> {
+async fn systemctl(arguments: &[&str], wait: Duration) -> DriverResult<String> {
     output("systemctl", run("systemctl", arguments, "", wait).await?)
 }
 
 /// Starts a server and does not wait for it. `properties` are settings of the unit, such as `User=postgres`.
-pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> Outcome<()> {
+pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> DriverResult<()> {
     let own = [
         format!("Description=Database server of the cluster ({unit})"),
         // At shutdown, the server runs until this daemon has moved the primary away.
@@ -80,13 +80,13 @@ pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> 
     // systemd expands variables in the arguments, but not in the path of the program.
     let escaped: Vec<String> = command.iter().skip(1).map(|word| word.replace('$', "$$")).collect();
     arguments.extend(command.first().copied().into_iter().chain(escaped.iter().map(String::as_str)));
-    let queued = Jobs { places: &crate::agents::Places::default(), units: &[unit] };
+    let queued = Jobs { places: &crate::agents::SystemPaths::default(), units: &[unit] };
     let ended = Box::pin(queued.unless_held(run("systemd-run", &arguments, "", COMMAND_WAIT))).await;
     output("systemd-run", ended.ok_or_else(|| queued.too_late())??).map(drop)
 }
 
 /// Whether the unit may have processes.
-pub(super) async fn is_active(unit: &str) -> Outcome<bool> {
+pub(super) async fn is_active(unit: &str) -> DriverResult<bool> {
     let state = systemctl(&["show", "--value", "--property=ActiveState", "--", unit], COMMAND_WAIT).await?;
     Ok(!matches!(state.trim(), "inactive" | "failed"))
 }
@@ -109,7 +109,7 @@ pub(super) fn has_process(unit: &str, pid: u32) -> bool {
 }
 
 /// Returns when the unit has no process. The unit's `KillSignal` decides how the server ends.
-pub(super) async fn stop(unit: &str) -> Outcome<()> {
+pub(super) async fn stop(unit: &str) -> DriverResult<()> {
     // While this daemon is being stopped, systemd would queue an ordinary stop behind it.
     let stopped =
         systemctl(&["stop", "--job-mode=ignore-dependencies", "--", unit], STOP_WAIT * 2 + COMMAND_WAIT).await;
@@ -149,7 +149,7 @@ pub(super) fn is_selinux_enforcing() -> bool {
 }
 
 /// Gives a folder the SELinux labels of its path. What this daemon creates has a label that servers may not write to.
-pub(super) async fn relabel(folder: &Path) -> Outcome<()> {
+pub(super) async fn relabel(folder: &Path) -> DriverResult<()> {
     if has_selinux() {
         output("restorecon", run("restorecon", &["-R", &folder.display().to_string()], "", STOP_WAIT).await?)?;
     }
@@ -161,7 +161,7 @@ fn is_masked(unit: &str) -> bool {
 }
 
 /// Stops a distribution's unit, and keeps it from starting.
-pub(super) async fn mask(unit: &str) -> Outcome<()> {
+pub(super) async fn mask(unit: &str) -> DriverResult<()> {
     if !is_masked(unit) {
         systemctl(&["stop", "--", unit], STOP_WAIT).await?;
         systemctl(&["mask", "--", unit], COMMAND_WAIT).await?;
@@ -170,7 +170,7 @@ pub(super) async fn mask(unit: &str) -> Outcome<()> {
 }
 
 /// Unmasks a distribution's unit.
-pub(super) async fn give_back(unit: &str, starts: bool) -> Outcome<()> {
+pub(super) async fn give_back(unit: &str, starts: bool) -> DriverResult<()> {
     if is_masked(unit) {
         systemctl(&["unmask", "--", unit], COMMAND_WAIT).await?;
     }
@@ -189,9 +189,9 @@ pub(super) struct Account {
 }
 
 /// Kills a process group on drop.
-struct Group(Option<Pid>);
+struct ProcessGroupGuard(Option<Pid>);
 
-impl Drop for Group {
+impl Drop for ProcessGroupGuard {
     fn drop(&mut self) {
         if let Some(leader) = self.0 {
             let _ = rustix::process::kill_process_group(leader, Signal::KILL);
@@ -200,7 +200,7 @@ impl Drop for Group {
 }
 
 impl Account {
-    pub(super) async fn find(name: &'static str) -> Outcome<Self> {
+    pub(super) async fn find(name: &'static str) -> DriverResult<Self> {
         let line = run("getent", &["passwd", name], "", COMMAND_WAIT).await?.stdout;
         let mut numbers = line.split(':').skip(2).map(str::parse::<u32>);
         match (numbers.next(), numbers.next()) {
@@ -217,14 +217,19 @@ impl Account {
     }
 
     /// Runs a command that must succeed, and returns its output. It may begin with `NAME=value` words.
-    pub(super) async fn run(self, command: &[&str], stdin: &str, wait: Duration) -> Outcome<String> {
+    pub(super) async fn run(self, command: &[&str], stdin: &str, wait: Duration) -> DriverResult<String> {
         let arguments = self.wrap(command);
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         output(command.first().copied().unwrap_or_default(), run("setpriv", &arguments, stdin, wait).await?)
     }
 
     /// Starts a command that ends with this daemon. `before` are words that run it, as root.
-    fn spawn(self, before: &[String], command: &[&str], stdout: Stdio) -> Outcome<(tokio::process::Child, Group)> {
+    fn spawn(
+        self,
+        before: &[String],
+        command: &[&str],
+        stdout: Stdio,
+    ) -> DriverResult<(tokio::process::Child, ProcessGroupGuard)> {
         let child = tokio::process::Command::new("setpriv")
             .args(["--pdeathsig", "TERM", "sh", "-c", GUARD, "sh"])
             .args(before)
@@ -237,12 +242,12 @@ impl Account {
             .stderr(Stdio::piped())
             .spawn()
             .map_err(|error| format!("cannot run setpriv: {error}"))?;
-        let group = Group(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
+        let group = ProcessGroupGuard(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
         Ok((child, group))
     }
 
     /// Like `run`, for an output of any length.
-    pub(super) async fn run_unabridged(self, command: &[&str], wait: Duration) -> Outcome<String> {
+    pub(super) async fn run_unabridged(self, command: &[&str], wait: Duration) -> DriverResult<String> {
         let (program, (child, mut group)) =
             (command.first().copied().unwrap_or_default(), self.spawn(&[], command, Stdio::piped())?);
         let slow = |_| format!("{program} did not finish within {} s", wait.as_secs());
@@ -256,7 +261,11 @@ impl Account {
 
     /// Runs a long command. `each` gets every line of its standard error; it returns whether the line was routine, or
     /// an error to end the command.
-    pub(super) async fn run_long(self, command: &[&str], each: impl FnMut(&str) -> Outcome<bool>) -> Outcome<()> {
+    pub(super) async fn run_long(
+        self,
+        command: &[&str],
+        each: impl FnMut(&str) -> DriverResult<bool>,
+    ) -> DriverResult<()> {
         self.run_long_after(&[], command, SILENCE_MAX, each).await
     }
 
@@ -266,8 +275,8 @@ impl Account {
         before: &[String],
         command: &[&str],
         silence: Duration,
-        mut each: impl FnMut(&str) -> Outcome<bool>,
-    ) -> Outcome<()> {
+        mut each: impl FnMut(&str) -> DriverResult<bool>,
+    ) -> DriverResult<()> {
         let program = command.first().copied().unwrap_or_default();
         let (mut child, mut group) = self.spawn(before, command, Stdio::null())?;
         let mut lines = BufReader::new(child.stderr.take().ok_or("the command has no output")?).split(b'\n');
@@ -287,7 +296,7 @@ impl Account {
 
     /// Atomically replaces a file that only this account can read. Returns whether its content has changed. The file
     /// is not synced.
-    pub(super) fn write(self, path: &Path, content: &str) -> Outcome<bool> {
+    pub(super) fn write(self, path: &Path, content: &str) -> DriverResult<bool> {
         if self.read(path).is_some_and(|present| present == content) {
             return Ok(false);
         }
@@ -303,7 +312,7 @@ impl Account {
     }
 
     /// Appends to a file of this account, or creates it. The file is not synced.
-    pub(super) fn append(self, path: &Path, content: &str) -> Outcome<()> {
+    pub(super) fn append(self, path: &Path, content: &str) -> DriverResult<()> {
         if path.symlink_metadata().is_err() {
             return self.write(path, content).map(drop);
         }
@@ -327,7 +336,7 @@ impl Account {
     }
 
     /// Creates a missing folder for this account, with its parents.
-    pub(super) fn create_folder(self, path: &Path) -> Outcome<()> {
+    pub(super) fn create_folder(self, path: &Path) -> DriverResult<()> {
         if path.is_dir() {
             return Ok(());
         }
@@ -339,7 +348,7 @@ impl Account {
 }
 
 /// A self-signed certificate and its key, in PEM.
-pub(super) fn certificate(node: &str) -> Outcome<(String, String)> {
+pub(super) fn certificate(node: &str) -> DriverResult<(String, String)> {
     let made = rcgen::generate_simple_self_signed(vec![node.to_owned()]);
     let made = made.map_err(|error| format!("cannot create a certificate: {error}"))?;
     Ok((made.cert.pem(), made.signing_key.serialize_pem()))

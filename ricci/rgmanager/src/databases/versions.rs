@@ -6,7 +6,7 @@ use shared::sentence;
 use shared::status::{ClusterStatus, Command, Refusal, ServerVersion};
 use shared::text::ResultCode;
 
-use super::server::{Context, Outcome};
+use super::server::{Context, DriverResult};
 
 impl Context {
     pub(super) fn note_version(&self, version: impl Into<Option<ServerVersion>>) {
@@ -14,7 +14,7 @@ impl Context {
     }
 
     /// Fails if this copy must neither follow nor copy a source with this version.
-    pub(super) fn refuse_newer(&self, source: &NodeName, theirs: Option<ServerVersion>) -> Outcome<()> {
+    pub(super) fn refuse_newer(&self, source: &NodeName, theirs: Option<ServerVersion>) -> DriverResult<()> {
         let (title, mut own) = (self.job.database.kind.title(), None);
         self.reporter.note(|figures| own.clone_from(&figures.server_version));
         match own.zip(theirs).filter(|(own, theirs)| own < theirs) {

@@ -8,11 +8,11 @@ use shared::status::with_cause;
 
 use super::Driver;
 use super::drill::DRILL_RUN;
-use crate::agents::{OCF_SUCCESS, RunFinished, Runs};
+use crate::agents::{OCF_SUCCESS, RunResult, Runs};
 use crate::cause::{CAUSE_BYTES_MAX, cause};
 use crate::output::telling;
 use crate::plan;
-use crate::started::Started;
+use crate::started::StartRecords;
 use crate::times::Times;
 
 /// Size limit of an agent's output, which is logged and, after a failure, sent to all members. The engine keeps 2,000
@@ -22,7 +22,7 @@ const OUTPUT_TOLD_BYTES: usize = 1_990 - CAUSE_BYTES_MAX;
 /// The runs of resource agents.
 pub(super) struct Agents {
     pub(super) runs: Runs,
-    pub(super) started: Started,
+    pub(super) started: StartRecords,
     pub(super) times: Times,
     /// Runs that wait for the timeouts of their agent, for the stop of a drill, or for the files of their service.
     pub(super) untimed: Vec<(RunId, Box<Run>)>,
@@ -33,7 +33,7 @@ pub(super) struct Agents {
 }
 
 impl Agents {
-    pub(super) fn new(runs: Runs, started: Started) -> Self {
+    pub(super) fn new(runs: Runs, started: StartRecords) -> Self {
         Self { runs, started, times: Times::default(), untimed: Vec::new(), probed: false, drilled: None }
     }
 }
@@ -59,14 +59,14 @@ impl Driver {
             return self.happen(Event::RunFinished { id, code: Some(OCF_SUCCESS), output });
         }
         tracing::debug!("run {} begins: {} {} {}", id.0, run.service, run.resource.name, run.operation.name());
-        if let Err(RunFinished { id, code, output, operation, .. }) = self.start_run(id, &run) {
+        if let Err(RunResult { id, code, output, operation, .. }) = self.start_run(id, &run) {
             let output = with_cause(&output, &cause(&output, operation));
             self.happen(Event::RunFinished { id, code, output });
         }
     }
 
     /// `Err`: the result of a run that cannot be attempted.
-    pub(super) fn start_run(&mut self, id: RunId, run: &Run) -> Result<(), RunFinished> {
+    pub(super) fn start_run(&mut self, id: RunId, run: &Run) -> Result<(), RunResult> {
         let is_probe = !self.agents.probed;
         self.permit_run(run);
         if replicated::part(&run.resource).is_none() {
@@ -91,7 +91,7 @@ impl Driver {
         self.agents.runs.abort(id);
     }
 
-    pub(super) fn take_run(&mut self, finished: RunFinished) {
+    pub(super) fn take_run(&mut self, finished: RunResult) {
         let (runs, now) = (&mut self.evidence.ledger.failed_runs, self.clock.now());
         if finished.operation == engine::Operation::Start && (finished.code.is_some() || finished.timed_out) {
             runs.note_start(&finished.service, &finished.resource, finished.code != Some(OCF_SUCCESS), now);
@@ -104,7 +104,7 @@ impl Driver {
         if finished.code != Some(OCF_SUCCESS) {
             self.share_failed_runs();
         }
-        let RunFinished { id, code, duration_ms, .. } = finished;
+        let RunResult { id, code, duration_ms, .. } = finished;
         let mut output = telling(&finished.output, OUTPUT_TOLD_BYTES);
         // Probe results are not failures: most configured services do not run on this node.
         if self.agents.probed && code != Some(0) {
@@ -122,8 +122,8 @@ impl Driver {
 }
 
 /// Logs the output of a failed agent. The engine reports the failure itself.
-fn log_output(finished: &RunFinished, output: &str) {
-    let RunFinished { service, resource, operation, duration_ms, .. } = finished;
+fn log_output(finished: &RunResult, output: &str) {
+    let RunResult { service, resource, operation, duration_ms, .. } = finished;
     for line in output.lines().filter(|line| !line.trim().is_empty()) {
         tracing::warn!("{service}: {} of {resource}, after {duration_ms} ms: {line}", operation.name());
     }

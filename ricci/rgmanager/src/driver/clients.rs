@@ -13,10 +13,10 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{Beside, COROSYNC_DEADLINE, Driver};
+use super::{BackgroundResult, COROSYNC_DEADLINE, Driver};
 use crate::control::{self, ConfInForce, Question};
 use crate::publish::Feed;
-use crate::waiting::Waiting;
+use crate::waiting::PendingReplies;
 
 /// How long a changed status waits for further changes, so that many changes at once (a lost node with hundreds of
 /// services) are published once.
@@ -38,7 +38,7 @@ pub(super) enum Forecast {
 /// The control socket and its clients.
 pub(super) struct Clients {
     pub(super) feed: Feed,
-    pub(super) waiting: Waiting,
+    pub(super) waiting: PendingReplies,
     /// When the changed status is published.
     pub(super) status_due: Option<Instant>,
     /// How long the next change waits.
@@ -56,7 +56,7 @@ impl Clients {
         let server = tokio::spawn(control::serve(listener, feed.clone(), ask, stop.clone()));
         Self {
             feed,
-            waiting: Waiting::default(),
+            waiting: PendingReplies::default(),
             status_due: None,
             gathering: STATUS_GATHERING,
             stop,
@@ -121,7 +121,7 @@ impl Driver {
             // If there is no response, the last report counts.
             let counted = query::votes(COROSYNC_DEADLINE).await.ok();
             let counted = counted.map(|counted| (counted.votes_total, counted.votes_expected));
-            let _ = done.send(Beside::Counted { ring_seq, counted, forecast }).await;
+            let _ = done.send(BackgroundResult::Counted { ring_seq, counted, forecast }).await;
         });
     }
 

@@ -12,9 +12,9 @@ use shared::socket::PutConfResult;
 use tokio::sync::oneshot;
 
 use super::connection::count_votes;
-use super::{Beside, Driver};
-use crate::disk::Done;
-use crate::waiting::Accepted;
+use super::{BackgroundResult, Driver};
+use crate::disk::DiskResult;
+use crate::waiting::ActivatedConf;
 use crate::{address_probe, qdevice, reload};
 
 /// The pause before a version that records the data of databases is offered again.
@@ -45,7 +45,7 @@ impl ActiveConf {
 }
 
 /// The result of validating a new configuration with the agents.
-pub(super) struct Validated {
+pub(super) struct ValidatedConf {
     text: String,
     origin: String,
     despite_agents: bool,
@@ -85,10 +85,10 @@ impl Driver {
             while let Some(answer) = answers.join_next().await {
                 // The final `None` also releases runs whose query failed.
                 if let Ok(answer) = answer {
-                    let _ = done.send(Beside::Times(Some(answer))).await;
+                    let _ = done.send(BackgroundResult::Times(Some(answer))).await;
                 }
             }
-            let _ = done.send(Beside::Times(None)).await;
+            let _ = done.send(BackgroundResult::Times(None)).await;
         });
         self.follow_servers(&conf);
     }
@@ -109,24 +109,24 @@ impl Driver {
         self.clients.waiting.take_accepted(version).into_iter().for_each(|accepted| accepted.answer(Some(&text)));
     }
 
-    pub(super) fn take_disk(&mut self, done: Done) {
+    pub(super) fn take_disk(&mut self, done: DiskResult) {
         match done {
-            Done::Stored { version, digest, stored } => {
+            DiskResult::Stored { version, digest, stored } => {
                 if let Err(why) = &stored {
                     tracing::error!("cannot save configuration {version}: {why}");
                 }
                 self.happen(Event::ConfStored { version, digest, stored });
             }
-            Done::Switched { version, reload_corosync } => {
+            DiskResult::Switched { version, reload_corosync } => {
                 let accepted = self.clients.waiting.take_accepted(version);
                 self.reload_corosync(reload_corosync, accepted);
             }
-            Done::NotSwitched { version, why } => self.not_switched(version, &why),
+            DiskResult::NotSwitched { version, why } => self.not_switched(version, &why),
         }
     }
 
     /// `accepted`: the clients to answer once corosync has reloaded.
-    pub(super) fn reload_corosync(&mut self, asks: bool, accepted: Vec<Accepted>) {
+    pub(super) fn reload_corosync(&mut self, asks: bool, accepted: Vec<ActivatedConf>) {
         let corosync_conf = self.options.paths.corosync_conf.clone();
         let has_device = self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some());
         let is_outdated = std::mem::take(&mut self.conf.qdevice_outdated);
@@ -142,7 +142,7 @@ impl Driver {
             accepted.into_iter().for_each(|accepted| accepted.answer(why.as_deref()));
             if matches!(followed, Err(reload::Failure::Busy(_))) {
                 tokio::time::sleep(reload::RETRY).await;
-                let _ = beside.send(Beside::RetryReload { asks, qdevice_outdated: is_outdated }).await;
+                let _ = beside.send(BackgroundResult::RetryReload { asks, qdevice_outdated: is_outdated }).await;
                 return;
             }
             if is_outdated && followed.is_ok() {
@@ -237,12 +237,14 @@ impl Driver {
             if let Some(ring_seq) = ring_seq {
                 count_votes(ring_seq, done.clone()).await;
             }
-            let _ = done.send(Beside::Validated(Validated { text, origin, despite_agents, findings, reply })).await;
+            let _ = done
+                .send(BackgroundResult::Validated(ValidatedConf { text, origin, despite_agents, findings, reply }))
+                .await;
         });
     }
 
-    pub(super) fn take_validated(&mut self, validated: Validated) {
-        let Validated { text, origin, despite_agents, mut findings, reply } = validated;
+    pub(super) fn take_validated(&mut self, validated: ValidatedConf) {
+        let ValidatedConf { text, origin, despite_agents, mut findings, reply } = validated;
         if despite_agents {
             validation::overrule(&mut findings);
         }

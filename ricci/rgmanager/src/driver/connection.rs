@@ -9,7 +9,7 @@ use shared::agents::mapping;
 use shared::ids::NodeId;
 use tokio::sync::mpsc;
 
-use super::{Beside, COROSYNC_DEADLINE, Driver, Reports};
+use super::{BackgroundResult, COROSYNC_DEADLINE, Driver, Reports};
 use crate::group::{self, Group};
 use crate::links;
 
@@ -71,7 +71,7 @@ impl Driver {
             let joined = tokio::task::spawn_blocking(|| Corosync::spawn(GROUP)).await;
             let joined = joined.unwrap_or(Err(SpawnError::Ended));
             // If the loop has ended, the handle is dropped, which leaves the group.
-            let _ = done.send(Beside::Joined(joined)).await;
+            let _ = done.send(BackgroundResult::Joined(joined)).await;
         });
     }
 
@@ -108,7 +108,8 @@ impl Driver {
         match event {
             corosync::Event::MembershipChanged { members, left, joined } => {
                 let joined: Vec<_> = joined.into_iter().map(|(new, _)| new).collect();
-                let group::Change { members, left, joined } = self.connection.group.change(&members, &left, &joined);
+                let group::MembershipChange { members, left, joined } =
+                    self.connection.group.change(&members, &left, &joined);
                 joined.iter().for_each(|member| self.forget_failure(member.node));
                 self.happen(Event::MembershipChanged { members, left, joined });
             }
@@ -220,11 +221,11 @@ impl Driver {
     }
 }
 
-pub(super) async fn count_votes(ring_seq: u64, done: mpsc::Sender<Beside>) {
+pub(super) async fn count_votes(ring_seq: u64, done: mpsc::Sender<BackgroundResult>) {
     match query::votes(COROSYNC_DEADLINE).await {
         Ok(counted) => {
             let (votes, votes_expected) = (counted.votes_total, counted.votes_expected);
-            let _ = done.send(Beside::Votes { ring_seq, votes, votes_expected }).await;
+            let _ = done.send(BackgroundResult::Votes { ring_seq, votes, votes_expected }).await;
         }
         Err(error) => tracing::debug!("cannot query the votes: {}", shared::chain(&error)),
     }

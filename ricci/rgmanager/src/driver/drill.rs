@@ -8,7 +8,7 @@ use shared::status::{Answer, Refusal};
 use shared::text::ResultCode;
 
 use super::Driver;
-use crate::agents::{OCF_SUCCESS, RunFinished};
+use crate::agents::{OCF_SUCCESS, RunResult};
 
 /// The engine counts its runs from 0 and never reaches this ID.
 pub(super) const DRILL_RUN: RunId = RunId(u64::MAX);
@@ -33,7 +33,7 @@ impl Driver {
         }
     }
 
-    pub(super) fn end_drill(&mut self, finished: &RunFinished) {
+    pub(super) fn end_drill(&mut self, finished: &RunResult) {
         if finished.code != Some(OCF_SUCCESS) {
             tracing::warn!("drill: cannot stop {} of {}", finished.resource, finished.service);
         }

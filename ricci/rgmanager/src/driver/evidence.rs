@@ -18,12 +18,12 @@ use shared::text::ServiceState;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::planned_moves::Held;
-use super::{Beside, Driver};
-use crate::evidence::{Ledger, Report};
+use super::planned_moves::WaitingClient;
+use super::{BackgroundResult, Driver};
+use crate::evidence::{EvidenceLedger, TrialReport};
 use crate::failed_runs;
-use crate::last_served::{self, Served};
-use crate::trial::{Found, Trial};
+use crate::last_served::{self, LastServedTimes};
+use crate::trial::{Trial, TrialCheck};
 
 const GROUP: &str = "rgmanager-evidence";
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ const TRIALS_PER_MESSAGE: usize = 20;
 pub(super) enum Message {
     /// `answers`: the IDs of the `Try` that asked for them.
     Trials {
-        reports: Vec<(ServiceName, Report)>,
+        reports: Vec<(ServiceName, TrialReport)>,
         answers: Vec<String>,
     },
     /// A trial has had the same result again. This fits into one packet: on a network that begins to lose large ones,
@@ -72,7 +72,7 @@ pub(super) enum Message {
 }
 
 /// From a background task.
-pub(super) enum News {
+pub(super) enum EvidenceEvent {
     Joined(Option<Handle>),
     Group(Event),
     Predicted(BTreeMap<ServiceName, FailoverPrediction>, Duration),
@@ -84,12 +84,12 @@ pub(super) enum News {
 
 #[derive(Default)]
 pub(super) struct Evidence {
-    pub(super) ledger: Ledger,
+    pub(super) ledger: EvidenceLedger,
     pub(super) due: Option<Instant>,
     /// The state has changed since the last prediction.
     pub(super) is_stale: bool,
-    pub(super) held: Vec<Held>,
-    served: Served,
+    pub(super) held: Vec<WaitingClient>,
+    served: LastServedTimes,
     /// The content of the file with the failed runs.
     saved_runs: watch::Sender<Vec<u8>>,
     conf: Option<Arc<Conf>>,
@@ -130,14 +130,14 @@ impl Evidence {
 }
 
 /// Stays in the group until the driver ends. The driver reports the loss of corosync.
-async fn listen(driver: mpsc::Sender<Beside>) -> Option<()> {
+async fn listen(driver: mpsc::Sender<BackgroundResult>) -> Option<()> {
     loop {
         if let Ok(Ok((group, mut events))) = tokio::task::spawn_blocking(|| Corosync::spawn(GROUP)).await {
-            driver.send(Beside::Evidence(News::Joined(Some(group)))).await.ok()?;
+            driver.send(BackgroundResult::Evidence(EvidenceEvent::Joined(Some(group)))).await.ok()?;
             while let Some(event) = events.recv().await {
-                driver.send(Beside::Evidence(News::Group(event))).await.ok()?;
+                driver.send(BackgroundResult::Evidence(EvidenceEvent::Group(event))).await.ok()?;
             }
-            driver.send(Beside::Evidence(News::Joined(None))).await.ok()?;
+            driver.send(BackgroundResult::Evidence(EvidenceEvent::Joined(None))).await.ok()?;
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
@@ -146,7 +146,7 @@ async fn listen(driver: mpsc::Sender<Beside>) -> Option<()> {
 impl Driver {
     pub(super) fn start_evidence(&mut self) {
         (self.evidence.due, self.evidence.predict_after) = (Some(Instant::now()), Some(Instant::now()));
-        self.evidence.served = Served::load(&self.options.paths.intents.with_file_name(last_served::FILE));
+        self.evidence.served = LastServedTimes::load(&self.options.paths.intents.with_file_name(last_served::FILE));
         self.keep_failed_runs();
         let driver = self.beside.clone();
         self.tasks.spawn(async move {
@@ -157,7 +157,7 @@ impl Driver {
     /// Loads them, and saves each change.
     fn keep_failed_runs(&mut self) {
         let path = self.options.paths.intents.with_file_name(failed_runs::FILE);
-        let Evidence { ledger: Ledger { failed_runs: runs, .. }, conf, saved_runs, .. } = &mut self.evidence;
+        let Evidence { ledger: EvidenceLedger { failed_runs: runs, .. }, conf, saved_runs, .. } = &mut self.evidence;
         runs.all = serde_json::from_slice(&std::fs::read(&path).unwrap_or_default()).unwrap_or_default();
         saved_runs.send_replace(serde_json::to_vec(&runs.all).unwrap_or_default());
         runs.retain(|name| conf.as_ref().is_none_or(|conf| conf.service(name).is_some()));
@@ -176,7 +176,7 @@ impl Driver {
     /// The members learn of a failure before the service is back on another node.
     pub(super) fn share_failed_runs(&mut self) {
         let me = self.own_name();
-        let Ledger { members, failed_runs: runs, .. } = &mut self.evidence.ledger;
+        let EvidenceLedger { members, failed_runs: runs, .. } = &mut self.evidence.ledger;
         let shared = &members.entry(me).or_default().failed_runs;
         let ended = shared.keys().filter(|name| !runs.all.contains_key(*name)).map(|name| (name.clone(), None));
         let new = runs.all.iter().filter(|(name, run)| shared.get(*name) != Some(&run.text));
@@ -231,7 +231,7 @@ impl Driver {
             let (engine, at, done) = (self.engine.clone(), self.clock.now(), self.beside.clone());
             self.tasks.spawn(async move {
                 let outlooks = tokio::task::spawn_blocking(move || engine.outlooks(at)).await.unwrap_or_default();
-                let _ = done.send(Beside::Evidence(News::Predicted(outlooks, now.elapsed()))).await;
+                let _ = done.send(BackgroundResult::Evidence(EvidenceEvent::Predicted(outlooks, now.elapsed()))).await;
             });
         }
         self.evidence.queue.clear();
@@ -266,7 +266,7 @@ impl Driver {
         self.tasks.spawn(async move {
             let Some(node) = conf.node_by_id(me) else { return };
             let facts = Box::new(Box::pin(crate::hazards::gather(&conf, node, None)).await);
-            let _ = done.send(Beside::Evidence(News::Gathered(facts))).await;
+            let _ = done.send(BackgroundResult::Evidence(EvidenceEvent::Gathered(facts))).await;
         });
         Some(())
     }
@@ -305,8 +305,11 @@ impl Driver {
             Some((ledger.next_due(queue, &status, &me, at)?, Vec::new()))
         })?;
         let (conf, shown) = (conf.clone()?, status.service(&name)?);
-        let last =
-            ledger.members.get(&me).and_then(|own| own.trials.get(&name)).map(|(it, _)| Report { at, ..it.clone() });
+        let last = ledger
+            .members
+            .get(&me)
+            .and_then(|own| own.trials.get(&name))
+            .map(|(it, _)| TrialReport { at, ..it.clone() });
         let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner.as_ref() == Some(&me));
         ledger.note_attempt(&name, role.clone(), at);
         let failed_run = ledger.failed_runs.all.get(&name).filter(|_| !is_owner).map(|run| run.text.clone());
@@ -330,28 +333,28 @@ impl Driver {
         self.tasks.spawn(async move {
             files.await;
             let report = abort.run_until_cancelled(Box::pin(trial.run_after_earlier())).await.map(|mut outcome| {
-                outcome.add(failed_run.map(|text| Found::new(CheckCode::LastStart, text)));
+                outcome.add(failed_run.map(|text| TrialCheck::new(CheckCode::LastStart, text)));
                 outcome.omit_for_older(&me, |check| accepted.contains(&check.key(&name)));
-                Report { at, version, is_owner, outcome, served }
+                TrialReport { at, version, is_owner, outcome, served }
             });
             let news = match report {
-                None => News::Canceled(name, answers),
-                Some(_) if report == last => News::Tried(Message::Unchanged { service: name, at, answers }),
-                Some(report) => News::Tried(Message::Trials { reports: vec![(name, report)], answers }),
+                None => EvidenceEvent::Canceled(name, answers),
+                Some(_) if report == last => EvidenceEvent::Tried(Message::Unchanged { service: name, at, answers }),
+                Some(report) => EvidenceEvent::Tried(Message::Trials { reports: vec![(name, report)], answers }),
             };
-            let _ = done.send(Beside::Evidence(news)).await;
+            let _ = done.send(BackgroundResult::Evidence(news)).await;
         });
         Some(())
     }
 
-    pub(super) fn take_evidence(&mut self, news: News) {
+    pub(super) fn take_evidence(&mut self, news: EvidenceEvent) {
         let me = self.own_name();
         match news {
-            News::Joined(group) => {
+            EvidenceEvent::Joined(group) => {
                 self.evidence.group = group;
                 self.evidence.ledger.members.retain(|node, _| *node == me);
             }
-            News::Group(Event::MembershipChanged { members, joined, .. }) => {
+            EvidenceEvent::Group(Event::MembershipChanged { members, joined, .. }) => {
                 let names = Vec::from_iter(members.iter().map(|member| self.name_of(member.node)));
                 self.evidence.ledger.members.retain(|node, _| *node == me || names.contains(node));
                 self.evidence.has_news = true;
@@ -359,7 +362,7 @@ impl Driver {
                     self.repeat_own(me);
                 }
             }
-            News::Group(Event::Delivered { from, payload }) => {
+            EvidenceEvent::Group(Event::Delivered { from, payload }) => {
                 // Later releases may send more kinds.
                 if let Ok(message) = serde_json::from_slice(&payload)
                     && (from.node != self.replication.me || matches!(message, Message::Unheard(_)))
@@ -367,27 +370,27 @@ impl Driver {
                     self.take_message(&self.name_of(from.node), message);
                 }
             }
-            News::Group(_) => {}
-            News::Gathered(facts) => {
+            EvidenceEvent::Group(_) => {}
+            EvidenceEvent::Gathered(facts) => {
                 if self.evidence.ledger.members.entry(me).or_default().facts != facts {
                     self.share(Message::Facts(facts));
                 }
             }
-            News::Predicted(outlooks, took) => {
+            EvidenceEvent::Predicted(outlooks, took) => {
                 self.evidence.predict_after = Some(Instant::now() + (took * PAUSE_PER_COST).min(REFRESH));
                 if self.evidence.ledger.outlooks != outlooks {
                     self.evidence.ledger.outlooks = outlooks;
                     self.status_changes();
                 }
             }
-            News::Canceled(service, answers) => {
+            EvidenceEvent::Canceled(service, answers) => {
                 self.evidence.running = None;
                 self.evidence.ledger.try_again(&service);
                 for id in answers {
                     self.evidence.asked.entry(service.clone()).or_default().push(id);
                 }
             }
-            News::Tried(message) => {
+            EvidenceEvent::Tried(message) => {
                 self.evidence.running = None;
                 self.share(message);
                 self.begin_trial();
@@ -457,7 +460,7 @@ impl Driver {
                 self.release_held();
             }
             Message::Unchanged { service, at, answers } => {
-                let last = member.trials.remove(&service).map(|(last, _)| (service, Report { at, ..last }));
+                let last = member.trials.remove(&service).map(|(last, _)| (service, TrialReport { at, ..last }));
                 self.take_message(from, Message::Trials { reports: Vec::from_iter(last), answers });
             }
             Message::Try { id, wanted } => {

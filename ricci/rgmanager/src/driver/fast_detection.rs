@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use engine::Event;
 use node::corosync::forced_gather::{self, ForcedGather, GatherOutcome};
-use node::corosync::{Steady, query};
+use node::corosync::{LastToken, query};
 use shared::conf::corosync::consensus_ms;
 use shared::fast_detection::{self, Detection, Evidence};
 use shared::ids::{NodeId, NodeName};
@@ -33,7 +33,7 @@ const LOSS_MARGIN_MS: u64 = 1000;
 pub(super) struct FastDetection {
     heartbeats: Heartbeats,
     /// Written by the thread that samples the token.
-    pub(super) steady: Arc<Mutex<Option<Steady>>>,
+    pub(super) steady: Arc<Mutex<Option<LastToken>>>,
     /// The sequence number and the nodes.
     pub(super) ring: Option<(u64, Vec<NodeId>)>,
     view: Option<View>,
@@ -217,7 +217,7 @@ impl Driver {
     }
 
     /// `None` unless the ring was complete recently, and its token timeout is not about to expire.
-    fn steady_ring(&self) -> Option<Steady> {
+    fn steady_ring(&self) -> Option<LastToken> {
         let token = Duration::from_millis(self.conf.model.as_ref()?.totem.token_ms);
         let steady = *self.detection.steady.lock().unwrap_or_else(PoisonError::into_inner);
         steady.filter(|steady| steady.token_at.elapsed() + TOKEN_MARGIN < token)

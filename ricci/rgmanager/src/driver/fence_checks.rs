@@ -16,10 +16,10 @@ use shared::status::{Alarm, AlarmKind, FenceEvidence, FenceState, FenceVerdict, 
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Beside, Driver};
-use crate::alarms::{Report, Source};
+use super::{BackgroundResult, Driver};
+use crate::alarms::{AlarmReport, AlarmSource};
 use crate::fast_detection::Power;
-use crate::fence_note::Note;
+use crate::fence_note::FenceNote;
 use crate::presence::AFTER_OFF;
 use crate::{own_board, warm_up};
 
@@ -41,18 +41,18 @@ const CLOCKS_MS: u64 = 60_000;
 #[derive(Default)]
 pub(super) struct FenceChecks {
     pub(super) due: Option<Instant>,
-    watched: Vec<Watched>,
+    watched: Vec<WatchedMethod>,
     /// Cancelled when the query has ended, or to end it.
     query: Option<CancellationToken>,
     /// The configuration that was last compared with the management board, and when.
     board: Option<(Arc<Conf>, Instant)>,
-    note: Option<Note>,
+    note: Option<FenceNote>,
     /// As last saved for the diagnosis.
     silent: Option<Vec<SilentDevice>>,
 }
 
 /// A method of a member that this node would fence first.
-struct Watched {
+struct WatchedMethod {
     node: NodeId,
     method: FenceMethod,
     due: Instant,
@@ -64,7 +64,7 @@ struct Watched {
 }
 
 impl FenceChecks {
-    pub(super) fn new(note: Option<Note>) -> Self {
+    pub(super) fn new(note: Option<FenceNote>) -> Self {
         Self { due: Some(Instant::now()), note, ..Self::default() }
     }
 
@@ -123,7 +123,7 @@ impl FenceChecks {
         for (node, method) in methods {
             if !self.watched.iter().any(|known| known.node == node && known.method == *method) {
                 let due = Instant::now() + LOOK_EVERY;
-                self.watched.push(Watched {
+                self.watched.push(WatchedMethod {
                     node,
                     method: method.clone(),
                     due,
@@ -156,7 +156,8 @@ impl Driver {
         self.check_board(&conf, now);
         let is_querying = self.fence_checks.query.as_ref().is_some_and(|query| !query.is_cancelled());
         let due = self.fence_checks.watched.iter().filter(|it| it.due <= now).min_by_key(|it| it.due);
-        if let Some(Watched { node, method, .. }) = due.filter(|_| !is_fencing && !is_querying && !self.is_detecting())
+        if let Some(WatchedMethod { node, method, .. }) =
+            due.filter(|_| !is_fencing && !is_querying && !self.is_detecting())
         {
             let abort = CancellationToken::new();
             let check = self.check_power(*node, method, abort.clone(), drop);
@@ -177,7 +178,7 @@ impl Driver {
 
     /// The results of this node's queries. A failure that is not confirmed yet is unknown.
     pub(super) fn fence_evidence(&self) -> Vec<FenceEvidence> {
-        let evidence = |Watched { node, method, result, .. }: &Watched| FenceEvidence {
+        let evidence = |WatchedMethod { node, method, result, .. }: &WatchedMethod| FenceEvidence {
             node: self.name_of(*node),
             method: method.name.clone(),
             devices: method.device_list(),
@@ -222,7 +223,10 @@ impl Driver {
             );
             (!switches.is_empty()).then(|| Alarm::new(AlarmKind::Other, cause, remedy, self.clock.now()))
         });
-        if self.alarms.take(Report::Found(Source::FenceSwitches, alarms.collect()), &self.clients.feed.status()) {
+        if self
+            .alarms
+            .take(AlarmReport::Found(AlarmSource::FenceSwitches, alarms.collect()), &self.clients.feed.status())
+        {
             self.status_changes();
         }
     }
@@ -247,10 +251,10 @@ impl Driver {
             abort.cancel();
             let finding = MethodFinding { node, target: method.target(), boot, cause: Some(DoubtCause::ReportsOff) };
             if is_answer {
-                let _ = done.send(Beside::Power { node, method, power, took: begun.elapsed() }).await;
+                let _ = done.send(BackgroundResult::Power { node, method, power, took: begun.elapsed() }).await;
             }
             let Some(presence) = presence.filter(|_| power == Power::Off) else { return false };
-            presence.still_runs_after(AFTER_OFF).await && done.send(Beside::Found(finding)).await.is_ok()
+            presence.still_runs_after(AFTER_OFF).await && done.send(BackgroundResult::Found(finding)).await.is_ok()
         }
     }
 
@@ -286,14 +290,14 @@ impl Driver {
         let done = self.beside.clone();
         self.tasks.spawn(async move {
             for finding in own_board::check(&root, &conf, me).await {
-                let _ = done.send(Beside::Found(finding)).await;
+                let _ = done.send(BackgroundResult::Found(finding)).await;
             }
         });
     }
 
     /// The loser of a race between two halves also goes down while it fences.
     fn report_note(&mut self) {
-        let Some(Note { at, victim, target, is_race, .. }) = self.fence_checks.note.take() else { return };
+        let Some(FenceNote { at, victim, target, is_race, .. }) = self.fence_checks.note.take() else { return };
         let proofs = self.engine.replicated().and_then(|state| state.proofs.get(&self.replication.me));
         let was_fenced = proofs.into_iter().flat_map(|proofs| proofs.values()).any(|proof| {
             matches!(proof.verdict, FenceVerdict::Claimed | FenceVerdict::Proven) && proof.at.plus_ms(CLOCKS_MS) >= at

@@ -12,12 +12,12 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::watchdog::WatchdogTest;
-use super::{Beside, Driver};
+use super::{BackgroundResult, Driver};
 use crate::fence::{self, FenceAction, FenceAgents};
-use crate::fence_attempt::{Attempt, Outcome};
-use crate::fence_note::Note;
+use crate::fence_attempt::{Attempt, AttemptOutcome};
+use crate::fence_note::FenceNote;
 use crate::presence::Ring;
-use crate::warm_up::{self, Silence, WarmUp};
+use crate::warm_up::{self, LateToken, WarmUp};
 use crate::{hypervisor, power_on};
 
 /// The runs of fence agents.
@@ -26,13 +26,13 @@ pub(super) struct Fencing {
     pub(super) ring: Ring,
     /// Of this node.
     pub(super) boot: BootId,
-    ended: mpsc::Sender<FenceEnded>,
+    ended: mpsc::Sender<FenceRunResult>,
     /// The running attempts on nodes that their watchdog may fence first.
     overtakable: BTreeMap<FenceId, CancellationToken>,
 }
 
 impl Fencing {
-    pub(super) fn new(ended: mpsc::Sender<FenceEnded>) -> Self {
+    pub(super) fn new(ended: mpsc::Sender<FenceRunResult>) -> Self {
         Self {
             warm_up: WarmUp::default(),
             ring: Ring::default(),
@@ -44,9 +44,9 @@ impl Fencing {
 }
 
 /// A fence method has been run for the engine.
-pub(super) struct FenceEnded {
+pub(super) struct FenceRunResult {
     id: FenceId,
-    outcome: Outcome,
+    outcome: AttemptOutcome,
 }
 
 /// What `fence_node` does with one method.
@@ -70,9 +70,9 @@ impl Driver {
                 return;
             }
             let silence =
-                Silence { conf, me: corosync.local().node, members: state.members_with_state().collect(), late_ms };
+                LateToken { conf, me: corosync.local().node, members: state.members_with_state().collect(), late_ms };
             let done = self.beside.clone();
-            let on_off = move |node| drop(done.try_send(Beside::FoundOff(node)));
+            let on_off = move |node| drop(done.try_send(BackgroundResult::FoundOff(node)));
             self.fencing.warm_up.start(silence, self.options.fence_agents.clone(), on_off);
         }
     }
@@ -103,7 +103,7 @@ impl Driver {
             let word = if outcome.succeeded { "success" } else { "failed" };
             let took_ms: u64 = outcome.devices.iter().map(|device| device.duration_ms).sum();
             tracing::info!("fence {victim} {word}, method {}, {took_ms} ms", attempt.method.name);
-            let _ = ended.send(FenceEnded { id, outcome: outcome.clone() }).await;
+            let _ = ended.send(FenceRunResult { id, outcome: outcome.clone() }).await;
             attempt.switch_on(&outcome).await;
         });
     }
@@ -112,13 +112,14 @@ impl Driver {
         let (agents, done) = (self.options.fence_agents.clone(), self.beside.clone());
         self.tasks.spawn(async move {
             let power = hypervisor::guest_power(&agents, &devices).await;
-            let _ = done.send(Beside::Hypervisor(Box::new(Event::GuestQueried { victim, power }))).await;
+            let _ = done.send(BackgroundResult::Hypervisor(Box::new(Event::GuestQueried { victim, power }))).await;
         });
     }
 
     pub(super) fn watch_guest_hosts(&mut self) {
         let ((confs, _), done) = (self.alarms.connect(), self.beside.clone());
-        let report = move |hosts| drop(done.try_send(Beside::Hypervisor(Box::new(Event::GuestHostsSeen { hosts }))));
+        let report =
+            move |hosts| drop(done.try_send(BackgroundResult::Hypervisor(Box::new(Event::GuestHostsSeen { hosts }))));
         self.tasks.spawn(hypervisor::watch_hosts(self.options.fence_agents.clone(), confs, report));
     }
 
@@ -135,16 +136,16 @@ impl Driver {
         let is_race = presence.is_none() && self.conf.model.as_deref().is_some_and(allows_two_quorums);
         let note = (!method.power_devices().is_empty() && id != self.replication.me).then(|| {
             let (at, boot) = (self.clock.now(), self.fencing.boot.clone());
-            (Note { at, boot, victim: id, target: method.target(), is_race }, self.options.paths.fence_note())
+            (FenceNote { at, boot, victim: id, target: method.target(), is_race }, self.options.paths.fence_note())
         });
         let boot = self.engine.replicated().and_then(|state| state.boot_of(id)).cloned();
         let steps = power_on::split(&method.devices, |agent| agents.uses_library(agent));
         Attempt { agents, victim, boot, method, steps, presence, note, on_off: self.on_switched_off(id) }
     }
 
-    pub(super) fn take_fence(&mut self, FenceEnded { id, outcome }: FenceEnded) {
+    pub(super) fn take_fence(&mut self, FenceRunResult { id, outcome }: FenceRunResult) {
         self.fencing.overtakable.remove(&id);
-        let Outcome { succeeded, devices, disproof } = outcome;
+        let AttemptOutcome { succeeded, devices, disproof } = outcome;
         self.events.extend(disproof.map(|finding| Event::MethodFinding { finding }));
         self.happen(Event::FenceFinished { id, succeeded, devices });
     }
@@ -195,9 +196,9 @@ impl Driver {
             let (mut attempts, mut fenced) = (Vec::new(), None);
             for (attempt, (step, method)) in (1..).zip(steps) {
                 let outcome = step.run(&method, &agents, fences).await;
-                let Outcome { succeeded, mut devices, disproof } = outcome.clone();
+                let AttemptOutcome { succeeded, mut devices, disproof } = outcome.clone();
                 if let Some(finding) = disproof {
-                    let _ = done.send(Beside::Found(finding)).await;
+                    let _ = done.send(BackgroundResult::Found(finding)).await;
                 }
                 match step {
                     Step::Fence(attempt) if succeeded => fenced = Some((attempt, outcome)),
@@ -214,7 +215,7 @@ impl Driver {
             if fences {
                 let tried =
                     attempts.iter().map(|it| MethodAttempt { method: it.method.clone(), succeeded: it.succeeded });
-                let _ = done.send(Beside::FencedByHand { victim, tried: tried.collect() }).await;
+                let _ = done.send(BackgroundResult::FencedByHand { victim, tried: tried.collect() }).await;
             }
             if let (Some((attempt, outcome)), Some(last)) = (fenced, attempts.last_mut()) {
                 last.devices.extend(attempt.switch_on(&outcome).await);
@@ -244,14 +245,14 @@ impl Driver {
 }
 
 impl Step {
-    async fn run(&self, method: &FenceMethod, agents: &FenceAgents, fences: bool) -> Outcome {
+    async fn run(&self, method: &FenceMethod, agents: &FenceAgents, fences: bool) -> AttemptOutcome {
         let devices = match self {
             Self::Fence(attempt) => return attempt.fence(CancellationToken::new()).await,
             Self::Agents(action) => agents.run(&method.devices, *action, CancellationToken::new()).await,
             Self::Watchdog(watchdog) => watchdog.run(method, fences).await,
             Self::Refuse(why) => Vec::from_iter(method.devices.first().map(|one| FenceDeviceRun::refused(one, why))),
         };
-        Outcome { succeeded: fence::succeeded(&method.devices, &devices), devices, disproof: None }
+        AttemptOutcome { succeeded: fence::succeeded(&method.devices, &devices), devices, disproof: None }
     }
 }
 

@@ -35,34 +35,34 @@ use tokio::task::JoinSet;
 
 use self::agents::Agents;
 use self::clients::{Clients, Forecast};
-use self::conf::{ActiveConf, Validated};
+use self::conf::{ActiveConf, ValidatedConf};
 use self::connection::Connection;
 use self::fast_detection::FastDetection;
 use self::fence_checks::FenceChecks;
 pub(super) use self::fencing::log_devices;
-use self::fencing::{FenceEnded, Fencing};
+use self::fencing::{FenceRunResult, Fencing};
 use self::replication::Replication;
 use self::shutdown::{Shutdown, leaves_nothing_running};
 use self::stalls::Stalls;
-use self::watchdog::Reported;
-use crate::agents::{RunFinished, Runs};
+use self::watchdog::WatchdogReportState;
+use crate::agents::{RunResult, Runs};
 use crate::alarms::{self, Alarms, Evacuation};
 use crate::client_checks::{self, ClientChecks};
 use crate::clock::Clock;
 use crate::control::Question;
 use crate::databases::Databases;
-use crate::disk::{Disk, Done};
+use crate::disk::{Disk, DiskResult};
 use crate::fast_detection::{Heartbeats, Power};
-use crate::fence_note::Note;
+use crate::fence_note::FenceNote;
 use crate::files::Files;
-use crate::kernel_events::{self, Appeared, Notice, Noticed, Watched};
-use crate::leaving::Leaving;
+use crate::kernel_events::{self, KernelWatch, NodeChange, Notice, ResourceNotice};
+use crate::leaving::LeaveReporter;
 use crate::options::{Options, StartError};
 use crate::prerequisites::Observer;
 use crate::publish::Feed;
-use crate::replicas::{Errand, Replicas};
-use crate::started::Started;
-use crate::targets::{Seen, Targets};
+use crate::replicas::{ReplicaRequest, Replicas};
+use crate::started::StartRecords;
+use crate::targets::{TargetReport, Targets};
 use crate::watchdog::Watchdog;
 use crate::{pauses, qdevice, reboot, times};
 
@@ -77,7 +77,7 @@ const COROSYNC_DEADLINE: Duration = Duration::from_secs(2);
 
 /// How the daemon ends.
 #[derive(Debug)]
-pub enum End {
+pub enum DaemonExit {
     Done(ExitReason),
     /// The machine shuts down although these services did not stop. The node stays in the group, so that the others
     /// fence it.
@@ -85,7 +85,7 @@ pub enum End {
 }
 
 /// The data for the engine's first event.
-pub(super) struct Booted {
+pub(super) struct BootData {
     pub(super) node: NodeId,
     pub(super) incarnation: Incarnation,
     pub(super) boot: BootId,
@@ -98,18 +98,18 @@ pub(super) struct Booted {
 
 /// Everything that can wake the loop.
 pub(super) struct Reports {
-    runs: mpsc::Receiver<RunFinished>,
-    fences: mpsc::Receiver<FenceEnded>,
-    disk: mpsc::Receiver<Done>,
-    errands: mpsc::Receiver<Errand>,
+    runs: mpsc::Receiver<RunResult>,
+    fences: mpsc::Receiver<FenceRunResult>,
+    disk: mpsc::Receiver<DiskResult>,
+    errands: mpsc::Receiver<ReplicaRequest>,
     questions: mpsc::Receiver<Question>,
-    notices: mpsc::Receiver<Noticed>,
-    targets: mpsc::Receiver<Seen>,
-    alarms: mpsc::Receiver<alarms::Report>,
+    notices: mpsc::Receiver<ResourceNotice>,
+    targets: mpsc::Receiver<TargetReport>,
+    alarms: mpsc::Receiver<alarms::AlarmReport>,
     client_checks: mpsc::Receiver<client_checks::Update>,
-    appeared: broadcast::Receiver<Appeared>,
+    appeared: broadcast::Receiver<NodeChange>,
     bus: watch::Receiver<Option<String>>,
-    beside: mpsc::Receiver<Beside>,
+    beside: mpsc::Receiver<BackgroundResult>,
     corosync: Option<mpsc::Receiver<corosync::Event>>,
     pub(super) terminate: Signal,
     interrupt: Signal,
@@ -118,7 +118,7 @@ pub(super) struct Reports {
 }
 
 /// Results of background tasks.
-enum Beside {
+enum BackgroundResult {
     Joined(Result<(Handle, mpsc::Receiver<corosync::Event>), SpawnError>),
     Votes {
         ring_seq: u64,
@@ -126,12 +126,12 @@ enum Beside {
         votes_expected: u32,
     },
     /// The timeouts of one agent; `None` after the last agent.
-    Times(Option<times::Answer>),
+    Times(Option<times::TimesResponse>),
     /// The machine is shutting down and has waited long enough for these.
     Stuck(Vec<ServiceName>),
-    Validated(Validated),
+    Validated(ValidatedConf),
     /// A client check asks for a recovery. `None`: it has waited for planned work.
-    ClientsUnserved(Option<Box<servers::Unexcused>>),
+    ClientsUnserved(Option<Box<servers::UnplannedFailure>>),
     /// The token is overdue: a member may have failed.
     TokenLate {
         late_ms: u64,
@@ -146,7 +146,7 @@ enum Beside {
         took: Duration,
     },
     Found(MethodFinding),
-    Evidence(evidence::News),
+    Evidence(evidence::EvidenceEvent),
     /// The runs of a service need no longer wait for its files. With the reason if it must not start.
     FilesReady(ServiceName, Option<shared::sentence::Sentence>),
     /// The answer of a hypervisor.
@@ -178,21 +178,21 @@ enum Beside {
 }
 
 /// One thing that woke the loop.
-enum Woken {
+enum LoopEvent {
     Corosync(Option<corosync::Event>),
-    Run(RunFinished),
-    Fence(FenceEnded),
-    Disk(Done),
+    Run(RunResult),
+    Fence(FenceRunResult),
+    Disk(DiskResult),
     Question(Question),
-    Notice(Noticed),
+    Notice(ResourceNotice),
     Databases,
-    Errand(Errand),
-    Targets(Seen),
-    Alarms(alarms::Report),
+    Errand(ReplicaRequest),
+    Targets(TargetReport),
+    Alarms(alarms::AlarmReport),
     ClientChecks(client_checks::Update),
     /// `None`: changes were missed.
-    Appeared(Option<Appeared>),
-    Beside(Beside),
+    Appeared(Option<NodeChange>),
+    Beside(BackgroundResult),
     Timer,
     StatusDue,
     LeaveReportDue,
@@ -227,8 +227,8 @@ pub(super) struct Driver {
     databases: Databases,
     replication: Replication,
     watchdog: Watchdog,
-    reported: Reported,
-    watched: Watched,
+    reported: WatchdogReportState,
+    watched: KernelWatch,
     targets: Targets,
     alarms: Alarms,
     client_checks: ClientChecks,
@@ -236,7 +236,7 @@ pub(super) struct Driver {
     evidence: evidence::Evidence,
     /// Events queued for the engine.
     events: VecDeque<Event>,
-    beside: mpsc::Sender<Beside>,
+    beside: mpsc::Sender<BackgroundResult>,
     tasks: JoinSet<()>,
 }
 
@@ -246,7 +246,7 @@ impl Driver {
         let clock = Clock::start();
         let engine = Engine::new(engine::law::check)
             .speaking(options.protocol)
-            .awaiting_all_nodes(crate::take_over::Mark::AwaitAllNodes.is_set(&options));
+            .awaiting_all_nodes(crate::take_over::TakeOverMarker::AwaitAllNodes.is_set(&options));
         let feed = Feed::new(uuid::Uuid::new_v4().to_string(), engine.status(clock.now()));
         let (run_ended, runs) = mpsc::channel(REPORTS_MAX);
         let (fence_ended, fences) = mpsc::channel(REPORTS_MAX);
@@ -260,7 +260,7 @@ impl Driver {
         let (client_checks, check_updates) = ClientChecks::new(clock, options.places.secrets.clone());
         let detected = done_beside.clone();
         let heartbeats =
-            Heartbeats::start(clock, move |output| drop(detected.blocking_send(Beside::Detector(output))))?;
+            Heartbeats::start(clock, move |output| drop(detected.blocking_send(BackgroundResult::Detector(output))))?;
         let reports = Reports {
             runs,
             fences,
@@ -285,13 +285,13 @@ impl Driver {
         tasks.spawn(Observer { conf, feed: feed.clone(), errands: errand.clone(), alarms: found, clock }.run());
         tasks.spawn(runs.clone().keep_drop_ins());
         tasks.spawn(alarms::upkeep::run(alarms.connect(), feed.clone()));
-        let watch = crate::service_files::watch::Watch::new(&options.socket, clock, alarms.connect().1);
+        let watch = crate::service_files::watch::FileWatch::new(&options.socket, clock, alarms.connect().1);
         tasks.spawn(watch.clone().run());
         let driver = Self {
             engine,
             clock,
             replication: Replication::new(Replicas::new(runs.clone(), Some(errand))),
-            agents: Agents::new(runs, Started::new(options.places.started.clone())),
+            agents: Agents::new(runs, StartRecords::new(options.places.started.clone())),
             servers: servers::ServerState::default(),
             files: service_files::ServiceFiles::new(watch),
             databases: Databases::new(&options),
@@ -306,7 +306,7 @@ impl Driver {
             stalls: Stalls::default(),
             disk: Disk::start(files, written)?,
             watchdog: Watchdog::default(),
-            reported: Reported::default(),
+            reported: WatchdogReportState::default(),
             watched,
             targets,
             alarms,
@@ -325,13 +325,13 @@ impl Driver {
         mut self,
         mut reports: Reports,
         watchdog: Watchdog,
-        booted: Booted,
-    ) -> Result<End, StartError> {
-        let Booted { node, incarnation, boot, conf, intents, started, is_successor } = booted;
+        booted: BootData,
+    ) -> Result<DaemonExit, StartError> {
+        let BootData { node, incarnation, boot, conf, intents, started, is_successor } = booted;
         self.shutdown = Shutdown::new(is_successor);
         (self.connection, self.replication.me) = (Connection::new(node), node);
         (self.watchdog, self.reported.node) = (watchdog, Some(node));
-        self.fence_checks = FenceChecks::new(Note::take(&self.options.paths.fence_note(), &boot));
+        self.fence_checks = FenceChecks::new(FenceNote::take(&self.options.paths.fence_note(), &boot));
         self.fencing.boot = boot.clone();
         if is_successor {
             self.agents.runs.servers().drop_ins.pause();
@@ -342,8 +342,8 @@ impl Driver {
         self.ask_links();
         let (steady, has_network_work) = (self.detection.steady.clone(), self.conf.has_network_work.clone());
         pauses::record(self.options.paths.pauses.clone(), steady, has_network_work, move |seen| match seen {
-            pauses::Seen::Late(late_ms) => drop(late.try_send(Beside::TokenLate { late_ms })),
-            pauses::Seen::Times(times) => drop(late.blocking_send(Beside::CorosyncTimes(times))),
+            pauses::TokenReport::Late(late_ms) => drop(late.try_send(BackgroundResult::TokenLate { late_ms })),
+            pauses::TokenReport::Times(times) => drop(late.blocking_send(BackgroundResult::CorosyncTimes(times))),
         });
         self.watch_guest_hosts();
         // If a watchdog is configured, no service may run without it.
@@ -396,7 +396,7 @@ impl Driver {
         if !self.shutdown.starving && (leaves_nothing_running(&reason) || !is_of_rm) {
             self.watchdog.disarm();
         }
-        if matches!(reason, End::Stuck(_)) {
+        if matches!(reason, DaemonExit::Stuck(_)) {
             // This node did not leave the group, so no confirmation will arrive.
             reports.corosync = None;
         }
@@ -408,139 +408,149 @@ impl Driver {
         if let Some((withdrawal, options)) = withdrawal
             && !Box::pin(withdrawal.wait(&options)).await
         {
-            return Ok(End::Done(ExitReason::Left));
+            return Ok(DaemonExit::Done(ExitReason::Left));
         }
         Ok(reason)
     }
 
-    async fn wait(&mut self, reports: &mut Reports) -> Woken {
+    async fn wait(&mut self, reports: &mut Reports) -> LoopEvent {
         let timer = self.engine.next_timeout(self.clock.now()).map(|time| self.clock.instant_of(time));
         let retry = (!self.connection.outbox.is_empty()).then(|| Instant::now() + OUTBOX_RETRY);
         // The tasks that have ended are collected here; they have reported by their channels.
         while self.tasks.try_join_next().is_some() {}
         tokio::select! {
-            event = next(&mut reports.corosync) => Woken::Corosync(event),
-            Some(finished) = reports.runs.recv() => Woken::Run(finished),
-            Some(ended) = reports.fences.recv() => Woken::Fence(ended),
-            Some(done) = reports.disk.recv() => Woken::Disk(done),
-            () = self.databases.changed() => Woken::Databases,
-            Some(errand) = reports.errands.recv() => Woken::Errand(errand),
-            Some(question) = reports.questions.recv() => Woken::Question(question),
-            Some(notice) = reports.notices.recv() => Woken::Notice(notice),
-            Some(seen) = reports.targets.recv() => Woken::Targets(seen),
-            Some(report) = reports.alarms.recv() => Woken::Alarms(report),
-            Some(update) = reports.client_checks.recv() => Woken::ClientChecks(update),
+            event = next(&mut reports.corosync) => LoopEvent::Corosync(event),
+            Some(finished) = reports.runs.recv() => LoopEvent::Run(finished),
+            Some(ended) = reports.fences.recv() => LoopEvent::Fence(ended),
+            Some(done) = reports.disk.recv() => LoopEvent::Disk(done),
+            () = self.databases.changed() => LoopEvent::Databases,
+            Some(errand) = reports.errands.recv() => LoopEvent::Errand(errand),
+            Some(question) = reports.questions.recv() => LoopEvent::Question(question),
+            Some(notice) = reports.notices.recv() => LoopEvent::Notice(notice),
+            Some(seen) = reports.targets.recv() => LoopEvent::Targets(seen),
+            Some(report) = reports.alarms.recv() => LoopEvent::Alarms(report),
+            Some(update) = reports.client_checks.recv() => LoopEvent::ClientChecks(update),
             // The channel stays open as long as `watched` exists.
-            appeared = reports.appeared.recv() => Woken::Appeared(appeared.ok()),
-            Some(result) = reports.beside.recv() => Woken::Beside(result),
-            Ok(()) = reports.bus.changed() => Woken::BusChanged,
-            () = at(timer) => Woken::Timer,
-            () = at(self.clients.status_due) => Woken::StatusDue,
-            () = at(self.shutdown.leaving.as_ref().map(Leaving::due)) => Woken::LeaveReportDue,
-            () = at(retry) => Woken::OutboxDue,
-            () = at(self.votes_due()) => Woken::VotesDue,
-            () = at(self.stalls.due) => Woken::LinksDue,
-            () = at(self.fence_checks.due) => Woken::FenceChecksDue,
-            () = at(self.evidence.due) => Woken::EvidenceDue,
-            () = at(self.conf.record_due) => Woken::Ignored,
-            () = at(self.watchdog.due().filter(|_| !self.shutdown.starving)) => Woken::Ignored,
-            _ = reports.terminate.recv() => Woken::LeaveWanted("SIGTERM"),
-            _ = reports.interrupt.recv() => Woken::LeaveWanted("SIGINT"),
-            _ = reports.hang_up.recv() => Woken::Ignored,
-            _ = reports.replace.recv() => Woken::RestartWanted,
+            appeared = reports.appeared.recv() => LoopEvent::Appeared(appeared.ok()),
+            Some(result) = reports.beside.recv() => LoopEvent::Beside(result),
+            Ok(()) = reports.bus.changed() => LoopEvent::BusChanged,
+            () = at(timer) => LoopEvent::Timer,
+            () = at(self.clients.status_due) => LoopEvent::StatusDue,
+            () = at(self.shutdown.leaving.as_ref().map(LeaveReporter::due)) => LoopEvent::LeaveReportDue,
+            () = at(retry) => LoopEvent::OutboxDue,
+            () = at(self.votes_due()) => LoopEvent::VotesDue,
+            () = at(self.stalls.due) => LoopEvent::LinksDue,
+            () = at(self.fence_checks.due) => LoopEvent::FenceChecksDue,
+            () = at(self.evidence.due) => LoopEvent::EvidenceDue,
+            () = at(self.conf.record_due) => LoopEvent::Ignored,
+            () = at(self.watchdog.due().filter(|_| !self.shutdown.starving)) => LoopEvent::Ignored,
+            _ = reports.terminate.recv() => LoopEvent::LeaveWanted("SIGTERM"),
+            _ = reports.interrupt.recv() => LoopEvent::LeaveWanted("SIGINT"),
+            _ = reports.hang_up.recv() => LoopEvent::Ignored,
+            _ = reports.replace.recv() => LoopEvent::RestartWanted,
         }
     }
 
-    fn take(&mut self, woken: Woken, reports: &mut Reports) {
+    fn take(&mut self, woken: LoopEvent, reports: &mut Reports) {
         match woken {
-            Woken::Corosync(event) => self.take_corosync(event, reports),
-            Woken::Run(finished) => self.take_run(finished),
-            Woken::Fence(ended) => self.take_fence(ended),
-            Woken::Databases => self.events.extend(self.databases.events()),
-            Woken::Errand(errand) => self.take_errand(errand),
-            Woken::Disk(done) => self.take_disk(done),
-            Woken::Question(question) | Woken::Beside(Beside::Asked(question)) => self.take_question(question),
-            Woken::Notice((Notice { service, resource }, evidence)) => {
+            LoopEvent::Corosync(event) => self.take_corosync(event, reports),
+            LoopEvent::Run(finished) => self.take_run(finished),
+            LoopEvent::Fence(ended) => self.take_fence(ended),
+            LoopEvent::Databases => self.events.extend(self.databases.events()),
+            LoopEvent::Errand(errand) => self.take_errand(errand),
+            LoopEvent::Disk(done) => self.take_disk(done),
+            LoopEvent::Question(question) | LoopEvent::Beside(BackgroundResult::Asked(question)) => {
+                self.take_question(question)
+            }
+            LoopEvent::Notice((Notice { service, resource }, evidence)) => {
                 tracing::debug!("{resource} of {service} changed, as reported by the kernel; checking it");
                 let evidence = evidence.map(|cause| shared::status::with_cause("", &cause));
                 self.happen(Event::Noticed { service, resource, evidence });
             }
-            Woken::Targets(Seen { targets, silent }) => self.happen(Event::TargetsSeen { targets, silent }),
-            Woken::Alarms(report) => {
+            LoopEvent::Targets(TargetReport { targets, silent }) => self.happen(Event::TargetsSeen { targets, silent }),
+            LoopEvent::Alarms(report) => {
                 if self.alarms.take(report, &self.clients.feed.status()) {
                     self.status_changes();
                 }
             }
-            Woken::ClientChecks(update) => {
+            LoopEvent::ClientChecks(update) => {
                 if self.client_checks.take(update) {
                     self.status_changes();
                 }
             }
-            Woken::Appeared(Some(Appeared::Unit(_))) => {}
+            LoopEvent::Appeared(Some(NodeChange::Unit(_))) => {}
             // The next status looks for duplicate addresses.
-            Woken::Appeared(Some(Appeared::Address | Appeared::Link) | None) => {
+            LoopEvent::Appeared(Some(NodeChange::Address | NodeChange::Link) | None) => {
                 self.ask_service_link();
                 self.status_changes();
             }
-            Woken::Beside(Beside::Joined(joined)) => self.take_joined(joined, reports),
-            Woken::Beside(Beside::Votes { ring_seq, votes, votes_expected }) => {
+            LoopEvent::Beside(BackgroundResult::Joined(joined)) => self.take_joined(joined, reports),
+            LoopEvent::Beside(BackgroundResult::Votes { ring_seq, votes, votes_expected }) => {
                 self.follow_links();
                 self.take_votes(ring_seq, votes, votes_expected);
             }
-            Woken::Beside(Beside::Times(answer)) => {
+            LoopEvent::Beside(BackgroundResult::Times(answer)) => {
                 self.agents.times.learn(answer);
                 for (id, run) in std::mem::take(&mut self.agents.untimed) {
                     self.run_agent(id, run);
                 }
             }
-            Woken::Beside(Beside::FencedByHand { victim, tried }) => self.happen(Event::FencedByHand { victim, tried }),
-            Woken::Beside(Beside::TokenLate { late_ms }) => {
+            LoopEvent::Beside(BackgroundResult::FencedByHand { victim, tried }) => {
+                self.happen(Event::FencedByHand { victim, tried })
+            }
+            LoopEvent::Beside(BackgroundResult::TokenLate { late_ms }) => {
                 self.client_checks.token_is_late(late_ms, self.clock.now());
                 self.prepare_fencing(late_ms);
             }
-            Woken::Beside(Beside::ClientsUnserved(failure)) => self.take_unserved(failure),
-            Woken::Beside(Beside::WatchdogDue) => self.retry_watchdog(),
-            Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
-            Woken::Beside(Beside::Power { node, method, power, took }) => self.take_power(node, &method, power, took),
-            Woken::Beside(Beside::Evidence(news)) => self.take_evidence(news),
-            Woken::Beside(Beside::FilesReady(service, fault)) => self.release_for_files(&service, fault.as_ref()),
-            Woken::EvidenceDue => self.collect_evidence(),
-            Woken::Beside(Beside::Found(finding)) => self.happen(Event::MethodFinding { finding }),
-            Woken::Beside(Beside::Hypervisor(event)) => self.happen(*event),
-            Woken::Beside(Beside::CorosyncTimes(times)) => self.reported.times_seen = times,
-            Woken::Beside(Beside::RetryReload { asks, qdevice_outdated }) => {
+            LoopEvent::Beside(BackgroundResult::ClientsUnserved(failure)) => self.take_unserved(failure),
+            LoopEvent::Beside(BackgroundResult::WatchdogDue) => self.retry_watchdog(),
+            LoopEvent::Beside(BackgroundResult::FoundOff(node)) => self.happen(Event::FoundOff { node }),
+            LoopEvent::Beside(BackgroundResult::Power { node, method, power, took }) => {
+                self.take_power(node, &method, power, took)
+            }
+            LoopEvent::Beside(BackgroundResult::Evidence(news)) => self.take_evidence(news),
+            LoopEvent::Beside(BackgroundResult::FilesReady(service, fault)) => {
+                self.release_for_files(&service, fault.as_ref())
+            }
+            LoopEvent::EvidenceDue => self.collect_evidence(),
+            LoopEvent::Beside(BackgroundResult::Found(finding)) => self.happen(Event::MethodFinding { finding }),
+            LoopEvent::Beside(BackgroundResult::Hypervisor(event)) => self.happen(*event),
+            LoopEvent::Beside(BackgroundResult::CorosyncTimes(times)) => self.reported.times_seen = times,
+            LoopEvent::Beside(BackgroundResult::RetryReload { asks, qdevice_outdated }) => {
                 self.conf.qdevice_outdated |= qdevice_outdated;
                 self.reload_corosync(asks, Vec::new());
             }
-            Woken::LinksDue => self.ask_links(),
-            Woken::Beside(Beside::Links(nodes)) => self.take_links(&nodes),
-            Woken::FenceChecksDue => self.check_fence_methods(),
-            Woken::Beside(Beside::Detector(output)) => self.take_detector_output(output),
-            Woken::Beside(Beside::Stuck(services)) => self.shutdown.exit = Some(End::Stuck(services)),
-            Woken::Beside(Beside::Validated(validated)) => self.take_validated(validated),
-            Woken::Beside(Beside::Counted { ring_seq, counted, forecast }) => {
+            LoopEvent::LinksDue => self.ask_links(),
+            LoopEvent::Beside(BackgroundResult::Links(nodes)) => self.take_links(&nodes),
+            LoopEvent::FenceChecksDue => self.check_fence_methods(),
+            LoopEvent::Beside(BackgroundResult::Detector(output)) => self.take_detector_output(output),
+            LoopEvent::Beside(BackgroundResult::Stuck(services)) => {
+                self.shutdown.exit = Some(DaemonExit::Stuck(services))
+            }
+            LoopEvent::Beside(BackgroundResult::Validated(validated)) => self.take_validated(validated),
+            LoopEvent::Beside(BackgroundResult::Counted { ring_seq, counted, forecast }) => {
                 if let Some((votes, votes_expected)) = counted {
                     self.take_votes(ring_seq, votes, votes_expected);
                     self.settle();
                 }
                 self.answer_forecast(forecast);
             }
-            Woken::Timer => self.happen(Event::TimePassed),
-            Woken::StatusDue => self.publish(),
-            Woken::BusChanged => self.status_changes(),
-            Woken::OutboxDue => self.send_outbox(),
-            Woken::VotesDue => self.ask_votes(),
-            Woken::LeaveReportDue => self.report_leaving(),
-            Woken::LeaveWanted(why) => {
+            LoopEvent::Timer => self.happen(Event::TimePassed),
+            LoopEvent::StatusDue => self.publish(),
+            LoopEvent::BusChanged => self.status_changes(),
+            LoopEvent::OutboxDue => self.send_outbox(),
+            LoopEvent::VotesDue => self.ask_votes(),
+            LoopEvent::LeaveReportDue => self.report_leaving(),
+            LoopEvent::LeaveWanted(why) => {
                 tracing::info!("leaving the cluster: {why}");
                 self.leave();
             }
-            Woken::RestartWanted if self.shutdown.leaving.is_some() => {}
-            Woken::RestartWanted => {
+            LoopEvent::RestartWanted if self.shutdown.leaving.is_some() => {}
+            LoopEvent::RestartWanted => {
                 tracing::info!("SIGUSR2 received: restarting rgmanager; services keep running");
                 self.happen(Event::RestartRequested);
             }
-            Woken::Ignored => {}
+            LoopEvent::Ignored => {}
         }
     }
 
@@ -631,7 +641,7 @@ impl Driver {
                 self.show_replicas();
                 self.status_changes();
             }
-            Action::Exit { reason } => self.shutdown.exit = Some(End::Done(reason)),
+            Action::Exit { reason } => self.shutdown.exit = Some(DaemonExit::Done(reason)),
         }
     }
 }

@@ -21,7 +21,7 @@ const MOVE_WAIT: Duration = Duration::from_millis(1500);
 const TRY_WAIT: Duration = Duration::from_secs(90);
 
 /// A client that waits for trials.
-pub(super) struct Held {
+pub(super) struct WaitingClient {
     pub(super) id: String,
     pub(super) wanted: BTreeSet<(NodeName, ServiceName)>,
     until: Instant,
@@ -87,7 +87,7 @@ impl Driver {
     }
 
     /// During a failure, no prediction is made and no device is queried.
-    fn is_answered(&self, held: &Held) -> bool {
+    fn is_answered(&self, held: &WaitingClient) -> bool {
         let ledger = &self.evidence.ledger;
         let has_rest = || match &held.client {
             Client::Move(..) => true,
@@ -111,7 +111,7 @@ impl Driver {
         if !wanted.is_empty() {
             self.share(Message::Try { id: id.clone(), wanted: wanted.clone() });
         }
-        self.evidence.held.push(Held { id, wanted, until: Instant::now() + wait, client });
+        self.evidence.held.push(WaitingClient { id, wanted, until: Instant::now() + wait, client });
         self.release_held();
     }
 
@@ -120,7 +120,7 @@ impl Driver {
         let (ended, waiting): (Vec<_>, _) =
             std::mem::take(&mut self.evidence.held).into_iter().partition(|it| self.is_answered(it) || now >= it.until);
         self.evidence.held = waiting;
-        for Held { until, client, .. } in ended {
+        for WaitingClient { until, client, .. } in ended {
             match client {
                 Client::TryOwners(reply, old) => {
                     self.hold(

@@ -9,7 +9,7 @@ use shared::sentence::Sentence;
 use tokio::sync::oneshot;
 
 use super::Driver;
-use crate::replicas::{Errand, Replicas, View};
+use crate::replicas::{ReplicaRequest, Replicas, View};
 
 type Reply = oneshot::Sender<Result<(), Sentence>>;
 
@@ -37,10 +37,10 @@ impl Driver {
         }
     }
 
-    pub(super) fn take_errand(&mut self, errand: Errand) {
+    pub(super) fn take_errand(&mut self, errand: ReplicaRequest) {
         match errand {
-            Errand::Set(change, reply) => self.set_attribute(change, reply),
-            Errand::Send(news) => {
+            ReplicaRequest::Set(change, reply) => self.set_attribute(change, reply),
+            ReplicaRequest::Send(news) => {
                 self.connection.outbox.push_back(Message::Replica(Box::new(news)).encode());
                 self.send_outbox();
             }

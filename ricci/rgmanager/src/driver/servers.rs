@@ -13,7 +13,7 @@ use shared::ids::{ServiceName, Time};
 use shared::status::{ClusterStatus, Phase};
 use shared::text::ServiceState;
 
-use super::{Beside, Driver};
+use super::{BackgroundResult, Driver};
 use crate::agents::lock;
 use crate::client_checks::REQUEST_AGAIN_MS;
 use crate::systemd::{self, is_needed_by_node, permits, planned_work};
@@ -41,7 +41,7 @@ impl Drop for ServerState {
 }
 
 /// The failure of a client check that no planned work explains.
-pub(super) struct Unexcused {
+pub(super) struct UnplannedFailure {
     event: Event,
     service: ServiceName,
     /// The start of the service that it concerns.
@@ -150,18 +150,20 @@ impl Driver {
                 if let Some(work) = Box::pin(planned_work::behind_silence(&places, unit, last_answer)).await {
                     tracing::info!("{service}: the recovery waits, because {work}");
                     tokio::time::sleep(Duration::from_millis(REQUEST_AGAIN_MS)).await;
-                    return drop(done.send(Beside::ClientsUnserved(None)).await);
+                    return drop(done.send(BackgroundResult::ClientsUnserved(None)).await);
                 }
             }
-            let _ = done.send(Beside::ClientsUnserved(Some(Box::new(Unexcused { event, service, started })))).await;
+            let _ = done
+                .send(BackgroundResult::ClientsUnserved(Some(Box::new(UnplannedFailure { event, service, started }))))
+                .await;
         });
     }
 
     /// The next status requests the recovery again if the check still fails.
-    pub(super) fn take_unserved(&mut self, failure: Option<Box<Unexcused>>) {
+    pub(super) fn take_unserved(&mut self, failure: Option<Box<UnplannedFailure>>) {
         let status = self.clients.feed.status();
         let is_current =
-            |it: &Unexcused| status.service(&it.service).is_some_and(|now| now.last_transition == it.started);
+            |it: &UnplannedFailure| status.service(&it.service).is_some_and(|now| now.last_transition == it.started);
         match failure {
             Some(failure) if is_current(&failure) => self.happen(failure.event),
             _ => self.status_changes(),

@@ -13,14 +13,14 @@ use shared::text::ServiceState;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Beside, Driver};
+use super::{BackgroundResult, Driver};
 use crate::agents::OCF_ERR_GENERIC;
 use crate::service_files::store::Store;
-use crate::service_files::watch::Watch;
-use crate::trial::{Needs, Outcome, Role, Trial};
+use crate::service_files::watch::FileWatch;
+use crate::trial::{Role, ServiceNeeds, Trial, TrialOutcome};
 
 pub(super) struct ServiceFiles {
-    pub(super) watch: Watch,
+    pub(super) watch: FileWatch,
     declared: BTreeSet<ServiceName>,
     /// Those of them that last ran here, and passed their client checks.
     served: BTreeSet<ServiceName>,
@@ -33,7 +33,7 @@ pub(super) struct ServiceFiles {
 }
 
 impl ServiceFiles {
-    pub(super) fn new(watch: Watch) -> Self {
+    pub(super) fn new(watch: FileWatch) -> Self {
         let (declared, served, held, released, tests) = Default::default();
         Self { watch, declared, served, held, released, tests }
     }
@@ -107,7 +107,7 @@ impl Driver {
             } else {
                 wait.run_until_cancelled(watch.before_move(name.clone())).await;
             }
-            let _ = done.send(Beside::FilesReady(name, fault)).await;
+            let _ = done.send(BackgroundResult::FilesReady(name, fault)).await;
         });
         true
     }
@@ -144,7 +144,7 @@ impl Driver {
             is_of_edit: true,
             service: service.clone(),
             conf: Arc::clone(conf),
-            role: if is_owner { Role::Owner(Vec::new()) } else { Role::Standby(Needs::default()) },
+            role: if is_owner { Role::Owner(Vec::new()) } else { Role::Standby(ServiceNeeds::default()) },
             started: self.clients.feed.status().service(name).and_then(|shown| shown.last_transition),
             earlier: None,
             runs: self.agents.runs.clone(),
@@ -155,7 +155,7 @@ impl Driver {
         let abort = self.files.tests.entry(name.clone()).or_default().clone();
         self.tasks.spawn(async move {
             let ended = abort.run_until_cancelled(Box::pin(trial.run())).await;
-            drop(reply.send(ended.filter(Outcome::is_complete).map(|outcome| outcome.failures())));
+            drop(reply.send(ended.filter(TrialOutcome::is_complete).map(|outcome| outcome.failures())));
         });
     }
 }

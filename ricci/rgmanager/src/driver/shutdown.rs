@@ -6,8 +6,8 @@ use engine::{Event, ExitReason};
 use node::corosync;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Beside, Driver, End, Reports};
-use crate::leaving::Leaving;
+use super::{BackgroundResult, DaemonExit, Driver, Reports};
+use crate::leaving::LeaveReporter;
 use crate::systemd;
 
 /// How long to wait for the threads at exit.
@@ -19,10 +19,10 @@ const JOIN_PATIENCE: Duration = Duration::from_secs(30);
 /// How far the daemon is on its way out.
 #[derive(Default)]
 pub(super) struct Shutdown {
-    pub(super) leaving: Option<Leaving>,
+    pub(super) leaving: Option<LeaveReporter>,
     /// Clients that wait until the node has left.
     pub(super) waiters: Vec<oneshot::Sender<()>>,
-    pub(super) exit: Option<End>,
+    pub(super) exit: Option<DaemonExit>,
     /// This node must reset: the watchdog is no longer updated.
     pub(super) starving: bool,
     /// Until then, a successor joins before it leaves: only a member can leave without being fenced.
@@ -41,12 +41,12 @@ impl Driver {
     pub(super) fn leave(&mut self) {
         if self.shutdown.leaving.is_none() {
             self.watchdog.warn_without_end();
-            self.shutdown.leaving = Some(Leaving::begin(Instant::now()));
+            self.shutdown.leaving = Some(LeaveReporter::begin(Instant::now()));
         }
         self.shutdown.is_leave_pending = true;
     }
 
-    /// Called in every round of the loop. The reports of `Leaving` keep the rounds coming.
+    /// Called in every round of the loop. The reports of `LeaveReporter` keep the rounds coming.
     pub(super) fn pass_on_leave(&mut self) {
         let has_joined = self.engine.replicated().is_some();
         self.shutdown.joins_until.take_if(|until| has_joined || *until <= Instant::now());
@@ -62,7 +62,7 @@ impl Driver {
         let (done, systemctl) = (self.beside.clone(), self.options.places.systemctl.clone());
         self.tasks.spawn(async move {
             if systemd::is_shutting_down(&systemctl).await {
-                let _ = done.send(Beside::Stuck(services)).await;
+                let _ = done.send(BackgroundResult::Stuck(services)).await;
             }
         });
     }
@@ -103,11 +103,11 @@ impl Driver {
 
 /// Services that keep running without a daemon, for its successor or because they failed to stop, are protected by
 /// the watchdog.
-pub(super) fn leaves_nothing_running(end: &End) -> bool {
+pub(super) fn leaves_nothing_running(end: &DaemonExit) -> bool {
     match end {
-        End::Done(ExitReason::Left | ExitReason::ConfUnusable { .. }) => true,
-        End::Done(ExitReason::CorosyncLost { failed_to_stop }) => failed_to_stop.is_empty(),
-        End::Done(ExitReason::Restart) | End::Stuck(_) => false,
+        DaemonExit::Done(ExitReason::Left | ExitReason::ConfUnusable { .. }) => true,
+        DaemonExit::Done(ExitReason::CorosyncLost { failed_to_stop }) => failed_to_stop.is_empty(),
+        DaemonExit::Done(ExitReason::Restart) | DaemonExit::Stuck(_) => false,
     }
 }
 

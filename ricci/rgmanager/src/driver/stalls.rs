@@ -11,8 +11,8 @@ use shared::sentence;
 use shared::status::{Alarm, AlarmKind, ClusterStatus, Phase};
 
 use super::fast_detection::QDEVICE_MS;
-use super::{Beside, COROSYNC_DEADLINE, Driver};
-use crate::alarms::{DeadLinks, Report, Source};
+use super::{BackgroundResult, COROSYNC_DEADLINE, Driver};
+use crate::alarms::{AlarmReport, AlarmSource, DeadLinks};
 use crate::withdrawal::{self, Withdrawal};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -63,7 +63,9 @@ impl Driver {
         let done = self.beside.clone();
         self.tasks.spawn(async move {
             // Only knet reports links.
-            let _ = done.send(Beside::Links(query::link_status(COROSYNC_DEADLINE).await.unwrap_or_default())).await;
+            let _ = done
+                .send(BackgroundResult::Links(query::link_status(COROSYNC_DEADLINE).await.unwrap_or_default()))
+                .await;
         });
     }
 
@@ -75,7 +77,7 @@ impl Driver {
         let (Some(conf), Some((_, ring))) = (self.conf.model.clone(), self.detection.ring.clone()) else { return };
         let (now, local) = (self.clock.now(), self.name_of(self.replication.me));
         let alarms = self.stalls.dead_links.alarms(now, &local, nodes);
-        let is_news = self.alarms.take(Report::Found(Source::Links, alarms), &self.clients.feed.status());
+        let is_news = self.alarms.take(AlarmReport::Found(AlarmSource::Links, alarms), &self.clients.feed.status());
         let (stuck, waits) = (self.stuck_alarm(&conf, &local, (nodes, &ring)), self.waits(now));
         let is_known = |alarm: &&Alarm| {
             self.stalls.stuck.iter().chain(self.stalls.waits.iter().map(|(_, it)| it)).any(|it| it == *alarm)

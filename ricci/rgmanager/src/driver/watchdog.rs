@@ -11,11 +11,11 @@ use shared::status::{Answer, Command, FenceDeviceRun, Request, WatchdogStatus};
 use shared::text::ResultCode;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Beside, Driver};
-use crate::alarms::{Report, Source};
+use super::{BackgroundResult, Driver};
+use crate::alarms::{AlarmReport, AlarmSource};
 use crate::clock::millis;
 use crate::control::Question;
-use crate::watchdog::{Unfit, WatchdogError};
+use crate::watchdog::{UnusableReason, WatchdogError};
 
 /// Pause before a watchdog that could not be armed is tried again.
 const RETRY: Duration = Duration::from_secs(10);
@@ -24,10 +24,10 @@ const TEST_WAITS: u32 = 3;
 
 /// What the engine and the other members know of the watchdog.
 #[derive(Default)]
-pub(super) struct Reported {
+pub(super) struct WatchdogReportState {
     pub(super) node: Option<NodeId>,
     device: Option<WatchdogDevice>,
-    unfit: Option<Unfit>,
+    unfit: Option<UnusableReason>,
     retry: Retry,
     has_tried_drivers: bool,
     /// What corosync runs with, and what the engine has of it.
@@ -89,7 +89,7 @@ impl Driver {
         }
         let unfit = self.watchdog.unfit().cloned();
         if unfit.is_some() && self.reported.retry == Retry::None {
-            let loads = matches!(unfit, Some(Unfit::NoDevice | Unfit::NoDriver(_)))
+            let loads = matches!(unfit, Some(UnusableReason::NoDevice | UnusableReason::NoDriver(_)))
                 && self.options.root == Path::new("/")
                 && !std::mem::replace(&mut self.reported.has_tried_drivers, true);
             self.reported.retry = if loads { Retry::LoadingDrivers } else { Retry::Waiting };
@@ -111,12 +111,12 @@ impl Driver {
         }
     }
 
-    fn raise_watchdog_alarm(&mut self, unfit: Option<Unfit>) {
+    fn raise_watchdog_alarm(&mut self, unfit: Option<UnusableReason>) {
         let node = self.conf.model.as_ref().zip(self.reported.node).and_then(|(conf, id)| conf.node_by_id(id));
         let name = node.map_or("", |node| node.name.as_str());
         let alarms = unfit.iter().map(|unfit| unfit.alarm(name, self.clock.now())).collect();
         self.reported.unfit = unfit;
-        self.alarms.take(Report::Found(Source::Watchdog, alarms), &self.clients.feed.status());
+        self.alarms.take(AlarmReport::Found(AlarmSource::Watchdog, alarms), &self.clients.feed.status());
         self.status_changes();
     }
 
@@ -134,13 +134,13 @@ impl Driver {
     }
 }
 
-async fn retry(loads_drivers: bool, done: mpsc::Sender<Beside>) {
+async fn retry(loads_drivers: bool, done: mpsc::Sender<BackgroundResult>) {
     if loads_drivers {
         crate::watchdog::drivers::load().await;
     } else {
         tokio::time::sleep(RETRY).await;
     }
-    let _ = done.send(Beside::WatchdogDue).await;
+    let _ = done.send(BackgroundResult::WatchdogDue).await;
 }
 
 /// Stands in for the fence agent of a watchdog.
@@ -149,7 +149,7 @@ pub(super) struct WatchdogTest {
     armed: Option<WatchdogStatus>,
     /// How much longer the test takes because only a reboot of the node ends it.
     reboot: Duration,
-    driver: mpsc::Sender<Beside>,
+    driver: mpsc::Sender<BackgroundResult>,
 }
 
 impl WatchdogTest {
@@ -197,7 +197,7 @@ impl WatchdogTest {
     async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> Question) -> Result<T, String> {
         let (reply, answer) = oneshot::channel();
         // If the loop has ended, the sender of the reply is dropped.
-        let _ = self.driver.send(Beside::Asked(question(reply))).await;
+        let _ = self.driver.send(BackgroundResult::Asked(question(reply))).await;
         answer.await.map_err(|_| "rgmanager is stopping".to_owned())
     }
 }

@@ -118,14 +118,14 @@ pub(crate) enum Output {
 
 /// The results of the inputs so far.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Out {
+pub(super) struct DetectorOutput {
     pub(super) sends: Vec<(NodeId, Packet)>,
     pub(super) outputs: Vec<Output>,
 }
 
 /// A member that this node watches.
 #[derive(Debug)]
-struct Watched {
+struct WatchedMember {
     since: Time,
     heard: Option<Time>,
     /// Queries since the last heartbeat.
@@ -165,7 +165,7 @@ enum Stage {
 pub(super) struct Detector {
     view: Option<View>,
     stage: Stage,
-    watched: BTreeMap<NodeId, Watched>,
+    watched: BTreeMap<NodeId, WatchedMember>,
     /// The last heartbeat of each node of the ring, watched or not.
     heard: BTreeMap<NodeId, Time>,
     /// The node that this one has switched off, until it is heard again.
@@ -183,7 +183,7 @@ pub(super) struct Detector {
     ticked: Time,
     /// After a pause of this node, the others get time to be heard.
     awake_at: Time,
-    pub(super) out: Out,
+    pub(super) out: DetectorOutput,
 }
 
 impl Detector {
@@ -223,7 +223,7 @@ impl Detector {
         self.serials.retain(|node, _| view.members.contains(node));
         self.watched.retain(|node, _| is_watched(node));
         for node in view.members.iter().copied().filter(is_watched) {
-            let new = Watched { since: now, heard: None, queries: 0, is_ready: false, is_unheard: false };
+            let new = WatchedMember { since: now, heard: None, queries: 0, is_ready: false, is_unheard: false };
             self.watched.entry(node).or_insert(new);
         }
         self.baselines.retain(|node, baseline| view.devices(*node) == Some(&baseline.devices[..]));

@@ -31,7 +31,7 @@ use processes::Processes;
 
 use super::cgroup::Cgroups;
 use super::links;
-use super::systemd::{LASTING, Record, path_of};
+use super::systemd::{LASTING, ServerRecord, path_of};
 
 /// Maximum queued notices. Excess notices are dropped, and the regular checks find the failure.
 const NOTICES_MAX: usize = 256;
@@ -47,11 +47,11 @@ pub struct Notice {
 }
 
 /// A resource affected by a kernel event, with a message if the event proves that it has failed.
-pub type Noticed = (Notice, Option<String>);
+pub type ResourceNotice = (Notice, Option<String>);
 
 /// A change of this node that concerns no started resource in particular.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Appeared {
+pub(crate) enum NodeChange {
     Address,
     /// A link has gone down or come up.
     Link,
@@ -71,16 +71,16 @@ pub(crate) fn address_and_unit(resource: &Resource) -> Option<(Option<IpAddr>, O
 }
 
 /// The results of one polling round. A burst of events for one resource becomes one notice.
-type Concerned = BTreeMap<Notice, Option<String>>;
+type NoticeBatch = BTreeMap<Notice, Option<String>>;
 
-fn note(concerned: &mut Concerned, name: &Notice, evidence: Option<String>) {
+fn note(concerned: &mut NoticeBatch, name: &Notice, evidence: Option<String>) {
     let known = concerned.entry(name.clone()).or_default();
     *known = known.take().or(evidence);
 }
 
 /// The events to monitor for one started resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Target {
+struct WatchTarget {
     address: Option<IpAddr>,
     directory: Option<String>,
     groups: Vec<PathBuf>,
@@ -92,41 +92,42 @@ struct Target {
     since: Time,
 }
 
-impl Target {
+impl WatchTarget {
     /// The units and cgroups of a server are known only when it has started.
     fn started(&self, since: Time, records: &Path) -> Self {
-        let record = self.unit.as_ref().map(|unit| Record::load(records, unit)).unwrap_or_default();
+        let record = self.unit.as_ref().map(|unit| ServerRecord::load(records, unit)).unwrap_or_default();
         let objects = record.units.iter().map(|unit| path_of(unit)).collect();
         Self { since, objects, groups: self.groups.iter().cloned().chain(record.cgroups).collect(), ..self.clone() }
     }
 }
 
-type Targets = BTreeMap<Notice, Target>;
+type Targets = BTreeMap<Notice, WatchTarget>;
 
 /// The driver's side.
 #[derive(Debug)]
-pub struct Watched {
+pub struct KernelWatch {
     cgroups: Option<Cgroups>,
     /// The events to monitor for every configured resource.
     configured: Targets,
     started: Targets,
-    shared: Arc<Shared>,
+    shared: Arc<WatchState>,
     sources: Vec<Watch>,
-    bus: watch::Receiver<units::Missing>,
+    bus: watch::Receiver<units::BusProblem>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct WatchState {
     targets: Mutex<Targets>,
     wake: OwnedFd,
     /// Sending fails while nothing is subscribed.
-    appeared: broadcast::Sender<Appeared>,
+    appeared: broadcast::Sender<NodeChange>,
 }
 
 /// Starts the thread, and the task that listens to systemd. Notices arrive as soon as resources are watched.
-pub fn start(cgroups: Result<Cgroups, String>) -> std::io::Result<(Watched, mpsc::Receiver<Noticed>)> {
+pub fn start(cgroups: Result<Cgroups, String>) -> std::io::Result<(KernelWatch, mpsc::Receiver<ResourceNotice>)> {
     let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-    let shared = Arc::new(Shared { targets: Mutex::default(), wake, appeared: broadcast::Sender::new(NOTICES_MAX) });
+    let shared =
+        Arc::new(WatchState { targets: Mutex::default(), wake, appeared: broadcast::Sender::new(NOTICES_MAX) });
     let (give, notices) = mpsc::channel(NOTICES_MAX);
     let (say_missing, bus) = watch::channel(Some(units::NOT_YET.to_owned()));
     // Exits when the receiver of the notices is dropped.
@@ -135,11 +136,11 @@ pub fn start(cgroups: Result<Cgroups, String>) -> std::io::Result<(Watched, mpsc
     sources.insert(0, Watch::of(Source::Cgroups, &cgroups));
     std::thread::Builder::new().name("notice".into()).spawn(move || listener.listen())?;
     let cgroups = cgroups.ok();
-    let watched = Watched { cgroups, configured: Targets::new(), started: Targets::new(), shared, sources, bus };
+    let watched = KernelWatch { cgroups, configured: Targets::new(), started: Targets::new(), shared, sources, bus };
     Ok((watched, notices))
 }
 
-impl Watched {
+impl KernelWatch {
     /// The event sources and their availability on this node.
     pub fn sources(&self) -> Vec<Watch> {
         let units = Watch { source: Source::Units, missing: self.bus.borrow().clone() };
@@ -152,7 +153,7 @@ impl Watched {
     }
 
     /// Subscribes to new addresses and to the changes of all links and units.
-    pub(crate) fn appeared(&self) -> broadcast::Receiver<Appeared> {
+    pub(crate) fn appeared(&self) -> broadcast::Receiver<NodeChange> {
         self.shared.appeared.subscribe()
     }
 
@@ -169,8 +170,10 @@ impl Watched {
                     self.cgroups.iter().filter(|_| matches!(mapped.runner, Runner::Ocf { .. } | Runner::Lsb { .. }));
                 let groups = cgroups.map(|cgroups| cgroups.of_resource(service.instance(), &resource.name)).collect();
                 let name = Notice { service: service.name.clone(), resource: resource.name.clone() };
-                self.configured
-                    .insert(name, Target { address, directory, groups, unit, objects: Vec::new(), since: Time(0) });
+                self.configured.insert(
+                    name,
+                    WatchTarget { address, directory, groups, unit, objects: Vec::new(), since: Time(0) },
+                );
             }
         }
     }
@@ -205,14 +208,14 @@ impl Watched {
     }
 }
 
-impl Drop for Watched {
+impl Drop for KernelWatch {
     fn drop(&mut self) {
         // Wake the thread, so that it detects the dropped receiver.
         self.shared.wake();
     }
 }
 
-impl Shared {
+impl WatchState {
     fn wake(&self) {
         // Increments of one cannot overflow the counter.
         let _ = rustix::io::write(&self.wake, &1_u64.to_ne_bytes());
@@ -221,8 +224,8 @@ impl Shared {
 
 /// The thread's side.
 struct Listener {
-    shared: Arc<Shared>,
-    notices: mpsc::Sender<Noticed>,
+    shared: Arc<WatchState>,
+    notices: mpsc::Sender<ResourceNotice>,
     targets: Targets,
     netlink: Option<Netlink>,
     mounts: Option<Mounts>,
@@ -234,7 +237,7 @@ struct Listener {
 
 impl Listener {
     /// Also returns which sources are available on this node.
-    fn new(shared: Arc<Shared>, notices: mpsc::Sender<Noticed>) -> (Self, Vec<Watch>) {
+    fn new(shared: Arc<WatchState>, notices: mpsc::Sender<ResourceNotice>) -> (Self, Vec<Watch>) {
         let (netlink, mounts, processes) = (Netlink::open(), Mounts::open(), Processes::open());
         let pidfd = processes.as_ref().map_err(ToString::to_string).and_then(|_| processes::pidfd_works());
         let sources = vec![
@@ -269,7 +272,7 @@ impl Listener {
                     return;
                 }
             };
-            let mut concerned = Concerned::new();
+            let mut concerned = NoticeBatch::new();
             if ready.wake {
                 self.take_targets(&mut concerned);
             }
@@ -293,7 +296,7 @@ impl Listener {
         }
     }
 
-    fn wait<'a>(&'a self) -> std::io::Result<Ready> {
+    fn wait<'a>(&'a self) -> std::io::Result<ReadySources> {
         // The wake-up descriptor is a placeholder for an unavailable source, which has no events.
         let source = |fd: Option<BorrowedFd<'a>>, flags| match fd {
             Some(fd) => PollFd::from_borrowed_fd(fd, flags),
@@ -317,7 +320,7 @@ impl Listener {
             Err(error) => return Err(error.into()),
         }
         let told = |fd: &PollFd<'_>| !fd.revents().is_empty();
-        Ok(Ready {
+        Ok(ReadySources {
             wake: told(&fds[0]),
             netlink: self.netlink.is_some() && told(&fds[1]),
             mounts: self.mounts.is_some() && told(&fds[2]),
@@ -325,7 +328,7 @@ impl Listener {
         })
     }
 
-    fn take_targets(&mut self, concerned: &mut Concerned) {
+    fn take_targets(&mut self, concerned: &mut NoticeBatch) {
         let _ = rustix::io::read(&self.shared.wake, &mut [0_u8; 8]);
         let next = self.shared.targets.lock().unwrap_or_else(PoisonError::into_inner).clone();
         for (name, target) in &self.targets {
@@ -353,30 +356,33 @@ impl Listener {
 
     /// Whether the address or mount of a just-started resource is missing in the kernel. A directory may be mounted
     /// under another path, so its agent decides.
-    fn is_gone(&self, target: &Target) -> bool {
+    fn is_gone(&self, target: &WatchTarget) -> bool {
         let mounted = |directory: &String| self.mounts.is_none() || mounts::is_mounted(directory.trim_end_matches('/'));
         target.address.is_some_and(|address| matches!(links::find(address), Ok(None)))
             || target.directory.as_ref().is_some_and(|directory| !mounted(directory))
     }
 
-    fn take_netlink(&mut self, concerned: &mut Concerned) {
+    fn take_netlink(&mut self, concerned: &mut NoticeBatch) {
         let Some(netlink) = &mut self.netlink else { return };
         for told in netlink.take() {
-            if matches!(told, netlink::Told::AddressAdded | netlink::Told::Missed) {
-                drop(self.shared.appeared.send(Appeared::Address));
+            if matches!(told, netlink::NetlinkEvent::AddressAdded | netlink::NetlinkEvent::Missed) {
+                drop(self.shared.appeared.send(NodeChange::Address));
             }
-            if matches!(told, netlink::Told::LinkDown | netlink::Told::LinkUp | netlink::Told::Missed) {
-                drop(self.shared.appeared.send(Appeared::Link));
+            if matches!(
+                told,
+                netlink::NetlinkEvent::LinkDown | netlink::NetlinkEvent::LinkUp | netlink::NetlinkEvent::Missed
+            ) {
+                drop(self.shared.appeared.send(NodeChange::Link));
             }
             let concerns = |address: IpAddr| match told {
-                netlink::Told::AddressAdded | netlink::Told::LinkUp => false,
-                netlink::Told::AddressGone(gone) => gone == address,
+                netlink::NetlinkEvent::AddressAdded | netlink::NetlinkEvent::LinkUp => false,
+                netlink::NetlinkEvent::AddressGone(gone) => gone == address,
                 // Running the agents' checks is cheaper than tracking the addresses of each link.
-                netlink::Told::LinkDown | netlink::Told::Missed => true,
+                netlink::NetlinkEvent::LinkDown | netlink::NetlinkEvent::Missed => true,
             };
             let evidence = match told {
                 // Check again: the address may have been restored immediately, possibly on another link.
-                netlink::Told::AddressGone(gone) => matches!(links::find(gone), Ok(None))
+                netlink::NetlinkEvent::AddressGone(gone) => matches!(links::find(gone), Ok(None))
                     .then(|| format!("the address {gone} was removed from this node")),
                 _ => None,
             };
@@ -386,7 +392,7 @@ impl Listener {
         }
     }
 
-    fn take_mounts(&mut self, concerned: &mut Concerned) {
+    fn take_mounts(&mut self, concerned: &mut NoticeBatch) {
         let Some(mounts) = &mut self.mounts else { return };
         let changed = mounts.take();
         for (name, target) in &self.targets {
@@ -398,7 +404,7 @@ impl Listener {
         }
     }
 
-    fn take_processes(&mut self, concerned: &mut Concerned) {
+    fn take_processes(&mut self, concerned: &mut NoticeBatch) {
         for name in self.processes.take() {
             self.look_again.insert(name.clone(), Instant::now() + LOOK_AGAIN);
             note(concerned, &name, None);
@@ -419,7 +425,7 @@ impl Listener {
 }
 
 /// The sources that have pending events.
-struct Ready {
+struct ReadySources {
     wake: bool,
     netlink: bool,
     mounts: bool,

@@ -18,7 +18,7 @@ use crate::netlink::{
 const GROUPS: u32 = 0x1 | 0x10 | 0x100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum NetlinkEvent {
     AddressAdded,
     AddressGone(IpAddr),
     /// A link went down or was removed.
@@ -49,32 +49,32 @@ impl Netlink {
     }
 
     /// Reads all pending events.
-    pub(super) fn take(&mut self) -> Vec<Told> {
+    pub(super) fn take(&mut self) -> Vec<NetlinkEvent> {
         let mut told = Vec::new();
         loop {
             match recv(&self.socket, &mut self.buffer[..], RecvFlags::empty()) {
                 Ok((count, _)) => read_datagram(&self.buffer[..count], &mut self.links, &mut told),
-                Err(rustix::io::Errno::NOBUFS) => told.push(Told::Missed),
+                Err(rustix::io::Errno::NOBUFS) => told.push(NetlinkEvent::Missed),
                 Err(_) => return told,
             }
         }
     }
 }
 
-fn read_datagram(datagram: &[u8], links: &mut BTreeMap<u32, bool>, told: &mut Vec<Told>) {
+fn read_datagram(datagram: &[u8], links: &mut BTreeMap<u32, bool>, told: &mut Vec<NetlinkEvent>) {
     for (kind, body) in messages(datagram) {
         match kind {
-            RTM_NEWADDR => told.push(Told::AddressAdded),
-            RTM_DELADDR => told.extend(OwnAddress::read(body).map(|own| Told::AddressGone(own.address))),
+            RTM_NEWADDR => told.push(NetlinkEvent::AddressAdded),
+            RTM_DELADDR => told.extend(OwnAddress::read(body).map(|own| NetlinkEvent::AddressGone(own.address))),
             RTM_DELLINK => {
                 links.remove(&number_u32(body, 4).unwrap_or_default());
-                told.push(Told::LinkDown);
+                told.push(NetlinkEvent::LinkDown);
             }
             RTM_NEWLINK => {
                 let Some((index, works)) = Link::read(body).map(|link| (link.index, link.works())) else { return };
                 // The kernel reports every link change. Only those between up and down matter.
                 if links.insert(index, works) != Some(works) {
-                    told.push(if works { Told::LinkUp } else { Told::LinkDown });
+                    told.push(if works { NetlinkEvent::LinkUp } else { NetlinkEvent::LinkDown });
                 }
             }
             _ => {}
@@ -103,7 +103,7 @@ mod tests {
         message(RTM_NEWLINK, &body)
     }
 
-    fn read(bytes: &[u8], links: &mut BTreeMap<u32, bool>) -> Vec<Told> {
+    fn read(bytes: &[u8], links: &mut BTreeMap<u32, bool>) -> Vec<NetlinkEvent> {
         let mut told = Vec::new();
         read_datagram(bytes, links, &mut told);
         told
@@ -115,15 +115,15 @@ mod tests {
         body.extend([8, 0, 1, 0, 10, 0, 0, 1, 8, 0, 2, 0, 10, 0, 0, 9]);
         let mut both = message(RTM_DELADDR, &body);
         both.extend(message(RTM_DELADDR, &body[..16]));
-        let address = |last| Told::AddressGone(IpAddr::from([10, 0, 0, last]));
+        let address = |last| NetlinkEvent::AddressGone(IpAddr::from([10, 0, 0, last]));
         assert_eq!(read(&both, &mut BTreeMap::new()), [address(9), address(1)]);
     }
 
     #[test]
     fn link_changes_are_reported_once() {
         let mut links = BTreeMap::new();
-        assert_eq!(read(&link(3, IFF_UP | IFF_RUNNING), &mut links), [Told::LinkUp]);
-        assert_eq!(read(&link(3, IFF_UP), &mut links), [Told::LinkDown]);
+        assert_eq!(read(&link(3, IFF_UP | IFF_RUNNING), &mut links), [NetlinkEvent::LinkUp]);
+        assert_eq!(read(&link(3, IFF_UP), &mut links), [NetlinkEvent::LinkDown]);
         assert_eq!(read(&link(3, IFF_UP), &mut links), []);
     }
 

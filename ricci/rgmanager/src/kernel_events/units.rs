@@ -15,7 +15,7 @@ use zbus::connection::Builder;
 use zbus::message::{Message, Type};
 use zbus::{Connection, MatchRule, MessageStream, Variant};
 
-use super::{Appeared, Noticed, Shared};
+use super::{NodeChange, ResourceNotice, WatchState};
 use crate::systemd::{UNITS_PATH, path_of};
 
 const SYSTEMD: &str = "org.freedesktop.systemd1";
@@ -37,7 +37,7 @@ const SIGNALS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("not zero");
 const FINE: [&str; 4] = ["active", "activating", "reloading", "refreshing"];
 
 /// Why the bus is unavailable; `None` if it works.
-pub(super) type Missing = Option<String>;
+pub(super) type BusProblem = Option<String>;
 
 /// The reason shown until the first connection attempt finishes.
 pub(super) const NOT_YET: &str = "not connected yet";
@@ -46,9 +46,9 @@ pub(super) const NOT_YET: &str = "not connected yet";
 /// system bus.
 pub(super) async fn listen(
     address: Option<String>,
-    shared: Arc<Shared>,
-    notices: mpsc::Sender<Noticed>,
-    missing: watch::Sender<Missing>,
+    shared: Arc<WatchState>,
+    notices: mpsc::Sender<ResourceNotice>,
+    missing: watch::Sender<BusProblem>,
 ) {
     let mut pause = AGAIN_FIRST;
     while !notices.is_closed() {
@@ -72,7 +72,7 @@ pub(super) async fn listen(
 }
 
 /// Reports each change once, in the log and in the status.
-fn tell(missing: &watch::Sender<Missing>, now: Missing) {
+fn tell(missing: &watch::Sender<BusProblem>, now: BusProblem) {
     missing.send_if_modified(|known| {
         let changed = *known != now;
         if changed {
@@ -126,7 +126,7 @@ async fn subscribe(address: Option<&str>) -> zbus::Result<Signals> {
 }
 
 /// Processes signals until the connection ends, and returns the reason.
-async fn follow(signals: &mut Signals, shared: &Shared, notices: &mpsc::Sender<Noticed>) -> String {
+async fn follow(signals: &mut Signals, shared: &WatchState, notices: &mpsc::Sender<ResourceNotice>) -> String {
     loop {
         let signal = tokio::select! {
             signal = signals.all.next() => signal,
@@ -135,16 +135,16 @@ async fn follow(signals: &mut Signals, shared: &Shared, notices: &mpsc::Sender<N
         if let Some(Ok(message)) = &signal
             && let Some(path) = message.header().path().filter(|path| path.as_str().starts_with(UNITS_PATH))
         {
-            drop(shared.appeared.send(Appeared::Unit(path.as_str().to_owned())));
+            drop(shared.appeared.send(NodeChange::Unit(path.as_str().to_owned())));
         }
         match signal {
             None => return "D-Bus closed the connection".to_owned(),
             Some(Err(error)) => return shared::chain(&error),
             Some(Ok(message)) => match said(&message) {
-                Said::Unit(path) => notice(shared, notices, |unit| *unit == path),
+                UnitSignal::Unit(path) => notice(shared, notices, |unit| *unit == path),
                 // The subscription is lost too, so reconnect and subscribe again.
-                Said::SystemdGone => return "systemd disconnected from D-Bus".to_owned(),
-                Said::Nothing => {}
+                UnitSignal::SystemdGone => return "systemd disconnected from D-Bus".to_owned(),
+                UnitSignal::Nothing => {}
             },
         }
     }
@@ -152,14 +152,14 @@ async fn follow(signals: &mut Signals, shared: &Shared, notices: &mpsc::Sender<N
 
 /// What a signal means for us.
 #[derive(Debug, PartialEq, Eq)]
-enum Said {
+enum UnitSignal {
     /// Something happened to the unit with this object path.
     Unit(String),
     SystemdGone,
     Nothing,
 }
 
-fn said(message: &Message) -> Said {
+fn said(message: &Message) -> UnitSignal {
     let header = message.header();
     let member = header.member().map(|member| member.as_str().to_owned()).unwrap_or_default();
     let path = header.path().map(|path| path.as_str().to_owned()).unwrap_or_default();
@@ -179,14 +179,14 @@ fn said(message: &Message) -> Said {
             (result != "done").then(|| path_of(&unit))
         }),
         "UnitRemoved" => body.deserialize::<(String, zbus::OwnedObjectPath)>().ok().map(|(unit, _)| path_of(&unit)),
-        "NameOwnerChanged" => return Said::SystemdGone,
+        "NameOwnerChanged" => return UnitSignal::SystemdGone,
         _ => None,
     };
-    said.map_or(Said::Nothing, Said::Unit)
+    said.map_or(UnitSignal::Nothing, UnitSignal::Unit)
 }
 
 /// Triggers a check of the resources for these units.
-fn notice(shared: &Shared, notices: &mpsc::Sender<Noticed>, concerns: impl Fn(&String) -> bool) {
+fn notice(shared: &WatchState, notices: &mpsc::Sender<ResourceNotice>, concerns: impl Fn(&String) -> bool) {
     let targets = shared.targets.lock().unwrap_or_else(PoisonError::into_inner);
     for (name, _) in targets.iter().filter(|(_, target)| target.objects.iter().any(&concerns)) {
         // Full: see NOTICES_MAX.
@@ -205,7 +205,7 @@ mod tests {
     use rustix::event::{EventfdFlags, eventfd};
     use shared::ids::{ResourceName, ServiceName, Time};
 
-    use super::super::{Notice, Target};
+    use super::super::{Notice, WatchTarget};
     use super::*;
 
     /// A private instance of Debian's message bus.
@@ -301,8 +301,8 @@ mod tests {
     }
 
     /// Two units that run here.
-    fn shared() -> Arc<Shared> {
-        let target = |unit: &str| Target {
+    fn shared() -> Arc<WatchState> {
+        let target = |unit: &str| WatchTarget {
             address: None,
             directory: None,
             groups: Vec::new(),
@@ -313,12 +313,12 @@ mod tests {
         let targets = [("systemd:nginx", "nginx.service"), ("systemd:db", "postgresql@15-main.service")];
         let targets = targets.map(|(resource, unit)| (name(resource), target(unit))).into();
         let wake = eventfd(0, EventfdFlags::CLOEXEC).unwrap();
-        Arc::new(Shared { targets: Mutex::new(targets), wake, appeared: tokio::sync::broadcast::Sender::new(1) })
+        Arc::new(WatchState { targets: Mutex::new(targets), wake, appeared: tokio::sync::broadcast::Sender::new(1) })
     }
 
-    type Heard = (mpsc::Receiver<Noticed>, watch::Receiver<Missing>);
+    type ListenerChannels = (mpsc::Receiver<ResourceNotice>, watch::Receiver<BusProblem>);
 
-    fn listening(bus: &Bus) -> Heard {
+    fn listening(bus: &Bus) -> ListenerChannels {
         let (give, notices) = mpsc::channel(16);
         let (tell, missing) = watch::channel(Some(NOT_YET.to_owned()));
         tokio::spawn(listen(Some(bus.address.clone()), shared(), give, tell));
@@ -326,7 +326,7 @@ mod tests {
     }
 
     /// Expects the two notices that follow a connection: every unit is checked once.
-    async fn looked_at_once(notices: &mut mpsc::Receiver<Noticed>) {
+    async fn looked_at_once(notices: &mut mpsc::Receiver<ResourceNotice>) {
         for expected in ["systemd:db", "systemd:nginx"] {
             assert_eq!(notices.recv().await, Some((name(expected), None)));
         }

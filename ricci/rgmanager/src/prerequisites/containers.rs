@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use management::setup::applications::deployment::{AllowedAdditions, objection_texts};
 use management::setup::applications::holder_texts;
-use node::compose::{self, Record};
+use node::compose::{self, ComposeRecord};
 use node::docker::{self, Container, DockerError};
 use shared::attributes::Values;
 use shared::conf::compose::Application;
@@ -31,7 +31,7 @@ const ROUND_WAIT: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(super) struct Docker {
     /// Those of this configuration.
-    applications: Option<(ConfVersion, Vec<Watched>)>,
+    applications: Option<(ConfVersion, Vec<WatchedApplication>)>,
     /// Containers that Docker will not restart.
     tamed: BTreeSet<String>,
     removed: BTreeMap<String, Alarm>,
@@ -41,7 +41,7 @@ pub(super) struct Docker {
 }
 
 #[derive(Debug)]
-struct Watched {
+struct WatchedApplication {
     service: ServiceName,
     application: Application,
     /// When this node last had all images.
@@ -54,7 +54,7 @@ struct Watched {
     allowed: AllowedAdditions,
 }
 
-impl Watched {
+impl WatchedApplication {
     fn new(service: &Service, application: Application) -> Self {
         let file_systems = shared::tree::start_order(service).into_iter().filter(|it| it.kind == "fs");
         let mut mountpoints = file_systems.filter_map(|it| it.attributes.get("mountpoint"));
@@ -64,7 +64,7 @@ impl Watched {
     }
 
     fn alarms(&self, status: &ClusterStatus, node: &NodeName, now: Time) -> Vec<Alarm> {
-        let Some(record) = Record::read(&self.application) else { return Vec::new() };
+        let Some(record) = ComposeRecord::read(&self.application) else { return Vec::new() };
         let found = record.notices.iter().map(|it| super::notices::texts(it, &self.application, &self.service, node));
         let held = self.mountpoint.iter().flat_map(|path| self.holders.iter().map(|name| holder_texts(name, path)));
         // The remedy works only when all members are upgraded.
@@ -82,10 +82,10 @@ impl Watched {
     }
 }
 
-fn watched(conf: &Conf, local: NodeId) -> Vec<Watched> {
+fn watched(conf: &Conf, local: NodeId) -> Vec<WatchedApplication> {
     let services =
         conf.services.iter().filter(|service| !service.prerequisites.is_empty() && is_allowed(conf, service, local));
-    services.flat_map(|service| Application::all_of(service).map(|it| Watched::new(service, it))).collect()
+    services.flat_map(|service| Application::all_of(service).map(|it| WatchedApplication::new(service, it))).collect()
 }
 
 impl Docker {
@@ -115,7 +115,7 @@ impl Docker {
             && matches!(tokio::time::timeout(ROUND_WAIT, self.ask(&mut all, feed, now)).await, Ok(Ok(())));
         self.down_since = if responds { None } else { self.down_since.or(Some(now)) };
         let is_down = self.down_since.is_some_and(|since| now.since_ms(since) >= DOWN_AFTER_MS);
-        let value = |Watched { application, lacks_image, .. }: &Watched| {
+        let value = |WatchedApplication { application, lacks_image, .. }: &WatchedApplication| {
             let name = application_attribute(&application.project);
             let mut others =
                 status.nodes.iter().filter(|node| !node.local).filter_map(|node| node.attributes.get(&name));
@@ -137,7 +137,7 @@ impl Docker {
         values
     }
 
-    async fn ask(&mut self, all: &mut [Watched], feed: &Feed, now: Time) -> Result<(), DockerError> {
+    async fn ask(&mut self, all: &mut [WatchedApplication], feed: &Feed, now: Time) -> Result<(), DockerError> {
         // Otherwise a Docker that hangs would be noticed only after two whole rounds.
         let listed = tokio::time::timeout(Duration::from_millis(DOWN_AFTER_MS), docker::containers());
         let containers = listed.await.map_err(|_| DockerError::TooSlow)??;
@@ -167,7 +167,7 @@ impl Docker {
     /// The agent writes its record before it creates a container, so this never races with a start here.
     async fn correct(
         &mut self,
-        one: &Watched,
+        one: &WatchedApplication,
         container: &Container,
         status: &ClusterStatus,
         now: Time,
@@ -185,7 +185,7 @@ impl Docker {
         };
         // What the cluster has left behind in a power cut does not run, and the next start removes it.
         let is_stray = container.runs() || (compose::is_by_hand(container) && container.state != "created");
-        if owner == node || !is_stray || Record::read(&one.application).is_some() {
+        if owner == node || !is_stray || ComposeRecord::read(&one.application).is_some() {
             return Ok(());
         }
         docker::remove(&container.id).await?;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use management::setup::folders::{DataState, find, words};
 use node::files::off_loop;
-use node::mount_points::{self, Record};
+use node::mount_points::{self, MountPointRecord};
 use node::{folder_parts, folders};
 use shared::conf::model::Conf;
 use shared::conf::prerequisite::Prerequisite;
@@ -17,7 +17,7 @@ use shared::status::{Alarm, AlarmKind, ClusterStatus};
 use shared::text::ServiceState;
 
 use super::{Observer, local};
-use crate::alarms::{Report, Source};
+use crate::alarms::{AlarmReport, AlarmSource};
 
 const EVERY: Duration = Duration::from_secs(5);
 const MODULE_EVERY: Duration = Duration::from_secs(60);
@@ -48,7 +48,7 @@ pub(super) async fn watch(mut observer: Observer) -> Option<()> {
                 of_folders(&conf, &status, &own.name).await.into_iter().chain(module.clone()).map(alarm).collect();
             if alarms != sent {
                 sent.clone_from(&alarms);
-                observer.alarms.send(Report::Found(Source::Folders, alarms)).await.ok()?;
+                observer.alarms.send(AlarmReport::Found(AlarmSource::Folders, alarms)).await.ok()?;
             }
         }
         tokio::time::timeout(EVERY, observer.conf.changed()).await.unwrap_or(Ok(())).ok()?;
@@ -68,7 +68,7 @@ async fn of_folders(conf: &Conf, status: &ClusterStatus, node: &NodeName) -> Vec
             Some((service, Some(mountpoint))) => {
                 let own = status.service(&service.name).filter(|own| own.state == ServiceState::Started);
                 let runs_elsewhere = own.and_then(|own| own.owner.as_ref()).is_some_and(|owner| owner != node);
-                if runs_elsewhere && mount_points::record(Path::new(mountpoint)) != Some(Record::Emptied) {
+                if runs_elsewhere && mount_points::record(Path::new(mountpoint)) != Some(MountPointRecord::Emptied) {
                     crate::mounts::empty(Path::new(mountpoint)).await;
                     let store = folder_parts::store_of(Path::new(mountpoint));
                     if folder_parts::is_store(&store) {

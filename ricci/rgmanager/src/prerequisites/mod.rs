@@ -16,10 +16,10 @@ use shared::conf::prerequisite::{application_attribute, folder_attribute};
 use shared::status::{ClusterStatus, Membership, NodeStatus};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::alarms::{Report, Source};
+use crate::alarms::{AlarmReport, AlarmSource};
 use crate::clock::Clock;
 use crate::publish::Feed;
-use crate::replicas::Errand;
+use crate::replicas::ReplicaRequest;
 
 const EVERY: Duration = Duration::from_secs(1);
 /// A change of the membership can drop an attribute on its way. The next round repeats it.
@@ -32,8 +32,8 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 pub(crate) struct Observer {
     pub(crate) conf: watch::Receiver<Option<Arc<Conf>>>,
     pub(crate) feed: Feed,
-    pub(crate) errands: mpsc::Sender<Errand>,
-    pub(crate) alarms: mpsc::Sender<Report>,
+    pub(crate) errands: mpsc::Sender<ReplicaRequest>,
+    pub(crate) alarms: mpsc::Sender<AlarmReport>,
     pub(crate) clock: Clock,
 }
 
@@ -71,7 +71,7 @@ impl Observer {
                 alarms.is_empty() && conf.iter().flat_map(|conf| &conf.services).all(|it| it.prerequisites.is_empty());
             if alarms != sent {
                 sent.clone_from(&alarms);
-                self.alarms.send(Report::Found(Source::Containers, alarms)).await.ok()?;
+                self.alarms.send(AlarmReport::Found(AlarmSource::Containers, alarms)).await.ok()?;
             }
             self.report(values, &application_attribute(""), is_idle).await?;
         }
@@ -92,7 +92,7 @@ impl Observer {
                     oneshot::channel(),
                 );
                 if change.check().is_ok() {
-                    self.errands.send(Errand::Set(change, reply)).await.ok()?;
+                    self.errands.send(ReplicaRequest::Set(change, reply)).await.ok()?;
                     let is_refused = matches!(tokio::time::timeout(DELIVERY_WAIT, result).await, Ok(Ok(Err(_))));
                     pause = pause.max(Some(if is_refused { REFUSED_PAUSE } else { EVERY }));
                 }

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Context;
 use super::view::{Notice, View};
-use crate::agents::{OCF_SUCCESS, RunFinished, RunSpec};
+use crate::agents::{OCF_SUCCESS, RunResult, RunSpec};
 use crate::crm_tools::{clone_variables, meta};
 use crate::plan;
 use crate::times::Times;
@@ -38,7 +38,7 @@ impl Agent {
         run: &Run,
         is_probe: bool,
         times: &Times,
-    ) -> Result<Self, RunFinished> {
+    ) -> Result<Self, RunResult> {
         // Reports the operation that was asked for if the resource has no agent.
         plan::plan(id, run, is_probe, times)?;
         let resource = &run.resource;
@@ -82,14 +82,14 @@ impl Agent {
         spec
     }
 
-    pub(super) async fn call(&self, action: &'static str, notice: &BTreeMap<String, String>) -> RunFinished {
+    pub(super) async fn call(&self, action: &'static str, notice: &BTreeMap<String, String>) -> RunResult {
         let turn = self.context.turn(&self.instance);
         let Some(_turn) = self.abort.run_until_cancelled(turn.lock()).await else { return self.canceled() };
         self.context.runs.call(self.spec(action, notice), self.abort.clone()).await
     }
 
-    pub(super) fn canceled(&self) -> RunFinished {
-        RunFinished { code: None, ..self.check.refused(OCF_SUCCESS, "canceled before it started".into()) }
+    pub(super) fn canceled(&self) -> RunResult {
+        RunResult { code: None, ..self.check.refused(OCF_SUCCESS, "canceled before it started".into()) }
     }
 
     /// Passes notifications to the agent, with no other call in between. As in Pacemaker, their results do not count.

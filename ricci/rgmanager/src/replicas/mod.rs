@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 use self::agent::Agent;
 use self::view::Notice;
 pub(crate) use self::view::View;
-use crate::agents::{RunFinished, Runs, lock};
+use crate::agents::{RunResult, Runs, lock};
 use crate::settings::Settings;
 use crate::times::Times;
 
@@ -37,7 +37,7 @@ const FIRST_OWN_RUN: u64 = 1 << 62;
 
 /// What the driver does for the copies.
 #[derive(Debug)]
-pub(crate) enum Errand {
+pub(crate) enum ReplicaRequest {
     Set(AttributeChange, oneshot::Sender<Result<(), Sentence>>),
     Send(ReplicaMessage),
 }
@@ -55,7 +55,7 @@ struct Context {
     runs: Runs,
     view: watch::Receiver<View>,
     /// `None` without a daemon.
-    errands: Option<mpsc::Sender<Errand>>,
+    errands: Option<mpsc::Sender<ReplicaRequest>>,
     /// An agent gets one call at a time, in the order of arrival. By instance.
     turns: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
     /// The nodes that have not confirmed each notification yet.
@@ -64,7 +64,7 @@ struct Context {
 }
 
 impl Replicas {
-    pub(crate) fn new(runs: Runs, errands: Option<mpsc::Sender<Errand>>) -> Self {
+    pub(crate) fn new(runs: Runs, errands: Option<mpsc::Sender<ReplicaRequest>>) -> Self {
         let (view, seen) = watch::channel(View::default());
         let context = Context {
             runs,
@@ -78,7 +78,7 @@ impl Replicas {
     }
 
     /// Like `Runs::start`. `Err`: the result of a run that cannot be attempted.
-    pub(crate) fn start(&self, id: RunId, run: &Run, is_probe: bool, times: &Times) -> Result<(), RunFinished> {
+    pub(crate) fn start(&self, id: RunId, run: &Run, is_probe: bool, times: &Times) -> Result<(), RunResult> {
         let agent = Agent::new(&self.context, id, run, is_probe, times)?;
         let (part, operation, name) = (replicated::part(&run.resource), run.operation, run.resource.name.clone());
         self.context.runs.start_with((id, is_probe), Settings::of_run(&agent.check), |abort| async move {
@@ -91,7 +91,7 @@ impl Replicas {
                 (_, Operation::Stop) => agent.demote().await,
                 _ => agent.check_promotion().await,
             };
-            RunFinished { resource: name, operation, ..finished }
+            RunResult { resource: name, operation, ..finished }
         });
         Ok(())
     }
@@ -139,7 +139,7 @@ impl Replicas {
                 agent.receive(&notices).await;
             }
             if let Some(done) = done {
-                context.send(Errand::Send(done)).await;
+                context.send(ReplicaRequest::Send(done)).await;
             }
         });
     }
@@ -158,7 +158,7 @@ impl Context {
         Arc::clone(lock(&self.turns).entry(instance.to_owned()).or_default())
     }
 
-    async fn send(&self, errand: Errand) {
+    async fn send(&self, errand: ReplicaRequest) {
         if let Some(errands) = &self.errands {
             // The daemon is exiting if this fails.
             let _ = errands.send(errand).await;
@@ -168,7 +168,7 @@ impl Context {
     /// Returns when all members have the attribute. A failure must not keep an agent from stopping its server.
     async fn set(&self, change: AttributeChange) {
         let (name, (reply, answer)) = (change.name.clone(), oneshot::channel());
-        self.send(Errand::Set(change, reply)).await;
+        self.send(ReplicaRequest::Set(change, reply)).await;
         match tokio::time::timeout(DELIVERY_LIMIT, answer).await {
             Ok(Ok(Err(why))) => tracing::warn!("cannot set the attribute {name}: {why}"),
             Err(_) => tracing::warn!("the attribute {name} was not delivered in time"),
@@ -190,7 +190,8 @@ impl Context {
         let id = self.new_id();
         self.unconfirmed.send_modify(|all| drop(all.insert(id, to.clone())));
         let (mut unconfirmed, mut view) = (self.unconfirmed.subscribe(), self.view.clone());
-        self.send(Errand::Send(ReplicaMessage::Notify { id, instance: instance.to_owned(), to, variables })).await;
+        self.send(ReplicaRequest::Send(ReplicaMessage::Notify { id, instance: instance.to_owned(), to, variables }))
+            .await;
         let confirmed = async {
             while unconfirmed.borrow().get(&id).is_some_and(|nodes| !nodes.is_disjoint(&view.borrow().members)) {
                 tokio::select! {

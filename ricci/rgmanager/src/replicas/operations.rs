@@ -10,7 +10,7 @@ use super::agent::Agent;
 use super::view::View;
 use crate::agents::{
     OCF_DEGRADED, OCF_DEGRADED_PROMOTED, OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED,
-    OCF_SUCCESS, RunFinished,
+    OCF_SUCCESS, RunResult,
 };
 
 /// With several primaries, a copy waits this long for its score: the agent may need all nodes to find the newest data.
@@ -21,7 +21,7 @@ const SCORE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The answer to `monitor`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Found {
+enum MonitorResult {
     Stopped,
     Unpromoted,
     Promoted,
@@ -29,7 +29,7 @@ enum Found {
     Failed,
 }
 
-impl Found {
+impl MonitorResult {
     fn of(code: Option<i32>) -> Self {
         match code {
             Some(OCF_NOT_RUNNING | OCF_ERR_INSTALLED) => Self::Stopped,
@@ -40,27 +40,27 @@ impl Found {
     }
 }
 
-fn has_worked(finished: &RunFinished) -> bool {
+fn has_worked(finished: &RunResult) -> bool {
     finished.code == Some(OCF_SUCCESS)
 }
 
-fn with_code(finished: RunFinished, code: i32) -> RunFinished {
-    RunFinished { code: Some(code), ..finished }
+fn with_code(finished: RunResult, code: i32) -> RunResult {
+    RunResult { code: Some(code), ..finished }
 }
 
-fn with_failure(finished: RunFinished, code: i32, cause: &str) -> RunFinished {
-    RunFinished { output: shared::status::with_cause(&finished.output, cause), ..with_code(finished, code) }
+fn with_failure(finished: RunResult, code: i32, cause: &str) -> RunResult {
+    RunResult { output: shared::status::with_cause(&finished.output, cause), ..with_code(finished, code) }
 }
 
 impl Agent {
     /// A failed or stopped copy keeps its role until its stop, so that the others are notified.
-    async fn look(&self) -> (Found, RunFinished) {
+    async fn look(&self) -> (MonitorResult, RunResult) {
         let finished = self.call("monitor", &BTreeMap::new()).await;
-        let found = Found::of(finished.code);
+        let found = MonitorResult::of(finished.code);
         let role = match found {
-            Found::Promoted => Some(Role::Promoted),
-            Found::Unpromoted => self.role().or(Some(Role::Unpromoted)),
-            Found::Stopped | Found::Failed => self.role(),
+            MonitorResult::Promoted => Some(Role::Promoted),
+            MonitorResult::Unpromoted => self.role().or(Some(Role::Unpromoted)),
+            MonitorResult::Stopped | MonitorResult::Failed => self.role(),
         };
         self.set_role(role).await;
         (found, finished)
@@ -71,7 +71,7 @@ impl Agent {
     }
 
     /// Notifies, calls, and notifies again. `role`: that of the copy if the call succeeds.
-    async fn change(&self, action: &'static str, role: Option<Role>) -> RunFinished {
+    async fn change(&self, action: &'static str, role: Option<Role>) -> RunResult {
         let before = self.context.view();
         self.announce(self.notice(&before, action, true)).await;
         let finished = self.call(action, &self.notice(&before, action, true)).await;
@@ -82,27 +82,29 @@ impl Agent {
         finished
     }
 
-    pub(super) async fn check_copy(&self) -> RunFinished {
+    pub(super) async fn check_copy(&self) -> RunResult {
         let is_foreign = |view: View| view.is_foreign(&self.check.service);
         let was_foreign = is_foreign(self.context.view());
         match self.look().await {
-            (Found::Promoted, finished) if was_foreign && is_foreign(self.context.view()) => {
+            (MonitorResult::Promoted, finished) if was_foreign && is_foreign(self.context.view()) => {
                 with_failure(finished, OCF_ERR_GENERIC, "the copy is a primary, but this node does not own the service")
             }
-            (Found::Promoted | Found::Unpromoted, finished) => with_code(finished, OCF_SUCCESS),
-            (Found::Stopped | Found::Failed, finished) => finished,
+            (MonitorResult::Promoted | MonitorResult::Unpromoted, finished) => with_code(finished, OCF_SUCCESS),
+            (MonitorResult::Stopped | MonitorResult::Failed, finished) => finished,
         }
     }
 
-    pub(super) async fn check_promotion(&self) -> RunFinished {
+    pub(super) async fn check_promotion(&self) -> RunResult {
         match self.look().await {
-            (Found::Promoted, finished) => with_code(finished, OCF_SUCCESS),
-            (Found::Unpromoted, finished) => with_failure(finished, OCF_NOT_RUNNING, "the copy is not the primary"),
-            (Found::Stopped | Found::Failed, finished) => finished,
+            (MonitorResult::Promoted, finished) => with_code(finished, OCF_SUCCESS),
+            (MonitorResult::Unpromoted, finished) => {
+                with_failure(finished, OCF_NOT_RUNNING, "the copy is not the primary")
+            }
+            (MonitorResult::Stopped | MonitorResult::Failed, finished) => finished,
         }
     }
 
-    pub(super) async fn start(&self) -> RunFinished {
+    pub(super) async fn start(&self) -> RunResult {
         let primaries = |view: &View| {
             let roles = view.roles(&self.instance).into_iter();
             Vec::from_iter(roles.filter(|(_, role)| *role == Role::Promoted).map(|(node, _)| node))
@@ -118,14 +120,14 @@ impl Agent {
         finished
     }
 
-    pub(super) async fn stop(&self) -> RunFinished {
+    pub(super) async fn stop(&self) -> RunResult {
         if self.role().is_some_and(|role| role != Role::Unpromoted) {
             self.change("demote", Some(Role::Unpromoted)).await;
         }
         self.change("stop", None).await
     }
 
-    pub(super) async fn promote(&self) -> RunFinished {
+    pub(super) async fn promote(&self) -> RunResult {
         if let Err(finished) = self.await_score().await {
             return *finished;
         }
@@ -136,19 +138,19 @@ impl Agent {
     }
 
     /// The engine has waited for the score, unless all copies are promoted or the copy has just restarted.
-    async fn await_score(&self) -> Result<(), Box<RunFinished>> {
+    async fn await_score(&self) -> Result<(), Box<RunResult>> {
         let end = Instant::now() + if self.promotes_all { SCORE_LIMIT } else { self.timeout("promote") };
         let mut view = self.context.view.clone();
         let may_promote = |view: &View| view.me.is_none() || view.has_score(&self.instance);
         while !may_promote(&self.context.view()) {
             match self.look().await {
-                (Found::Promoted, finished) => return Err(Box::new(with_code(finished, OCF_SUCCESS))),
-                (Found::Stopped | Found::Failed, finished) => return Err(Box::new(finished)),
-                (Found::Unpromoted, finished) if Instant::now() > end => {
+                (MonitorResult::Promoted, finished) => return Err(Box::new(with_code(finished, OCF_SUCCESS))),
+                (MonitorResult::Stopped | MonitorResult::Failed, finished) => return Err(Box::new(finished)),
+                (MonitorResult::Unpromoted, finished) if Instant::now() > end => {
                     let cause = "the agent has given this node no promotion score";
                     return Err(Box::new(with_failure(finished, OCF_ERR_GENERIC, cause)));
                 }
-                (Found::Unpromoted, _) => {}
+                (MonitorResult::Unpromoted, _) => {}
             }
             let scored = timeout_at(Instant::now() + SCORE_INTERVAL, view.wait_for(may_promote));
             drop(self.abort.run_until_cancelled(scored).await);
@@ -158,7 +160,7 @@ impl Agent {
 
     /// Marks the copy as being promoted. Several primaries are promoted one after the other; if two have begun at the
     /// same time, the one with the later name steps back.
-    async fn await_turn(&self) -> Result<(), Box<RunFinished>> {
+    async fn await_turn(&self) -> Result<(), Box<RunResult>> {
         let rivals = |view: &View| {
             let roles = view.roles(&self.instance).into_iter().filter(|_| self.promotes_all);
             Vec::from_iter(roles.filter(|(node, role)| *role == Role::Promoting && Some(node) != view.name()))
@@ -184,19 +186,21 @@ impl Agent {
     }
 
     /// Succeeds only if the copy is known to be no primary. If the demotion does not achieve that, the copy is stopped.
-    pub(super) async fn demote(&self) -> RunFinished {
+    pub(super) async fn demote(&self) -> RunResult {
         if self.role().is_none_or(|role| role == Role::Unpromoted)
-            && let (Found::Stopped | Found::Unpromoted, finished) = self.look().await
+            && let (MonitorResult::Stopped | MonitorResult::Unpromoted, finished) = self.look().await
         {
             return with_code(finished, OCF_SUCCESS);
         }
         self.change("demote", Some(Role::Unpromoted)).await;
         match self.look().await {
-            (Found::Unpromoted, finished) => {
+            (MonitorResult::Unpromoted, finished) => {
                 self.set_role(Some(Role::Unpromoted)).await;
                 with_code(finished, OCF_SUCCESS)
             }
-            (Found::Stopped, finished) if self.role() == Some(Role::Unpromoted) => with_code(finished, OCF_SUCCESS),
+            (MonitorResult::Stopped, finished) if self.role() == Some(Role::Unpromoted) => {
+                with_code(finished, OCF_SUCCESS)
+            }
             _ => self.change("stop", None).await,
         }
     }

@@ -10,10 +10,10 @@ use shared::sentence;
 use shared::sentence::Sentence;
 
 use super::accounts::{Accounts, GROUPS, USERS};
-use super::place::{self, Place};
+use super::place::{self, FolderEntry};
 use super::scan::is_changing;
 use super::store::Store;
-use super::version::Entry;
+use super::version::FileEntry;
 use super::{Result, cannot_write, random};
 
 const INTENT: &str = "change.json";
@@ -23,26 +23,26 @@ const LOCK_WAIT: Duration = Duration::from_secs(5);
 const RELOAD_WAIT: Duration = Duration::from_secs(90);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Change {
+pub struct FileChange {
     pub(super) id: u64,
     /// Each with its entry before and after.
-    pub(super) paths: BTreeMap<String, [Option<Entry>; 2]>,
+    pub(super) paths: BTreeMap<String, [Option<FileEntry>; 2]>,
 }
 
 /// The part of the saved state that completes a change.
 #[derive(Deserialize)]
-struct Completed {
+struct CompletionMarker {
     change: u64,
 }
 
 /// A path with the entry that it must have, and the one that it gets.
-type Step<'a> = (&'a str, Option<&'a Entry>, Option<&'a Entry>);
+type Step<'a> = (&'a str, Option<&'a FileEntry>, Option<&'a FileEntry>);
 
 pub fn interrupted() -> Sentence {
     sentence!("the service is starting or moving")
 }
 
-impl Change {
+impl FileChange {
     /// Makes changed units known to systemd.
     pub async fn reload_units(&self) -> Result<()> {
         let has_units = self.paths.keys().any(|path| path.contains("/systemd/") || path.starts_with("/etc/init.d/"));
@@ -62,7 +62,7 @@ impl Change {
         for (path, [before, after]) in &self.paths {
             let (mut from, to) =
                 if is_undo { (after.as_ref(), before.as_ref()) } else { (before.as_ref(), after.as_ref()) };
-            if from.is_some() && from.map(Entry::is_folder) != to.map(Entry::is_folder) {
+            if from.is_some() && from.map(FileEntry::is_folder) != to.map(FileEntry::is_folder) {
                 deletions.push((path.as_str(), from.take(), None));
             }
             writes.extend(to.map(|_| (path.as_str(), from, to)));
@@ -107,13 +107,13 @@ impl Store {
         }
         let failed = |error: std::io::Error| cannot_write(path, error);
         let folder = &place::parent(&self.root, path, true).map_err(|error| failed(error.into()))?;
-        let place = Place { folder, path };
+        let place = FolderEntry { folder, path };
         let Some(to) = to else {
             go_on()?;
             return place.remove().map(|()| true).map_err(failed);
         };
         let ids = (accounts.number(USERS, &to.user)?, accounts.number(GROUPS, &to.group)?);
-        if from.is_some_and(Entry::is_folder) {
+        if from.is_some_and(FileEntry::is_folder) {
             let open = place.enter().map_err(|error| failed(error.into()))?;
             go_on()?;
             return place::set_rights(&open, to, ids).map(|()| true).map_err(failed);
@@ -129,7 +129,7 @@ impl Store {
 
     /// The store must have the contents before and after. `may_go_on` is called before each step. After an error, the
     /// change must be undone.
-    pub(super) fn apply(&self, change: &Change, may_go_on: &dyn Fn() -> bool) -> Result<()> {
+    pub(super) fn apply(&self, change: &FileChange, may_go_on: &dyn Fn() -> bool) -> Result<()> {
         let accounts = &mut Accounts::default();
         for entry in change.paths.values().flatten().flatten() {
             accounts.number(USERS, &entry.user).and(accounts.number(GROUPS, &entry.group))?;
@@ -138,7 +138,7 @@ impl Store {
         self.save(INTENT, change)?;
         for step in change.steps(false) {
             if !self.replace(step, accounts, may_go_on)? {
-                let was_folder = change.paths[step.0][0].as_ref().is_some_and(Entry::is_folder) && step.1.is_none();
+                let was_folder = change.paths[step.0][0].as_ref().is_some_and(FileEntry::is_folder) && step.1.is_none();
                 return Err(if was_folder {
                     cannot_write(step.0, rustix::io::Errno::NOTEMPTY)
                 } else {
@@ -154,9 +154,14 @@ impl Store {
     }
 
     /// Saves the state that completes a change, unless that has been undone.
-    pub(super) fn complete(&self, change: &Change, state: &impl Serialize, may_go_on: &dyn Fn() -> bool) -> Result<()> {
+    pub(super) fn complete(
+        &self,
+        change: &FileChange,
+        state: &impl Serialize,
+        may_go_on: &dyn Fn() -> bool,
+    ) -> Result<()> {
         let _lock = self.lock()?;
-        if !may_go_on() || self.load::<Change>(INTENT)?.is_none_or(|saved| saved.id != change.id) {
+        if !may_go_on() || self.load::<FileChange>(INTENT)?.is_none_or(|saved| saved.id != change.id) {
             return Err(interrupted());
         }
         self.save(STATE, state)?;
@@ -168,16 +173,19 @@ impl Store {
     }
 
     /// Undoes an unfinished change, and returns it. A file that was edited since stays.
-    pub(super) fn undo_files(&self, may_go_on: &dyn Fn() -> bool) -> Result<Option<Change>> {
+    pub(super) fn undo_files(&self, may_go_on: &dyn Fn() -> bool) -> Result<Option<FileChange>> {
         if !self.folder.join(INTENT).exists() {
             return Ok(None);
         }
         // A ricci that hangs must not prevent a failover.
         let _lock = self.lock();
-        let Some(change) = self.load::<Change>(INTENT)? else { return Ok(None) };
-        if self.load::<Completed>(STATE)?.is_none_or(|state| state.change != change.id) {
+        let Some(change) = self.load::<FileChange>(INTENT)? else { return Ok(None) };
+        if self.load::<CompletionMarker>(STATE)?.is_none_or(|state| state.change != change.id) {
             for path in change.paths.keys() {
-                drop(place::parent(&self.root, path, false).map(|folder| Place { folder: &folder, path }.unstage()));
+                drop(
+                    place::parent(&self.root, path, false)
+                        .map(|folder| FolderEntry { folder: &folder, path }.unstage()),
+                );
             }
             let accounts = &mut Accounts::default();
             for step in change.steps(true) {

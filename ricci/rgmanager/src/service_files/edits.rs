@@ -60,12 +60,12 @@ impl Edits {
 
 #[cfg(test)]
 mod tests {
-    use super::super::version::{Content, Entry};
+    use super::super::version::{Content, FileEntry};
     use super::*;
 
     #[test]
     fn only_a_file_that_never_rests_is_left_out() {
-        let entry = |mode| Entry { content: Content::Folder, mode, user: String::new(), group: String::new() };
+        let entry = |mode| FileEntry { content: Content::Folder, mode, user: String::new(), group: String::new() };
         let begun = Instant::now();
         let mut edits = Edits::new(Arc::default(), begun);
         for (second, [site, status], have_ended, restless) in [

@@ -54,7 +54,7 @@ impl NodeNames {
 
 /// The default is that of a folder, or of a file that does not exist.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Meaning {
+pub struct ContentSummary {
     /// `None`: it has no settings.
     pub(super) settings: Option<Digest>,
     /// The lines that name a node, if there are any.
@@ -77,7 +77,7 @@ fn is_issued_certificate(bytes: &[u8]) -> bool {
         && blocks.any(|block| block.parse_x509().is_ok_and(|it| it.issuer() != it.subject()))
 }
 
-impl Meaning {
+impl ContentSummary {
     pub fn of(path: &str, bytes: &[u8], names: &NodeNames) -> Self {
         let is_binary = bytes.contains(&0);
         // As Latin-1, every byte of any encoding counts.

@@ -54,7 +54,7 @@ pub fn own_names(conf: &Conf) -> BTreeSet<String> {
 /// Reads a text as settings, as a unit's properties and as a declaration. Only for tests with malformed input.
 pub(crate) fn read_output(text: &str) {
     let names = meaning::NodeNames::new(["node1.example".to_owned(), "10.0.0.1".to_owned()]);
-    drop((meaning::Meaning::of("/etc/a", text.as_bytes(), &names), proposal::named_paths(text)));
+    drop((meaning::ContentSummary::of("/etc/a", text.as_bytes(), &names), proposal::named_paths(text)));
     drop(packages::installed(text));
     let (paths, except) = text.split_once('\n').unwrap_or_default();
     shared::conf::service_files::FileSet::read(paths, except).covers(paths);

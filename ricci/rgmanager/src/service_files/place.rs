@@ -10,14 +10,14 @@ use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
 use super::accounts::{Accounts, GROUPS, USERS};
-use super::version::{BYTES_MAX, Content, Digest, Entry, STAGED};
+use super::version::{BYTES_MAX, Content, Digest, FileEntry, STAGED};
 use super::{Result, cannot_read};
 
 /// Without `NONBLOCK`, a file that has become a pipe would block forever.
 const READ: OFlags = OFlags::NOFOLLOW.union(OFlags::CLOEXEC).union(OFlags::NONBLOCK);
 
 /// A name in an open folder.
-pub(super) struct Place<'a> {
+pub(super) struct FolderEntry<'a> {
     pub(super) folder: &'a OwnedFd,
     pub(super) path: &'a str,
 }
@@ -42,19 +42,19 @@ pub(super) fn parent(root: &Path, path: &str, creates: bool) -> rustix::io::Resu
 
 pub(super) fn read(root: &Path, path: &str) -> Result<Vec<u8>> {
     let folder = &parent(root, path, false).map_err(|error| cannot_read(path, error))?;
-    Place { folder, path }.read().map_err(|error| cannot_read(path, error))
+    FolderEntry { folder, path }.read().map_err(|error| cannot_read(path, error))
 }
 
 /// What is at a path now.
-pub(super) fn entry(root: &Path, path: &str, accounts: &mut Accounts) -> Result<Option<Entry>> {
+pub(super) fn entry(root: &Path, path: &str, accounts: &mut Accounts) -> Result<Option<FileEntry>> {
     match parent(root, path, false) {
-        Ok(folder) => Place { folder: &folder, path }.present(accounts),
+        Ok(folder) => FolderEntry { folder: &folder, path }.present(accounts),
         Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
         Err(error) => Err(cannot_read(path, error)),
     }
 }
 
-impl Place<'_> {
+impl FolderEntry<'_> {
     fn name(&self) -> &str {
         self.path.rsplit('/').next().unwrap_or_default()
     }
@@ -76,12 +76,12 @@ impl Place<'_> {
         Ok(bytes)
     }
 
-    pub(super) fn present(&self, accounts: &mut Accounts) -> Result<Option<Entry>> {
+    pub(super) fn present(&self, accounts: &mut Accounts) -> Result<Option<FileEntry>> {
         self.stat()?.map_or(Ok(None), |stat| self.entry(&stat, accounts))
     }
 
     /// `None` for a socket, a pipe or a device.
-    pub(super) fn entry(&self, stat: &Stat, accounts: &mut Accounts) -> Result<Option<Entry>> {
+    pub(super) fn entry(&self, stat: &Stat, accounts: &mut Accounts) -> Result<Option<FileEntry>> {
         let content = match FileType::from_raw_mode(stat.st_mode) {
             FileType::Directory => Ok(Content::Folder),
             FileType::RegularFile => {
@@ -94,11 +94,11 @@ impl Place<'_> {
         };
         let content = content.map_err(|error| cannot_read(self.path, error))?;
         let (user, group) = (accounts.name(USERS, stat.st_uid)?, accounts.name(GROUPS, stat.st_gid)?);
-        Ok(Some(Entry { content, mode: stat.st_mode & 0o7777, user, group }))
+        Ok(Some(FileEntry { content, mode: stat.st_mode & 0o7777, user, group }))
     }
 
     /// Writes an entry under another name, with its final rights.
-    pub(super) fn stage(&self, entry: &Entry, bytes: &[u8], ids: (u32, u32)) -> io::Result<()> {
+    pub(super) fn stage(&self, entry: &FileEntry, bytes: &[u8], ids: (u32, u32)) -> io::Result<()> {
         self.unstage()?;
         match &entry.content {
             Content::Folder => {
@@ -144,7 +144,7 @@ fn unlink(folder: &OwnedFd, name: &str) -> io::Result<()> {
     if matches!(removed, Err(Errno::NOENT | Errno::NOTEMPTY)) { Ok(()) } else { Ok(removed?) }
 }
 
-pub(super) fn set_rights(open: &OwnedFd, entry: &Entry, (user, group): (u32, u32)) -> io::Result<()> {
+pub(super) fn set_rights(open: &OwnedFd, entry: &FileEntry, (user, group): (u32, u32)) -> io::Result<()> {
     fs::fchown(open, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)))?;
     fs::fchmod(open, Mode::from_raw_mode(entry.mode))?;
     Ok(fs::fsync(open)?)

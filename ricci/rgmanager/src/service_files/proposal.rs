@@ -30,7 +30,7 @@ const OUTPUT: [&str; 9] = ["log", ".pid", ".sock", ".lock", ".out", ".db", ".sql
 
 /// What systemd knows about the programs.
 #[derive(Default)]
-struct Clues {
+struct UnitHints {
     /// Of units and packages.
     names: BTreeSet<String>,
     /// Their packages are those of the server.
@@ -52,7 +52,7 @@ fn is_of_others(path: &str) -> bool {
     OF_OTHERS.split(' ').any(|folder| path.strip_prefix("/etc/").is_some_and(|rest| is_within(rest, folder)))
 }
 
-impl Clues {
+impl UnitHints {
     async fn add_unit(&mut self, id: &str, file: &str) -> Result<()> {
         let shown = node::process::capture("systemctl", &["show", PROPERTIES, "--", id], SHOW_WAIT).await;
         let shown = shown.map_err(|error| cannot_read(id, error))?.stdout;
@@ -174,7 +174,7 @@ pub fn behind_links(
 }
 
 pub async fn propose(programs: &Programs, is_allowed: impl Fn(&str) -> bool + Send + 'static) -> Result<FileSet> {
-    let (mut clues, bus) = (Clues::default(), &mut Bus::default());
+    let (mut clues, bus) = (UnitHints::default(), &mut Bus::default());
     for name in programs.units.iter().filter(|name| systemd::is_running() && !is_needed_by_node(name)) {
         let server = Box::pin(Server::read(bus, name)).await.map_err(|error| cannot_read(name, error))?;
         for unit in server.permanent_units().filter(|unit| !unit.is_missing()) {

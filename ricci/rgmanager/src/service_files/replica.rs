@@ -9,12 +9,12 @@ use shared::conf::service_files::FileSet;
 use shared::ids::{NodeName, Time};
 use shared::sentence;
 
-use super::change::{Change, STATE};
+use super::change::{FileChange, STATE};
 use super::meaning::NodeNames;
-use super::rules::{self, Likeness, Plan};
+use super::rules::{self, DifferenceKind, Plan};
 use super::scan::{Scanner, meaning_of};
 use super::store::{CONTENTS, Store, VERSIONS};
-use super::version::{ANCESTORS_MAX, Digest, Entry, Tree, Version, changed, copy_entries};
+use super::version::{ANCESTORS_MAX, Digest, FileEntry, Tree, Version, changed, copy_entries};
 use super::{Result, random};
 
 /// So many versions are kept, and as many states that were replaced.
@@ -31,12 +31,12 @@ struct State {
     /// The last completed change.
     change: u64,
     /// What this node has left open as a standby. Becoming the owner does not settle it.
-    open: Option<Unsettled>,
+    open: Option<UnappliedVersion>,
 }
 
 /// A version that a standby has not taken, or not all of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Unsettled {
+pub struct UnappliedVersion {
     pub id: String,
     /// Of the node that has offered it.
     pub names: BTreeSet<String>,
@@ -51,13 +51,13 @@ pub struct Replica {
     scanner: Scanner,
     state: State,
     /// Those of the last plan, which files that name a node need again at every look.
-    likenesses: BTreeMap<String, ([Option<Entry>; 2], Likeness)>,
+    likenesses: BTreeMap<String, ([Option<FileEntry>; 2], DifferenceKind)>,
     names: NodeNames,
 }
 
 /// A version that is about to be taken.
 #[derive(Debug, Clone)]
-pub struct Taking {
+pub struct IncomingVersion {
     pub version: Arc<Version>,
     pub plan: Plan,
     files: FileSet,
@@ -109,7 +109,7 @@ impl Replica {
 
     /// A scan without the edits of these paths. Folders stay, because other edits can be in them.
     pub fn without(&self, mut disk: Arc<Tree>, mut paths: Vec<String>) -> Arc<Tree> {
-        paths.retain(|path| !disk.get(path).is_some_and(Entry::is_folder));
+        paths.retain(|path| !disk.get(path).is_some_and(FileEntry::is_folder));
         if !paths.is_empty() {
             copy_entries(&self.state.own, Arc::make_mut(&mut disk), &paths);
         }
@@ -120,7 +120,7 @@ impl Replica {
         rules::vanished(files, &self.state.own, disk).cloned()
     }
 
-    fn save_contents<'a>(&self, entries: impl Iterator<Item = (&'a String, &'a Entry)>) -> Result<()> {
+    fn save_contents<'a>(&self, entries: impl Iterator<Item = (&'a String, &'a FileEntry)>) -> Result<()> {
         let files = entries.filter_map(|(path, entry)| Some((path, entry.digest()?)));
         let new = files.filter(|(_, digest)| self.store.content(digest).is_err());
         self.store.add(&new.map(|(path, digest)| self.scanner.read(path, digest)).collect::<Result<Vec<_>>>()?)
@@ -152,13 +152,13 @@ impl Replica {
         Ok(())
     }
 
-    pub fn unsettled(&self) -> Option<Unsettled> {
+    pub fn unsettled(&self) -> Option<UnappliedVersion> {
         self.state.open.clone()
     }
 
     /// Keeps the version, because the node that has offered it may never return.
     pub fn leave_unsettled(&mut self, version: &Version, names: BTreeSet<String>, has_conflict: bool) -> Result<()> {
-        let open = Some(Unsettled { id: version.id().to_owned(), names, has_conflict });
+        let open = Some(UnappliedVersion { id: version.id().to_owned(), names, has_conflict });
         if self.state.open == open { Ok(()) } else { self.save(State { open, ..self.with(version)? }) }
     }
 
@@ -171,7 +171,7 @@ impl Replica {
         let mut all = current.edited_from.clone();
         all.retain(|path, _| disk.contains_key(path) && own.get(path) == current.tree.get(path));
         for path in changed(own, disk) {
-            if let Some(digest) = own.get(&path).and_then(Entry::digest) {
+            if let Some(digest) = own.get(&path).and_then(FileEntry::digest) {
                 let earlier = all.entry(path).or_default();
                 earlier.insert(0, digest.clone());
                 earlier.truncate(KEPT);
@@ -183,7 +183,7 @@ impl Replica {
     /// Deletes what neither a kept version nor `offered` needs. Nothing is deleted if a version cannot be read.
     pub fn prune(&self, offered: Option<&Version>) {
         let digests = |version: &Version| -> Vec<String> {
-            version.tree.values().filter_map(Entry::digest).map(|digest| digest.0.clone()).collect()
+            version.tree.values().filter_map(FileEntry::digest).map(|digest| digest.0.clone()).collect()
         };
         let mut needed: BTreeSet<String> = offered.into_iter().flat_map(digests).collect();
         for kept in &self.state.kept {
@@ -232,7 +232,7 @@ impl Replica {
 
     /// The places in the tree of a version whose contents must be fetched.
     pub fn missing(&self, version: &Version) -> Vec<usize> {
-        let lacks = |entry: &Entry| entry.digest().is_some_and(|digest| self.store.content(digest).is_err());
+        let lacks = |entry: &FileEntry| entry.digest().is_some_and(|digest| self.store.content(digest).is_err());
         version.tree.values().enumerate().filter(|(_, entry)| lacks(entry)).map(|(place, _)| place).collect()
     }
 
@@ -244,13 +244,13 @@ impl Replica {
         version: Arc<Version>,
         names: &NodeNames,
         forced: Option<&FileSet>,
-    ) -> Result<Taking> {
+    ) -> Result<IncomingVersion> {
         let disk = self.scan(files)?;
         let mut known = std::mem::take(&mut self.likenesses);
         if std::mem::replace(&mut self.names, names.clone()) != *names {
             known.clear();
         }
-        let likeness = |path: &str, other: Option<&Entry>| {
+        let likeness = |path: &str, other: Option<&FileEntry>| {
             let pair = [disk.get(path).cloned(), other.cloned()];
             let likeness = match known.remove(path).filter(|(compared, _)| *compared == pair) {
                 Some((_, likeness)) => likeness,
@@ -261,14 +261,18 @@ impl Replica {
             };
             self.likenesses.insert(path.to_owned(), (pair, likeness));
             // Both nodes had this very file with its names, as a list of back ends, and the owner has edited it.
-            let own = disk.get(path).and_then(Entry::digest);
+            let own = disk.get(path).and_then(FileEntry::digest);
             let was_equal = version.edited_from.get(path).zip(own).is_some_and(|(earlier, own)| earlier.contains(own));
             Result::Ok(match likeness {
-                Likeness::OfNode { .. } if forced.is_some_and(|also| also.covers(path)) => Likeness::Settings,
+                DifferenceKind::OfNode { .. } if forced.is_some_and(|also| also.covers(path)) => {
+                    DifferenceKind::Settings
+                }
                 // A mere change of the name can be a new back end, or the correction of a cloned node.
-                Likeness::OfNode { differs: false } if was_equal => Likeness::OfNode { differs: true },
-                Likeness::OfNode { .. } if was_equal && self.scanner.meaning(path, names)?.node_lines.is_some() => {
-                    Likeness::Settings
+                DifferenceKind::OfNode { differs: false } if was_equal => DifferenceKind::OfNode { differs: true },
+                DifferenceKind::OfNode { .. }
+                    if was_equal && self.scanner.meaning(path, names)?.node_lines.is_some() =>
+                {
+                    DifferenceKind::Settings
                 }
                 _ => likeness,
             })
@@ -277,11 +281,15 @@ impl Replica {
         let mut plan = rules::plan(&disk, base, &version, likeness)?;
         // An earlier version can have paths that are no longer declared.
         plan.take.retain(|path| files.covers(path));
-        Ok(Taking { version, plan, files: files.clone(), disk })
+        Ok(IncomingVersion { version, plan, files: files.clone(), disk })
     }
 
     /// Keeps the node's files as they are, unless an ancestor of the new version has all that it replaces.
-    fn keep_replaced(&mut self, Taking { version, plan, files, disk }: &Taking, at: Time) -> Result<()> {
+    fn keep_replaced(
+        &mut self,
+        IncomingVersion { version, plan, files, disk }: &IncomingVersion,
+        at: Time,
+    ) -> Result<()> {
         let has_all = |kept: &Version| plan.take.iter().all(|path| kept.tree.get(path) == disk.get(path));
         let last = self.state.kept.iter().find(|kept| kept.was_replaced);
         if self.current().is_some_and(|current| version.includes(&current) && has_all(&current))
@@ -302,18 +310,23 @@ impl Replica {
     }
 
     /// Writes the files. `complete` or `Store::undo` must follow, and after an error only the latter.
-    pub fn apply(&mut self, taking: &Taking, at: Time, may_go_on: &dyn Fn() -> bool) -> Result<Change> {
+    pub fn apply(&mut self, taking: &IncomingVersion, at: Time, may_go_on: &dyn Fn() -> bool) -> Result<FileChange> {
         self.keep_replaced(taking, at)?;
         let both =
             |path: &String| (path.clone(), [&taking.disk, &taking.version.tree].map(|tree| tree.get(path).cloned()));
-        let change = Change { id: random(), paths: taking.plan.take.iter().map(both).collect() };
+        let change = FileChange { id: random(), paths: taking.plan.take.iter().map(both).collect() };
         self.store.apply(&change, may_go_on).map(|()| change)
     }
 
     /// Makes the written files last. With `taking`, its version becomes the current one; otherwise they count as edits.
-    pub fn complete(&mut self, taking: Option<&Taking>, change: &Change, may_go_on: &dyn Fn() -> bool) -> Result<()> {
+    pub fn complete(
+        &mut self,
+        taking: Option<&IncomingVersion>,
+        change: &FileChange,
+        may_go_on: &dyn Fn() -> bool,
+    ) -> Result<()> {
         let mut state = self.state.clone();
-        if let Some(Taking { version, disk, .. }) = taking {
+        if let Some(IncomingVersion { version, disk, .. }) = taking {
             let mut own = Tree::clone(disk);
             own.retain(|path, _| !change.paths.contains_key(path));
             own.extend(change.paths.iter().filter_map(|(path, [_, after])| Some((path.clone(), after.clone()?))));
@@ -326,7 +339,7 @@ impl Replica {
     }
 
     /// Takes a version that changes no file.
-    pub fn adopt(&mut self, Taking { version, disk, .. }: &Taking) -> Result<()> {
+    pub fn adopt(&mut self, IncomingVersion { version, disk, .. }: &IncomingVersion) -> Result<()> {
         if self.current().is_some_and(|current| current.id() == version.id()) && self.state.own == *disk {
             return Ok(());
         }

@@ -2,12 +2,12 @@
 
 use shared::conf::service_files::{FileSet, is_within};
 
-use super::meaning::Meaning;
-use super::version::{Content, Entry, Tree, Version, changed};
+use super::meaning::ContentSummary;
+use super::version::{Content, FileEntry, Tree, Version, changed};
 
 /// How two unequal states of a path relate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Likeness {
+pub enum DifferenceKind {
     /// Only comments and spaces differ.
     Comments,
     /// Rights, folders, keys, certificates or compiled data differ. Nodes that were installed alike have that.
@@ -22,21 +22,21 @@ pub enum Likeness {
 }
 
 /// A path on one node.
-pub type Side<'a> = (Option<&'a Entry>, Meaning);
+pub type PathState<'a> = (Option<&'a FileEntry>, ContentSummary);
 
-pub fn compare((one, own): Side<'_>, (other, their): Side<'_>) -> Likeness {
-    let rights = |entry: &Entry| (entry.digest().is_some(), entry.mode, entry.user.clone(), entry.group.clone());
+pub fn compare((one, own): PathState<'_>, (other, their): PathState<'_>) -> DifferenceKind {
+    let rights = |entry: &FileEntry| (entry.digest().is_some(), entry.mode, entry.user.clone(), entry.group.clone());
     let differs = own.settings != their.settings;
     if own.is_marked || their.is_marked {
-        Likeness::Marked
+        DifferenceKind::Marked
     } else if own.node_lines != their.node_lines {
-        Likeness::OfNode { differs }
+        DifferenceKind::OfNode { differs }
     } else if differs {
-        Likeness::Settings
+        DifferenceKind::Settings
     } else if own.has_generated || their.has_generated || one.map(rights) != other.map(rights) {
-        Likeness::Details
+        DifferenceKind::Details
     } else {
-        Likeness::Comments
+        DifferenceKind::Comments
     }
 }
 
@@ -76,7 +76,7 @@ pub fn plan<E>(
     disk: &Tree,
     base: Option<&Version>,
     offered: &Version,
-    mut likeness: impl FnMut(&str, Option<&Entry>) -> Result<Likeness, E>,
+    mut likeness: impl FnMut(&str, Option<&FileEntry>) -> Result<DifferenceKind, E>,
 ) -> Result<Plan, E> {
     let (mut plan, mut is_edited, mut has_news) = (Plan::default(), false, false);
     for path in changed(disk, &offered.tree).into_iter().filter(|path| offered.files.covers(path)) {
@@ -84,15 +84,15 @@ pub fn plan<E>(
         // A path that is newly declared has no earlier state from which an edit could be told.
         let before = base.filter(|base| base.files.covers(&path)).map_or(own, |base| base.tree.get(&path));
         // A deleted folder stays while it has files that are not copied.
-        if own.is_some_and(Entry::is_folder) && their.is_none() && before.is_none() {
+        if own.is_some_and(FileEntry::is_folder) && their.is_none() && before.is_none() {
             continue;
         }
         match likeness(&path, their)? {
-            Likeness::OfNode { differs: true } => plan.held.push(path),
-            Likeness::OfNode { differs: false } | Likeness::Marked => {}
-            Likeness::Comments if own != before => {}
-            Likeness::Comments | Likeness::Details | Likeness::Settings => {
-                is_edited |= own != before && likeness(&path, before)? != Likeness::Comments;
+            DifferenceKind::OfNode { differs: true } => plan.held.push(path),
+            DifferenceKind::OfNode { differs: false } | DifferenceKind::Marked => {}
+            DifferenceKind::Comments if own != before => {}
+            DifferenceKind::Comments | DifferenceKind::Details | DifferenceKind::Settings => {
+                is_edited |= own != before && likeness(&path, before)? != DifferenceKind::Comments;
                 has_news |= their != before;
                 plan.take.push(path);
             }
@@ -112,7 +112,7 @@ pub fn plan<E>(
 /// drop-ins of a unit.
 pub fn vanished<'a>(files: &'a FileSet, before: &Tree, now: &Tree) -> Option<&'a String> {
     let has_contents = |tree: &Tree, root: &str| {
-        let is_filled = |entry: &Entry| !matches!(entry.content, Content::Folder | Content::File { bytes: 0, .. });
+        let is_filled = |entry: &FileEntry| !matches!(entry.content, Content::Folder | Content::File { bytes: 0, .. });
         tree.iter().any(|(path, entry)| is_within(path, root) && is_filled(entry) && files.covers(path))
     };
     let mut roots = files.paths.iter().filter(|root| !(root.starts_with("/etc/systemd/") && root.ends_with(".d")));

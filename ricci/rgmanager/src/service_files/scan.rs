@@ -13,9 +13,9 @@ use shared::sentence;
 use shared::sentence::Sentence;
 
 use super::accounts::Accounts;
-use super::meaning::{Meaning, NodeNames};
-use super::place::{self, Place};
-use super::version::{BYTES_MAX, Content, Digest, Entry, FILES_MAX, Tree, is_leftover, too_large};
+use super::meaning::{ContentSummary, NodeNames};
+use super::place::{self, FolderEntry};
+use super::version::{BYTES_MAX, Content, Digest, FILES_MAX, FileEntry, Tree, is_leftover, too_large};
 use super::{Result, cannot_read};
 
 /// A second write this soon after the first can leave the same time on the file.
@@ -39,7 +39,7 @@ pub struct Scanner {
     stamps: BTreeMap<CString, Stamp>,
 }
 
-struct Walk<'a> {
+struct TreeWalk<'a> {
     last: &'a Scanner,
     files: &'a FileSet,
     accounts: Accounts,
@@ -71,10 +71,10 @@ impl Scanner {
             return Ok(Arc::clone(&self.tree));
         }
         let (accounts, tree, stamps) = Default::default();
-        let mut walk = Walk { last: self, files, accounts, tree, stamps, count: 0, bytes: 0 };
+        let mut walk = TreeWalk { last: self, files, accounts, tree, stamps, count: 0, bytes: 0 };
         for path in &files.paths {
             match place::parent(&self.root, path, false) {
-                Ok(folder) => walk.visit(&Place { folder: &folder, path })?,
+                Ok(folder) => walk.visit(&FolderEntry { folder: &folder, path })?,
                 Err(Errno::NOENT) => drop(walk.stamps.insert(self.full(path), None)),
                 Err(Errno::NOTDIR | Errno::LOOP) => {
                     return Err(sentence!("{path} is behind a link; name its real path", path));
@@ -82,7 +82,7 @@ impl Scanner {
                 Err(error) => return Err(cannot_read(path, error)),
             }
         }
-        let Walk { tree, stamps, .. } = walk;
+        let TreeWalk { tree, stamps, .. } = walk;
         if *self.tree != tree {
             self.tree = Arc::new(tree);
         }
@@ -97,7 +97,7 @@ impl Scanner {
     }
 
     /// Of a path of the last scan.
-    pub fn meaning(&self, path: &str, names: &NodeNames) -> Result<Meaning> {
+    pub fn meaning(&self, path: &str, names: &NodeNames) -> Result<ContentSummary> {
         meaning_of(path, self.tree.get(path), names, |digest| self.read(path, digest))
     }
 }
@@ -108,21 +108,21 @@ pub fn is_changing(path: &str) -> Sentence {
 
 pub(super) fn meaning_of(
     path: &str,
-    entry: Option<&Entry>,
+    entry: Option<&FileEntry>,
     names: &NodeNames,
     read: impl FnOnce(&Digest) -> Result<Vec<u8>>,
-) -> Result<Meaning> {
+) -> Result<ContentSummary> {
     // certbot notes the host that has created an account, and renews nothing without that file.
     let names = if path.starts_with("/etc/letsencrypt/") { &NodeNames::default() } else { names };
     Ok(match entry.map(|entry| &entry.content) {
-        None | Some(Content::Folder) => Meaning::default(),
-        Some(Content::Link(target)) => Meaning::of("", format!("link:{target}").as_bytes(), names),
-        Some(Content::File { digest, .. }) => Meaning::of(path, &read(digest)?, names),
+        None | Some(Content::Folder) => ContentSummary::default(),
+        Some(Content::Link(target)) => ContentSummary::of("", format!("link:{target}").as_bytes(), names),
+        Some(Content::File { digest, .. }) => ContentSummary::of(path, &read(digest)?, names),
     })
 }
 
-impl Walk<'_> {
-    fn visit(&mut self, place: &Place<'_>) -> Result<()> {
+impl TreeWalk<'_> {
+    fn visit(&mut self, place: &FolderEntry<'_>) -> Result<()> {
         let (path, full) = (place.path, self.last.full(place.path));
         if !self.files.covers(path) || self.tree.contains_key(path) {
             return Ok(());
@@ -154,7 +154,7 @@ impl Walk<'_> {
         if is_folder { self.descend(place) } else { Ok(()) }
     }
 
-    fn descend(&mut self, place: &Place<'_>) -> Result<()> {
+    fn descend(&mut self, place: &FolderEntry<'_>) -> Result<()> {
         let failed = |error| cannot_read(place.path, error);
         let folder = &place.enter().map_err(failed)?;
         for found in Dir::read_from(folder).map_err(failed)? {
@@ -167,7 +167,7 @@ impl Walk<'_> {
             if found.file_name().to_str().is_err() || !is_plain(path) || path.matches('/').count() > DEPTH_MAX {
                 return Err(sentence!("a path in {path} is too long, or is not UTF-8", path = place.path));
             }
-            self.visit(&Place { folder, path })?;
+            self.visit(&FolderEntry { folder, path })?;
         }
         Ok(())
     }

@@ -11,11 +11,11 @@ use shared::conf::service_files::FileSet;
 use shared::ids::Time;
 
 use super::Result;
-use super::meaning::{Meaning, NodeNames};
+use super::meaning::{ContentSummary, NodeNames};
 use super::replica::Replica;
-use super::rules::{Conflict, Likeness, Plan, compare};
+use super::rules::{Conflict, DifferenceKind, Plan, compare};
 use super::store::Store;
-use super::version::{Entry, FILES_MAX, Tree};
+use super::version::{FILES_MAX, FileEntry, Tree};
 
 const NOW: Time = Time(0);
 
@@ -76,7 +76,7 @@ impl Node {
     fn follow(&mut self, from: &Self, is_forced: bool, steps: usize) -> Result<Plan> {
         let version = from.replica.current().unwrap();
         self.replica.prune(Some(&version));
-        let digests = version.tree.values().filter_map(Entry::digest);
+        let digests = version.tree.values().filter_map(FileEntry::digest);
         self.store.add(&digests.map(|digest| from.store.content(digest).unwrap()).collect::<Vec<_>>())?;
         let taking = self.replica.plan(&declared(), version, &names(), is_forced.then(declared).as_ref())?;
         if !taking.plan.is_whole() {
@@ -93,7 +93,8 @@ impl Node {
     }
 
     fn keeps(&self, content: &[u8]) -> bool {
-        let has = |entry: &Entry| entry.digest().is_some_and(|digest| self.store.content(digest).unwrap() == content);
+        let has =
+            |entry: &FileEntry| entry.digest().is_some_and(|digest| self.store.content(digest).unwrap() == content);
         self.replica
             .history()
             .versions
@@ -117,9 +118,9 @@ fn read_all(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     all
 }
 
-struct Dice(u64);
+struct TestRng(u64);
 
-impl Dice {
+impl TestRng {
     fn below(&mut self, count: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % count
@@ -130,7 +131,7 @@ impl Dice {
 struct World {
     nodes: [Node; 3],
     owner: usize,
-    dice: Dice,
+    dice: TestRng,
     /// What an administrator has overwritten, deleted or decided against, on any node.
     given_up: BTreeSet<Vec<u8>>,
     old_disk: Option<(usize, BTreeMap<PathBuf, Vec<u8>>)>,
@@ -210,7 +211,7 @@ fn no_edit_is_lost_and_no_service_starts_on_half_a_version() {
     for seed in 0..std::env::var("SEEDS").map_or(30, |count| count.parse().unwrap()) {
         let play = move || {
             let nodes = [(); 3].map(|()| Node::new());
-            let mut world = World { nodes, owner: 0, dice: Dice(seed), given_up: BTreeSet::new(), old_disk: None };
+            let mut world = World { nodes, owner: 0, dice: TestRng(seed), given_up: BTreeSet::new(), old_disk: None };
             world.choose(0);
             for step in 0..80 {
                 let (node, steps, text) = (world.dice.below(3), world.dice.below(6), &format!("edit {step}"));
@@ -363,31 +364,31 @@ fn too_many_or_too_large_files_are_refused() {
     }
 }
 
-fn likeness(path: &str, one: &[u8], other: &[u8]) -> Likeness {
-    compare((None, Meaning::of(path, one, &names())), (None, Meaning::of(path, other, &names())))
+fn likeness(path: &str, one: &[u8], other: &[u8]) -> DifferenceKind {
+    compare((None, ContentSummary::of(path, one, &names())), (None, ContentSummary::of(path, other, &names())))
 }
 
 #[test]
 fn only_settings_are_a_difference() {
-    let cases: [(&str, &[u8], &[u8], Likeness); 13] = [
-        ("/main.cf", b"a = 1\nb = 2,\n 3", b"b = 2, 3\na = 1", Likeness::Comments),
-        ("/main.cf", b"b = 1,\n 2,\n 3", b"b = 1,\n 3,\n 2", Likeness::Settings),
-        ("a", b"#old\n", b"#new\n", Likeness::Settings),
-        ("a", b"pass 'a # b'", b"pass 'a # c'", Likeness::Settings),
-        ("a", b"allow a\ndeny all", b"deny all\nallow a", Likeness::Settings),
-        ("a", b"name caf\xe9", b"name caf\xe8", Likeness::Settings),
-        ("a", b"client_id=1", b"client_id=2", Likeness::Settings),
-        ("a.yml", b"a:\n b: 1", b"a:\nb: 1", Likeness::Settings),
+    let cases: [(&str, &[u8], &[u8], DifferenceKind); 13] = [
+        ("/main.cf", b"a = 1\nb = 2,\n 3", b"b = 2, 3\na = 1", DifferenceKind::Comments),
+        ("/main.cf", b"b = 1,\n 2,\n 3", b"b = 1,\n 3,\n 2", DifferenceKind::Settings),
+        ("a", b"#old\n", b"#new\n", DifferenceKind::Settings),
+        ("a", b"pass 'a # b'", b"pass 'a # c'", DifferenceKind::Settings),
+        ("a", b"allow a\ndeny all", b"deny all\nallow a", DifferenceKind::Settings),
+        ("a", b"name caf\xe9", b"name caf\xe8", DifferenceKind::Settings),
+        ("a", b"client_id=1", b"client_id=2", DifferenceKind::Settings),
+        ("a.yml", b"a:\n b: 1", b"a:\nb: 1", DifferenceKind::Settings),
         (
             "a",
             b"host NODE1.example.org\nserver-id = 1",
             b"host node2\nserver-id=2",
-            Likeness::OfNode { differs: false },
+            DifferenceKind::OfNode { differs: false },
         ),
-        ("a", b"url=x://u:old@node1", b"url=x://u:new@node2", Likeness::OfNode { differs: true }),
-        ("a", b"workers 8 # node-specific", b"workers 1", Likeness::Marked),
-        ("rndc.key", b"secret a", b"secret b", Likeness::Details),
-        ("a.ldif", b"olcRootPW:: a\n b\ncn: x", b"olcRootPW:: c\n d\ncn: x", Likeness::Details),
+        ("a", b"url=x://u:old@node1", b"url=x://u:new@node2", DifferenceKind::OfNode { differs: true }),
+        ("a", b"workers 8 # node-specific", b"workers 1", DifferenceKind::Marked),
+        ("rndc.key", b"secret a", b"secret b", DifferenceKind::Details),
+        ("a.ldif", b"olcRootPW:: a\n b\ncn: x", b"olcRootPW:: c\n d\ncn: x", DifferenceKind::Details),
     ];
     for (path, one, other, expected) in cases {
         assert_eq!(likeness(path, one, other), expected, "{}", String::from_utf8_lossy(one));
@@ -396,13 +397,13 @@ fn only_settings_are_a_difference() {
 
 #[test]
 fn layout_never_counts_and_a_further_setting_always_does() {
-    let (dice, words) = (&mut Dice(1), ["a", "node1", "=", "é", "10.0.0.1:80", "{", "db_x", "İ"]);
+    let (dice, words) = (&mut TestRng(1), ["a", "node1", "=", "é", "10.0.0.1:80", "{", "db_x", "İ"]);
     for _ in 0..500 {
         let lines: Vec<Vec<&str>> = (0..4).map(|_| (0..3).map(|_| words[dice.below(words.len())]).collect()).collect();
         let write = |space: &str, end: &str| lines.iter().map(|line| line.join(space) + end).collect::<String>();
         let (plain, loose) = (write(" ", "\n"), write(" \t", " # node2\r\n\r\n; old\r\n"));
-        assert_eq!(likeness("a", plain.as_bytes(), loose.as_bytes()), Likeness::Comments, "{plain}");
-        assert_eq!(likeness("a", plain.as_bytes(), (loose + "b 1").as_bytes()), Likeness::Settings, "{plain}");
+        assert_eq!(likeness("a", plain.as_bytes(), loose.as_bytes()), DifferenceKind::Comments, "{plain}");
+        assert_eq!(likeness("a", plain.as_bytes(), (loose + "b 1").as_bytes()), DifferenceKind::Settings, "{plain}");
     }
 }
 
@@ -413,5 +414,5 @@ fn attempts_of_certbot_are_no_settings() {
         node.edit(&format!("../letsencrypt/{name}"), Some("a"));
     }
     let disk = node.replica.scan(&FileSet::read("/etc/letsencrypt", "")).unwrap();
-    assert_eq!(disk.values().filter_map(Entry::digest).count(), 1);
+    assert_eq!(disk.values().filter_map(FileEntry::digest).count(), 1);
 }

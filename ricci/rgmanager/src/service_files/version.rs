@@ -51,7 +51,7 @@ pub enum Content {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+pub struct FileEntry {
     pub content: Content,
     pub mode: u32,
     /// By name, because nodes can have different numbers.
@@ -59,7 +59,7 @@ pub struct Entry {
     pub group: String,
 }
 
-impl Entry {
+impl FileEntry {
     pub fn digest(&self) -> Option<&Digest> {
         if let Content::File { digest, .. } = &self.content { Some(digest) } else { None }
     }
@@ -74,7 +74,7 @@ impl Entry {
 }
 
 /// By full path. A folder precedes what it contains.
-pub type Tree = BTreeMap<String, Entry>;
+pub type Tree = BTreeMap<String, FileEntry>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
@@ -142,13 +142,13 @@ impl Version {
     /// Whether a version from another node stays within these paths and the limits.
     pub fn fits(&self, files: &FileSet) -> bool {
         let is_word = |word: &str| word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-        let is_valid = |(path, entry): (&String, &Entry)| {
+        let is_valid = |(path, entry): (&String, &FileEntry)| {
             is_plain(path) && files.covers(path) && entry.digest().is_none_or(|digest| is_word(&digest.0))
         };
         self.files == *files
             && is_word(self.id())
             && self.tree.len() <= 2 * FILES_MAX
-            && self.tree.values().map(Entry::bytes).fold(0, u64::saturating_add) <= BYTES_MAX
+            && self.tree.values().map(FileEntry::bytes).fold(0, u64::saturating_add) <= BYTES_MAX
             && self.tree.iter().all(is_valid)
     }
 }

@@ -18,7 +18,7 @@ use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::alarms::{Report, Source};
+use crate::alarms::{AlarmReport, AlarmSource};
 use crate::clock::Clock;
 use crate::run::lock;
 
@@ -49,7 +49,7 @@ pub fn socket_beside(control: &Path) -> PathBuf {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Occasion {
+pub enum ScanTrigger {
     Routine,
     /// Somebody waits for the result.
     Asked,
@@ -59,15 +59,15 @@ pub enum Occasion {
 
 /// The request to ricci.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Look {
+pub struct ScanRequest {
     pub service: ServiceName,
-    pub occasion: Occasion,
+    pub occasion: ScanTrigger,
 }
 
 /// Its answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Seen {
+pub enum ScanResponse {
     Fine,
     /// The service is changing. The last problem stays.
     Later,
@@ -81,16 +81,16 @@ pub enum Seen {
     Unchecked(Sentence),
 }
 
-struct Watched {
+struct WatchedService {
     is_declared: bool,
     /// `None` during a routine look.
     due: Option<Instant>,
     /// `clustat --try` waits.
     is_asked: bool,
-    fault: Option<Fault>,
+    fault: Option<PendingAlarm>,
 }
 
-struct Fault {
+struct PendingAlarm {
     alarm: Alarm,
     shown_from: Instant,
     /// The look has failed, so the alarm says nothing about the files.
@@ -100,16 +100,16 @@ struct Fault {
 }
 
 #[derive(Clone)]
-pub(crate) struct Watch {
+pub(crate) struct FileWatch {
     socket: PathBuf,
     clock: Clock,
-    alarms: mpsc::Sender<Report>,
-    services: Arc<Mutex<BTreeMap<ServiceName, Watched>>>,
+    alarms: mpsc::Sender<AlarmReport>,
+    services: Arc<Mutex<BTreeMap<ServiceName, WatchedService>>>,
     sent: Arc<tokio::sync::Mutex<Vec<Alarm>>>,
 }
 
-impl Watch {
-    pub(crate) fn new(control: &Path, clock: Clock, alarms: mpsc::Sender<Report>) -> Self {
+impl FileWatch {
+    pub(crate) fn new(control: &Path, clock: Clock, alarms: mpsc::Sender<AlarmReport>) -> Self {
         Self { socket: socket_beside(control), clock, alarms, services: Arc::default(), sent: Arc::default() }
     }
 
@@ -122,7 +122,7 @@ impl Watch {
             let known = before.remove(&service.name).filter(|known| known.is_declared == is_declared);
             services.insert(
                 service.name.clone(),
-                known.unwrap_or(Watched { is_declared, due, is_asked: false, fault: None }),
+                known.unwrap_or(WatchedService { is_declared, due, is_asked: false, fault: None }),
             );
         }
     }
@@ -135,7 +135,7 @@ impl Watch {
     pub(crate) fn before_trial(&self, service: &ServiceName) -> impl Future<Output = ()> + use<> {
         let is_asked =
             lock(&self.services).get_mut(service).is_some_and(|watched| std::mem::take(&mut watched.is_asked));
-        let look = is_asked.then(|| tokio::spawn(self.clone().look(service.clone(), Occasion::Asked)));
+        let look = is_asked.then(|| tokio::spawn(self.clone().look(service.clone(), ScanTrigger::Asked)));
         async move {
             if let Some(look) = look {
                 drop(tokio::time::timeout(TRY_LIMIT, look).await);
@@ -157,12 +157,12 @@ impl Watch {
             due.sort_by_key(|(_, watched)| watched.due);
             for (name, watched) in due.into_iter().take(LOOKS_MAX - looks.len()) {
                 watched.due = None;
-                looks.spawn(self.clone().look(name.clone(), Occasion::Routine));
+                looks.spawn(self.clone().look(name.clone(), ScanTrigger::Routine));
             }
         }
     }
 
-    async fn ask(&self, look: &Look) -> std::io::Result<Seen> {
+    async fn ask(&self, look: &ScanRequest) -> std::io::Result<ScanResponse> {
         let (mut stream, mut answer) = (UnixStream::connect(&self.socket).await?, Vec::new());
         stream.write_all(&serde_json::to_vec(look)?).await?;
         stream.shutdown().await?;
@@ -170,50 +170,51 @@ impl Watch {
         Ok(serde_json::from_slice(&answer)?)
     }
 
-    async fn look(self, service: ServiceName, occasion: Occasion) {
-        let (look, node) = (Look { service, occasion }, node::corosync_conf::hostname());
+    async fn look(self, service: ServiceName, occasion: ScanTrigger) {
+        let (look, node) = (ScanRequest { service, occasion }, node::corosync_conf::hostname());
         let seen = tokio::time::timeout(LOOK_LIMIT, self.ask(&look)).await.ok().and_then(Result::ok);
-        let seen = seen.unwrap_or_else(|| Seen::Unchecked(sentence!("ricci on {node} is not responding", node)));
+        let seen =
+            seen.unwrap_or_else(|| ScanResponse::Unchecked(sentence!("ricci on {node} is not responding", node)));
         self.note(&look, seen, Instant::now());
         self.report().await;
     }
 
     /// Ends when the standbys have the files, or an alarm says why not.
     pub(crate) async fn before_move(self, service: ServiceName) {
-        let occasion = Occasion::Move;
+        let occasion = ScanTrigger::Move;
         if tokio::time::timeout(MOVE_LIMIT, self.clone().look(service.clone(), occasion)).await.is_err() {
             let why = sentence!("the move has waited {seconds} s for them", seconds = MOVE_LIMIT.as_secs());
-            self.note(&Look { service, occasion }, Seen::Unchecked(why), Instant::now());
+            self.note(&ScanRequest { service, occasion }, ScanResponse::Unchecked(why), Instant::now());
             self.report().await;
         }
     }
 
-    fn note(&self, Look { service, occasion }: &Look, seen: Seen, now: Instant) {
+    fn note(&self, ScanRequest { service, occasion }: &ScanRequest, seen: ScanResponse, now: Instant) {
         let mut services = lock(&self.services);
         let slow = COMPARE_EVERY.max(COMPARE_PER_SERVICE * u32::try_from(services.len()).unwrap_or_default());
         let Some(watched) = services.get_mut(service) else { return };
         watched.due = Some(
             now + match seen {
-                Seen::Editing => TICK / 2,
+                ScanResponse::Editing => TICK / 2,
                 _ if watched.is_declared => EVERY,
-                Seen::Problem { .. } => slow / 6,
+                ScanResponse::Problem { .. } => slow / 6,
                 _ => slow,
             },
         );
-        let grace = if *occasion == Occasion::Routine { GRACE } else { Duration::ZERO };
-        let is_unchecked = matches!(seen, Seen::Unchecked(_));
+        let grace = if *occasion == ScanTrigger::Routine { GRACE } else { Duration::ZERO };
+        let is_unchecked = matches!(seen, ScanResponse::Unchecked(_));
         let (cause, remedy, grace) = match seen {
             // These answers can last as long as the service has no owner.
-            Seen::Later | Seen::Editing => {
+            ScanResponse::Later | ScanResponse::Editing => {
                 watched.fault.take_if(|fault| fault.is_unchecked);
                 if let Some(fault) = &mut watched.fault {
                     fault.is_suspended |= now < fault.shown_from;
                 }
                 return;
             }
-            Seen::Fine => return watched.fault = None,
-            Seen::Problem { cause, remedy } => (cause, remedy, grace),
-            Seen::Unchecked(why) => (
+            ScanResponse::Fine => return watched.fault = None,
+            ScanResponse::Problem { cause, remedy } => (cause, remedy, grace),
+            ScanResponse::Unchecked(why) => (
                 sentence!("The files of {name} are not compared or copied: {why}", name = service.bare(), why),
                 sentence!("Remove the cause. The nodes need ricci, and must reach each other on its port"),
                 if watched.is_declared { grace } else { UNCHECKED_GRACE },
@@ -222,7 +223,8 @@ impl Watch {
         let (since, shown) =
             watched.fault.take().map_or((self.clock.now(), now + grace), |fault| (fault.alarm.since, fault.shown_from));
         let alarm = Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Files, cause, remedy, since) };
-        watched.fault = Some(Fault { alarm, shown_from: shown.min(now + grace), is_unchecked, is_suspended: false });
+        watched.fault =
+            Some(PendingAlarm { alarm, shown_from: shown.min(now + grace), is_unchecked, is_suspended: false });
     }
 
     fn shown_alarms(&self, now: Instant) -> Vec<Alarm> {
@@ -235,7 +237,9 @@ impl Watch {
     async fn report(&self) {
         let mut sent = self.sent.lock().await;
         let alarms = self.shown_alarms(Instant::now());
-        if *sent != alarms && self.alarms.send(Report::Found(Source::ServiceFiles, alarms.clone())).await.is_ok() {
+        if *sent != alarms
+            && self.alarms.send(AlarmReport::Found(AlarmSource::ServiceFiles, alarms.clone())).await.is_ok()
+        {
             *sent = alarms;
         }
     }
@@ -247,19 +251,19 @@ mod tests {
 
     /// Whether an alarm is shown after each look. The looks are 30 s apart.
     fn shown_after(looks: &str) -> String {
-        let watch = Watch::new(Path::new("unused"), Clock::start(), mpsc::channel(1).0);
-        let look = Look { service: ServiceName::parse("web"), occasion: Occasion::Routine };
-        let watched = Watched { is_declared: true, due: None, is_asked: false, fault: None };
+        let watch = FileWatch::new(Path::new("unused"), Clock::start(), mpsc::channel(1).0);
+        let look = ScanRequest { service: ServiceName::parse("web"), occasion: ScanTrigger::Routine };
+        let watched = WatchedService { is_declared: true, due: None, is_asked: false, fault: None };
         lock(&watch.services).insert(look.service.clone(), watched);
         let text = || sentence!("their test has no result");
         let mut now = Instant::now();
         let shown = looks.split(' ').map(|word| {
             let seen = match word {
-                "failed" => Seen::Unchecked(text()),
-                "problem" => Seen::Problem { cause: text(), remedy: text() },
-                "later" => Seen::Later,
-                "editing" => Seen::Editing,
-                _ => Seen::Fine,
+                "failed" => ScanResponse::Unchecked(text()),
+                "problem" => ScanResponse::Problem { cause: text(), remedy: text() },
+                "later" => ScanResponse::Later,
+                "editing" => ScanResponse::Editing,
+                _ => ScanResponse::Fine,
             };
             now += Duration::from_secs(30);
             watch.note(&look, seen, now);

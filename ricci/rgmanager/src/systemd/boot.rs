@@ -58,7 +58,7 @@ impl Server {
 
 /// Each entry has the name that was asked for.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Unsuitable {
+pub struct UnsuitableUnits {
     pub at_boot: Vec<(String, BootStart)>,
     /// With the services that would keep running after a stop.
     pub(crate) incomplete: Vec<(String, Vec<String>)>,
@@ -67,8 +67,8 @@ pub struct Unsuitable {
 }
 
 /// The servers of these units that are not suitable, as far as systemd responds.
-pub async fn unsuitable(units: &BTreeSet<String>) -> Unsuitable {
-    let (mut bus, mut found) = (Bus::default(), Unsuitable::default());
+pub async fn unsuitable(units: &BTreeSet<String>) -> UnsuitableUnits {
+    let (mut bus, mut found) = (Bus::default(), UnsuitableUnits::default());
     for name in units {
         if tokio::time::timeout(WAIT, Box::pin(found.add(&mut bus, name))).await.is_err() {
             break;
@@ -77,7 +77,7 @@ pub async fn unsuitable(units: &BTreeSet<String>) -> Unsuitable {
     found
 }
 
-impl Unsuitable {
+impl UnsuitableUnits {
     async fn add(&mut self, bus: &mut Bus, name: &str) -> Result<(), BusError> {
         let server = Server::read(bus, name).await?;
         self.missing.extend(server.main().is_missing().then(|| name.to_owned()));

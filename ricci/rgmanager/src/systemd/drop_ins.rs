@@ -19,7 +19,7 @@ use super::bus::{ANSWER_WAIT, Bus, BusError};
 use super::server::{Server, UNITS_MAX};
 use super::unit::Unit;
 use super::{OWN_UNIT, redirects, succeeds};
-use crate::places::Places;
+use crate::places::SystemPaths;
 use crate::run::lock;
 
 /// systemd applies drop-ins in the order of their names, and `systemctl edit` writes `override.conf`.
@@ -43,7 +43,7 @@ type Contents = BTreeMap<String, String>;
 pub(crate) type Faults = BTreeMap<String, String>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Wanted {
+struct DropInSpec {
     servers: Vec<ConfiguredServer>,
     /// All members support guards. Otherwise only the existing ones are kept.
     may_guard: bool,
@@ -51,7 +51,7 @@ struct Wanted {
 
 #[derive(Debug, Default)]
 struct Progress {
-    wanted: Option<Wanted>,
+    wanted: Option<DropInSpec>,
     is_outdated: bool,
     /// Of the last round.
     faults: Faults,
@@ -84,7 +84,7 @@ impl DropIns {
 
     pub(crate) fn follow(&self, conf: &Conf, may_guard: bool) {
         let servers = servers::all_of(conf);
-        let wanted = Some(Wanted { may_guard: may_guard && servers.iter().any(|it| it.is_guarded), servers });
+        let wanted = Some(DropInSpec { may_guard: may_guard && servers.iter().any(|it| it.is_guarded), servers });
         if self.progress.borrow().wanted != wanted {
             self.progress.send_modify(|progress| {
                 progress.wanted = wanted;
@@ -112,7 +112,7 @@ impl DropIns {
         let _ = tokio::time::timeout(ANSWER_WAIT, progress.wait_for(|progress| !progress.is_outdated)).await;
     }
 
-    pub(crate) async fn run(&self, places: &Places) {
+    pub(crate) async fn run(&self, places: &SystemPaths) {
         let mut needs_reload = false;
         loop {
             let pause = if self.progress.borrow().faults.is_empty() { RENEW_EVERY } else { RETRY_EVERY };
@@ -131,7 +131,7 @@ impl DropIns {
         }
     }
 
-    fn finish_round(&self, wanted: &Wanted, faults: Faults) {
+    fn finish_round(&self, wanted: &DropInSpec, faults: Faults) {
         let mut lasting = faults.clone();
         self.progress.send_modify(|progress| {
             lasting.retain(|unit, _| progress.faults.contains_key(unit));
@@ -144,7 +144,7 @@ impl DropIns {
     }
 
     /// Returns whether anything changed. An unreadable server keeps its drop-ins, and gets those of its named unit.
-    async fn renew(&self, places: &Places, wanted: &Wanted, faults: &mut Faults) -> bool {
+    async fn renew(&self, places: &SystemPaths, wanted: &DropInSpec, faults: &mut Faults) -> bool {
         let (orders, guards) = (existing(&places.unit_drop_ins, FILE), existing(&places.unit_guards, GUARD_FILE));
         let mut bus = Bus::at(&places.systemd);
         let mut all = Vec::new();
@@ -187,7 +187,7 @@ impl DropIns {
 }
 
 /// For a node that leaves its cluster, or hands its services to another manager.
-pub async fn remove_guards(places: &Places) {
+pub async fn remove_guards(places: &SystemPaths) {
     let folder = places.unit_guards.clone();
     if off_loop(move || write(&folder, GUARD_FILE, &Contents::new())).await.has_changed {
         reload(places).await;
@@ -198,7 +198,7 @@ pub(super) fn is_guarded(unit: &Unit) -> bool {
     unit.drop_ins.iter().any(|path| path.ends_with(GUARD_FILE))
 }
 
-async fn reload(places: &Places) -> bool {
+async fn reload(places: &SystemPaths) -> bool {
     let is_done = succeeds(&places.systemctl, &["daemon-reload"]).await;
     if !is_done {
         tracing::warn!("systemd did not reload its units; run systemctl daemon-reload");
@@ -344,7 +344,7 @@ mod tests {
     }
 
     /// The guard and the other drop-in of a unit.
-    fn drop_ins_of(places: &Places, unit: &str) -> String {
+    fn drop_ins_of(places: &SystemPaths, unit: &str) -> String {
         let files = [(&places.unit_guards, GUARD_FILE), (&places.unit_drop_ins, FILE)];
         files.map(|(folder, file)| existing(folder, file).remove(unit).unwrap_or_default()).concat()
     }
@@ -353,12 +353,12 @@ mod tests {
     async fn fault_of_one_server_is_reported_and_spares_the_others() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
-        let places = Places {
+        let places = SystemPaths {
             systemd: path("systemd"),
             systemctl: "/bin/true".into(),
             unit_drop_ins: path("run"),
             unit_guards: path("etc"),
-            ..Places::default()
+            ..SystemPaths::default()
         };
         fs::create_dir(&places.unit_drop_ins).unwrap();
         for file in ["own", "state"] {
@@ -369,7 +369,7 @@ mod tests {
         let round = async |units: &[&str]| {
             let servers = units.iter().map(|unit| configured(unit, &format!("{unit}.service"))).collect();
             drop_ins.progress.send_modify(|progress| {
-                progress.wanted = Some(Wanted { servers, may_guard: true });
+                progress.wanted = Some(DropInSpec { servers, may_guard: true });
                 progress.is_outdated = true;
             });
             drop_ins.wake.notify_one();

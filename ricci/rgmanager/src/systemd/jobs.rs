@@ -4,12 +4,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use node::process::{self, Finished, How, Program};
+use node::process::{self, ProcessResult, Program, Termination};
 use tokio_util::sync::CancellationToken;
 
 use super::OWN_UNIT;
 use super::bus::{ANSWER_WAIT, Bus};
-use crate::places::Places;
+use crate::places::SystemPaths;
 use crate::run::essentials;
 
 /// How often a start or stop that has not finished checks whether it waits for the stop of this daemon.
@@ -17,7 +17,7 @@ const HELD_POLL: Duration = Duration::from_secs(1);
 
 /// The jobs of some units.
 pub(crate) struct Jobs<'a> {
-    pub(crate) places: &'a Places,
+    pub(crate) places: &'a SystemPaths,
     pub(crate) units: &'a [&'a str],
 }
 
@@ -60,7 +60,7 @@ pub(super) async fn systemctl(
     arguments: &[&str],
     timeout: Option<Duration>,
     abort: CancellationToken,
-) -> Finished {
+) -> ProcessResult {
     let arguments = ["--no-ask-password"].iter().chain(arguments).map(Into::into).collect();
     let program = Program { path: path.to_owned(), arguments, environment: essentials(), stdin: None, timeout };
     Box::pin(process::run(program, abort)).await
@@ -68,7 +68,7 @@ pub(super) async fn systemctl(
 
 /// Runs a `systemctl` command that does not wait for a unit.
 pub(crate) async fn succeeds(path: &Path, arguments: &[&str]) -> bool {
-    matches!(systemctl(path, arguments, Some(ANSWER_WAIT), CancellationToken::new()).await.how, How::Exited(0))
+    matches!(systemctl(path, arguments, Some(ANSWER_WAIT), CancellationToken::new()).await.how, Termination::Exited(0))
 }
 
 /// Whether the machine is shutting down.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::record::Record;
+use super::record::ServerRecord;
 use super::server::Server;
 use super::unit::Unit;
 
@@ -47,7 +47,7 @@ pub(super) fn starting(server: &Server) -> Option<&Unit> {
     server.permanent_units().find(|unit| unit.is_changing() && (unit.id == server.main().id || !is_task(unit)))
 }
 
-pub(super) fn judge<'a>(server: &'a Server, record: &Record) -> Liveness<'a> {
+pub(super) fn judge<'a>(server: &'a Server, record: &ServerRecord) -> Liveness<'a> {
     let main = server.main();
     // An enabled socket on a standby is not a started server.
     let is_needed = |unit: &&Unit| !is_on_demand(server, unit) || (unit.id == main.id && !record.is_started());
@@ -125,7 +125,7 @@ mod tests {
             ("a.timer active", "a.timer active, a failed oneshot by=a.timer", "alive"),
             ("a.timer active", "a.timer active, a activating job oneshot by=a.timer", "alive"),
         ] {
-            let mut record = Record::default();
+            let mut record = ServerRecord::default();
             if !started.is_empty() {
                 record.observe(&server(started));
             }

@@ -24,7 +24,7 @@ mod unit;
 
 use std::path::Path;
 
-pub use boot::{BootStart, Unsuitable, unsuitable};
+pub use boot::{BootStart, UnsuitableUnits, unsuitable};
 pub use bus::{Bus, BusError, SOCKET};
 pub(crate) use bus::{UNITS_PATH, path_of};
 pub use dpkg::{is_working as is_dpkg_working, package_files};
@@ -33,7 +33,7 @@ pub(crate) use launch::{Command, Condition, Launch};
 pub(crate) use liveness::LASTING;
 pub(crate) use names::redirects;
 pub use names::{is_needed_by_node, unit_of_script};
-pub(crate) use record::Record;
+pub(crate) use record::ServerRecord;
 pub(crate) use resource::{Resource, Servers};
 pub use server::Server;
 pub use unit::Unit;

@@ -10,10 +10,10 @@ use shared::sentence::Sentence;
 use super::bus::Bus;
 use super::dpkg;
 use super::liveness::{Liveness, is_on_demand, judge};
-use super::record::Record;
+use super::record::ServerRecord;
 use super::server::Server;
 use super::unit::Unit;
-use crate::places::Places;
+use crate::places::SystemPaths;
 
 /// For dpkg, for client checks, and for the job of a unit without a timeout.
 pub(crate) const LIMIT: Duration = Duration::from_mins(15);
@@ -25,7 +25,7 @@ pub(super) fn of_systemd(unit: &Unit) -> Sentence {
     sentence!("systemd is stopping or starting {unit}", unit = unit.id)
 }
 
-pub(super) async fn of_dpkg(server: &Server, record: &Record) -> Option<Sentence> {
+pub(super) async fn of_dpkg(server: &Server, record: &ServerRecord) -> Option<Sentence> {
     let of_units = server.units.iter().flat_map(|unit| unit.programs.iter().chain([&unit.file]));
     let files: Vec<String> = of_units.chain(&record.programs).cloned().collect();
     let units = server.ids();
@@ -34,8 +34,8 @@ pub(super) async fn of_dpkg(server: &Server, record: &Record) -> Option<Sentence
 }
 
 /// The work that explains why clients have had no answer from the server of this unit since this time.
-pub(crate) async fn behind_silence(places: &Places, name: &str, last_answer: SystemTime) -> Option<Sentence> {
-    let record = Record::load(&places.servers, name);
+pub(crate) async fn behind_silence(places: &SystemPaths, name: &str, last_answer: SystemTime) -> Option<Sentence> {
+    let record = ServerRecord::load(&places.servers, name);
     let server = Server::read_again(&mut Bus::at(&places.systemd), name, &record.units).await.ok()?;
     if let Liveness::Changing(unit) = judge(&server, &record) {
         return Some(of_systemd(unit));

@@ -13,7 +13,7 @@ use crate::cgroup;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Record {
+pub(crate) struct ServerRecord {
     /// Their real names, the named unit first. Empty if the server has not been seen running.
     pub(crate) units: Vec<String>,
     pub(crate) cgroups: BTreeSet<PathBuf>,
@@ -33,7 +33,7 @@ pub(crate) struct Record {
     pub(super) is_stopped_by_package: bool,
 }
 
-impl Record {
+impl ServerRecord {
     /// `name`: the unit as cluster.conf names it.
     pub(crate) fn load(folder: &Path, name: &str) -> Self {
         let bytes = std::fs::read(folder.join(name)).unwrap_or_default();

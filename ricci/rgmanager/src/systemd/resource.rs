@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use engine::Operation;
-use node::process::{self, Finished, How, Program};
+use node::process::{self, ProcessResult, Program, Termination};
 use shared::ids::ServiceName;
 use shared::sentence::Sentence;
 use tokio::sync::watch;
@@ -16,11 +16,11 @@ use super::drop_ins::DropIns;
 use super::jobs::{Jobs, systemctl};
 use super::liveness::{Liveness, judge, starting};
 use super::names::groups_instances;
-use super::record::Record;
+use super::record::ServerRecord;
 use super::server::{Connections, Server};
 use super::unit::Unit;
 use super::{OWN_UNIT, planned_work};
-use crate::places::Places;
+use crate::places::SystemPaths;
 use crate::run::{
     EXIT_REASON, OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_SUCCESS, RunSpec,
     Runner, essentials, lock,
@@ -53,29 +53,29 @@ pub(crate) struct Servers {
 }
 
 /// `Err` ends the run with that result.
-pub(super) type Outcome<T = ()> = Result<T, Finished>;
+pub(super) type StepOutcome<T = ()> = Result<T, ProcessResult>;
 
-impl From<BusError> for Finished {
+impl From<BusError> for ProcessResult {
     fn from(error: BusError) -> Self {
         let code = if matches!(error, BusError::NoSystemd) { OCF_ERR_INSTALLED } else { OCF_ERR_GENERIC };
         exited(code, &error.to_string())
     }
 }
 
-pub(super) fn exited(code: i32, output: &str) -> Finished {
-    Finished { how: How::Exited(code), output: output.trim().to_owned(), duration: Duration::ZERO }
+pub(super) fn exited(code: i32, output: &str) -> ProcessResult {
+    ProcessResult { how: Termination::Exited(code), output: output.trim().to_owned(), duration: Duration::ZERO }
 }
 
 pub(crate) struct Resource<'a> {
     /// The unit as cluster.conf names it.
     pub(super) name: &'a str,
     pub(super) spec: &'a RunSpec,
-    pub(super) places: &'a Places,
+    pub(super) places: &'a SystemPaths,
     servers: &'a Servers,
     abort: &'a CancellationToken,
     pub(super) bus: Bus,
-    pub(super) record: Record,
-    saved: Record,
+    pub(super) record: ServerRecord,
+    saved: ServerRecord,
     begun: Instant,
 }
 
@@ -84,13 +84,14 @@ impl<'a> Resource<'a> {
     pub(crate) async fn run(
         name: &'a str,
         spec: &'a RunSpec,
-        places: &'a Places,
+        places: &'a SystemPaths,
         servers: &'a Servers,
         abort: &'a CancellationToken,
-    ) -> Finished {
+    ) -> ProcessResult {
         let turn = Arc::clone(lock(&servers.turns).entry(name.to_owned()).or_default());
         let _turn = turn.lock().await;
-        let (bus, record, begun) = (Bus::at(&places.systemd), Record::load(&places.servers, name), Instant::now());
+        let (bus, record, begun) =
+            (Bus::at(&places.systemd), ServerRecord::load(&places.servers, name), Instant::now());
         let mut this = Self { name, spec, places, servers, abort, bus, saved: record.clone(), record, begun };
         let outcome = match spec.operation {
             Operation::Start => Box::pin(this.start()).await,
@@ -100,7 +101,7 @@ impl<'a> Resource<'a> {
         };
         this.save();
         servers.down.send_if_modified(|down| down.remove(name).is_some());
-        Finished { duration: begun.elapsed(), ..outcome.err().unwrap_or_else(|| exited(OCF_SUCCESS, "")) }
+        ProcessResult { duration: begun.elapsed(), ..outcome.err().unwrap_or_else(|| exited(OCF_SUCCESS, "")) }
     }
 
     pub(super) fn save(&mut self) {
@@ -111,7 +112,7 @@ impl<'a> Resource<'a> {
         }
     }
 
-    pub(super) async fn read(&mut self) -> Outcome<Server> {
+    pub(super) async fn read(&mut self) -> StepOutcome<Server> {
         let connections = if self.spec.operation == Operation::Stop { Connections::All } else { Connections::Sample };
         let server = Box::pin(Server::read_with(&mut self.bus, self.name, &self.record.units, connections)).await?;
         let is_resource = |unit: &str| self.servers.drop_ins.has_resource(|own| own == unit);
@@ -122,7 +123,7 @@ impl<'a> Resource<'a> {
         Ok(if self.spec.operation == Operation::Stop { server } else { server.without(is_resource) })
     }
 
-    async fn start(&mut self) -> Outcome {
+    async fn start(&mut self) -> StepOutcome {
         self.abort.run_until_cancelled(self.servers.drop_ins.written()).await;
         let server = self.read().await?;
         let main = server.main();
@@ -134,7 +135,7 @@ impl<'a> Resource<'a> {
         let had_daemon = main.script().is_some() || self.record.lasting.contains(&main.id);
         let verb = if main.is_active() && had_daemon && !server.has_processes() { "restart" } else { "start" };
         let has_failed_status = self.script_runs(main).await.is_ok_and(|runs| runs == Some(false));
-        self.record = Record { has_failed_status, ..Record::default() };
+        self.record = ServerRecord { has_failed_status, ..ServerRecord::default() };
         self.record.observe(&server);
         for unit in &server.units {
             self.bus.reset_failed(&unit.id).await?;
@@ -157,14 +158,14 @@ impl<'a> Resource<'a> {
         }
     }
 
-    async fn start_main(&mut self, server: &Server, verb: &str) -> Outcome {
+    async fn start_main(&mut self, server: &Server, verb: &str) -> StepOutcome {
         let (before, mut tries) = (server.main(), 0);
         loop {
             let limit = self.left(server.limit(Operation::Start));
             let ended = self.job(verb, &[&before.id], limit).await.ok_or_else(|| self.too_late())?;
             match ended.how {
-                How::Exited(OCF_SUCCESS) => return Ok(()),
-                How::Exited(_) => {}
+                Termination::Exited(OCF_SUCCESS) => return Ok(()),
+                Termination::Exited(_) => {}
                 _ => return Err(ended),
             }
             // systemd may have re-executed meanwhile, so systemctl missed the end of the start, or the start never ran.
@@ -175,7 +176,7 @@ impl<'a> Resource<'a> {
             tries += 1;
             if tries == TRIES || now.main().invocation != before.invocation || now.main().load != "loaded" {
                 let output = [ended.output, self.after_failed_start(before, &now).await].join("\n");
-                return Err(Finished { output, ..ended });
+                return Err(ProcessResult { output, ..ended });
             }
         }
     }
@@ -195,7 +196,7 @@ impl<'a> Resource<'a> {
     }
 
     /// systemctl also reports success if systemd skipped the start, or if only a part has failed.
-    async fn started(&mut self) -> Outcome {
+    async fn started(&mut self) -> StepOutcome {
         let server = self.settled().await?;
         let main = server.main();
         self.record.observe(&server);
@@ -228,7 +229,7 @@ impl<'a> Resource<'a> {
     }
 
     /// The server after its jobs.
-    async fn settled(&mut self) -> Outcome<Server> {
+    async fn settled(&mut self) -> StepOutcome<Server> {
         loop {
             let server = self.read().await?;
             let Some(unit) = starting(&server) else { return Ok(server) };
@@ -240,7 +241,7 @@ impl<'a> Resource<'a> {
     }
 
     /// Planned work is not a failure, so the check waits until it has ended.
-    async fn check(&mut self) -> Outcome {
+    async fn check(&mut self) -> StepOutcome {
         let mut suspected = None;
         loop {
             let server = self.read().await?;
@@ -286,7 +287,7 @@ impl<'a> Resource<'a> {
     }
 
     /// A package does not start a disabled unit, even if it has stopped it.
-    async fn start_after_upgrade(&mut self) -> Outcome {
+    async fn start_after_upgrade(&mut self) -> StepOutcome {
         if self.spec.is_probe() || lock(&self.servers.frozen).contains(&self.spec.service) {
             return Ok(());
         }
@@ -296,7 +297,11 @@ impl<'a> Resource<'a> {
     }
 
     /// The unit that has failed, and how. An init script knows better than the unit that is generated from it.
-    async fn fault<'s>(&mut self, server: &'s Server, liveness: Liveness<'s>) -> Outcome<Option<(&'s Unit, String)>> {
+    async fn fault<'s>(
+        &mut self,
+        server: &'s Server,
+        liveness: Liveness<'s>,
+    ) -> StepOutcome<Option<(&'s Unit, String)>> {
         let main = server.main();
         let dead = if let Liveness::Dead(unit) = liveness { Some((unit, unit.cause())) } else { None };
         let is_script = matches!(self.spec.runner, Runner::Script { .. });
@@ -314,7 +319,7 @@ impl<'a> Resource<'a> {
     }
 
     /// What the init script of a unit reports. `None`: there is no script, or it cannot tell.
-    pub(super) async fn script_runs(&self, unit: &Unit) -> Outcome<Option<bool>> {
+    pub(super) async fn script_runs(&self, unit: &Unit) -> StepOutcome<Option<bool>> {
         let Some(script) = unit.script() else { return Ok(None) };
         let environment = [essentials(), vec![("SYSTEMCTL_SKIP_REDIRECT".to_owned(), "1".to_owned())]].concat();
         let is_check = self.spec.operation == Operation::Monitor;
@@ -324,15 +329,15 @@ impl<'a> Resource<'a> {
         let text = String::from_utf8_lossy(&std::fs::read(script).unwrap_or_default()).replace([' ', '"', '\''], "");
         let has_status = ["status)", "status|", "init-d-script"].iter().any(|words| text.contains(words));
         match ended.how {
-            How::TimedOut | How::Aborted => Err(ended),
+            Termination::TimedOut | Termination::Aborted => Err(ended),
             _ if !has_status || ended.output.to_lowercase().contains("usage") => Ok(None),
-            How::Exited(code @ 0..=3) => Ok(Some(code == 0)),
+            Termination::Exited(code @ 0..=3) => Ok(Some(code == 0)),
             _ => Ok(None),
         }
     }
 
     /// The result of a failed check. Only a server of which nothing is left is "not running".
-    async fn dead(&self, server: &Server, unit: &Unit, cause: &str) -> Finished {
+    async fn dead(&self, server: &Server, unit: &Unit, cause: &str) -> ProcessResult {
         let is_unstopped = server.units.iter().any(|it| it.is_failed() && self.record.unstopped.contains(&it.id))
             || self.is_known_to_script(server.main()).await.unwrap_or(true);
         let code = match server.is_present(self.spec.allows_leftovers) || is_unstopped {
@@ -360,16 +365,16 @@ impl<'a> Resource<'a> {
         self.call(&status, Some(wait)).await.output
     }
 
-    fn too_late(&self) -> Finished {
+    fn too_late(&self) -> ProcessResult {
         exited(OCF_ERR_GENERIC, &Jobs { places: self.places, units: &[self.name] }.too_late())
     }
 
     /// `None`: see `Jobs::unless_held`.
-    pub(super) async fn job(&self, verb: &str, units: &[&str], limit: Option<Duration>) -> Option<Finished> {
+    pub(super) async fn job(&self, verb: &str, units: &[&str], limit: Option<Duration>) -> Option<ProcessResult> {
         Jobs { places: self.places, units }.unless_held(self.call(&[&[verb, "--"], units].concat(), limit)).await
     }
 
-    pub(super) async fn call(&self, arguments: &[&str], timeout: Option<Duration>) -> Finished {
+    pub(super) async fn call(&self, arguments: &[&str], timeout: Option<Duration>) -> ProcessResult {
         systemctl(&self.places.systemctl, arguments, timeout, self.abort.clone()).await
     }
 
@@ -381,15 +386,15 @@ impl<'a> Resource<'a> {
     }
 
     /// Waits for the next look. `state`: the output if the time is up.
-    pub(super) async fn pause(&self, limit: Option<Duration>, state: &str) -> Outcome {
-        let end = |how| Finished { how, ..exited(OCF_ERR_GENERIC, state) };
+    pub(super) async fn pause(&self, limit: Option<Duration>, state: &str) -> StepOutcome {
+        let end = |how| ProcessResult { how, ..exited(OCF_ERR_GENERIC, state) };
         if self.left(limit).is_some_and(|left| left.is_zero()) {
-            return Err(end(How::TimedOut));
+            return Err(end(Termination::TimedOut));
         }
         let pause = tokio::time::sleep((self.begun.elapsed() / 8).clamp(POLL_MIN, POLL_MAX));
         self.abort
             .run_until_cancelled(pause)
             .await
-            .ok_or_else(|| Finished { output: String::new(), ..end(How::Aborted) })
+            .ok_or_else(|| ProcessResult { output: String::new(), ..end(Termination::Aborted) })
     }
 }

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::Operation;
-use node::process::{Finished, How};
+use node::process::{ProcessResult, Termination};
 
 use super::bus::ANSWER_WAIT;
 use super::names::is_needed_by_node;
-use super::record::Record;
-use super::resource::{Outcome, Resource, TRIES, exited};
+use super::record::ServerRecord;
+use super::resource::{Resource, StepOutcome, TRIES, exited};
 use super::server::{Connections, Server, UNITS_MAX};
 use super::unit::Unit;
 use super::{OWN_UNIT, planned_work};
 use crate::cgroup;
-use crate::leftover_processes::{self, Ending};
+use crate::leftover_processes::{self, ProcessCleanup};
 use crate::run::{EXIT_REASON, OCF_ERR_GENERIC};
 
 /// Triggers first; then each unit before those that it is ordered after.
@@ -37,7 +37,7 @@ fn stop_order(units: Vec<&Unit>) -> Vec<&str> {
 }
 
 impl Resource<'_> {
-    pub(super) async fn stop(&mut self) -> Outcome {
+    pub(super) async fn stop(&mut self) -> StepOutcome {
         let before = self.read().await?;
         let (mut server, mut output) = (before.clone(), String::new());
         for _ in 0..TRIES {
@@ -47,8 +47,8 @@ impl Resource<'_> {
             let units = server.ids();
             let ended = Box::pin(self.stop_units(&server)).await?;
             server = Box::pin(Server::read_with(&mut self.bus, self.name, &units, Connections::All)).await?;
-            if !matches!(ended.how, How::Exited(_)) {
-                return Err(Finished { output: self.what_is_left(&server), ..ended });
+            if !matches!(ended.how, Termination::Exited(_)) {
+                return Err(ProcessResult { output: self.what_is_left(&server), ..ended });
             }
             output = ended.output;
             if !self.spec.allows_leftovers && server.with_leftovers().next().is_some() {
@@ -64,12 +64,12 @@ impl Resource<'_> {
         }
         Box::pin(self.require_stop_commands(&before, &server)).await?;
         Box::pin(self.require_script_stopped(server.main())).await?;
-        self.record = Record::default();
+        self.record = ServerRecord::default();
         Ok(())
     }
 
     /// The daemon of an init script can leave the cgroup, as after su(1). Then only the script knows it.
-    async fn require_script_stopped(&self, unit: &Unit) -> Outcome {
+    async fn require_script_stopped(&self, unit: &Unit) -> StepOutcome {
         while self.is_known_to_script(unit).await? {
             let state = format!("{EXIT_REASON}{} reports that the server is still running", unit.file);
             self.pause(unit.stop_limit.or(Some(planned_work::LIMIT)), &state).await?;
@@ -77,7 +77,7 @@ impl Resource<'_> {
         Ok(())
     }
 
-    pub(super) async fn is_known_to_script(&self, unit: &Unit) -> Outcome<bool> {
+    pub(super) async fn is_known_to_script(&self, unit: &Unit) -> StepOutcome<bool> {
         let can_tell = self.record.has_failed_status && !self.record.lasting.contains(&unit.id);
         Ok(can_tell && !self.spec.allows_leftovers && self.script_runs(unit).await? == Some(true))
     }
@@ -90,7 +90,7 @@ impl Resource<'_> {
     }
 
     /// Returns the result of systemctl, after the units have stopped.
-    async fn stop_units(&mut self, server: &Server) -> Outcome<Finished> {
+    async fn stop_units(&mut self, server: &Server) -> StepOutcome<ProcessResult> {
         let own: Vec<&Unit> = server.units.iter().filter(|unit| !unit.is_at_rest()).collect();
         if own.is_empty() {
             return Ok(exited(0, ""));
@@ -103,7 +103,7 @@ impl Resource<'_> {
             ended = self.job("stop", &stop_order(own), self.left(limit)).await;
         }
         let Some(ended) = ended else { return Ok(self.stop_now(all, limit).await) };
-        if !matches!(ended.how, How::Exited(_)) || all.len() == 1 {
+        if !matches!(ended.how, Termination::Exited(_)) || all.len() == 1 {
             return Ok(ended);
         }
         // systemctl waits neither for dependents, nor for a part that refuses a manual stop.
@@ -120,11 +120,11 @@ impl Resource<'_> {
 
     /// While this daemon is stopping, systemd queues every stop of a managed unit behind it (`drop_ins`), so these
     /// stops must bypass the ordering. systemd then skips the dependent units, so each is stopped by name.
-    async fn stop_now(&self, units: Vec<&Unit>, limit: Option<Duration>) -> Finished {
+    async fn stop_now(&self, units: Vec<&Unit>, limit: Option<Duration>) -> ProcessResult {
         let mut last = exited(0, "");
         for name in stop_order(units) {
             last = self.call(&["stop", "--job-mode=ignore-dependencies", "--", name], self.left(limit)).await;
-            if !matches!(last.how, How::Exited(_)) {
+            if !matches!(last.how, Termination::Exited(_)) {
                 break;
             }
         }
@@ -132,7 +132,7 @@ impl Resource<'_> {
     }
 
     /// The other running units that systemd stops together with these, because they require them.
-    async fn dependents(&mut self, own: &[&Unit]) -> Outcome<Vec<Unit>> {
+    async fn dependents(&mut self, own: &[&Unit]) -> StepOutcome<Vec<Unit>> {
         let mut open: Vec<String> = own.iter().flat_map(|unit| unit.required_by.clone()).collect();
         let mut found: Vec<Unit> = Vec::new();
         while let Some(name) = open.pop().filter(|_| found.len() < UNITS_MAX) {
@@ -148,7 +148,7 @@ impl Resource<'_> {
     }
 
     /// Whether this daemon is being stopped, by itself or with the machine.
-    async fn is_leaving(&mut self) -> Outcome<bool> {
+    async fn is_leaving(&mut self) -> StepOutcome<bool> {
         let own = self.bus.state(OWN_UNIT).await?;
         Ok(own.is_stopping() || own.job.is_some())
     }
@@ -162,13 +162,13 @@ impl Resource<'_> {
             let has_waited = unit.result == "timeout" && !unit.leaves_processes;
             let grace = if has_waited { Duration::ZERO } else { unit.stop_limit.unwrap_or(planned_work::LIMIT) };
             let grace = grace.min(self.left(None).unwrap_or(grace));
-            endings.push(Ending { owner: &unit.id, cgroup, grace, may_kill: unit.may_be_killed }.run());
+            endings.push(ProcessCleanup { owner: &unit.id, cgroup, grace, may_kill: unit.may_be_killed }.run());
         }
         futures_util::future::join_all(endings).await.into_iter().all(|left| left.is_empty())
     }
 
     /// A unit without processes has started something elsewhere, and only its stop command can end that.
-    async fn require_stop_commands(&mut self, before: &Server, now: &Server) -> Outcome {
+    async fn require_stop_commands(&mut self, before: &Server, now: &Server) -> StepOutcome {
         for unit in now.units.iter().filter(|unit| unit.is_failed() && unit.remains_after_exit) {
             let earlier = before.unit(&unit.id).filter(|earlier| earlier.is_active());
             let had_processes =

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use node::process::{self, How, Program};
+use node::process::{self, Program, Termination};
 use tokio_util::sync::CancellationToken;
 
 use crate::agents::SEARCH_PATH;
@@ -22,9 +22,9 @@ pub(super) async fn run(line: &str, user: Option<&str>, limit: Duration) -> io::
     // A task of its own kills a hanging command even if the configuration changes meanwhile.
     let ended = tokio::spawn(process::run(program, CancellationToken::new())).await?;
     match ended.how {
-        How::Exited(0) => Ok(Some(ended.duration)),
-        How::NotStarted(error) => Err(error),
-        How::Exited(_) | How::Signalled(_) | How::TimedOut | How::Aborted => Ok(None),
+        Termination::Exited(0) => Ok(Some(ended.duration)),
+        Termination::NotStarted(error) => Err(error),
+        Termination::Exited(_) | Termination::Signalled(_) | Termination::TimedOut | Termination::Aborted => Ok(None),
     }
 }
 

@@ -29,7 +29,7 @@ const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// The reachability of the targets from this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct TargetReport {
     pub(super) targets: Vec<TargetStatus>,
     /// No target has answered the last probes.
     pub(super) silent: bool,
@@ -41,11 +41,11 @@ pub(super) struct Targets {
     clock: Clock,
     asked: Connectivity,
     task: Option<JoinHandle<()>>,
-    reports: mpsc::Sender<Seen>,
+    reports: mpsc::Sender<TargetReport>,
 }
 
 impl Targets {
-    pub(super) fn new(clock: Clock) -> (Self, mpsc::Receiver<Seen>) {
+    pub(super) fn new(clock: Clock) -> (Self, mpsc::Receiver<TargetReport>) {
         let (reports, seen) = mpsc::channel(REPORTS_MAX);
         (Self { clock, asked: Connectivity::default(), task: None, reports }, seen)
     }
@@ -75,7 +75,7 @@ impl Drop for Targets {
     }
 }
 
-async fn watch(clock: Clock, conf: Connectivity, reports: mpsc::Sender<Seen>) {
+async fn watch(clock: Clock, conf: Connectivity, reports: mpsc::Sender<TargetReport>) {
     let pause = Duration::from_millis(conf.interval_ms).max(INTERVAL_MIN);
     let patience = Duration::from_millis(conf.lost_after_ms);
     let begun = Instant::now();
@@ -99,7 +99,7 @@ async fn watch(clock: Clock, conf: Connectivity, reports: mpsc::Sender<Seen>) {
         if changed || due {
             reported = Some((now, silent));
             let known = conf.targets.iter().zip(&trackers).filter_map(|(target, tracker)| tracker.status(target));
-            if reports.send(Seen { targets: known.collect(), silent }).await.is_err() {
+            if reports.send(TargetReport { targets: known.collect(), silent }).await.is_err() {
                 return;
             }
         }

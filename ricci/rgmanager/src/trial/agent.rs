@@ -11,7 +11,7 @@ use shared::status::CheckCode;
 use shared::tree::start_order;
 
 use super::own_test::lacks_network;
-use super::read_only::{NotRun, Tested, WITHOUT_NETWORK, judge};
+use super::read_only::{SkipReason, TestResult, WITHOUT_NETWORK, judge};
 use super::{LIMIT, Step, fails, run};
 use crate::agents::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, RunSpec, Runner};
 use crate::cause::cause;
@@ -24,14 +24,14 @@ const SELF_CONTAINED: [&str; 2] = ["IPaddr2", "compose"];
 const OF_NODE: &str = "10";
 
 impl Step<'_> {
-    pub(super) async fn agent(&mut self, kind: &str, spec: &RunSpec, validates: bool) -> Result<(), NotRun> {
+    pub(super) async fn agent(&mut self, kind: &str, spec: &RunSpec, validates: bool) -> Result<(), SkipReason> {
         let is_self_contained = SELF_CONTAINED.contains(&kind);
         let program = match self.trial.runs.dry_run(spec.clone()).await {
             Ok(_) if self.is_preceded && !is_self_contained => {
-                return Err(NotRun(sentence!("it needs the resources before it")));
+                return Err(SkipReason(sentence!("it needs the resources before it")));
             }
             Ok(Some(program)) if validates => program,
-            Ok(_) => return Err(NotRun(sentence!("no test of it is known"))),
+            Ok(_) => return Err(SkipReason(sentence!("no test of it is known"))),
             Err(why) => {
                 self.find_regardless(CheckCode::Installation, why);
                 return Ok(());
@@ -58,13 +58,15 @@ impl Step<'_> {
             Ok(ended) => (ended.code.unwrap_or(1), format!("{}\n{}", ended.stdout, ended.stderr)),
             Err(error) => (1, shared::chain(&error)),
         };
-        let Tested { code, output, .. } = judge(Tested { code, output, lacks_mounts: false }).await?;
+        let TestResult { code, output, .. } = judge(TestResult { code, output, lacks_mounts: false }).await?;
         match code {
-            OCF_SUCCESS if lacks_address => return Err(NotRun(sentence!("its test needs the address of the service"))),
+            OCF_SUCCESS if lacks_address => {
+                return Err(SkipReason(sentence!("its test needs the address of the service")));
+            }
             OCF_SUCCESS => {}
-            OCF_ERR_UNIMPLEMENTED => return Err(NotRun(sentence!("no test of it is known"))),
+            OCF_ERR_UNIMPLEMENTED => return Err(SkipReason(sentence!("no test of it is known"))),
             _ if kind == "nginx" && lacks_network(&output) => {
-                return Err(NotRun(sentence!("its test needs the network")));
+                return Err(SkipReason(sentence!("its test needs the network")));
             }
             _ => Box::pin(self.rejected(spec, &output)).await,
         }

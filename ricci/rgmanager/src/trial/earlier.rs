@@ -6,18 +6,18 @@ use std::time::SystemTime;
 use shared::ids::{ResourceName, Time};
 use shared::tree::start_order;
 
-use super::{Outcome, Trial};
+use super::{Trial, TrialOutcome};
 
 impl Trial {
     /// `run`, compared with the last trial of the same resources.
-    pub(crate) async fn run_after_earlier(mut self) -> Outcome {
+    pub(crate) async fn run_after_earlier(mut self) -> TrialOutcome {
         if !self.is_owner() {
             return Box::pin(self.run()).await;
         }
         let names: Vec<_> = start_order(&self.service).into_iter().map(|resource| resource.name.clone()).collect();
         let file = self.places.output_file(self.service.instance(), &"all".into(), "checks");
         let bytes = std::fs::read(&file).unwrap_or_default();
-        let saved: Option<(Vec<ResourceName>, Time, Outcome)> = serde_json::from_slice(&bytes).ok();
+        let saved: Option<(Vec<ResourceName>, Time, TrialOutcome)> = serde_json::from_slice(&bytes).ok();
         self.earlier = saved.filter(|(known, ..)| *known == names).map(|(_, at, outcome)| (at, outcome));
         let at = Time(crate::clock::millis(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()));
         let outcome = Box::pin(self.run()).await;

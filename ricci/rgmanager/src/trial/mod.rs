@@ -29,7 +29,7 @@ use std::time::{Duration, SystemTime};
 
 use engine::{Operation, RunId};
 use management::formats::passwords::Passwords;
-use node::process::Ended;
+use node::process::ProgramOutput;
 use shared::agents::footprint::{FootprintItem, things};
 use shared::conf::model::{Conf, Resource, Service};
 use shared::conf::replicated;
@@ -39,9 +39,9 @@ use shared::sentence::{Sentence, Text};
 use shared::status::CheckCode;
 use shared::tree::start_order;
 
-pub(crate) use self::outcome::{Found, Needs, Outcome};
-use self::read_only::NotRun;
-use crate::agents::{Places, RunSpec, Runner, Runs};
+pub(crate) use self::outcome::{ServiceNeeds, TrialCheck, TrialOutcome};
+use self::read_only::SkipReason;
+use crate::agents::{RunSpec, Runner, Runs, SystemPaths};
 use crate::cgroup::Cgroups;
 use crate::masking::mask_log;
 use crate::plan::plan;
@@ -61,7 +61,7 @@ tokio::task_local! {
 pub(crate) enum Role {
     /// With the addresses of the standbys.
     Owner(Vec<(NodeName, IpAddr)>),
-    Standby(Needs),
+    Standby(ServiceNeeds),
 }
 
 /// One trial.
@@ -74,10 +74,10 @@ pub(crate) struct Trial {
     /// When the service started on its owner.
     pub(crate) started: Option<Time>,
     /// The last complete trial on the owner, if this is the owner.
-    pub(crate) earlier: Option<(Time, Outcome)>,
+    pub(crate) earlier: Option<(Time, TrialOutcome)>,
     pub(crate) runs: Runs,
     pub(crate) times: Times,
-    pub(crate) places: Places,
+    pub(crate) places: SystemPaths,
     pub(crate) cgroups: Option<Cgroups>,
 }
 
@@ -93,11 +93,11 @@ struct Step<'a> {
     covered: Vec<String>,
     started: Option<SystemTime>,
     passwords: Option<Passwords>,
-    checks: Vec<Found>,
+    checks: Vec<TrialCheck>,
 }
 
 /// `None`: the program cannot be run. The trial reports that.
-async fn run(program: &str, arguments: &[&str]) -> Option<Ended> {
+async fn run(program: &str, arguments: &[&str]) -> Option<ProgramOutput> {
     let ended = node::process::capture(program, arguments, LIMIT).await;
     ended.inspect_err(|_| _ = UNAVAILABLE.try_with(|all| all.borrow_mut().insert(program.to_owned()))).ok()
 }
@@ -121,17 +121,17 @@ impl Trial {
     }
 
     /// Ends within `LIMIT`, with what it has found until then.
-    pub(crate) async fn run(self) -> Outcome {
-        let mut outcome = Outcome::default();
+    pub(crate) async fn run(self) -> TrialOutcome {
+        let mut outcome = TrialOutcome::default();
         let checks = UNAVAILABLE.scope(RefCell::default(), Box::pin(self.check(&mut outcome)));
         if tokio::time::timeout(LIMIT, checks).await.is_err() {
             let text = sentence!("the start, because that took more than {seconds} s", seconds = LIMIT.as_secs());
-            outcome.add([Found::skipped(CheckCode::Whole, text)]);
+            outcome.add([TrialCheck::skipped(CheckCode::Whole, text)]);
         }
         outcome
     }
 
-    async fn check(&self, outcome: &mut Outcome) {
+    async fn check(&self, outcome: &mut TrialOutcome) {
         let (resources, mut is_preceded) = (start_order(&self.service), !self.service.depend.is_empty());
         // The service starts without its non-critical resources.
         let is_optional = resources.iter().any(|resource| resource.isolation.independent_subtree == 2);
@@ -160,7 +160,10 @@ impl Trial {
         outcome.add(node::files::off_loop(programs::full_folder).await);
         let unavailable = |program| sentence!("what needs {program}, because it cannot be run", program);
         outcome.add(
-            UNAVAILABLE.with(RefCell::take).into_iter().map(|it| Found::skipped(CheckCode::Other, unavailable(it))),
+            UNAVAILABLE
+                .with(RefCell::take)
+                .into_iter()
+                .map(|it| TrialCheck::skipped(CheckCode::Other, unavailable(it))),
         );
     }
 }
@@ -171,19 +174,19 @@ impl Step<'_> {
         // The running server proves only that it can start with what was wrong from its start on.
         let earlier = self.trial.earlier.as_ref().filter(|(at, _)| Some(system_time(*at)) > self.started);
         let is_new = code == CheckCode::Condition && earlier.is_some_and(|(_, outcome)| !outcome.excuses(&text));
-        let mut found = Found::new(if is_new { CheckCode::Requirement } else { code }, text);
+        let mut found = TrialCheck::new(if is_new { CheckCode::Requirement } else { code }, text);
         found.is_certain &= !self.is_preceded;
         self.checks.push(found);
     }
 
     /// Neither an earlier resource nor an earlier trial changes what this means.
     fn find_regardless(&mut self, code: CheckCode, text: impl Into<Text>) {
-        self.checks.push(Found::new(code, text));
+        self.checks.push(TrialCheck::new(code, text));
     }
 
     /// `text`: what was not checked, and why.
     fn skip(&mut self, code: CheckCode, text: Sentence) {
-        self.checks.push(Found::skipped(code, text));
+        self.checks.push(TrialCheck::skipped(code, text));
     }
 
     fn output_file(&self, action: &str) -> PathBuf {
@@ -224,7 +227,7 @@ impl Step<'_> {
             Runner::Script { path } => self.script(&path.to_string_lossy()).await,
             Runner::Ocf { kind, .. } => {
                 let validates = times.schema_of(resource).is_some_and(|schema| schema.has_action("validate-all"));
-                if let Err(NotRun(why)) = Box::pin(self.agent(kind, &spec, validates)).await {
+                if let Err(SkipReason(why)) = Box::pin(self.agent(kind, &spec, validates)).await {
                     self.skip(
                         CheckCode::Agent,
                         sentence!("the parameters of {name}, because {why}", name = resource.name, why),

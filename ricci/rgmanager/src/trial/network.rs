@@ -15,9 +15,9 @@ use shared::status::CheckCode;
 use shared::tree::start_order;
 use tokio::net::TcpSocket;
 
-use super::outcome::{Found, Needs, Outcome, blocked};
+use super::outcome::{ServiceNeeds, TrialCheck, TrialOutcome, blocked};
 use super::{Role, Trial, run};
-use crate::systemd::Record;
+use crate::systemd::ServerRecord;
 use crate::{cgroup, links, netlink, ports};
 
 /// The kernel sends a connection request three times in this time.
@@ -46,7 +46,7 @@ async fn filtered(address: IpAddr, ports: &[u16]) -> Vec<u16> {
 }
 
 /// If the owner blocks a port at its own address too, the firewalls admit clients only at that of the service.
-async fn firewall(needs: &Needs) -> Vec<Found> {
+async fn firewall(needs: &ServiceNeeds) -> Vec<TrialCheck> {
     let Some((me, ports, owner)) = &needs.blocked else { return Vec::new() };
     let of_owner = match owner {
         Some(address) => filtered(*address, ports).await,
@@ -55,7 +55,7 @@ async fn firewall(needs: &Needs) -> Vec<Found> {
     let unknown =
         |port| sentence!("the firewall for port {port}, because its rules need the address of the service", port);
     let judge = |&port: &u16| match of_owner.contains(&port) {
-        true => Found::skipped(CheckCode::Firewall, unknown(port)),
+        true => TrialCheck::skipped(CheckCode::Firewall, unknown(port)),
         false => blocked(me, port),
     };
     ports.iter().map(judge).collect()
@@ -69,7 +69,7 @@ fn sockets(lines: &[&str], protocol: &str) -> Vec<ports::Socket> {
 }
 
 impl Trial {
-    pub(super) async fn network(&self, outcome: &mut Outcome) {
+    pub(super) async fn network(&self, outcome: &mut TrialOutcome) {
         self.links(outcome);
         if matches!(&self.role, Role::Standby(needs) if needs.tcp.is_empty() && needs.udp.is_empty()) {
             return;
@@ -84,7 +84,7 @@ impl Trial {
                     let others =
                         Vec::from_iter(others.iter().copied().filter(|it| it.starts_with(protocol))).join("\n");
                     let taken = sockets.iter().filter_map(|socket| ports::holders(&others, *socket));
-                    outcome.add(taken.map(|text| Found::new(CheckCode::Port, text)));
+                    outcome.add(taken.map(|text| TrialCheck::new(CheckCode::Port, text)));
                 }
                 outcome.add(firewall(needs).await);
                 outcome.add(self.foreign_listener(needs));
@@ -117,17 +117,17 @@ impl Trial {
     }
 
     /// The tests of servers bind no address, so they accept one that only the owner has.
-    fn foreign_listener(&self, needs: &Needs) -> Option<Found> {
+    fn foreign_listener(&self, needs: &ServiceNeeds) -> Option<TrialCheck> {
         let own = netlink::addresses().unwrap_or_default();
         let address = needs.tcp.iter().filter_map(|(address, _)| *address).find(|address| {
             let is_here = address.is_loopback() || own.iter().any(|it| it.address == *address);
             !is_here && !self.is_of_a_service(*address)
         })?;
         let text = sentence!("where it would listen, because it now uses {address}, which only the owner has", address);
-        Some(Found::skipped(CheckCode::Port, text))
+        Some(TrialCheck::skipped(CheckCode::Port, text))
     }
 
-    fn links(&self, outcome: &mut Outcome) {
+    fn links(&self, outcome: &mut TrialOutcome) {
         let own = netlink::addresses().unwrap_or_default();
         for thing in start_order(&self.service).into_iter().flat_map(things) {
             let FootprintItem::Address(address) = thing else { continue };
@@ -135,7 +135,7 @@ impl Trial {
             outcome.address = outcome.address.or(near.map(|it| it.address));
             if near.is_none() || !links::serve(&[address]).unwrap_or(true) {
                 let text = sentence!("no working interface is in the network of {address}", address);
-                outcome.add([Found::new(CheckCode::Condition, text)]);
+                outcome.add([TrialCheck::new(CheckCode::Condition, text)]);
             }
         }
     }
@@ -145,7 +145,8 @@ impl Trial {
         let mut marks = Vec::new();
         for resource in start_order(&self.service) {
             let own = self.cgroups.iter().map(|cgroups| cgroups.of_resource(self.service.instance(), &resource.name));
-            let record = unit_of(resource).map(|unit| Record::load(&self.places.servers, &unit)).unwrap_or_default();
+            let record =
+                unit_of(resource).map(|unit| ServerRecord::load(&self.places.servers, &unit)).unwrap_or_default();
             let processes = own.chain(record.cgroups).flat_map(|group| cgroup::processes(&group));
             marks.extend(processes.map(|pid| format!(",pid={pid},")));
         }

@@ -17,7 +17,7 @@ const RESULTS_MAX: usize = 12;
 
 /// The result of one check, before the comparison. It does not name the node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Found {
+pub(crate) struct TrialCheck {
     code: CheckCode,
     state: CheckState,
     text: Text,
@@ -37,7 +37,7 @@ enum Weight {
 /// What the service uses on its owner.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Needs {
+pub(crate) struct ServiceNeeds {
     pub(super) tcp: Vec<Socket>,
     pub(super) udp: Vec<Socket>,
     pub(super) inputs: BTreeMap<ResourceName, Inputs>,
@@ -48,20 +48,20 @@ pub(crate) struct Needs {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Outcome {
+pub(crate) struct TrialOutcome {
     /// `None` from members of d291225a.
-    checks: Option<Vec<Found>>,
+    checks: Option<Vec<TrialCheck>>,
     /// The same for those members.
     findings: Vec<(Weight, Text)>,
     /// The node's own address in the network of the service.
     pub(crate) address: Option<IpAddr>,
     /// From the owner.
-    pub(super) needs: Needs,
+    pub(super) needs: ServiceNeeds,
     /// From the owner: the standbys that block connections to a port of the service.
     pub(super) filtered: Vec<(NodeName, u16)>,
 }
 
-impl Found {
+impl TrialCheck {
     pub(crate) fn new(code: CheckCode, text: impl Into<Text>) -> Self {
         Self { is_certain: code.row().severity == CheckSeverity::Certain, ..Self::with(code.found(), code, text) }
     }
@@ -94,34 +94,34 @@ impl Found {
     }
 }
 
-pub(super) fn blocked(node: &NodeName, port: u16) -> Found {
-    Found::new(
+pub(super) fn blocked(node: &NodeName, port: u16) -> TrialCheck {
+    TrialCheck::new(
         CheckCode::Firewall,
         sentence!("connections to port {port} of {node} are blocked; check its firewall", port, node),
     )
 }
 
-impl Outcome {
-    pub(crate) fn add(&mut self, found: impl IntoIterator<Item = Found>) {
-        let mut all: Vec<Found> = self.checks.take().into_iter().flatten().chain(found).collect();
+impl TrialOutcome {
+    pub(crate) fn add(&mut self, found: impl IntoIterator<Item = TrialCheck>) {
+        let mut all: Vec<TrialCheck> = self.checks.take().into_iter().flatten().chain(found).collect();
         all.sort_by_key(|it| (it.state, !it.is_certain, it.is_compared(), it.code != CheckCode::Whole));
-        let (mut kept, mut has_more): (Vec<Found>, bool) = (Vec::new(), false);
+        let (mut kept, mut has_more): (Vec<TrialCheck>, bool) = (Vec::new(), false);
         for found in all {
             let is_new = kept.iter().all(|known| known.text != found.text);
             let has_room = kept.iter().filter(|known| known.state == found.state).count() < RESULTS_MAX;
             has_more |= is_new && !has_room;
             kept.extend((is_new && has_room).then_some(found));
         }
-        let rest = Found::skipped(CheckCode::Other, sentence!("the rest, because there are too many results"));
+        let rest = TrialCheck::skipped(CheckCode::Other, sentence!("the rest, because there are too many results"));
         kept.extend((has_more && !kept.contains(&rest)).then_some(rest));
-        self.findings = kept.iter().filter_map(Found::finding).collect();
+        self.findings = kept.iter().filter_map(TrialCheck::finding).collect();
         self.checks = Some(kept);
     }
 
     /// Members of d291225a cannot read the keys of single results, so they do not get those that are accepted.
     pub(crate) fn omit_for_older(&mut self, node: &NodeName, is_accepted: impl Fn(CheckResult) -> bool) {
         let open = self.checks.iter().flatten().filter(|it| !is_accepted(CheckResult::new(it.code, node, &it.text)));
-        self.findings = open.filter_map(Found::finding).collect();
+        self.findings = open.filter_map(TrialCheck::finding).collect();
     }
 
     /// What has failed, whatever other nodes have found.
@@ -146,20 +146,20 @@ impl Outcome {
     }
 
     /// For the owner's outcome: what a standby must check.
-    pub(crate) fn needs_of(&self, standby: &NodeName) -> Needs {
+    pub(crate) fn needs_of(&self, standby: &NodeName) -> ServiceNeeds {
         let ports = Some(self.blocked_ports(standby)).filter(|ports| !ports.is_empty());
-        Needs { blocked: ports.map(|ports| (standby.clone(), ports, self.address)), ..self.needs.clone() }
+        ServiceNeeds { blocked: ports.map(|ports| (standby.clone(), ports, self.address)), ..self.needs.clone() }
     }
 
     fn blocked_ports(&self, standby: &NodeName) -> Vec<u16> {
         self.filtered.iter().filter(|(node, _)| node == standby).map(|(_, port)| *port).collect()
     }
 
-    fn found(&self) -> Vec<Found> {
+    fn found(&self) -> Vec<TrialCheck> {
         let convert = |(weight, text): &(Weight, Text)| match weight {
-            Weight::Certain => Found::new(CheckCode::Installation, text),
-            Weight::Likely => Found::new(CheckCode::Other, text),
-            Weight::Difference => Found::new(CheckCode::Condition, text),
+            Weight::Certain => TrialCheck::new(CheckCode::Installation, text),
+            Weight::Likely => TrialCheck::new(CheckCode::Other, text),
+            Weight::Difference => TrialCheck::new(CheckCode::Condition, text),
         };
         self.checks.clone().unwrap_or_else(|| self.findings.iter().map(convert).collect())
     }
@@ -169,24 +169,27 @@ impl Outcome {
         let (mut all, owner) = (self.found(), owner.filter(|owner| owner.is_complete()));
         if self.checks.is_none() {
             all.extend(owner.iter().flat_map(|owner| owner.blocked_ports(node)).map(|port| blocked(node, port)));
-            all.push(Found::skipped(CheckCode::Other, sentence!("whatever the older release on {node} skips", node)));
+            all.push(TrialCheck::skipped(
+                CheckCode::Other,
+                sentence!("whatever the older release on {node} skips", node),
+            ));
         }
         if owner.is_none() {
             let text = sentence!("the ports and files that the owner uses, because its checks have no result");
-            all.push(Found::skipped(CheckCode::Input, text));
+            all.push(TrialCheck::skipped(CheckCode::Input, text));
         }
         let of_owner = owner.map(Self::found);
-        let compare = |found: Found| {
-            let is_same = |other: &Found| other.is_compared() && other.text == found.text;
+        let compare = |found: TrialCheck| {
+            let is_same = |other: &TrialCheck| other.is_compared() && other.text == found.text;
             let doubt = match (found.state, &of_owner) {
                 _ if !found.is_compared() => return Some(found),
                 (_, Some(others)) if !others.iter().any(is_same) => return Some(found),
                 (CheckState::Differs, _) => return None,
                 _ => sentence!("whether this prevents a start: {text}", text = found.text),
             };
-            Some(Found::skipped(found.code, doubt))
+            Some(TrialCheck::skipped(found.code, doubt))
         };
-        let result = |Found { code, state, text, is_certain }| CheckResult {
+        let result = |TrialCheck { code, state, text, is_certain }| CheckResult {
             state,
             is_certain,
             ..CheckResult::new(code, node, text)
@@ -204,13 +207,13 @@ mod tests {
 
     use super::*;
 
-    fn outcome(code: Option<CheckCode>) -> Outcome {
-        let mut outcome = Outcome::default();
-        outcome.add(code.map(|code| Found::new(code, "broken")));
+    fn outcome(code: Option<CheckCode>) -> TrialOutcome {
+        let mut outcome = TrialOutcome::default();
+        outcome.add(code.map(|code| TrialCheck::new(code, "broken")));
         outcome
     }
 
-    fn states(standby: &Outcome, owner: &Outcome) -> Vec<CheckState> {
+    fn states(standby: &TrialOutcome, owner: &TrialOutcome) -> Vec<CheckState> {
         standby.results(&"node2".into(), Some(owner)).iter().map(|result| result.state).collect()
     }
 
@@ -235,7 +238,7 @@ mod tests {
         assert_eq!(serde_json::json!(outcome(Some(Configuration)))["findings"], old["findings"]);
         assert_eq!(states(&serde_json::from_value(old).unwrap(), &outcome(None)), [Failed, NotChecked]);
         let mut accepted = outcome(Some(Configuration));
-        accepted.add([Found::new(Requirement, "later")]);
+        accepted.add([TrialCheck::new(Requirement, "later")]);
         accepted.omit_for_older(&"node2".into(), |check| check.code == Configuration);
         assert_eq!(accepted.findings, [(Weight::Likely, "later".into())]);
     }

@@ -8,9 +8,9 @@ use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{CheckCode, CheckState};
 
-use super::outcome::Found;
+use super::outcome::TrialCheck;
 use super::programs::is_installed;
-use super::read_only::{NotRun, Tested};
+use super::read_only::{SkipReason, TestResult};
 use super::server_tests::{self, NOT_INSTALLED};
 use super::{LIMIT, Step, beyond_test, fails};
 use crate::cause::cause;
@@ -62,23 +62,23 @@ impl Step<'_> {
         };
         let wrapper = beyond_test::wrapper(program);
         let (line, begun) = (Vec::from_iter(wrapper.iter().chain(&test.words).map(String::as_str)), Instant::now());
-        let Tested { code, output, lacks_mounts } = match Box::pin(self.run_as_unit(launch, &line)).await {
+        let TestResult { code, output, lacks_mounts } = match Box::pin(self.run_as_unit(launch, &line)).await {
             Ok(tested) if tested.code == NOT_INSTALLED && test.words[0] != start.program => {
                 return self.skip_configuration(name, sentence!("the program for its test is not installed"));
             }
             Ok(tested) => tested,
             // A busy node must not copy a typo.
-            Err(NotRun(why)) if self.trial.is_of_edit && begun.elapsed() > SLOW => {
+            Err(SkipReason(why)) if self.trial.is_of_edit && begun.elapsed() > SLOW => {
                 return self.skip(CheckCode::Whole, sentence!("{name}, because {why}", name, why));
             }
-            Err(NotRun(why)) => return self.skip_configuration(name, why),
+            Err(SkipReason(why)) => return self.skip_configuration(name, why),
         };
         let lack = output.lines().find(|line| MISSING.iter().any(|words| line.contains(words)));
         let may_lack_access =
             lack.is_some() || ["Permission denied", "unable to", "fd@"].iter().any(|it| output.contains(it));
         if code == 0 {
             let text = sentence!("{program} accepts its configuration", program);
-            self.checks.push(Found::with(CheckState::Passed, CheckCode::Configuration, text));
+            self.checks.push(TrialCheck::with(CheckState::Passed, CheckCode::Configuration, text));
             Box::pin(self.beyond_test(program, launch, &output)).await;
         } else if lacks_address(&output) && !self.trial.is_owner() {
             self.skip_configuration(name, sentence!("its test needs the address of the service"));

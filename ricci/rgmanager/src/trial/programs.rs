@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::SystemTime;
 
-use node::process::Ended;
+use node::process::ProgramOutput;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use shared::agents::footprint::{FootprintItem, things};
 use shared::sentence;
@@ -13,8 +13,8 @@ use shared::status::CheckCode;
 use shared::tree::start_order;
 
 use super::inputs::output_as;
-use super::outcome::Found;
-use super::read_only::NotRun;
+use super::outcome::TrialCheck;
+use super::read_only::SkipReason;
 use super::{Step, fails, run};
 use crate::systemd::Launch;
 
@@ -27,7 +27,7 @@ pub(super) fn is_installed(path: &str) -> bool {
     INSTALLED.iter().any(|folder| Path::new(path).starts_with(folder))
 }
 
-pub(super) fn full_folder() -> Option<Found> {
+pub(super) fn full_folder() -> Option<TrialCheck> {
     let is_full = |path: &&str| {
         statvfs(*path).is_ok_and(|it| {
             (it.f_blocks > 0 && it.f_bavail == 0)
@@ -36,7 +36,7 @@ pub(super) fn full_folder() -> Option<Found> {
         })
     };
     let path = WRITTEN.into_iter().find(is_full)?;
-    Some(Found::new(CheckCode::Condition, sentence!("{path} is full or read-only", path)))
+    Some(TrialCheck::new(CheckCode::Condition, sentence!("{path} is full or read-only", path)))
 }
 
 fn missing_libraries(listed: &str) -> Vec<&str> {
@@ -100,7 +100,7 @@ impl Step<'_> {
             return self.find(CheckCode::Installation, sentence!("{path} is not executable", path));
         }
         let head = run("head", &["--bytes=256", "--", path]).await;
-        let Some(Ended { stdout: head, code: Some(0), .. }) = head else { return };
+        let Some(ProgramOutput { stdout: head, code: Some(0), .. }) = head else { return };
         if head.is_empty() {
             return self.find(CheckCode::Requirement, sentence!("the program {path} is an empty file", path));
         }
@@ -146,7 +146,7 @@ impl Step<'_> {
                     }
                 }
             }
-            Err(NotRun(why)) => {
+            Err(SkipReason(why)) => {
                 self.skip(CheckCode::Requirement, sentence!("the libraries of {path}, because {why}", path, why))
             }
         }

@@ -20,7 +20,7 @@ const NOT_RUN: i32 = 125;
 pub(super) const WITHOUT_NETWORK: [&str; 2] = ["unshare", "--net"];
 
 /// A test that has ended.
-pub(super) struct Tested {
+pub(super) struct TestResult {
     pub(super) code: i32,
     pub(super) output: String,
     /// It ran without a mount that the real start has.
@@ -28,7 +28,7 @@ pub(super) struct Tested {
 }
 
 /// Why a test has no result, as a clause that follows "because".
-pub(super) struct NotRun(pub(super) Sentence);
+pub(super) struct SkipReason(pub(super) Sentence);
 
 impl Step<'_> {
     /// A command that runs the rest of its arguments.
@@ -39,14 +39,14 @@ impl Step<'_> {
 }
 
 /// Refuses a failure that only the read-only mounts have caused.
-pub(super) async fn judge(tested: Tested) -> Result<Tested, NotRun> {
+pub(super) async fn judge(tested: TestResult) -> Result<TestResult, SkipReason> {
     match tested.code {
         0 => Ok(tested),
         code if code == NOT_RUN || tested.output.contains("unshare: ") => {
-            Err(NotRun(sentence!("this node cannot make mounts read-only for its test")))
+            Err(SkipReason(sentence!("this node cannot make mounts read-only for its test")))
         }
         _ if has_stopped_at_write(&tested.output).await => {
-            Err(NotRun(sentence!("its test stopped where it would write a file")))
+            Err(SkipReason(sentence!("its test stopped where it would write a file")))
         }
         _ => Ok(tested),
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use shared::sentence;
 
-use super::read_only::{NotRun, Tested, judge};
+use super::read_only::{SkipReason, TestResult, judge};
 use super::{Step, fails, run};
 use crate::systemd::Launch;
 
@@ -81,11 +81,11 @@ impl Step<'_> {
     }
 
     /// systemd replaces the variables in `command`.
-    pub(super) async fn run_as_unit(&self, launch: &Launch, command: &[&str]) -> Result<Tested, NotRun> {
+    pub(super) async fn run_as_unit(&self, launch: &Launch, command: &[&str]) -> Result<TestResult, SkipReason> {
         if launch.has_dynamic_user {
-            return Err(NotRun(sentence!("its user exists only while it runs")));
+            return Err(SkipReason(sentence!("its user exists only while it runs")));
         }
-        let failed = || NotRun(sentence!("systemd could not run its test within 30 s"));
+        let failed = || SkipReason(sentence!("systemd could not run its test within 30 s"));
         let file = OutputFile(self.output_file("test").with_file_name(uuid::Uuid::new_v4().to_string()));
         crate::withheld::save("", &file.0).map_err(|_| failed())?;
         let (mut line, lacks_mounts) = self.mounts(launch).await;
@@ -106,6 +106,6 @@ impl Step<'_> {
         let written = run("tail", &["--bytes=60K", &file.0.to_string_lossy()]).await.ok_or_else(failed)?.stdout;
         let (output, code) = written.rsplit_once("\nexit ").ok_or_else(failed)?;
         let code = code.trim().parse().map_err(|_| failed())?;
-        judge(Tested { code, output: output.trim().to_owned(), lacks_mounts }).await
+        judge(TestResult { code, output: output.trim().to_owned(), lacks_mounts }).await
     }
 }

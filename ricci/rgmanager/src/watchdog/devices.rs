@@ -24,7 +24,7 @@ const FIRST_WATCHDOG: (u32, u32) = (10, 130);
 
 /// Why a node cannot be fenced by its watchdog.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Unfit {
+pub(crate) enum UnusableReason {
     NoDevice,
     NoDriver(Module),
     /// The kernel does not describe its watchdogs.
@@ -39,7 +39,7 @@ pub(crate) enum Unfit {
     Failed(PathBuf, String),
 }
 
-impl Unfit {
+impl UnusableReason {
     pub(super) fn failed(path: &Path, error: &std::io::Error) -> Self {
         Self::Failed(path.to_owned(), error.to_string())
     }
@@ -106,7 +106,7 @@ impl Unfit {
 
 /// A watchdog as sysfs describes it.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct SysfsWatchdog {
     pub(super) path: PathBuf,
     pub(super) driver: String,
     /// It is the built-in watchdog of a virtual machine, which may have no effect.
@@ -114,13 +114,13 @@ pub(super) struct Found {
     folder: PathBuf,
 }
 
-impl Found {
+impl SysfsWatchdog {
     /// The device at `path`, or without a path the first one in hardware, else softdog, and last one that needs a test.
     /// `root` is `/` except in tests.
-    pub(super) fn find(root: &Path, path: Option<&Path>, settings: &Settings) -> Result<Self, Unfit> {
+    pub(super) fn find(root: &Path, path: Option<&Path>, settings: &Settings) -> Result<Self, UnusableReason> {
         let accepts_softdog = settings.softdog_in_vm || !may_be_virtual(root);
         let found = match path {
-            Some(path) => Self::at(root, path).ok_or_else(|| Unfit::NotWatchdog(path.to_owned()))?,
+            Some(path) => Self::at(root, path).ok_or_else(|| UnusableReason::NotWatchdog(path.to_owned()))?,
             None => {
                 let names = fs::read_dir(root.join(CLASS)).into_iter().flatten().flatten();
                 let all = names.filter_map(|entry| Self::at(root, &root.join("dev").join(entry.file_name())));
@@ -128,23 +128,23 @@ impl Found {
                     (one.driver == SOFTDOG && !accepts_softdog, one.needs_test, one.driver == SOFTDOG, one.path.clone())
                 })
                 .ok_or_else(|| match root.join(CLASS).join("watchdog0") {
-                    first if first.exists() && attribute(&first, "identity").is_none() => Unfit::NoSysfs,
-                    _ => drivers::unloaded(root).map_or(Unfit::NoDevice, Unfit::NoDriver),
+                    first if first.exists() && attribute(&first, "identity").is_none() => UnusableReason::NoSysfs,
+                    _ => drivers::unloaded(root).map_or(UnusableReason::NoDevice, UnusableReason::NoDriver),
                 })?
             }
         };
         if found.driver == SOFTDOG && !accepts_softdog {
-            return Err(drivers::unloaded(root).map_or(Unfit::SoftdogInVm, Unfit::NoDriver));
+            return Err(drivers::unloaded(root).map_or(UnusableReason::SoftdogInVm, UnusableReason::NoDriver));
         }
         if read_without_end(&found.folder).is_some() {
-            return Err(Unfit::NoWayOut(found.path));
+            return Err(UnusableReason::NoWayOut(found.path));
         }
         Ok(found)
     }
 
-    pub(super) fn busy(&self, root: &Path) -> Option<Unfit> {
+    pub(super) fn busy(&self, root: &Path) -> Option<UnusableReason> {
         attribute(&self.folder, "state").filter(|state| state == "active")?;
-        Some(Unfit::Busy(self.path.clone(), drivers::holder(root, &self.path)?))
+        Some(UnusableReason::Busy(self.path.clone(), drivers::holder(root, &self.path)?))
     }
 
     fn at(root: &Path, path: &Path) -> Option<Self> {
@@ -155,18 +155,18 @@ impl Found {
 
     /// Sets the timeout of the open device, and returns the longest time to a reset: some devices cannot change their
     /// timeout, and the one of Intel resets only when it expires the second time.
-    pub(super) fn prepare(&self, device: &File, timeout_s: u64) -> Result<u64, Unfit> {
+    pub(super) fn prepare(&self, device: &File, timeout_s: u64) -> Result<u64, UnusableReason> {
         let listed = || u32::from_str_radix(attribute(&self.folder, "options")?.trim_start_matches("0x"), 16).ok();
         let options = node::watchdog::options(device).ok().or_else(listed).unwrap_or(0);
         if options & ALARM_ONLY != 0 {
-            return Err(Unfit::NotWatchdog(self.path.clone()));
+            return Err(UnusableReason::NotWatchdog(self.path.clone()));
         }
         if options & MAGIC_CLOSE == 0 {
-            return Err(Unfit::StopsOnClose(self.path.clone()));
+            return Err(UnusableReason::StopsOnClose(self.path.clone()));
         }
         let timeout_s = node::watchdog::set_timeout_s(device, timeout_s).or_else(|error| {
             let fixed = attribute(&self.folder, "timeout").and_then(|text| text.parse().ok());
-            fixed.filter(|seconds: &u64| *seconds > 0).ok_or_else(|| Unfit::failed(&self.path, &error))
+            fixed.filter(|seconds: &u64| *seconds > 0).ok_or_else(|| UnusableReason::failed(&self.path, &error))
         })?;
         Ok(if self.driver == ITCO { timeout_s.saturating_mul(2) } else { timeout_s })
     }
@@ -174,13 +174,14 @@ impl Found {
 
 /// Why the default settings would find no watchdog, even by loading a driver, and what to do.
 pub fn watchdog_problem(root: &Path, node: &str) -> Option<[Sentence; 2]> {
-    let unfit = match Found::find(root, None, &Settings { device: None, timeout_s: TIMEOUT_S, softdog_in_vm: false }) {
-        Ok(found) => found.busy(root)?,
-        Err(Unfit::NoDriver(Module { is_installed: true, .. })) => return None,
-        Err(Unfit::NoDevice | Unfit::NoDriver(_)) if !may_be_virtual(root) => return None,
-        Err(Unfit::NoDevice) => Unfit::SoftdogInVm,
-        Err(unfit) => unfit,
-    };
+    let unfit =
+        match SysfsWatchdog::find(root, None, &Settings { device: None, timeout_s: TIMEOUT_S, softdog_in_vm: false }) {
+            Ok(found) => found.busy(root)?,
+            Err(UnusableReason::NoDriver(Module { is_installed: true, .. })) => return None,
+            Err(UnusableReason::NoDevice | UnusableReason::NoDriver(_)) if !may_be_virtual(root) => return None,
+            Err(UnusableReason::NoDevice) => UnusableReason::SoftdogInVm,
+            Err(unfit) => unfit,
+        };
     Some(unfit.explain(node))
 }
 

@@ -21,9 +21,9 @@ use std::time::{Duration, Instant};
 use engine::WatchdogDevice;
 use shared::conf::watchdog::Settings;
 
-use self::devices::Found;
+use self::devices::SysfsWatchdog;
 pub use self::devices::watchdog_problem;
-pub(crate) use self::devices::{Unfit, without_end};
+pub(crate) use self::devices::{UnusableReason, without_end};
 
 /// How often the device is fed. The shortest timeout that drivers offer in practice is a few seconds.
 const FEED_INTERVAL: Duration = Duration::from_secs(1);
@@ -57,10 +57,10 @@ pub(super) struct Watchdog {
     root: PathBuf,
     /// The file for the next daemon.
     record: PathBuf,
-    armed: Option<Armed>,
+    armed: Option<ArmedDevice>,
     /// The device, if the other members can rely on it.
     fencing: Option<WatchdogDevice>,
-    unfit: Option<Unfit>,
+    unfit: Option<UnusableReason>,
     /// The end of the lease. `None`: no member relies on the reset.
     until: Option<Instant>,
     /// The log says that the lease has ended.
@@ -70,13 +70,13 @@ pub(super) struct Watchdog {
 }
 
 #[derive(Debug)]
-struct Armed {
+struct ArmedDevice {
     path: PathBuf,
     device: File,
     fed: Instant,
 }
 
-impl Armed {
+impl ArmedDevice {
     /// Opening arms the device. Never create it: a plain file at /dev/watchdog gives no protection.
     fn open(path: &Path, now: Instant) -> io::Result<Self> {
         let mut device = OpenOptions::new().append(true).open(path)?;
@@ -133,19 +133,26 @@ impl Watchdog {
         }
         self.disarm();
         let Some(path) = of_rm else { return Ok(()) };
-        self.armed = Some(Armed::open(path, now).map_err(|source| WatchdogError { path: path.to_owned(), source })?);
+        self.armed =
+            Some(ArmedDevice::open(path, now).map_err(|source| WatchdogError { path: path.to_owned(), source })?);
         tracing::info!("watchdog {} enabled: it resets this node if rgmanager hangs", path.display());
         self.warn_without_end();
         Ok(())
     }
 
-    fn arm_for_fencing(&mut self, of_rm: Option<&Path>, settings: &Settings, now: Instant) -> Result<(), Unfit> {
-        let found = Found::find(&self.root, of_rm.or(settings.device.as_deref().map(Path::new)), settings)?;
+    fn arm_for_fencing(
+        &mut self,
+        of_rm: Option<&Path>,
+        settings: &Settings,
+        now: Instant,
+    ) -> Result<(), UnusableReason> {
+        let found = SysfsWatchdog::find(&self.root, of_rm.or(settings.device.as_deref().map(Path::new)), settings)?;
         let (armed, is_new) = match self.armed.take_if(|armed| armed.path == found.path) {
             Some(armed) => (armed, false),
             None => (
-                Armed::open(&found.path, now)
-                    .map_err(|error| found.busy(&self.root).unwrap_or_else(|| Unfit::failed(&found.path, &error)))?,
+                ArmedDevice::open(&found.path, now).map_err(|error| {
+                    found.busy(&self.root).unwrap_or_else(|| UnusableReason::failed(&found.path, &error))
+                })?,
                 true,
             ),
         };
@@ -158,7 +165,7 @@ impl Watchdog {
                 needs_test: found.needs_test,
             };
             let written = record::write(&self.record, Some(&device), self.until);
-            written.map(|()| device).map_err(|error| Unfit::failed(&self.record, &error))
+            written.map(|()| device).map_err(|error| UnusableReason::failed(&self.record, &error))
         });
         if prepared.is_err() && is_new {
             armed.close();
@@ -186,7 +193,7 @@ impl Watchdog {
     }
 
     /// Why the watchdog cannot be the fence method that the configuration asks for.
-    pub(super) fn unfit(&self) -> Option<&Unfit> {
+    pub(super) fn unfit(&self) -> Option<&UnusableReason> {
         self.unfit.as_ref()
     }
 
@@ -207,11 +214,11 @@ impl Watchdog {
             tracing::info!("quorum is confirmed; the watchdog is fed again");
         }
         if let Err(error) = record::write(&self.record, self.fencing.as_ref(), until) {
-            self.fail(Unfit::failed(&self.record, &error));
+            self.fail(UnusableReason::failed(&self.record, &error));
         }
     }
 
-    fn fail(&mut self, why: Unfit) {
+    fn fail(&mut self, why: UnusableReason) {
         (self.fencing, self.unfit, self.is_outdated) = (None, Some(why), true);
     }
 
@@ -242,9 +249,9 @@ impl Watchdog {
         }
         if let (None, Some(device)) = (&self.armed, &self.fencing) {
             let path = PathBuf::from(&device.path);
-            match Armed::open(&path, now) {
+            match ArmedDevice::open(&path, now) {
                 Ok(armed) => self.armed = Some(armed),
-                Err(error) => self.fail(Unfit::failed(&path, &error)),
+                Err(error) => self.fail(UnusableReason::failed(&path, &error)),
             }
         }
         let is_due = self.due().is_some_and(|due| due <= now);

@@ -17,7 +17,7 @@ use crate::clock::millis;
 const BYTES: usize = 2048;
 
 #[derive(Serialize, Deserialize)]
-struct Record {
+struct WatchdogRecord {
     device: Option<WatchdogDevice>,
     /// On the monotonic clock.
     until_ms: Option<u64>,
@@ -27,7 +27,7 @@ pub(super) fn write(path: &Path, device: Option<&WatchdogDevice>, until: Option<
     // The clocks are read in the order in which a pause between them shortens the lease.
     let now_ms = monotonic_ms();
     let until_ms = until.map(|until| now_ms + millis(until.saturating_duration_since(Instant::now())));
-    let mut bytes = serde_json::to_vec(&Record { device: device.cloned(), until_ms })?;
+    let mut bytes = serde_json::to_vec(&WatchdogRecord { device: device.cloned(), until_ms })?;
     bytes.resize(BYTES, b' ');
     File::options().write(true).create(true).truncate(false).open(path)?.write_all_at(&bytes, 0)
 }
@@ -36,8 +36,8 @@ pub(super) fn write(path: &Path, device: Option<&WatchdogDevice>, until: Option<
 /// has ended.
 pub(super) fn read(path: &Path) -> (Option<WatchdogDevice>, Option<Instant>) {
     let now = Instant::now();
-    match std::fs::read(path).map(|bytes| serde_json::from_slice::<Record>(&bytes)) {
-        Ok(Ok(Record { device, until_ms })) => {
+    match std::fs::read(path).map(|bytes| serde_json::from_slice::<WatchdogRecord>(&bytes)) {
+        Ok(Ok(WatchdogRecord { device, until_ms })) => {
             (device, until_ms.map(|until_ms| now + Duration::from_millis(until_ms.saturating_sub(monotonic_ms()))))
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => (None, None),

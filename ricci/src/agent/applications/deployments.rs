@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use anyhow::{Result, anyhow, bail};
 use management::setup::applications::deployment::AllowedAdditions;
 use management::setup::applications::edits::{self, ConfiguredProject};
-use node::compose::Record;
+use node::compose::ComposeRecord;
 use node::docker;
 use shared::conf::Document;
 use shared::conf::compose::{Application, Images, write_images};
@@ -31,7 +31,7 @@ fn due(service: &Service, application: &Application, status: &ClusterStatus) -> 
     let own = status.service(&service.name).filter(|it| it.state == ServiceState::Started && !it.frozen)?;
     // The note ends with an update, before the agent has stopped the containers.
     let is_current = status.node(own.owner.as_ref()?)?.local && node::compose::has_other_images(application);
-    let record = Record::read(application).filter(|_| is_current)?;
+    let record = ComposeRecord::read(application).filter(|_| is_current)?;
     let is_approved = AllowedAdditions::of(service).objections(record.additions.as_ref()).is_empty();
     record.deployed.filter(|images| is_approved && *images != application.images)
 }

@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::refused;
 use crate::agent::problem::ApiError;
 use crate::agent::servers::{self, system};
-use crate::compose::tool::{self, FILES, QUERY_WAIT, Resolved};
+use crate::compose::tool::{self, FILES, QUERY_WAIT, ResolvedProject};
 use crate::compose::{store, trial, volumes};
 
 const OVERRIDES: [&str; 4] =
@@ -86,7 +86,7 @@ async fn activities(containers: &[Container]) -> Result<(BTreeMap<String, Activi
 }
 
 /// Limits the application to what runs.
-async fn resolve(application: &mut Application, seen: &BTreeMap<String, Activity>) -> Result<Resolved> {
+async fn resolve(application: &mut Application, seen: &BTreeMap<String, Activity>) -> Result<ResolvedProject> {
     let usual = tool::resolve(application, &[]).await?;
     let all = match seen.keys().all(|name| usual.project.part(name).is_some()) {
         true => usual.project.clone(),
@@ -120,7 +120,7 @@ async fn read(query: &ProjectQuery, facts: &mut ProjectFacts) -> Result<Option<I
     let own: Vec<Container> =
         here().filter(|container| container.label(PROJECT) == application.project).cloned().collect();
     let (seen, ailing) = activities(&own).await?;
-    let Resolved { mut project, warnings, config } = resolve(&mut application, &seen).await?;
+    let ResolvedProject { mut project, warnings, config } = resolve(&mut application, &seen).await?;
     application.project.clone_from(&project.name);
     trial::try_generated(&application, &config).await?;
     // Only this form names the files of environments.

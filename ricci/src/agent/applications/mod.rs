@@ -13,12 +13,12 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Extension, Path, Query, State};
-use commands::logs::Local;
+use commands::logs::LocalConf;
 use management::setup::applications::{
     ApplicationStep, ApplicationStepResult, ContainerStatus, HostFacts, HostNeeds, ProjectFacts, ProjectQuery,
 };
 use management::wire::api::ProblemCode;
-use node::compose::{Record, SERVICE};
+use node::compose::{ComposeRecord, SERVICE};
 use node::docker;
 use node::files::off_loop;
 use serde::Deserialize;
@@ -82,28 +82,28 @@ pub(super) async fn step(
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Wanted {
+pub(super) struct ContainersQuery {
     log: Option<String>,
 }
 
 pub(super) async fn containers(
     State(app): State<Arc<App>>,
     Path(service): Path<String>,
-    wanted: Result<Query<Wanted>, QueryRejection>,
+    wanted: Result<Query<ContainersQuery>, QueryRejection>,
 ) -> Result<Json<Vec<ContainerStatus>>, ApiError> {
     let Query(wanted) = wanted.map_err(|error| ApiError::bad_request(error.body_text()))?;
     let (conf, name, mut all) = (conf(&app).await?, ServiceName::parse(&service), Vec::new());
     let service = conf.as_ref().and_then(|conf| conf.service(&name));
     let service = service.ok_or_else(|| ApiError::new(ProblemCode::NotFound, format!("{name} does not exist")))?;
     for application in Application::all_of(service).filter(|_| docker::is_running()).collect::<Vec<_>>() {
-        let record = Record::read(&application).unwrap_or_default();
+        let record = ComposeRecord::read(&application).unwrap_or_default();
         for seen in observe(&application, &record).await.map_err(refused)? {
             let (name, service) = (seen.container.name().to_owned(), seen.container.label(SERVICE).to_owned());
             let recreated = if name == service { 0 } else { repairs::recent(&record, &service).len() };
             let (repairs, mut log) = (repairs::recent(&record, &name).len() + recreated, None);
             if wanted.log.as_ref() == Some(&name) {
                 let (path, text) = (app.options.conf.clone(), seen.log().await.map_err(refused)?);
-                let masked = off_loop(move || Local::read(&path).map(|local| local.mask.hide(&text))).await;
+                let masked = off_loop(move || LocalConf::read(&path).map(|local| local.mask.hide(&text))).await;
                 log = Some(masked.map_err(|error| ApiError::internal(&error))?);
             }
             log.iter_mut()

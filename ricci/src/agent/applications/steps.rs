@@ -16,7 +16,7 @@ use shared::sentence::Sentence;
 use super::{checked, refused, transfer};
 use crate::agent::app::App;
 use crate::agent::problem::ApiError;
-use crate::compose::memory::Memory;
+use crate::compose::memory::ProjectRecord;
 use crate::compose::tool::{self, COPY_WAIT, HOOK_WAIT, QUERY_WAIT};
 use crate::compose::{images, plain, store, trial, volumes};
 use crate::tree_copy::Pass;
@@ -26,7 +26,9 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
     let conf = super::conf(app).await?;
     let unadopted = |application: &Application| {
         let mut all = conf.iter().flat_map(|conf| &conf.services).flat_map(Application::all_of);
-        match all.any(|other| other.project == application.project) || compose::Record::read(application).is_some() {
+        match all.any(|other| other.project == application.project)
+            || compose::ComposeRecord::read(application).is_some()
+        {
             true => Err(ApiError::refused(sentence!(
                 "{what} {name} already exists",
                 what = "application",
@@ -151,7 +153,7 @@ fn recorded(application: &Application) -> Sentence {
 }
 
 async fn renew(mut application: Application, pulls: bool) -> Result<ApplicationStepResult> {
-    let tool::Resolved { config, project, .. } = tool::resolve(&application, &[]).await?;
+    let tool::ResolvedProject { config, project, .. } = tool::resolve(&application, &[]).await?;
     trial::try_generated(&application, &config).await?;
     let tags: Tags = project.images();
     if pulls {
@@ -260,7 +262,7 @@ async fn stop(app: &App, application: &Application) -> Result<Sentence> {
         bail!("the container {} is at work; try again when it has ended", job.name());
     }
     // The first start may be on another node.
-    let mut memory = Memory::reviewed();
+    let mut memory = ProjectRecord::reviewed();
     memory.provide_networks(&project.external_networks).await?;
     memory.write(application);
     images::forget(application)?;

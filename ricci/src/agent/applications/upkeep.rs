@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use node::compose::{self, Record};
+use node::compose::{self, ComposeRecord};
 use node::docker;
 use shared::conf::compose::Application;
 use shared::socket::{Reply, SocketRequest};
@@ -64,7 +64,8 @@ async fn round(
     let all = Vec::from_iter(conf.services.iter().flat_map(Application::all_of));
     // 0.4.0 has not tested its copies, and a power cut can damage one. rgmanager then misses the tag.
     if !std::mem::replace(is_verified, true) {
-        for tag in Vec::from_iter(all.iter().filter(|it| Record::read(it).is_none()).flat_map(Application::tags)) {
+        for tag in Vec::from_iter(all.iter().filter(|it| ComposeRecord::read(it).is_none()).flat_map(Application::tags))
+        {
             drop(images::verify(&tag).await);
         }
     }
@@ -76,7 +77,7 @@ async fn round(
             .iter()
             .filter(|it| status.service(&it.name).is_some_and(|it| it.frozen))
             .flat_map(Application::all_of)
-            .filter(|it| Record::read(it).is_some()),
+            .filter(|it| ComposeRecord::read(it).is_some()),
     );
     noted.retain(|_| !frozen.is_empty());
     for application in &frozen {

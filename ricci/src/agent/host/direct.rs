@@ -27,7 +27,7 @@ const READY_POLL: Duration = Duration::from_millis(50);
 
 /// Runs the daemons with ricci acting as init.
 #[derive(Debug)]
-pub(in crate::agent) struct Direct {
+pub(in crate::agent) struct DirectInit {
     corosync: PathBuf,
     corosync_cfgtool: PathBuf,
     rgmanager: PathBuf,
@@ -39,7 +39,7 @@ pub(in crate::agent) struct Direct {
     reboot_program: Option<PathBuf>,
 }
 
-impl Direct {
+impl DirectInit {
     pub(super) fn new(options: &Options) -> Self {
         Self {
             corosync: options.corosync_program.clone(),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use management::wire::api::DaemonState;
 
 use super::options::{InitChoice, Options};
-use direct::Direct;
+use direct::DirectInit;
 use node::files::{FileError, FileIdentity};
 use node::process::{ProcessError, capture};
 use systemd::Systemd;
@@ -75,7 +75,7 @@ pub(super) enum HostError {
 #[derive(Debug)]
 pub(super) enum Host {
     Systemd(Systemd),
-    Direct(Box<Direct>),
+    Direct(Box<DirectInit>),
 }
 
 impl Host {
@@ -85,7 +85,7 @@ impl Host {
             InitChoice::Direct => false,
             InitChoice::Auto => Path::new("/run/systemd/system").is_dir(),
         };
-        if systemd { Self::Systemd(Systemd) } else { Self::Direct(Box::new(Direct::new(options))) }
+        if systemd { Self::Systemd(Systemd) } else { Self::Direct(Box::new(DirectInit::new(options))) }
     }
 
     /// Starts a daemon and waits until it is ready; does nothing if it is already running.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use management::wire::api::DaemonState;
 
 use super::{Daemon, HostError};
-use node::process::{Ended, capture};
+use node::process::{ProgramOutput, capture};
 
 const SYSTEMCTL: &str = "/usr/bin/systemctl";
 const QDEVICE: &str = "corosync-qdevice.service";
@@ -79,7 +79,7 @@ fn unit(daemon: Daemon) -> &'static str {
     }
 }
 
-async fn ask(arguments: &[&str], wait: Duration) -> Result<Ended, HostError> {
+async fn ask(arguments: &[&str], wait: Duration) -> Result<ProgramOutput, HostError> {
     Ok(capture(SYSTEMCTL, arguments, wait).await?)
 }
 

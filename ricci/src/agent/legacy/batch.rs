@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use management::wire::api::HostOperationKind;
 
-use super::queue::{Queue, Queued};
+use super::queue::{Queue, QueuedBatch};
 use super::xml::Element;
 use super::{VERSION, cluster, service};
 use crate::agent::app::App;
@@ -29,31 +29,31 @@ const NEVER_RUN: &str = "5";
 
 /// A failed function call.
 #[derive(Debug)]
-pub(super) struct Failed {
+pub(super) struct FunctionError {
     pub(super) code: i32,
     pub(super) text: String,
 }
 
-impl Failed {
+impl FunctionError {
     pub(super) fn new(text: impl Into<String>) -> Self {
         Self { code: -1, text: text.into() }
     }
 }
 
-impl From<ApiError> for Failed {
+impl From<ApiError> for FunctionError {
     fn from(error: ApiError) -> Self {
         Self::new(error.told())
     }
 }
 
-impl From<SocketError> for Failed {
+impl From<SocketError> for FunctionError {
     fn from(error: SocketError) -> Self {
         Self::new(shared::chain(&error))
     }
 }
 
 /// What a function returns besides `success`.
-pub(super) type Called = Result<Vec<Element>, Failed>;
+pub(super) type FunctionResult = Result<Vec<Element>, FunctionError>;
 
 /// The arguments of a call.
 pub(super) struct Arguments<'a>(&'a Element);
@@ -67,8 +67,8 @@ impl<'a> Arguments<'a> {
         self.var(name).and_then(|var| var.attribute("value")).filter(|value| !value.is_empty())
     }
 
-    pub(super) fn needed(&self, name: &str) -> Result<&'a str, Failed> {
-        self.text(name).ok_or_else(|| Failed::new(format!("the variable '{name}' is missing")))
+    pub(super) fn needed(&self, name: &str) -> Result<&'a str, FunctionError> {
+        self.text(name).ok_or_else(|| FunctionError::new(format!("the variable '{name}' is missing")))
     }
 
     pub(super) fn is_set(&self, name: &str, otherwise: bool) -> bool {
@@ -110,7 +110,7 @@ pub(super) fn fail_interrupted(batch: &Element, report: &mut Element) {
     let request = batch.children.iter().filter(|child| child.name == "module").nth(number);
     let request = request.and_then(|module| module.child("request"));
     let function = request.and_then(|request| request.child("function_call")).and_then(|call| call.attribute("name"));
-    let why = Failed::new(
+    let why = FunctionError::new(
         "ricci was restarted while this was under way; see whether it was done, and ask again if it is still wanted",
     );
     let told = Element::new("function_response").with("function_name", function.unwrap_or_default());
@@ -126,7 +126,7 @@ pub(super) fn fail_interrupted(batch: &Element, report: &mut Element) {
 }
 
 /// The response to a failed call.
-fn failure(Failed { code, text }: Failed) -> Vec<Element> {
+fn failure(FunctionError { code, text }: FunctionError) -> Vec<Element> {
     vec![
         var("success", "boolean", "false"),
         var("error_code", "int", code.to_string()),
@@ -149,7 +149,7 @@ impl Progress {
     async fn change(&self, change: impl FnOnce(&mut Element)) {
         let mut report = self.report.lock().unwrap_or_else(PoisonError::into_inner).clone();
         change(&mut report);
-        let queued = Queued { origin: self.origin.clone(), batch: self.batch.clone(), report };
+        let queued = QueuedBatch { origin: self.origin.clone(), batch: self.batch.clone(), report };
         if let Err(error) = self.queue.store(self.id, &queued).await {
             tracing::warn!(id = self.id, error = shared::chain(&error), "cannot save a batch for a ricci restart");
         }
@@ -242,7 +242,13 @@ fn apis() -> Element {
     holder("APIs", "list_str", vec![Element::new("listentry").with("value", VERSION)])
 }
 
-async fn call_function(app: &Arc<App>, origin: &str, module: &str, function: &str, with: &Arguments<'_>) -> Called {
+async fn call_function(
+    app: &Arc<App>,
+    origin: &str,
+    module: &str,
+    function: &str,
+    with: &Arguments<'_>,
+) -> FunctionResult {
     match (module, function) {
         (_, "APIs") => Ok(vec![apis()]),
         ("cluster", _) => cluster::call(app, origin, function, with).await,
@@ -256,12 +262,12 @@ async fn call_function(app: &Arc<App>, origin: &str, module: &str, function: &st
     }
 }
 
-pub(super) fn unknown(module: &str, function: &str) -> Failed {
-    Failed::new(format!("the module {module} has no function '{function}'"))
+pub(super) fn unknown(module: &str, function: &str) -> FunctionError {
+    FunctionError::new(format!("the module {module} has no function '{function}'"))
 }
 
 /// The log lines of the last `age` seconds. If `tags` are given, the program or text must match one of them.
-async fn log(app: &App, with: &Arguments<'_>) -> Called {
+async fn log(app: &App, with: &Arguments<'_>) -> FunctionResult {
     let age_s: u64 = with.text("age").and_then(|text| text.parse().ok()).unwrap_or(u64::MAX);
     let tags: Vec<&str> = with
         .var("tags")
@@ -290,7 +296,7 @@ pub(super) async fn operate(
     kind: HostOperationKind,
     at_boot: bool,
     origin: &str,
-) -> Result<(), Failed> {
+) -> Result<(), FunctionError> {
     app.operations.begin(app, kind, at_boot, origin).await?;
     loop {
         match app.operations.last().await {
@@ -298,9 +304,9 @@ pub(super) async fn operate(
                 tokio::time::sleep(OPERATION_POLL).await;
             }
             Some(operation) if operation.kind == kind => {
-                return operation.failure.map_or(Ok(()), |why| Err(Failed::new(why)));
+                return operation.failure.map_or(Ok(()), |why| Err(FunctionError::new(why)));
             }
-            _ => return Err(Failed::new("another operation of this node has taken its place")),
+            _ => return Err(FunctionError::new("another operation of this node has taken its place")),
         }
     }
 }
@@ -324,8 +330,11 @@ mod tests {
         let progress = Progress { id: 7, queue: queue.clone(), origin: "test".into(), batch, report };
         let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
         runtime.block_on(async {
-            let queued =
-                Queued { origin: "test".into(), batch: progress.batch.clone(), report: scheduled(&progress.batch) };
+            let queued = QueuedBatch {
+                origin: "test".into(),
+                batch: progress.batch.clone(),
+                report: scheduled(&progress.batch),
+            };
             queue.add(7, &queued).await.unwrap();
             // Nothing is written while the only writer thread is busy.
             let (let_go, busy) = mpsc::channel::<()>();

@@ -10,7 +10,7 @@ use shared::socket::{FenceOperation, PutConfResult, Reply, SocketRequest};
 use shared::status::{Answer, ClusterStatus, Command, Membership, Outcome, Request};
 use shared::text::{ResultCode, ServiceState};
 
-use super::batch::{Arguments, Called, Failed, holder, operate, unknown, var};
+use super::batch::{Arguments, FunctionError, FunctionResult, holder, operate, unknown, var};
 use super::xml::Element;
 use super::{document, draft, key, layout, schema};
 use crate::agent::app::App;
@@ -29,7 +29,7 @@ const FENCE_WAIT: Duration = Duration::from_secs(3 * 3600);
 const SWITCH_TRIES: u32 = 100;
 const SWITCH_POLL: Duration = Duration::from_millis(100);
 
-pub(super) async fn call(app: &Arc<App>, origin: &str, function: &str, with: &Arguments<'_>) -> Called {
+pub(super) async fn call(app: &Arc<App>, origin: &str, function: &str, with: &Arguments<'_>) -> FunctionResult {
     match function {
         "get_cluster.conf" => {
             let text = key::with_invitation(app, newest_text(app).await?).await?;
@@ -80,11 +80,11 @@ pub(super) async fn call(app: &Arc<App>, origin: &str, function: &str, with: &Ar
     }
 }
 
-fn service(with: &Arguments<'_>) -> Result<ServiceName, Failed> {
+fn service(with: &Arguments<'_>) -> Result<ServiceName, FunctionError> {
     with.needed("servicename").map(ServiceName::parse)
 }
 
-async fn status(app: &App) -> Result<ClusterStatus, Failed> {
+async fn status(app: &App) -> Result<ClusterStatus, FunctionError> {
     match app.rgmanager.ask(&SocketRequest::Status, ASK_WAIT).await? {
         Reply::Status { status } => Ok(*status),
         other => Err(unexpected(&other).into()),
@@ -92,7 +92,7 @@ async fn status(app: &App) -> Result<ClusterStatus, Failed> {
 }
 
 /// The active configuration, or the file on disk if the cluster is not running here.
-async fn text_in_force(app: &App) -> Result<String, Failed> {
+async fn text_in_force(app: &App) -> Result<String, FunctionError> {
     match app.rgmanager.ask(&SocketRequest::Conf, ASK_WAIT).await {
         Ok(Reply::Conf { text, .. }) => Ok(text),
         Ok(other) => Err(unexpected(&other).into()),
@@ -102,7 +102,7 @@ async fn text_in_force(app: &App) -> Result<String, Failed> {
 }
 
 /// The configuration that a client edits: the draft, if there is one.
-async fn newest_text(app: &App) -> Result<String, Failed> {
+async fn newest_text(app: &App) -> Result<String, FunctionError> {
     let present = text_in_force(app).await;
     match draft::after(app, present.as_deref().ok()).await {
         Some(draft) => Ok(draft),
@@ -119,9 +119,9 @@ fn without_declaration(text: &str) -> &str {
     }
 }
 
-async fn set_conf(app: &Arc<App>, origin: &str, with: &Arguments<'_>) -> Called {
+async fn set_conf(app: &Arc<App>, origin: &str, with: &Arguments<'_>) -> FunctionResult {
     let sent = with.var("cluster.conf").map(|var| var.inner.trim()).filter(|text| !text.is_empty());
-    let sent = sent.ok_or_else(|| Failed::new("the variable 'cluster.conf' holds no configuration"))?;
+    let sent = sent.ok_or_else(|| FunctionError::new("the variable 'cluster.conf' holds no configuration"))?;
     let (sent, invitation) = key::split(&layout::without_padding(sent));
     let text = format!("<?xml version=\"1.0\"?>\n{sent}\n");
     conf::check_length(&text)?;
@@ -145,7 +145,9 @@ async fn set_conf(app: &Arc<App>, origin: &str, with: &Arguments<'_>) -> Called 
     {
         // RHEL 6 clients do not display this error. The next step may correct it, and otherwise the start reports it.
         draft::keep(app, &text, present.as_deref()).await?;
-        return Err(Failed::new(format!("the configuration is kept, but the cluster cannot start with it: {wrong}")));
+        return Err(FunctionError::new(format!(
+            "the configuration is kept, but the cluster cannot start with it: {wrong}"
+        )));
     }
     bring_into_force(app, origin, text).await?;
     draft::forget(app).await;
@@ -153,19 +155,19 @@ async fn set_conf(app: &Arc<App>, origin: &str, with: &Arguments<'_>) -> Called 
 }
 
 /// Stores a step for a running cluster. Errors are accepted, because a later step may correct them.
-async fn store(app: &App, origin: &str, text: &str, active: &str) -> Called {
+async fn store(app: &App, origin: &str, text: &str, active: &str) -> FunctionResult {
     if layout::is_same_content(text, active) {
         draft::forget(app).await;
         return Ok(Vec::new());
     }
     let (Some(next), Some(now)) = (shared::conf::load_view(text), shared::conf::load_view(active)) else {
-        return Err(Failed::new("the variable 'cluster.conf' holds no configuration"));
+        return Err(FunctionError::new("the variable 'cluster.conf' holds no configuration"));
     };
     if next.name != now.name {
-        return Err(Failed::new(format!("this node belongs to the cluster {}; nothing was stored", now.name)));
+        return Err(FunctionError::new(format!("this node belongs to the cluster {}; nothing was stored", now.name)));
     }
     if next.version <= now.version {
-        return Err(Failed::new(format!(
+        return Err(FunctionError::new(format!(
             "version {} is not higher than the active version {}; nothing was stored",
             next.version, now.version
         )));
@@ -179,7 +181,7 @@ async fn store(app: &App, origin: &str, text: &str, active: &str) -> Called {
 /// Leaves the current cluster if the configuration `next` is for another one. Any cluster can replace one that has
 /// never run. A cluster that has run can be replaced only by one without nodes, which is what `ccs --createcluster`
 /// sends.
-async fn replace_cluster(app: &App, origin: &str, next: &str) -> Result<(), Failed> {
+async fn replace_cluster(app: &App, origin: &str, next: &str) -> Result<(), FunctionError> {
     let Some(new) = shared::conf::load_view(next) else { return Ok(()) };
     if (!new.nodes.is_empty() && key::has_run(app).await) || conf::may_follow(app, next).await? {
         return Ok(());
@@ -187,7 +189,7 @@ async fn replace_cluster(app: &App, origin: &str, next: &str) -> Result<(), Fail
     Ok(conf::leave(app, origin).await?)
 }
 
-async fn bring_into_force(app: &App, origin: &str, text: String) -> Called {
+async fn bring_into_force(app: &App, origin: &str, text: String) -> FunctionResult {
     match app.rgmanager.ask(&SocketRequest::Conf, ASK_WAIT).await {
         // Tools send the same text to each node in turn. The first node has already activated it everywhere.
         Ok(Reply::Conf { text: present, .. }) if present == text || layout::is_same_content(&present, &text) => {
@@ -207,16 +209,16 @@ async fn bring_into_force(app: &App, origin: &str, text: String) -> Called {
         PutConfResult::Refused { findings } => {
             let told: Vec<String> =
                 findings.iter().map(|finding| format!("line {}: {}", finding.place.line, finding.text)).collect();
-            Err(Failed::new(format!("the cluster refused the configuration: {}", told.join("; "))))
+            Err(FunctionError::new(format!("the cluster refused the configuration: {}", told.join("; "))))
         }
     }
 }
 
 /// Activates the stored version, unless another node already has.
-async fn set_version(app: &App, origin: &str, version: &str) -> Called {
-    let version = version.parse().map_err(|_| Failed::new(format!("'{version}' is not a valid version")))?;
+async fn set_version(app: &App, origin: &str, version: &str) -> FunctionResult {
+    let version = version.parse().map_err(|_| FunctionError::new(format!("'{version}' is not a valid version")))?;
     if let Some(missing) = newest_text(app).await.ok().and_then(|text| draft::missing(&text)) {
-        return Err(Failed::new(format!("version {version} is not complete yet: {missing}")));
+        return Err(FunctionError::new(format!("version {version} is not complete yet: {missing}")));
     }
     let stored = draft::after(app, text_in_force(app).await.ok().as_deref()).await;
     let is_wanted = |text: &String| shared::conf::load_view(text).is_some_and(|conf| conf.version.0 == version);
@@ -227,7 +229,7 @@ async fn set_version(app: &App, origin: &str, version: &str) -> Called {
     wait_in_force(app, ConfVersion(version)).await
 }
 
-async fn wait_in_force(app: &App, wanted: ConfVersion) -> Called {
+async fn wait_in_force(app: &App, wanted: ConfVersion) -> FunctionResult {
     let mut seen = None;
     for _ in 0..SWITCH_TRIES {
         seen = status(app).await?.conf.map(|conf| conf.version);
@@ -237,19 +239,19 @@ async fn wait_in_force(app: &App, wanted: ConfVersion) -> Called {
         tokio::time::sleep(SWITCH_POLL).await;
     }
     let seen = seen.map_or_else(|| "none".to_owned(), |version| version.to_string());
-    Err(Failed::new(format!("the current version is {seen}, not {wanted}; send it with set_cluster.conf first")))
+    Err(FunctionError::new(format!("the current version is {seen}, not {wanted}; send it with set_cluster.conf first")))
 }
 
 /// Checks, as `clustat -x` does, that this node has quorum and its rgmanager can run services.
-fn check_group_member(status: &ClusterStatus) -> Result<(), Failed> {
+fn check_group_member(status: &ClusterStatus) -> Result<(), FunctionError> {
     let is_member = status.nodes.iter().any(|node| node.local && node.member == Membership::Member);
     if status.quorum.quorate && is_member {
         return Ok(());
     }
-    Err(Failed::new("this node is not a member of a quorate cluster"))
+    Err(FunctionError::new("this node is not a member of a quorate cluster"))
 }
 
-async fn start_service(app: &App, origin: &str, with: &Arguments<'_>) -> Called {
+async fn start_service(app: &App, origin: &str, with: &Arguments<'_>) -> FunctionResult {
     let service = service(with)?;
     let on = with.text("nodename").map(NodeName::from);
     let status = status(app).await?;
@@ -267,13 +269,13 @@ async fn start_service(app: &App, origin: &str, with: &Arguments<'_>) -> Called 
     request(app, origin, Command::Enable { service, on, by_domain: false }).await
 }
 
-fn failed(code: ResultCode, why: &str) -> Failed {
+fn failed(code: ResultCode, why: &str) -> FunctionError {
     let text = if why.is_empty() { code.text().to_owned() } else { format!("{}: {why}", code.text()) };
-    Failed { code: code.number(), text }
+    FunctionError { code: code.number(), text }
 }
 
 /// Sends a request and waits for its result.
-async fn request(app: &App, origin: &str, command: Command) -> Called {
+async fn request(app: &App, origin: &str, command: Command) -> FunctionResult {
     let id = RequestId(uuid::Uuid::new_v4().to_string());
     let request = Request { id: id.clone(), command, origin: origin.to_owned() };
     tracing::info!(origin, verb = request.command.verb(), %id, "legacy protocol request");
@@ -289,14 +291,14 @@ async fn request(app: &App, origin: &str, command: Command) -> Called {
     }
 }
 
-async fn fence(app: &App, node: &str) -> Called {
+async fn fence(app: &App, node: &str) -> FunctionResult {
     let ask = SocketRequest::FenceNode { node: NodeName::from(node), operation: FenceOperation::Fence };
     match app.rgmanager.ask(&ask, FENCE_WAIT).await? {
         Reply::Fence { attempts } if attempts.last().is_some_and(|attempt| attempt.succeeded) => Ok(Vec::new()),
         Reply::Fence { attempts } if attempts.is_empty() => {
-            Err(Failed::new(format!("cluster.conf names no way to fence {node}")))
+            Err(FunctionError::new(format!("cluster.conf names no way to fence {node}")))
         }
-        Reply::Fence { .. } => Err(Failed::new(format!("fencing of {node} failed"))),
+        Reply::Fence { .. } => Err(FunctionError::new(format!("fencing of {node} failed"))),
         other => Err(unexpected(&other).into()),
     }
 }

@@ -10,7 +10,7 @@ use management::wire::api::PutConf;
 use shared::conf::check::is_unfinished;
 use shared::conf::{Finding, Severity, load};
 
-use super::batch::Failed;
+use super::batch::FunctionError;
 use crate::agent::app::App;
 use crate::agent::conf;
 use crate::agent::operations::LISTEN_POLL;
@@ -47,11 +47,11 @@ fn list(errors: &[Finding]) -> Option<String> {
     (!texts.is_empty()).then(|| texts.join("; "))
 }
 
-pub(super) async fn keep(app: &App, text: &str, in_force: Option<&str>) -> Result<(), Failed> {
+pub(super) async fn keep(app: &App, text: &str, in_force: Option<&str>) -> Result<(), FunctionError> {
     let (path, text) = (path(app), stored_conf::render(text, in_force));
     files::off_loop(move || files::write_atomic(&path, text.as_bytes(), FILE_MODE))
         .await
-        .map_err(|error| Failed::new(shared::chain(&error)))
+        .map_err(|error| FunctionError::new(shared::chain(&error)))
 }
 
 /// The draft, if it was made from this configuration.
@@ -63,7 +63,7 @@ pub(super) async fn after(app: &App, in_force: Option<&str>) -> Option<String> {
 
 /// Before the cluster starts here, replaces cluster.conf with a draft that has no errors: in RHEL 6, the stored file
 /// took effect at the next start.
-pub(super) async fn install(app: &App, origin: &str) -> Result<(), Failed> {
+pub(super) async fn install(app: &App, origin: &str) -> Result<(), FunctionError> {
     let present = conf::document(app).await.ok().map(|document| document.text);
     let Some(text) = after(app, present.as_deref()).await else { return Ok(()) };
     if app.rgmanager.listens(LISTEN_POLL).await {

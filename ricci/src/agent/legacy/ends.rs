@@ -5,13 +5,13 @@
 
 /// The scanner state.
 #[derive(Debug, Default)]
-pub(super) struct Ends {
-    place: Place,
+pub(super) struct DocumentScanner {
+    place: ScanState,
     depth: usize,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum ScanState {
     #[default]
     Text,
     /// After `<`.
@@ -28,73 +28,73 @@ enum Place {
 
 const CDATA: &[u8] = b"[CDATA[";
 
-impl Ends {
+impl DocumentScanner {
     /// Consumes the next bytes. Returns true once the root element is closed, and on all later calls.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> bool {
         for byte in bytes {
             self.place = self.next(*byte);
         }
-        self.place == Place::Over
+        self.place == ScanState::Over
     }
 
-    fn next(&mut self, byte: u8) -> Place {
+    fn next(&mut self, byte: u8) -> ScanState {
         match self.place {
-            Place::Over => Place::Over,
-            Place::Text if byte == b'<' => Place::Open,
-            Place::Text => Place::Text,
-            Place::Open => match byte {
-                b'!' => Place::Bang { seen: 0, is_comment: false },
-                b'?' => Place::Until { end: b"?>", seen: 0 },
-                b'/' => Place::Tag { quote: None, is_end: true, slash: false },
-                _ => Place::Tag { quote: None, is_end: false, slash: false },
+            ScanState::Over => ScanState::Over,
+            ScanState::Text if byte == b'<' => ScanState::Open,
+            ScanState::Text => ScanState::Text,
+            ScanState::Open => match byte {
+                b'!' => ScanState::Bang { seen: 0, is_comment: false },
+                b'?' => ScanState::Until { end: b"?>", seen: 0 },
+                b'/' => ScanState::Tag { quote: None, is_end: true, slash: false },
+                _ => ScanState::Tag { quote: None, is_end: false, slash: false },
             },
-            Place::Bang { seen, is_comment } => after_bang(seen, is_comment, byte),
-            Place::Tag { quote: Some(quote), is_end, .. } => {
-                Place::Tag { quote: Some(quote).filter(|quote| *quote != byte), is_end, slash: false }
+            ScanState::Bang { seen, is_comment } => after_bang(seen, is_comment, byte),
+            ScanState::Tag { quote: Some(quote), is_end, .. } => {
+                ScanState::Tag { quote: Some(quote).filter(|quote| *quote != byte), is_end, slash: false }
             }
-            Place::Tag { quote: None, is_end, slash } => match byte {
-                b'"' | b'\'' => Place::Tag { quote: Some(byte), is_end, slash: false },
+            ScanState::Tag { quote: None, is_end, slash } => match byte {
+                b'"' | b'\'' => ScanState::Tag { quote: Some(byte), is_end, slash: false },
                 b'>' => self.tag_closed(is_end, slash),
-                _ => Place::Tag { quote: None, is_end, slash: byte == b'/' },
+                _ => ScanState::Tag { quote: None, is_end, slash: byte == b'/' },
             },
-            Place::Until { end, seen } => until(end, seen, byte),
+            ScanState::Until { end, seen } => until(end, seen, byte),
         }
     }
 
-    fn tag_closed(&mut self, is_end: bool, is_empty: bool) -> Place {
+    fn tag_closed(&mut self, is_end: bool, is_empty: bool) -> ScanState {
         if is_end {
             self.depth = self.depth.saturating_sub(1);
         } else if !is_empty {
             self.depth += 1;
         }
-        if self.depth == 0 { Place::Over } else { Place::Text }
+        if self.depth == 0 { ScanState::Over } else { ScanState::Text }
     }
 }
 
-fn after_bang(seen: usize, is_comment: bool, byte: u8) -> Place {
+fn after_bang(seen: usize, is_comment: bool, byte: u8) -> ScanState {
     match (seen, byte) {
-        (0, b'-') => Place::Bang { seen: 1, is_comment: true },
-        (1, b'-') if is_comment => Place::Until { end: b"-->", seen: 0 },
+        (0, b'-') => ScanState::Bang { seen: 1, is_comment: true },
+        (1, b'-') if is_comment => ScanState::Until { end: b"-->", seen: 0 },
         (at, byte) if !is_comment && CDATA.get(at) == Some(&byte) => {
             if at + 1 == CDATA.len() {
-                Place::Until { end: b"]]>", seen: 0 }
+                ScanState::Until { end: b"]]>", seen: 0 }
             } else {
-                Place::Bang { seen: at + 1, is_comment: false }
+                ScanState::Bang { seen: at + 1, is_comment: false }
             }
         }
         // Document type declarations are not allowed.
-        _ => Place::Over,
+        _ => ScanState::Over,
     }
 }
 
 /// All bytes of a terminator except the last are equal, so an extra one leaves the match count unchanged.
-fn until(end: &'static [u8], seen: usize, byte: u8) -> Place {
+fn until(end: &'static [u8], seen: usize, byte: u8) -> ScanState {
     let last = end.len() - 1;
     match byte {
-        _ if seen == last && byte == end[last] => Place::Text,
-        _ if seen == last && byte == end[0] => Place::Until { end, seen },
-        _ if seen < last && byte == end[seen] => Place::Until { end, seen: seen + 1 },
-        _ => Place::Until { end, seen: 0 },
+        _ if seen == last && byte == end[last] => ScanState::Text,
+        _ if seen == last && byte == end[0] => ScanState::Until { end, seen },
+        _ if seen < last && byte == end[seen] => ScanState::Until { end, seen: seen + 1 },
+        _ => ScanState::Until { end, seen: 0 },
     }
 }
 
@@ -104,9 +104,9 @@ mod tests {
 
     /// The number of bytes needed to detect the end, whether fed one at a time or all at once.
     fn end_of(text: &str) -> Option<usize> {
-        let mut ends = Ends::default();
+        let mut ends = DocumentScanner::default();
         let one_by_one = text.bytes().position(|byte| ends.feed(&[byte])).map(|at| at + 1);
-        assert_eq!(Ends::default().feed(text.as_bytes()), one_by_one.is_some(), "{text}");
+        assert_eq!(DocumentScanner::default().feed(text.as_bytes()), one_by_one.is_some(), "{text}");
         one_by_one
     }
 

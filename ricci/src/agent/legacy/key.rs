@@ -16,7 +16,7 @@ use management::wire::api::CorosyncKey;
 use serde::{Deserialize, Serialize};
 use shared::conf::load_view;
 
-use super::batch::Failed;
+use super::batch::FunctionError;
 use super::{draft, peer};
 use crate::agent::app::App;
 use crate::agent::host::Daemon;
@@ -59,21 +59,21 @@ async fn stored(app: &App) -> Option<NewKey> {
     serde_json::from_slice(&bytes).ok()
 }
 
-async fn store(app: &App, new: &NewKey) -> Result<(), Failed> {
+async fn store(app: &App, new: &NewKey) -> Result<(), FunctionError> {
     let path = path(app);
-    let bytes = serde_json::to_vec(new).map_err(|error| Failed::new(shared::chain(&error)))?;
+    let bytes = serde_json::to_vec(new).map_err(|error| FunctionError::new(shared::chain(&error)))?;
     let written = files::off_loop(move || files::write_atomic(&path, &bytes, FILE_MODE)).await;
-    written.map_err(|error| Failed::new(shared::chain(&error)))
+    written.map_err(|error| FunctionError::new(shared::chain(&error)))
 }
 
-fn random(length: usize) -> Result<Vec<u8>, Failed> {
+fn random(length: usize) -> Result<Vec<u8>, FunctionError> {
     let mut bytes = vec![0; length];
     let filled = tls::fill_random(&mut bytes);
-    filled.then_some(bytes).ok_or_else(|| Failed::new("the system has no random bytes for a key"))
+    filled.then_some(bytes).ok_or_else(|| FunctionError::new("the system has no random bytes for a key"))
 }
 
 /// The pending key, generated if there is none.
-async fn new_key(app: &App) -> Result<NewKey, Failed> {
+async fn new_key(app: &App) -> Result<NewKey, FunctionError> {
     let _one_at_a_time = app.changing_files.lock().await;
     if let Some(new) = stored(app).await {
         return Ok(new);
@@ -97,7 +97,7 @@ pub(super) async fn has_run(app: &App) -> bool {
 }
 
 /// The configuration as sent to a client: with the invitation, as long as the cluster has never run here.
-pub(super) async fn with_invitation(app: &App, text: String) -> Result<String, Failed> {
+pub(super) async fn with_invitation(app: &App, text: String) -> Result<String, FunctionError> {
     if has_run(app).await {
         return Ok(text);
     }
@@ -147,7 +147,7 @@ pub(super) fn split(text: &str) -> (String, Option<Invitation>) {
 
 /// Fetches the key for the invitation in the configuration `text`. If this node belongs to another cluster, it leaves
 /// that one for the new one, as the client requests, unless that cluster runs here.
-pub(super) async fn take(app: &App, origin: &str, text: &str, invitation: Invitation) -> Result<(), Failed> {
+pub(super) async fn take(app: &App, origin: &str, text: &str, invitation: Invitation) -> Result<(), FunctionError> {
     let is_known = stored(app).await.is_some_and(|new| new.invitation == invitation);
     if is_known || invitation.certificate == peer::own_certificate(app)? {
         return Ok(());
@@ -173,8 +173,8 @@ pub(super) async fn take(app: &App, origin: &str, text: &str, invitation: Invita
     Ok(())
 }
 
-async fn is_running(app: &App) -> Result<bool, Failed> {
-    let corosync = app.host.state(Daemon::Corosync).await.map_err(|error| Failed::new(shared::chain(&error)))?;
+async fn is_running(app: &App) -> Result<bool, FunctionError> {
+    let corosync = app.host.state(Daemon::Corosync).await.map_err(|error| FunctionError::new(shared::chain(&error)))?;
     Ok(corosync.running || app.rgmanager.listens(LISTEN_POLL).await)
 }
 
@@ -208,11 +208,11 @@ async fn other_nodes(app: &App) -> usize {
 }
 
 /// Refuses the first start without a configuration, or with an older one than clients see.
-async fn check_complete(app: &App) -> Result<(), Failed> {
+async fn check_complete(app: &App) -> Result<(), FunctionError> {
     let present = on_disk(app).await;
     let draft = draft::after(app, present.as_deref()).await;
     if let Some(wrong) = draft.and_then(|draft| draft::wrong(&draft, present.as_deref())) {
-        return Err(Failed::new(format!(
+        return Err(FunctionError::new(format!(
             "the configuration of the new cluster has errors: {wrong}. Correct it, then send it to all nodes with ccs --sync"
         )));
     }
@@ -222,13 +222,13 @@ async fn check_complete(app: &App) -> Result<(), Failed> {
 }
 
 /// Installs the key for corosync before the cluster first starts here.
-pub(super) async fn install(app: &App, origin: &str) -> Result<(), Failed> {
+pub(super) async fn install(app: &App, origin: &str) -> Result<(), FunctionError> {
     if !corosync_key::path(app).is_file() {
         check_complete(app).await?;
         let new = new_key(app).await?;
         let missing = other_nodes(app).await.saturating_sub(new.taken_by.len());
         if missing > 0 && new.invitation.certificate == peer::own_certificate(app)? {
-            return Err(Failed::new(format!(
+            return Err(FunctionError::new(format!(
                 "nodes without the key of the new cluster: {missing}. Send the configuration of this node to all nodes with \
                  ccs --sync, then start the cluster"
             )));

@@ -33,8 +33,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use self::batch::Progress;
-use self::ends::Ends;
-use self::queue::{Queue, Queued};
+use self::ends::DocumentScanner;
+use self::queue::{Queue, QueuedBatch};
 use self::xml::Element;
 use super::app::App;
 use super::pairing;
@@ -134,7 +134,7 @@ pub(super) async fn resume(app: &Arc<App>) {
     let queue = app.legacy.queue.clone();
     let (last_id, found) = files::off_loop(move || queue.load()).await;
     app.legacy.reports().last_id = last_id;
-    for (id, Queued { origin, batch, report }) in found {
+    for (id, QueuedBatch { origin, batch, report }) in found {
         let has_ended = batch::has_ended(&report);
         let report = Arc::new(Mutex::new(report));
         app.legacy.reports().known.insert(id, Arc::clone(&report));
@@ -216,7 +216,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
     async fn receive(&mut self) -> io::Result<Option<Element>> {
         let until = Instant::now() + RECEIVE_WAIT;
         let limit = if self.is_paired() { REQUEST_BYTES_MAX } else { STRANGER_BYTES_MAX };
-        let (mut bytes, mut piece, mut ends) = (Vec::new(), [0; PIECE], Ends::default());
+        let (mut bytes, mut piece, mut ends) = (Vec::new(), [0; PIECE], DocumentScanner::default());
         while bytes.len() <= limit {
             let mut stopping = self.app.stopping.clone();
             let read = tokio::select! {
@@ -344,7 +344,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
     async fn process_batch(&mut self, request: &Element) -> (Success, Vec<Element>, bool) {
         let Some(batch) = request.child("batch") else { return (Success::BatchMissing, Vec::new(), false) };
         let (origin, batch) = (self.origin(), batch.clone());
-        let queued = Queued { report: batch::scheduled(&batch), origin: origin.clone(), batch: batch.clone() };
+        let queued = QueuedBatch { report: batch::scheduled(&batch), origin: origin.clone(), batch: batch.clone() };
         let report = Arc::new(Mutex::new(queued.report.clone()));
         let (id, dropped) = self.app.legacy.place(&report);
         let queue = self.app.legacy.queue.clone();

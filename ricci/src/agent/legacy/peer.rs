@@ -12,8 +12,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::batch::Failed;
-use super::ends::Ends;
+use super::batch::FunctionError;
+use super::ends::DocumentScanner;
 use super::key::Invitation;
 use super::xml::{Element, parse};
 use super::{STRANGER_BYTES_MAX, VERSION};
@@ -25,29 +25,35 @@ use pinning::Trust;
 /// Timeout per node.
 const ASK_WAIT: Duration = Duration::from_secs(5);
 
-fn identity(app: &App) -> Result<Identity, Failed> {
-    Identity::open(&app.options.state_dir, &app.hostname).map_err(|error| Failed::new(shared::chain(&error)))
+fn identity(app: &App) -> Result<Identity, FunctionError> {
+    Identity::open(&app.options.state_dir, &app.hostname).map_err(|error| FunctionError::new(shared::chain(&error)))
 }
 
 /// The fingerprint that identifies this node to others.
-pub(super) fn own_certificate(app: &App) -> Result<Fingerprint, Failed> {
+pub(super) fn own_certificate(app: &App) -> Result<Fingerprint, FunctionError> {
     Ok(identity(app)?.fingerprint())
 }
 
 /// The key, from whichever of these nodes has the certificate.
-pub(super) async fn fetch_key(app: &App, nodes: &[&str], invitation: &Invitation) -> Result<CorosyncKey, Failed> {
+pub(super) async fn fetch_key(
+    app: &App,
+    nodes: &[&str],
+    invitation: &Invitation,
+) -> Result<CorosyncKey, FunctionError> {
     let config = identity(app)?.client_config(Trust::Pinned(invitation.certificate.clone()));
-    let config = Arc::new(config.map_err(|error| Failed::new(shared::chain(&error)))?);
+    let config = Arc::new(config.map_err(|error| FunctionError::new(shared::chain(&error)))?);
     let mut causes = Vec::new();
     for node in nodes {
         match timeout(ASK_WAIT, ask(node, Arc::clone(&config), invitation)).await {
             Ok(Ok(Some(key))) => return Ok(key),
-            Ok(Ok(None)) => return Err(Failed::new(format!("{node} no longer hands out the key of the new cluster"))),
+            Ok(Ok(None)) => {
+                return Err(FunctionError::new(format!("{node} no longer hands out the key of the new cluster")));
+            }
             Ok(Err(error)) => causes.push(format!("{node}: {error}")),
             Err(_) => causes.push(format!("{node}: no response")),
         }
     }
-    Err(Failed::new(format!(
+    Err(FunctionError::new(format!(
         "cannot get the key of the new cluster from the node that has made it ({}). Start ricci there and open port {} \
          between the nodes",
         causes.join("; "),
@@ -74,7 +80,7 @@ async fn ask(node: &str, config: Arc<ClientConfig>, invitation: &Invitation) -> 
 /// Reads one document.
 async fn read(stream: &mut tokio_rustls::client::TlsStream<TcpStream>) -> std::io::Result<Element> {
     let invalid = || std::io::Error::new(std::io::ErrorKind::InvalidData, "unexpected response");
-    let (mut bytes, mut piece, mut ends) = (Vec::new(), [0; 1024], Ends::default());
+    let (mut bytes, mut piece, mut ends) = (Vec::new(), [0; 1024], DocumentScanner::default());
     while bytes.len() < STRANGER_BYTES_MAX {
         let count = stream.read(&mut piece).await?;
         if count == 0 {

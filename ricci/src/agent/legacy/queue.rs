@@ -24,7 +24,7 @@ pub(super) struct Queue {
 
 /// One batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Queued {
+pub(super) struct QueuedBatch {
     pub(super) origin: String,
     pub(super) batch: Element,
     pub(super) report: Element,
@@ -40,12 +40,12 @@ impl Queue {
     }
 
     /// Loads the last assigned ID and all batches. Unreadable files are logged and left in place.
-    pub(super) fn load(&self) -> (u64, Vec<(u64, Queued)>) {
+    pub(super) fn load(&self) -> (u64, Vec<(u64, QueuedBatch)>) {
         let mut found = Vec::new();
         for entry in std::fs::read_dir(&self.folder).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
             let Some(id) = name.strip_suffix(".xml").and_then(|id| id.parse().ok()) else { continue };
-            match files::read(&entry.path()).ok().flatten().and_then(|bytes| Queued::read(&bytes)) {
+            match files::read(&entry.path()).ok().flatten().and_then(|bytes| QueuedBatch::read(&bytes)) {
                 Some(queued) => found.push((id, queued)),
                 None => tracing::warn!(file = name, "ignoring an unreadable batch in the queue"),
             }
@@ -57,7 +57,7 @@ impl Queue {
     }
 
     /// Adds a new batch.
-    pub(super) async fn add(&self, id: u64, queued: &Queued) -> Result<(), FileError> {
+    pub(super) async fn add(&self, id: u64, queued: &QueuedBatch) -> Result<(), FileError> {
         let (folder, path) = (Arc::clone(&self.folder), self.folder.join(LAST_ID));
         files::off_loop(move || {
             files::create_folder(&folder, FOLDER_MODE)?;
@@ -68,7 +68,7 @@ impl Queue {
     }
 
     /// Saves the progress of a batch.
-    pub(super) async fn store(&self, id: u64, queued: &Queued) -> Result<(), FileError> {
+    pub(super) async fn store(&self, id: u64, queued: &QueuedBatch) -> Result<(), FileError> {
         let (path, text) = (self.path(id), queued.render());
         files::off_loop(move || files::write_atomic(&path, text.as_bytes(), FILE_MODE)).await
     }
@@ -82,7 +82,7 @@ impl Queue {
     }
 }
 
-impl Queued {
+impl QueuedBatch {
     fn render(&self) -> String {
         let batch = Element { children: Vec::new(), ..self.batch.clone() };
         let kept = Element::new("queued").with("origin", &self.origin);
@@ -110,10 +110,10 @@ mod tests {
                          name=\"start_node\"/></request></module><module name=\"reboot\"><request API_version=\"1.0\">\
                          <function_call name=\"reboot_now\"/></request></module></batch>";
 
-    fn queued() -> Queued {
+    fn queued() -> QueuedBatch {
         let batch = xml::parse(BATCH.as_bytes()).unwrap();
         let report = batch::scheduled(&batch);
-        Queued { origin: "legacy client 10.0.0.1".into(), batch, report }
+        QueuedBatch { origin: "legacy client 10.0.0.1".into(), batch, report }
     }
 
     #[tokio::test]

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::batch::{Arguments, Called, Failed, holder, unknown};
+use super::batch::{Arguments, FunctionError, FunctionResult, holder, unknown};
 use super::xml::Element;
 use super::{draft, key};
 use crate::agent::app::App;
@@ -14,7 +14,7 @@ use crate::agent::host::Daemon;
 const SERVICES: &[(&str, Daemon, &str)] =
     &[("cman", Daemon::Corosync, "Cluster Base"), ("rgmanager", Daemon::Rgmanager, "Cluster Service Manager")];
 
-pub(super) async fn call(app: &Arc<App>, origin: &str, function: &str, with: &Arguments<'_>) -> Called {
+pub(super) async fn call(app: &Arc<App>, origin: &str, function: &str, with: &Arguments<'_>) -> FunctionResult {
     match function {
         "list" => {
             let all: Vec<_> = SERVICES.iter().collect();
@@ -34,33 +34,33 @@ pub(super) async fn call(app: &Arc<App>, origin: &str, function: &str, with: &Ar
     }
 }
 
-type Known = &'static (&'static str, Daemon, &'static str);
+type InitScript = &'static (&'static str, Daemon, &'static str);
 
 /// The services named, in start order.
-fn wanted(with: &Arguments<'_>, list: &str) -> Result<Vec<Known>, Failed> {
-    let list = with.var(list).ok_or_else(|| Failed::new(format!("the variable '{list}' is missing")))?;
+fn wanted(with: &Arguments<'_>, list: &str) -> Result<Vec<InitScript>, FunctionError> {
+    let list = with.var(list).ok_or_else(|| FunctionError::new(format!("the variable '{list}' is missing")))?;
     let mut found = Vec::new();
     for entry in &list.children {
         let name = entry.attribute("name").unwrap_or_default();
-        let matches = |known: &&Known| match entry.name.as_str() {
+        let matches = |known: &&InitScript| match entry.name.as_str() {
             "service" => known.0 == name || known.1.name() == name,
             "set" => known.2 == name,
             _ => false,
         };
-        let all: Vec<Known> = SERVICES.iter().collect();
+        let all: Vec<InitScript> = SERVICES.iter().collect();
         match all.iter().find(matches) {
             Some(known) => found.push(*known),
-            None => return Err(Failed::new(format!("there is no {} '{name}' on this node", entry.name))),
+            None => return Err(FunctionError::new(format!("there is no {} '{name}' on this node", entry.name))),
         }
     }
     found.sort_by_key(|known| known.1 == Daemon::Rgmanager);
     Ok(found)
 }
 
-async fn describe(app: &App, services: &[Known]) -> Result<Vec<Element>, Failed> {
+async fn describe(app: &App, services: &[InitScript]) -> Result<Vec<Element>, FunctionError> {
     let mut described = Vec::new();
     for (name, daemon, _) in services {
-        let state = app.host.state(*daemon).await.map_err(|error| Failed::new(shared::chain(&error)))?;
+        let state = app.host.state(*daemon).await.map_err(|error| FunctionError::new(shared::chain(&error)))?;
         described.push(
             Element::new("service")
                 .with("name", *name)
@@ -71,8 +71,8 @@ async fn describe(app: &App, services: &[Known]) -> Result<Vec<Element>, Failed>
     Ok(described)
 }
 
-async fn change(app: &Arc<App>, function: &str, services: &[Known]) -> Result<(), Failed> {
-    let told = |error: crate::agent::host::HostError| Failed::new(shared::chain(&error));
+async fn change(app: &Arc<App>, function: &str, services: &[InitScript]) -> Result<(), FunctionError> {
+    let told = |error: crate::agent::host::HostError| FunctionError::new(shared::chain(&error));
     if let "enable" | "disable" = function {
         // Enable both at boot or neither, since each is useless alone.
         return app.host.set_enabled(function == "enable").await.map_err(told);
@@ -86,7 +86,7 @@ async fn change(app: &Arc<App>, function: &str, services: &[Known]) -> Result<()
     if function != "stop" {
         key::install(app, "start of the cluster").await?;
         draft::install(app, "start of the cluster").await?;
-        let prepared = conf::prepare_start(app).await.map_err(Failed::new)?;
+        let prepared = conf::prepare_start(app).await.map_err(FunctionError::new)?;
         for (_, daemon, _) in services {
             app.host.start(*daemon).await.map_err(told)?;
             if *daemon == Daemon::Corosync && prepared.has_qdevice {
@@ -98,13 +98,16 @@ async fn change(app: &Arc<App>, function: &str, services: &[Known]) -> Result<()
 }
 
 /// If corosync stops while rgmanager runs, the other nodes see a crash and fence this node.
-async fn check_may_stop(app: &App, daemon: Daemon) -> Result<(), Failed> {
+async fn check_may_stop(app: &App, daemon: Daemon) -> Result<(), FunctionError> {
     if daemon != Daemon::Corosync {
         return Ok(());
     }
-    let rgmanager = app.host.state(Daemon::Rgmanager).await.map_err(|error| Failed::new(shared::chain(&error)))?;
+    let rgmanager =
+        app.host.state(Daemon::Rgmanager).await.map_err(|error| FunctionError::new(shared::chain(&error)))?;
     if rgmanager.running {
-        return Err(Failed::new("rgmanager runs on this node; stop it first, so that it gives its services away"));
+        return Err(FunctionError::new(
+            "rgmanager runs on this node; stop it first, so that it gives its services away",
+        ));
     }
     Ok(())
 }

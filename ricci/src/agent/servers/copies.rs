@@ -23,7 +23,7 @@ use crate::agent::request_body::JsonBody;
 use crate::agent::routes::Manager;
 
 /// The part of a report that differs between servers.
-struct Found {
+struct ServerDetails {
     version: String,
     version_needed: Option<String>,
     data: PathBuf,
@@ -63,10 +63,10 @@ fn copy_package(server: Server) -> Option<String> {
     }
 }
 
-fn find_postgresql(directory: Option<&str>) -> Option<Found> {
+fn find_postgresql(directory: Option<&str>) -> Option<ServerDetails> {
     let layout = postgresql::Layout::find(directory)?;
     let settings = std::fs::read_to_string(layout.config.join("postgresql.conf")).unwrap_or_default();
-    Some(Found {
+    Some(ServerDetails {
         version: layout.version.to_string(),
         version_needed: (layout.version < postgresql::VERSION_MIN).then(|| postgresql::VERSION_MIN.to_string()),
         contents: layout.contents(),
@@ -77,14 +77,14 @@ fn find_postgresql(directory: Option<&str>) -> Option<Found> {
     })
 }
 
-async fn find_mariadb(directory: Option<&str>) -> Result<Option<Found>, ApiError> {
+async fn find_mariadb(directory: Option<&str>) -> Result<Option<ServerDetails>, ApiError> {
     let Some(layout) = mariadb::Layout::find(directory) else { return Ok(None) };
     let printed = system::output(&layout.server.display().to_string(), &["--version"]).await?;
     let (version, text) =
         (mariadb::version(&printed).unwrap_or_default(), |(major, minor): (u32, u32)| format!("{major}.{minor}"));
     let certificate = layout.options.get("ssl_cert").map(|file| format!("certificate {file}"));
     let plugins = ["/usr/lib/mysql/plugin", "/usr/lib64/mariadb/plugin"].map(PathBuf::from);
-    Ok(Some(Found {
+    Ok(Some(ServerDetails {
         version: text(version),
         version_needed: (version < mariadb::VERSION_MIN).then(|| text(mariadb::VERSION_MIN)),
         contents: layout.contents(),
@@ -109,7 +109,7 @@ async fn is_running(unit: Option<&str>) -> Result<bool, ApiError> {
     Ok(system::unit(unit).await?.is_some_and(|unit| unit.is_running))
 }
 
-async fn find_redis(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
+async fn find_redis(query: &CopyQuery) -> Result<Option<ServerDetails>, ApiError> {
     let Some(layout) = redis_layout(query) else { return Ok(None) };
     let version = redis::version(&system::output(&layout.program("server"), &["--version"]).await?).unwrap_or_default();
     let text = |(major, minor): (u32, u32)| format!("{major}.{minor}");
@@ -121,7 +121,7 @@ async fn find_redis(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
     {
         contents = databases::Contents::Data;
     }
-    Ok(Some(Found {
+    Ok(Some(ServerDetails {
         version: text(version),
         version_needed: (version < redis::VERSION_MIN).then(|| text(redis::VERSION_MIN)),
         contents,
@@ -132,7 +132,7 @@ async fn find_redis(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
     }))
 }
 
-async fn find(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
+async fn find(query: &CopyQuery) -> Result<Option<ServerDetails>, ApiError> {
     let directory = query.directory.clone();
     if directory.as_ref().is_some_and(|path| !Path::new(path).is_absolute()) {
         return Err(ApiError::bad_request("enter the full path, for example /srv/data"));
@@ -158,7 +158,7 @@ fn free_bytes(folder: &Path) -> u64 {
     space.map_or(0, |space| space.f_bavail.saturating_mul(space.f_frsize))
 }
 
-async fn describe(found: Found, port: Option<u16>) -> Result<InstalledServer, ApiError> {
+async fn describe(found: ServerDetails, port: Option<u16>) -> Result<InstalledServer, ApiError> {
     let port = port.unwrap_or(found.port);
     let data = disk::data(&found.data, &found.data, None).await;
     Ok(InstalledServer {
@@ -206,7 +206,7 @@ pub(in crate::agent) async fn set_copy_aside(
     tracing::info!(who = %manager, ?query, "set data aside");
     let _one_at_a_time = app.storage.lock().await;
     let holds_data =
-        |found: &Found| !matches!(found.contents, databases::Contents::Nothing | databases::Contents::Fresh);
+        |found: &ServerDetails| !matches!(found.contents, databases::Contents::Nothing | databases::Contents::Fresh);
     let Some(found) = find(&query).await?.filter(holds_data) else {
         return Ok(Json(StorageStepResult { text: sentence!("no data to set aside").into() }));
     };

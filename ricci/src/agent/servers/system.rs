@@ -10,7 +10,7 @@ use shared::agents::mapping::unit_name;
 use shared::sentence;
 
 use crate::agent::problem::ApiError;
-use node::process::{Ended, Run, capture};
+use node::process::{ProgramOutput, Run, capture};
 
 /// For queries.
 const QUERY_WAIT: Duration = Duration::from_secs(10);
@@ -19,7 +19,7 @@ const STEP_WAIT: Duration = Duration::from_secs(3000);
 const COPY_WAIT: Duration = Duration::from_secs(calls::COPY_S);
 
 /// Runs a program that changes nothing, and accepts any exit code.
-pub(in crate::agent) async fn query(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
+pub(in crate::agent) async fn query(program: &str, arguments: &[&str]) -> Result<ProgramOutput, ApiError> {
     Ok(capture(program, arguments, QUERY_WAIT).await?)
 }
 
@@ -35,12 +35,12 @@ pub(in crate::agent) async fn feed(
     arguments: &[&str],
     input: &str,
     password: &str,
-) -> Result<Ended, ApiError> {
+) -> Result<ProgramOutput, ApiError> {
     let wait = if ["cp", "sync", "rm"].contains(&program) { COPY_WAIT } else { STEP_WAIT };
     let run = Run { program: Path::new(program), arguments, environment: &[], stdin: input.as_bytes(), wait };
     let ended = run.end().await?;
     let mask = |text: &str| if password.is_empty() { text.to_owned() } else { text.replace(password, "***") };
-    Ok(Ended { stdout: mask(&ended.stdout), stderr: mask(&ended.stderr), ..ended })
+    Ok(ProgramOutput { stdout: mask(&ended.stdout), stderr: mask(&ended.stderr), ..ended })
 }
 
 /// Runs a program that must succeed.
@@ -49,7 +49,7 @@ pub(in crate::agent) async fn run(program: &str, arguments: &[&str]) -> Result<(
     if ended.code == Some(0) { Ok(()) } else { Err(failure(program, &ended)) }
 }
 
-pub(super) fn failure(program: &str, ended: &Ended) -> ApiError {
+pub(super) fn failure(program: &str, ended: &ProgramOutput) -> ApiError {
     let is_routine = |line: &str| line.is_empty() || line.contains("[Note]") || line.contains(" LOG: ");
     let lines = ended.stderr.lines().chain(ended.stdout.lines()).map(str::trim).filter(|line| !is_routine(line));
     let output = lines.take(3).collect::<Vec<_>>().join("; ");

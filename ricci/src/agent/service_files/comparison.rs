@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use management::wire::service_files::{Programs, file_list, sync_command};
-use rgmanager::service_files::meaning::Meaning;
-use rgmanager::service_files::rules::{Likeness, compare};
+use rgmanager::service_files::meaning::ContentSummary;
+use rgmanager::service_files::rules::{DifferenceKind, compare};
 use rgmanager::service_files::version::changed;
-use rgmanager::service_files::watch::{Occasion, Seen};
+use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
 use rgmanager::service_files::{Result, proposal};
 use shared::conf::service_files::{FileSet, is_within, write_paths};
 use shared::feature::Feature;
@@ -69,7 +69,7 @@ pub(super) async fn meanings(
     reviewed: Option<FileSet>,
     paths: Vec<String>,
     names: &BTreeSet<String>,
-) -> Result<Vec<Meaning>> {
+) -> Result<Vec<ContentSummary>> {
     meanings_in(ctx, &open_paths(ctx, reviewed, false).await?, paths, names).await
 }
 
@@ -78,7 +78,7 @@ async fn meanings_in(
     files: &FileSet,
     paths: Vec<String>,
     names: &BTreeSet<String>,
-) -> Result<Vec<Meaning>> {
+) -> Result<Vec<ContentSummary>> {
     let names = ctx.node_names(names);
     ctx.scanned(files, move |scanner, _| paths.iter().map(|path| scanner.meaning(path, &names)).collect()).await
 }
@@ -89,13 +89,13 @@ pub(super) async fn with(
     node: &NodeName,
     reviewed: Option<FileSet>,
     is_asked: bool,
-) -> Result<(Vec<(String, Likeness)>, BTreeSet<String>)> {
+) -> Result<(Vec<(String, DifferenceKind)>, BTreeSet<String>)> {
     let Listing { files, linked, tree, names } =
         ctx.ask(node, Question::Listing { reviewed: reviewed.clone(), is_asked }).await?;
     let (disk, mut found) = (ctx.scanned(&files, |_, tree| Ok(tree)).await?, Vec::new());
     for paths in changed(&disk, &tree).chunks(PATHS_PER_QUESTION) {
         let question = Question::Meanings { reviewed: reviewed.clone(), paths: paths.to_vec(), names: ctx.own_names() };
-        let theirs: Vec<Meaning> = ctx.ask(node, question).await?;
+        let theirs: Vec<ContentSummary> = ctx.ask(node, question).await?;
         for ((path, own), their) in
             paths.iter().zip(meanings_in(ctx, &files, paths.to_vec(), &names).await?).zip(theirs)
         {
@@ -105,28 +105,28 @@ pub(super) async fn with(
     Ok((found, linked))
 }
 
-pub(super) fn those(found: &[(String, Likeness)], kinds: &[Likeness]) -> Vec<String> {
+pub(super) fn those(found: &[(String, DifferenceKind)], kinds: &[DifferenceKind]) -> Vec<String> {
     found.iter().filter(|(_, likeness)| kinds.contains(likeness)).map(|(path, _)| path.clone()).collect()
 }
 
-pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: Occasion) -> Result<Seen> {
+pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger) -> Result<ScanResponse> {
     let evidence = ctx.shown().and_then(|service| service.evidence.as_ref());
     let is_standby = evidence.is_some_and(|evidence| evidence.standbys.iter().any(|standby| standby.node == ctx.me));
     if !ctx.status.supports(Feature::ServiceFiles) || !is_standby {
-        return Ok(Seen::Fine);
+        return Ok(ScanResponse::Fine);
     }
-    let (found, mut linked) = Box::pin(with(ctx, owner, None, occasion != Occasion::Routine)).await?;
-    let mut paths = those(&found, &[Likeness::Settings, Likeness::OfNode { differs: true }]);
+    let (found, mut linked) = Box::pin(with(ctx, owner, None, occasion != ScanTrigger::Routine)).await?;
+    let mut paths = those(&found, &[DifferenceKind::Settings, DifferenceKind::OfNode { differs: true }]);
     paths.retain(|path| !is_declared(ctx, path));
     if paths.is_empty() {
-        return Ok(Seen::Fine);
+        return Ok(ScanResponse::Fine);
     }
     let (name, node, mut command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
     linked.retain(|root| paths.iter().any(|path| is_within(path, root)));
     command.extend(
         write_paths(&(&ctx.files.paths | &linked)).map(|paths| format!(" paths=proposed,{}", shell_word(&paths))),
     );
-    Ok(Seen::Problem {
+    Ok(ScanResponse::Problem {
         cause: sentence!(
             "{node} has other settings for {name} than {owner}: {files}",
             node,

@@ -3,7 +3,7 @@
 use management::wire::service_files::{file_list, sync_command};
 use rgmanager::service_files::rules::{Conflict, Plan};
 use rgmanager::service_files::version::Version;
-use rgmanager::service_files::watch::Seen;
+use rgmanager::service_files::watch::ScanResponse;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::text::shell_word;
@@ -11,9 +11,9 @@ use shared::text::shell_word;
 use super::context::Context;
 
 /// `node` has not taken the version of `owner`, which is the present or the former one.
-pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan, version: &Version) -> Seen {
+pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan, version: &Version) -> ScanResponse {
     if plan.held.is_empty() {
-        return Seen::Fine;
+        return ScanResponse::Fine;
     }
     let (name, files) = (ctx.name.bare(), file_list(&plan.held));
     let mut cause = sentence!(
@@ -46,7 +46,7 @@ pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan,
             node
         )
     };
-    Seen::Problem { cause, remedy }
+    ScanResponse::Problem { cause, remedy }
 }
 
 /// `from`: the node whose files the advice proposes.
@@ -55,7 +55,7 @@ pub(super) fn of_conflict(
     [node, owner, from]: [&NodeName; 3],
     conflict: Conflict,
     paths: &[String],
-) -> Seen {
+) -> ScanResponse {
     let (name, files) = (ctx.name.bare(), file_list(paths));
     let cause = match conflict {
         Conflict::Edited => {
@@ -74,5 +74,5 @@ pub(super) fn of_conflict(
         from,
         command = sync_command(&ctx.name, from)
     );
-    Seen::Problem { cause, remedy }
+    ScanResponse::Problem { cause, remedy }
 }

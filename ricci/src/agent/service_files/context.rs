@@ -36,7 +36,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// What earlier looks have found. Its lock allows one look or step at a time.
 #[derive(Default)]
-pub(super) struct Memory {
+pub(super) struct ScanHistory {
     /// Only on the owner.
     pub(super) edited: Option<Edits>,
     /// The last version that another node has offered. The store has its contents.
@@ -64,8 +64,8 @@ pub(super) struct Proposal {
 
 /// What lasts between the looks at a service.
 #[derive(Default)]
-pub(super) struct Kept {
-    pub(super) memory: tokio::sync::Mutex<Memory>,
+pub(super) struct ServiceCache {
+    pub(super) memory: tokio::sync::Mutex<ScanHistory>,
     replica: Mutex<Option<Replica>>,
     /// For paths that are not declared.
     scanner: Mutex<Scanner>,
@@ -85,7 +85,7 @@ pub(super) struct Context {
     /// Empty if the service declares none, or does not exist yet.
     pub(super) files: FileSet,
     pub(super) store: Store,
-    pub(super) kept: Arc<Kept>,
+    pub(super) kept: Arc<ServiceCache>,
 }
 
 pub(super) fn not_running(app: &App) -> Sentence {
@@ -119,7 +119,7 @@ async fn status(app: &App, life: Duration) -> Result<Arc<ClusterStatus>> {
 impl Context {
     /// `life`: how old the status may be.
     pub(super) async fn new(app: &Arc<App>, name: &ServiceName, life: Duration) -> Result<Self> {
-        static KEPT: Mutex<BTreeMap<ServiceName, Arc<Kept>>> = Mutex::new(BTreeMap::new());
+        static KEPT: Mutex<BTreeMap<ServiceName, Arc<ServiceCache>>> = Mutex::new(BTreeMap::new());
         let (conf, status) = (conf(app).await?, status(app, life).await?);
         let me = status.nodes.iter().find(|node| node.local).ok_or_else(|| not_running(app))?.name.clone();
         let name = ServiceName::parse(name.as_str());

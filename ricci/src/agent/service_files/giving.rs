@@ -10,8 +10,8 @@ use base64::engine::general_purpose::STANDARD;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::packages::Packages;
 use rgmanager::service_files::replica::Replica;
-use rgmanager::service_files::version::Entry;
-use rgmanager::service_files::watch::{Look, Occasion, Seen};
+use rgmanager::service_files::version::FileEntry;
+use rgmanager::service_files::watch::{ScanRequest, ScanResponse, ScanTrigger};
 use serde::Serialize;
 use shared::agents::footprint::{FootprintItem, things};
 use shared::ids::NodeName;
@@ -82,9 +82,9 @@ async fn answer(
         }
         Question::Listing { reviewed, is_asked } => json(comparison::listing(ctx, reviewed, is_asked).await),
         Question::Meanings { reviewed, paths, names } => json(comparison::meanings(ctx, reviewed, paths, &names).await),
-        Question::Fetch => json(Ok(looks::look(app, Look { service, occasion: Occasion::Routine }).await)),
-        Question::Follow if ctx.renewed().await?.owner() != Some(&from) => json(Ok(Seen::Later)),
-        Question::Follow => json(Ok(looks::look(app, Look { service, occasion: Occasion::Move }).await)),
+        Question::Fetch => json(Ok(looks::look(app, ScanRequest { service, occasion: ScanTrigger::Routine }).await)),
+        Question::Follow if ctx.renewed().await?.owner() != Some(&from) => json(Ok(ScanResponse::Later)),
+        Question::Follow => json(Ok(looks::look(app, ScanRequest { service, occasion: ScanTrigger::Move }).await)),
     })
 }
 
@@ -107,6 +107,6 @@ fn contents(replica: &Replica, ctx: &Context, id: &str, places: &[usize]) -> Res
         .iter()
         .enumerate()
         .filter(|(place, (path, _))| places.binary_search(place).is_ok() && ctx.files.covers(path));
-    let digests = wanted.map(|(_, (_, entry))| entry).filter_map(Entry::digest);
+    let digests = wanted.map(|(_, (_, entry))| entry).filter_map(FileEntry::digest);
     digests.map(|digest| Ok(STANDARD.encode(ctx.store.content(digest)?))).collect()
 }

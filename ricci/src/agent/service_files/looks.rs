@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rgmanager::service_files::Result;
 use rgmanager::service_files::store::Store;
-use rgmanager::service_files::watch::{Look, MESSAGE_BYTES_MAX, Occasion, Seen, socket_beside};
+use rgmanager::service_files::watch::{MESSAGE_BYTES_MAX, ScanRequest, ScanResponse, ScanTrigger, socket_beside};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 
@@ -53,19 +53,23 @@ async fn serve(app: Arc<App>, mut stream: UnixStream) -> std::io::Result<()> {
 }
 
 /// The look continues if its caller gives up, so that no change stays unfinished.
-pub(super) async fn look(app: Arc<App>, look: Look) -> Seen {
-    let work = tokio::spawn(async move { Box::pin(by_role(&app, look)).await.unwrap_or_else(Seen::Unchecked) });
-    work.await.unwrap_or_else(|_| Seen::Unchecked(shared::sentence!("their test has no result")))
+pub(super) async fn look(app: Arc<App>, look: ScanRequest) -> ScanResponse {
+    let work = tokio::spawn(async move { Box::pin(by_role(&app, look)).await.unwrap_or_else(ScanResponse::Unchecked) });
+    work.await.unwrap_or_else(|_| ScanResponse::Unchecked(shared::sentence!("their test has no result")))
 }
 
-async fn by_role(app: &Arc<App>, Look { service, occasion }: Look) -> Result<Seen> {
+async fn by_role(app: &Arc<App>, ScanRequest { service, occasion }: ScanRequest) -> Result<ScanResponse> {
     let kept = Context::new(app, &service, STATUS_LIFE).await?.kept;
     let mut memory = kept.memory.lock().await;
-    let ctx =
-        &Context::new(app, &service, if occasion == Occasion::Routine { STATUS_LIFE } else { Duration::ZERO }).await?;
+    let ctx = &Context::new(app, &service, if occasion == ScanTrigger::Routine { STATUS_LIFE } else { Duration::ZERO })
+        .await?;
     memory.expected.take_if(|(files, since)| *files == ctx.files || since.elapsed() > EXPECTED_LIFE);
     let Some(owner) = ctx.owner().filter(|owner| ctx.is_member(owner) && memory.expected.is_none()) else {
-        return Ok(if ctx.shown().is_some_and(|service| service.is_enabled()) { Seen::Later } else { Seen::Fine });
+        return Ok(if ctx.shown().is_some_and(|service| service.is_enabled()) {
+            ScanResponse::Later
+        } else {
+            ScanResponse::Fine
+        });
     };
     if ctx.files.is_empty() {
         return Box::pin(comparison::look(ctx, owner, occasion)).await;
@@ -73,16 +77,16 @@ async fn by_role(app: &Arc<App>, Look { service, occasion }: Look) -> Result<See
     Box::pin(ctx.store.undo()).await?;
     if *owner != ctx.me {
         let seen = Box::pin(standby::look(ctx, &mut memory, owner, occasion)).await?;
-        let is_due = occasion == Occasion::Asked || memory.compared.is_none_or(|at| at.elapsed() > COMPARE_EVERY);
-        if seen != Seen::Fine || occasion == Occasion::Move || !is_due {
+        let is_due = occasion == ScanTrigger::Asked || memory.compared.is_none_or(|at| at.elapsed() > COMPARE_EVERY);
+        if seen != ScanResponse::Fine || occasion == ScanTrigger::Move || !is_due {
             return Ok(seen);
         }
         let rest = Box::pin(comparison::look(ctx, owner, occasion)).await;
-        memory.compared = (rest == Ok(Seen::Fine)).then(Instant::now);
+        memory.compared = (rest == Ok(ScanResponse::Fine)).then(Instant::now);
         return rest;
     }
     let seen = Box::pin(owner::look(ctx, &mut memory, occasion)).await;
     drop(memory);
-    let of_standbys = if occasion == Occasion::Move { owner::hand_over(ctx).await } else { Seen::Fine };
-    if seen == Ok(Seen::Fine) { Ok(of_standbys) } else { seen }
+    let of_standbys = if occasion == ScanTrigger::Move { owner::hand_over(ctx).await } else { ScanResponse::Fine };
+    if seen == Ok(ScanResponse::Fine) { Ok(of_standbys) } else { seen }
 }

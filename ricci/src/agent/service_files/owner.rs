@@ -7,11 +7,11 @@ use futures_util::future::join_all;
 use management::wire::service_files::{file_list, file_names, sync_command};
 use rgmanager::service_files::Result;
 use rgmanager::service_files::edits::Edits;
-use rgmanager::service_files::replica::{Replica, Unsettled};
+use rgmanager::service_files::replica::{Replica, UnappliedVersion};
 use rgmanager::service_files::rules::Conflict;
 use rgmanager::service_files::scan::is_changing;
 use rgmanager::service_files::version::{Tree, changed};
-use rgmanager::service_files::watch::{Occasion, Seen};
+use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
 use shared::conf::service_files::write_paths;
 use shared::ids::NodeName;
 use shared::sentence;
@@ -19,7 +19,7 @@ use shared::sentence::Sentence;
 use shared::text::shell_word;
 
 use super::conflicts::{of_conflict, of_held};
-use super::context::{Context, Memory, lock};
+use super::context::{Context, ScanHistory, lock};
 use super::peer::Question;
 
 const RETEST: Duration = Duration::from_secs(30);
@@ -35,17 +35,19 @@ struct Candidate {
     is_restless: bool,
 }
 
-pub(super) async fn look(ctx: &Context, memory: &mut Memory, occasion: Occasion) -> Result<Seen> {
+pub(super) async fn look(ctx: &Context, memory: &mut ScanHistory, occasion: ScanTrigger) -> Result<ScanResponse> {
     // A new version deletes the contents that only the offered one had.
     memory.offered = None;
     let (missed, has_conflict) = ctx.replica(unsettled).await?;
     let seen = look_at_edits(ctx, memory, occasion, has_conflict).await?;
-    Ok(if matches!(seen, Seen::Problem { .. }) || missed == Seen::Fine { seen } else { missed })
+    Ok(if matches!(seen, ScanResponse::Problem { .. }) || missed == ScanResponse::Fine { seen } else { missed })
 }
 
 /// What this node still lacks of the former owner's files, and whether it had its own edits as a standby.
-fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(Seen, bool)> {
-    let Some(Unsettled { id, names, has_conflict }) = replica.unsettled() else { return Ok((Seen::Fine, false)) };
+fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(ScanResponse, bool)> {
+    let Some(UnappliedVersion { id, names, has_conflict }) = replica.unsettled() else {
+        return Ok((ScanResponse::Fine, false));
+    };
     let version = Arc::new(replica.version(&id)?);
     let is_missed = replica.current().is_none_or(|current| !current.includes(&version));
     let plan = replica.plan(&ctx.files, Arc::clone(&version), &ctx.node_names(&names), None)?.plan;
@@ -63,35 +65,41 @@ fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(Seen, bool)> {
         );
         let command = format!("{} version={id}", sync_command(&ctx.name, owner));
         let remedy = sentence!("To get them, run this, and reload the server: {command}", command);
-        return Ok((Seen::Problem { cause, remedy }, has_conflict));
+        return Ok((ScanResponse::Problem { cause, remedy }, has_conflict));
     }
     let has_conflict = has_conflict && !plan.take.is_empty();
     // With a version of its own, the standbys compare the files that this node really has.
     let is_compared = replica.current().is_some_and(|current| !is_missed && current.id() != id);
     if !has_conflict && (plan.held.is_empty() || is_compared) {
-        return replica.settle().map(|()| (Seen::Fine, false));
+        return replica.settle().map(|()| (ScanResponse::Fine, false));
     }
     Ok((of_held(ctx, [owner, node], &plan, &version), has_conflict))
 }
 
-async fn look_at_edits(ctx: &Context, memory: &mut Memory, occasion: Occasion, has_conflict: bool) -> Result<Seen> {
+async fn look_at_edits(
+    ctx: &Context,
+    memory: &mut ScanHistory,
+    occasion: ScanTrigger,
+    has_conflict: bool,
+) -> Result<ScanResponse> {
     let scan = ctx.replica(|replica, ctx| {
         let disk = replica.scan(&ctx.files)?;
         Ok(replica.edits(&ctx.files, &disk).map(|_| (replica.recorded(), disk)))
     });
     let (found, now) = (scan.await?, Instant::now());
     let earlier = memory.edited.take();
-    let Some((recorded, disk)) = found else { return Ok(Seen::Fine) };
+    let Some((recorded, disk)) = found else { return Ok(ScanResponse::Fine) };
     let edited = memory.edited.insert(earlier.unwrap_or_else(|| Edits::new(recorded, now)));
     edited.note(Arc::clone(&disk), now);
     let restless = edited.restless();
-    if occasion == Occasion::Routine && !edited.have_ended() && restless.is_empty() {
-        return Ok(Seen::Editing);
+    if occasion == ScanTrigger::Routine && !edited.have_ended() && restless.is_empty() {
+        return Ok(ScanResponse::Editing);
     }
     let (is_restless, rest) = (!restless.is_empty(), of_restless(ctx, &edited.to_blame(restless.clone())));
     let choose = ctx.replica(move |replica, ctx| {
         // A move is the last chance for every file.
-        let tree = replica.without(Arc::clone(&disk), if occasion == Occasion::Move { Vec::new() } else { restless });
+        let tree =
+            replica.without(Arc::clone(&disk), if occasion == ScanTrigger::Move { Vec::new() } else { restless });
         let (edits, vanished) = (replica.edits(&ctx.files, &tree), replica.vanished(&ctx.files, &tree));
         Ok(edits.map(|edits| (edits, vanished, Candidate { disk, tree, is_restless })))
     });
@@ -101,9 +109,9 @@ async fn look_at_edits(ctx: &Context, memory: &mut Memory, occasion: Occasion, h
         None if has_conflict => Err(sentence!("they were made while the node was a standby")),
         None => record(ctx, memory, candidate, occasion).await,
     };
-    let Err(why) = recorded else { return Ok(if memory.edited.is_some() { rest } else { Seen::Fine }) };
+    let Err(why) = recorded else { return Ok(if memory.edited.is_some() { rest } else { ScanResponse::Fine }) };
     let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, &ctx.me));
-    Ok(Seen::Problem {
+    Ok(ScanResponse::Problem {
         cause: sentence!(
             "The standbys of {name} do not get the changes to {files} on {node}: {why}",
             name,
@@ -115,11 +123,11 @@ async fn look_at_edits(ctx: &Context, memory: &mut Memory, occasion: Occasion, h
     })
 }
 
-fn of_restless(ctx: &Context, paths: &[String]) -> Seen {
-    let Some(path) = paths.first() else { return Seen::Fine };
+fn of_restless(ctx: &Context, paths: &[String]) -> ScanResponse {
+    let Some(path) = paths.first() else { return ScanResponse::Fine };
     let except = write_paths(&ctx.files.except.iter().chain([path]).cloned().collect()).unwrap_or_default();
     let (name, node, files) = (ctx.name.bare(), &ctx.me, file_list(paths));
-    Seen::Problem {
+    ScanResponse::Problem {
         cause: sentence!(
             "Files of {name} change all the time on {node}, and are not copied: {files}",
             name,
@@ -133,20 +141,20 @@ fn of_restless(ctx: &Context, paths: &[String]) -> Seen {
     }
 }
 
-fn obstacle(ctx: &Context, occasion: Occasion) -> Option<Sentence> {
+fn obstacle(ctx: &Context, occasion: ScanTrigger) -> Option<Sentence> {
     let own = ctx.shown().filter(|_| ctx.owner() == Some(&ctx.me));
-    match own.filter(|service| service.is_served() || occasion == Occasion::Move) {
+    match own.filter(|service| service.is_served() || occasion == ScanTrigger::Move) {
         None => Some(sentence!("the service does not serve its clients there")),
         Some(service) if service.frozen => Some(sentence!("the service is frozen")),
         Some(_) => rgmanager::systemd::is_dpkg_working().then(|| sentence!("packages are being installed")),
     }
 }
 
-async fn record(ctx: &Context, memory: &mut Memory, candidate: Candidate, occasion: Occasion) -> Result<()> {
+async fn record(ctx: &Context, memory: &mut ScanHistory, candidate: Candidate, occasion: ScanTrigger) -> Result<()> {
     let Candidate { disk, tree, is_restless } = candidate;
     memory
         .rejected
-        .take_if(|(failed, _, at)| *failed != tree || at.elapsed() > RETEST || occasion != Occasion::Routine);
+        .take_if(|(failed, _, at)| *failed != tree || at.elapsed() > RETEST || occasion != ScanTrigger::Routine);
     if let Some(why) = obstacle(ctx, occasion).or(memory.rejected.clone().map(|(_, why, _)| why)) {
         return Err(why);
     }
@@ -175,7 +183,7 @@ async fn record(ctx: &Context, memory: &mut Memory, candidate: Candidate, occasi
     // The version can have new links.
     *lock(&ctx.kept.proposed) = None;
     memory.edited.take_if(|_| is_whole);
-    if occasion == Occasion::Routine {
+    if occasion == ScanTrigger::Routine {
         announce(ctx);
     }
     Ok(())
@@ -185,21 +193,23 @@ async fn record(ctx: &Context, memory: &mut Memory, candidate: Candidate, occasi
 fn announce(ctx: &Context) {
     for node in ctx.others() {
         let (ctx, node) = (ctx.clone(), node.clone());
-        tokio::spawn(async move { drop(Box::pin(ctx.ask::<Seen>(&node, Question::Fetch)).await) });
+        tokio::spawn(async move { drop(Box::pin(ctx.ask::<ScanResponse>(&node, Question::Fetch)).await) });
     }
 }
 
 /// Has the standbys look now, and returns the first problem. Their own alarms would come after the move.
-pub(super) async fn hand_over(ctx: &Context) -> Seen {
+pub(super) async fn hand_over(ctx: &Context) -> ScanResponse {
     let all = join_all(ctx.others().into_iter().map(|node| hand_to(ctx, node))).await;
-    all.into_iter().find(|seen| matches!(seen, Seen::Problem { .. } | Seen::Unchecked(_))).unwrap_or(Seen::Fine)
+    all.into_iter()
+        .find(|seen| matches!(seen, ScanResponse::Problem { .. } | ScanResponse::Unchecked(_)))
+        .unwrap_or(ScanResponse::Fine)
 }
 
-async fn hand_to(ctx: &Context, node: &NodeName) -> Seen {
+async fn hand_to(ctx: &Context, node: &NodeName) -> ScanResponse {
     let begun = Instant::now();
     loop {
-        let seen = Box::pin(ctx.ask(node, Question::Follow)).await.unwrap_or_else(Seen::Unchecked);
-        if !matches!(seen, Seen::Unchecked(_)) || begun.elapsed() > HAND_OVER_RETRIES {
+        let seen = Box::pin(ctx.ask(node, Question::Follow)).await.unwrap_or_else(ScanResponse::Unchecked);
+        if !matches!(seen, ScanResponse::Unchecked(_)) || begun.elapsed() > HAND_OVER_RETRIES {
             return seen;
         }
         tokio::time::sleep(HAND_OVER_RETRIES / 6).await;

@@ -42,9 +42,9 @@ pub(super) enum Question {
     Contents { id: String, places: Vec<usize> },
     /// → `Listing`, of the paths in a review or else of the proposed ones.
     Listing { reviewed: Option<FileSet>, is_asked: bool },
-    /// → a `Meaning` for each path.
+    /// → a `ContentSummary` for each path.
     Meanings { reviewed: Option<FileSet>, paths: Vec<String>, names: BTreeSet<String> },
-    /// The service is about to move → `Seen`, when the standby has looked.
+    /// The service is about to move → `ScanResponse`, when the standby has looked.
     Follow,
     /// There is a new version → the same.
     Fetch,

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use rgmanager::service_files::replica::Taking;
+use rgmanager::service_files::replica::IncomingVersion;
 use rgmanager::service_files::version::{Tree, changed, copy_entries};
 use shared::conf::service_files::FileSet;
 
@@ -26,7 +26,7 @@ impl Reviews {
     }
 
     /// A copy is no edit of this node.
-    pub(super) fn note_copy(&mut self, taking: &Taking) {
+    pub(super) fn note_copy(&mut self, taking: &IncomingVersion) {
         for (_, seen) in &mut self.0 {
             copy_entries(&taking.version.tree, Arc::make_mut(seen), &taking.plan.take);
         }

@@ -10,17 +10,17 @@ use node::files::off_loop;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::change::interrupted;
 use rgmanager::service_files::packages::Packages;
-use rgmanager::service_files::replica::{Replica, Taking};
+use rgmanager::service_files::replica::{IncomingVersion, Replica};
 use rgmanager::service_files::rules::Conflict;
 use rgmanager::service_files::version::Version;
-use rgmanager::service_files::watch::{Occasion, Seen};
+use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::text::ServiceState;
 
 use super::conflicts::{of_conflict, of_held};
-use super::context::{Context, Memory, lock};
+use super::context::{Context, ScanHistory, lock};
 use super::peer::{Offer, Question};
 
 /// Each attempt puts the files in place for the time of their test.
@@ -29,7 +29,7 @@ const RETRY: Duration = Duration::from_secs(60);
 /// The current version of a node, with its contents in the store. `None`: it has none for the declared paths yet.
 pub(super) async fn fetch(
     ctx: &Context,
-    memory: &mut Memory,
+    memory: &mut ScanHistory,
     node: &NodeName,
 ) -> Result<Option<(Arc<Version>, Offer)>> {
     memory.offered.take_if(|version| version.files != ctx.files);
@@ -55,7 +55,7 @@ pub(super) async fn fetch(
 }
 
 /// `adopts`: the version becomes the current one; otherwise its files count as edits.
-pub(super) async fn take(ctx: &Context, taking: Taking, adopts: bool) -> Result<()> {
+pub(super) async fn take(ctx: &Context, taking: IncomingVersion, adopts: bool) -> Result<()> {
     if taking.plan.take.is_empty() {
         return ctx.replica(move |replica, _| if adopts { replica.adopt(&taking) } else { Ok(()) }).await;
     }
@@ -69,7 +69,7 @@ pub(super) async fn take(ctx: &Context, taking: Taking, adopts: bool) -> Result<
 }
 
 /// The former files are tested only if the new ones fail, which is rare.
-async fn write_unless_worse(ctx: &Context, taking: &Taking, adopts: bool) -> Result<()> {
+async fn write_unless_worse(ctx: &Context, taking: &IncomingVersion, adopts: bool) -> Result<()> {
     let mut failures = Box::pin(write_and_test(ctx, taking.clone(), adopts, &[])).await?;
     if !failures.is_empty() {
         Box::pin(ctx.store.undo()).await?;
@@ -83,7 +83,7 @@ async fn write_unless_worse(ctx: &Context, taking: &Taking, adopts: bool) -> Res
 }
 
 /// Returns the failures beyond those `before`. Without any, the change is complete.
-async fn write_and_test(ctx: &Context, taking: Taking, adopts: bool, before: &[Text]) -> Result<Vec<Text>> {
+async fn write_and_test(ctx: &Context, taking: IncomingVersion, adopts: bool, before: &[Text]) -> Result<Vec<Text>> {
     // A start after this line changes the mark, and one before it shows in the status.
     let (start, store) = (ctx.store.last_start(), ctx.store.clone());
     let now = ctx.renewed().await?;
@@ -103,16 +103,21 @@ async fn write_and_test(ctx: &Context, taking: Taking, adopts: bool, before: &[T
     Ok(failures)
 }
 
-pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, occasion: Occasion) -> Result<Seen> {
+pub(super) async fn look(
+    ctx: &Context,
+    memory: &mut ScanHistory,
+    owner: &NodeName,
+    occasion: ScanTrigger,
+) -> Result<ScanResponse> {
     memory.edited = None;
     if !ctx.may_run_on(&ctx.me) {
-        return Ok(Seen::Fine);
+        return Ok(ScanResponse::Fine);
     }
     // The owner reports why it has no version.
-    let Some((version, offer)) = Box::pin(fetch(ctx, memory, owner)).await? else { return Ok(Seen::Later) };
+    let Some((version, offer)) = Box::pin(fetch(ctx, memory, owner)).await? else { return Ok(ScanResponse::Later) };
     memory.chosen.take_if(|(chosen, at)| version.includes(chosen) || at.elapsed() > RETRY);
     if memory.chosen.is_some() {
-        return Ok(Seen::Later);
+        return Ok(ScanResponse::Later);
     }
     let (names, offered) = (ctx.node_names(&offer.names), Arc::clone(&version));
     let taking = ctx.replica(move |replica, ctx| replica.plan(&ctx.files, offered, &names, None)).await;
@@ -123,13 +128,13 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
     if !plan.is_whole() && (upgrade.is_none() || plan.conflict == Some(Conflict::Newer)) {
         // The service may have arrived since the status of this look. Then the edits are those of its owner.
         if ctx.renewed().await?.owner() != Some(owner) {
-            return Ok(Seen::Later);
+            return Ok(ScanResponse::Later);
         }
         let owner = owner.clone();
         return ctx.replica(move |replica, ctx| decline(replica, ctx, &owner, &taking, offer)).await;
     }
     memory.rejected.take_if(|(failed, _, at)| {
-        *failed != tree || at.elapsed() > RETRY || occasion != Occasion::Routine || plan.take.is_empty()
+        *failed != tree || at.elapsed() > RETRY || occasion != ScanTrigger::Routine || plan.take.is_empty()
     });
     let taken = match upgrade.or(memory.rejected.clone().map(|(_, why, _)| why)) {
         Some(why) => Err(why),
@@ -146,8 +151,8 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
     .await?;
     let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
     Ok(match taken {
-        Err(why) if plan.take.is_empty() => Seen::Unchecked(why),
-        Err(why) => Seen::Problem {
+        Err(why) if plan.take.is_empty() => ScanResponse::Unchecked(why),
+        Err(why) => ScanResponse::Problem {
             cause: sentence!(
                 "{node} lacks the latest changes to {files} of {name}: {why}",
                 node,
@@ -157,13 +162,19 @@ pub(super) async fn look(ctx: &Context, memory: &mut Memory, owner: &NodeName, o
             ),
             remedy: sentence!("Remove the cause. The node retries by itself, or at once with: {command}", command),
         },
-        Ok(()) => Seen::Fine,
+        Ok(()) => ScanResponse::Fine,
     })
 }
 
 /// Notes that the node does not take a version, and says what an administrator can do.
-fn decline(replica: &mut Replica, ctx: &Context, owner: &NodeName, taking: &Taking, offer: Offer) -> Result<Seen> {
-    let (Taking { version, plan, .. }, own) = (taking, replica.current());
+fn decline(
+    replica: &mut Replica,
+    ctx: &Context,
+    owner: &NodeName,
+    taking: &IncomingVersion,
+    offer: Offer,
+) -> Result<ScanResponse> {
+    let (IncomingVersion { version, plan, .. }, own) = (taking, replica.current());
     if plan.conflict == Some(Conflict::Newer) {
         replica.settle()?;
     } else {

@@ -10,7 +10,7 @@ use management::wire::api::StorageStepResult;
 use management::wire::service_files::{
     CompareFiles, FileDifferences, FileHistory, FilesAction, FilesStep, Programs, file_list,
 };
-use rgmanager::service_files::rules::Likeness;
+use rgmanager::service_files::rules::DifferenceKind;
 use rgmanager::service_files::version::changed;
 use rgmanager::service_files::{Result, proposal};
 use shared::conf::service_files::FileSet;
@@ -19,28 +19,31 @@ use shared::sentence;
 use shared::sentence::Sentence;
 
 use super::comparison::{self, those};
-use super::context::{Context, Memory, STATUS_LIFE, lock};
+use super::context::{Context, STATUS_LIFE, ScanHistory, lock};
 use super::peer::{Offer, Question};
 use super::standby;
 use crate::agent::app::App;
 use crate::agent::problem::ApiError;
 use crate::agent::request_body::JsonBody;
 
-type Answer<T> = std::result::Result<Json<T>, ApiError>;
+type JsonResult<T> = std::result::Result<Json<T>, ApiError>;
 
 /// A configuration that all members have saved is in force within this time.
 const ACTIVATION_WAIT: Duration = Duration::from_secs(20);
 
-fn answer<T>(result: Result<T>) -> Answer<T> {
+fn answer<T>(result: Result<T>) -> JsonResult<T> {
     result.map(Json).map_err(ApiError::refused)
 }
 
 /// The manager leaves out what its configuration does not allow.
-pub(in crate::agent) async fn propose(JsonBody(programs): JsonBody<Programs>) -> Answer<FileSet> {
+pub(in crate::agent) async fn propose(JsonBody(programs): JsonBody<Programs>) -> JsonResult<FileSet> {
     answer(Box::pin(proposal::propose(&programs, |_| true)).await)
 }
 
-pub(in crate::agent) async fn history(State(app): State<Arc<App>>, Path(service): Path<String>) -> Answer<FileHistory> {
+pub(in crate::agent) async fn history(
+    State(app): State<Arc<App>>,
+    Path(service): Path<String>,
+) -> JsonResult<FileHistory> {
     let ctx = Context::new(&app, &ServiceName::parse(&service), STATUS_LIFE).await.map_err(ApiError::refused)?;
     answer(ctx.replica(|replica, _| Ok(replica.history())).await)
 }
@@ -48,7 +51,7 @@ pub(in crate::agent) async fn history(State(app): State<Arc<App>>, Path(service)
 pub(in crate::agent) async fn compare(
     State(app): State<Arc<App>>,
     JsonBody(query): JsonBody<CompareFiles>,
-) -> Answer<FileDifferences> {
+) -> JsonResult<FileDifferences> {
     answer(Box::pin(differences(&app, query)).await)
 }
 
@@ -85,14 +88,22 @@ async fn differences(app: &Arc<App>, query: CompareFiles) -> Result<FileDifferen
         edited,
         is_review_lost,
         linked: Vec::new(),
-        replaced: those(found, &[Likeness::Comments, Likeness::Details, Likeness::Settings]),
+        replaced: those(found, &[DifferenceKind::Comments, DifferenceKind::Details, DifferenceKind::Settings]),
         different: those(
             found,
-            if ctx.files.is_empty() { &[Likeness::Settings] } else { &[Likeness::Settings, Likeness::Details] },
+            if ctx.files.is_empty() {
+                &[DifferenceKind::Settings]
+            } else {
+                &[DifferenceKind::Settings, DifferenceKind::Details]
+            },
         ),
         of_node: those(
             found,
-            &[Likeness::OfNode { differs: true }, Likeness::OfNode { differs: false }, Likeness::Marked],
+            &[
+                DifferenceKind::OfNode { differs: true },
+                DifferenceKind::OfNode { differs: false },
+                DifferenceKind::Marked,
+            ],
         ),
     })
 }
@@ -105,7 +116,7 @@ fn require_member(ctx: &Context, node: &NodeName) -> Result<()> {
 pub(in crate::agent) async fn step(
     State(app): State<Arc<App>>,
     JsonBody(step): JsonBody<FilesStep>,
-) -> Answer<StorageStepResult> {
+) -> JsonResult<StorageStepResult> {
     let done = tokio::spawn(Box::pin(perform(app, step))).await.map_err(|error| ApiError::internal(&error))?;
     answer(done.map(|text| StorageStepResult { text: text.into() }))
 }
@@ -122,7 +133,7 @@ async fn perform(app: Arc<App>, FilesStep { service, files, action, review }: Fi
         ctx = ctx.renewed().await?;
     }
     Box::pin(ctx.store.undo()).await?;
-    *memory = Memory::default();
+    *memory = ScanHistory::default();
     lock(&ctx.kept.reviews).keep_only(review);
     match action {
         FilesAction::Keep => {
@@ -180,7 +191,7 @@ async fn choose(ctx: &Context, version: Option<String>, also: BTreeSet<String>) 
     Ok(with_written(ctx, record(ctx, offers).await?, &written))
 }
 
-async fn take(ctx: &Context, memory: &mut Memory, from: &NodeName, also: BTreeSet<String>) -> Result<Sentence> {
+async fn take(ctx: &Context, memory: &mut ScanHistory, from: &NodeName, also: BTreeSet<String>) -> Result<Sentence> {
     require_member(ctx, from)?;
     let offered = Box::pin(standby::fetch(ctx, memory, from)).await?;
     let (version, offer) =

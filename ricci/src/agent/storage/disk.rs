@@ -10,7 +10,7 @@ use rustix::fs::OFlags;
 use shared::sentence;
 use tokio::io::AsyncReadExt as _;
 
-use super::facts::{self, Found};
+use super::facts::{self, LocalDisk};
 use super::{claims, end_of, failure, refused, run};
 use crate::agent::problem::ApiError;
 use node::files::off_loop;
@@ -18,13 +18,13 @@ use node::files::off_loop;
 /// The superblocks of all common file systems begin within this part of a device.
 const SIGNATURES_BYTES: usize = 1 << 20;
 
-pub(super) async fn find(id: &str) -> Result<Found, ApiError> {
+pub(super) async fn find(id: &str) -> Result<LocalDisk, ApiError> {
     let found = facts::disks().await?.into_iter().find(|found| found.disk.id == id);
     found.ok_or_else(|| ApiError::new(ProblemCode::NotFound, sentence!("this node does not see the disk {id}", id)))
 }
 
 /// Succeeds if the disk is unused and empty afterwards.
-pub(super) async fn clear(found: &Found, may_erase: bool) -> Result<(), ApiError> {
+pub(super) async fn clear(found: &LocalDisk, may_erase: bool) -> Result<(), ApiError> {
     let disk = &found.disk;
     let users = if disk.users.is_empty() { claims::users(&found.claimable()).await } else { disk.users.clone() };
     if !users.is_empty() {
@@ -48,7 +48,7 @@ pub(super) async fn clear(found: &Found, may_erase: bool) -> Result<(), ApiError
 }
 
 /// Zeroes the start of a disk that `clear` has accepted. Fails if the disk has come into use since.
-pub(super) async fn zero_start(found: &Found) -> Result<(), ApiError> {
+pub(super) async fn zero_start(found: &LocalDisk) -> Result<(), ApiError> {
     let device = found.device.clone();
     let written = off_loop(move || {
         let exclusive = OFlags::EXCL.bits().cast_signed();
@@ -63,7 +63,7 @@ pub(super) async fn zero_start(found: &Found) -> Result<(), ApiError> {
 }
 
 /// The partitions of a multipath map are devices of kpartx.
-async fn remove_mapped_partitions(found: &Found) -> Result<(), ApiError> {
+async fn remove_mapped_partitions(found: &LocalDisk) -> Result<(), ApiError> {
     if found.is_multipath() && !found.parts.is_empty() {
         run("udevadm", &["settle"]).await?;
         run("kpartx", &["-d", &found.device.display().to_string()]).await?;
@@ -72,7 +72,7 @@ async fn remove_mapped_partitions(found: &Found) -> Result<(), ApiError> {
 }
 
 /// Makes the kernel and udev read a disk again. They do not notice what another node writes to it.
-pub(super) async fn forget_content(found: &Found) -> Result<(), ApiError> {
+pub(super) async fn forget_content(found: &LocalDisk) -> Result<(), ApiError> {
     let device = found.device.display().to_string();
     remove_mapped_partitions(found).await?;
     if !found.parts.is_empty() && !found.is_multipath() {

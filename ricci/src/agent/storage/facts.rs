@@ -37,14 +37,14 @@ const COLUMNS: &str = "NAME,PATH,TYPE,SIZE,WWN,SERIAL,MODEL,FSTYPE,LABEL,PTTYPE,
 
 /// A disk with its device on this node.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct LocalDisk {
     pub(super) disk: Disk,
     pub(super) device: PathBuf,
     /// Its partitions.
     pub(super) parts: Vec<PathBuf>,
 }
 
-impl Found {
+impl LocalDisk {
     /// The partitions, then the whole disk.
     pub(super) fn devices(&self) -> impl Iterator<Item = &PathBuf> {
         self.parts.iter().chain([&self.device])
@@ -174,7 +174,7 @@ struct Device {
 }
 
 /// The disks that can be uniquely identified on all nodes.
-pub(super) async fn disks() -> Result<Vec<Found>, ApiError> {
+pub(super) async fn disks() -> Result<Vec<LocalDisk>, ApiError> {
     let ended = run("lsblk", &["--json", "--bytes", "--output", COLUMNS]).await?;
     let mut disks = read_disks(&ended.stdout)?;
     for found in disks.iter_mut().filter(|found| found.disk.content.is_empty() && found.disk.users.is_empty()) {
@@ -201,9 +201,9 @@ fn stable_links() -> BTreeMap<PathBuf, String> {
     links.into_iter().filter_map(|link| Some((link.canonicalize().ok()?, link.display().to_string()))).collect()
 }
 
-fn read_disks(json: &str) -> Result<Vec<Found>, ApiError> {
+fn read_disks(json: &str) -> Result<Vec<LocalDisk>, ApiError> {
     let lsblk: Lsblk = serde_json::from_str(json).map_err(|error| ApiError::internal(&error))?;
-    let mut found: BTreeMap<String, Found> = BTreeMap::new();
+    let mut found: BTreeMap<String, LocalDisk> = BTreeMap::new();
     for device in lsblk.blockdevices.into_iter().filter(|device| device.kind == "disk") {
         let known = |id: &Option<String>| id.as_deref().map(str::trim).filter(|id| !id.is_empty()).map(str::to_owned);
         let Some(id) = known(&device.wwn).or_else(|| known(&device.serial)) else { continue };
@@ -214,7 +214,7 @@ fn read_disks(json: &str) -> Result<Vec<Found>, ApiError> {
         };
         let Some(device) = device else { continue };
         let earlier = found.remove(&id);
-        let mut this = Found {
+        let mut this = LocalDisk {
             disk: Disk {
                 id: id.clone(),
                 name: device.path.file_name().unwrap_or_default().to_string_lossy().into_owned(),

@@ -8,7 +8,7 @@ use management::setup::storage::{Inspection, InspectionRequest, MountPoint};
 use shared::ids::Time;
 use shared::socket::{Reply, SocketRequest};
 
-use super::facts::Found;
+use super::facts::LocalDisk;
 use super::{claims, disk, end_of, multipath, run};
 use crate::agent::app::App;
 use crate::agent::clock::now_ms;
@@ -55,7 +55,7 @@ pub(in crate::agent) async fn inspect(app: &App, subjects: InspectionRequest) ->
 }
 
 /// Everything that uses a disk now or at the next boot, as far as this node can see.
-pub(super) async fn all_users(found: Found) -> Vec<String> {
+pub(super) async fn all_users(found: LocalDisk) -> Vec<String> {
     let mut users = found.disk.users.clone();
     users.extend(claims::users(&found.claimable()).await);
     users.extend(marked_mounted(&found).await.map(|device| format!("{device} (marked as mounted)")));
@@ -64,7 +64,7 @@ pub(super) async fn all_users(found: Found) -> Vec<String> {
     users
 }
 
-fn read_files(found: &Found) -> Inspection {
+fn read_files(found: &LocalDisk) -> Inspection {
     let devices: Vec<PathBuf> = found.devices().filter_map(|device| device.canonicalize().ok()).collect();
     let block = found
         .device
@@ -140,7 +140,7 @@ async fn mount_unit(mountpoint: &str) -> Option<String> {
 }
 
 /// ext4 and xfs mark their journal as unfinished from the mount until the unmount.
-async fn marked_mounted(found: &Found) -> Option<String> {
+async fn marked_mounted(found: &LocalDisk) -> Option<String> {
     for device in found.devices().map(|device| device.display().to_string()) {
         let output = async |program, option| end_of(program, &[option, &device]).await.map(|ended| ended.stdout);
         let Ok(signature) = output("blkid", "--probe").await else { continue };

@@ -29,7 +29,7 @@ use shared::sentence::Sentence;
 use self::lvm::Format;
 use super::app::App;
 use super::problem::ApiError;
-use node::process::{Ended, capture};
+use node::process::{ProgramOutput, capture};
 
 pub(super) use claims::{users, writers};
 pub(super) use disk::{has_damaged_ext4, is_empty, make_local_file_system};
@@ -110,13 +110,13 @@ fn is_installed(program: &str) -> bool {
 }
 
 /// Runs a system program. On failure, the error includes its output.
-async fn run(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
+async fn run(program: &str, arguments: &[&str]) -> Result<ProgramOutput, ApiError> {
     let ended = end_of(program, arguments).await?;
     if ended.code == Some(0) { Ok(ended) } else { Err(failure(program, arguments, &ended)) }
 }
 
 /// Runs a system program and accepts any exit code.
-async fn end_of(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
+async fn end_of(program: &str, arguments: &[&str]) -> Result<ProgramOutput, ApiError> {
     let found = SYSTEM_FOLDERS.iter().map(|folder| Path::new(folder).join(program)).find(|path| path.exists());
     let Some(path) = found else {
         return Err(refused(&sentence!("{program} is not installed on this node", program)));
@@ -124,7 +124,7 @@ async fn end_of(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
     Ok(capture(&path, arguments, WAIT).await?)
 }
 
-fn failure(program: &str, arguments: &[&str], ended: &Ended) -> ApiError {
+fn failure(program: &str, arguments: &[&str], ended: &ProgramOutput) -> ApiError {
     let said = ended.stderr.lines().chain(ended.stdout.lines()).map(str::trim).filter(|line| !line.is_empty());
     let said = said.filter(|line| !line.starts_with("WARNING")).take(3).collect::<Vec<_>>().join("; ");
     let verb = arguments.iter().find(|word| !word.starts_with('-')).unwrap_or(&"");

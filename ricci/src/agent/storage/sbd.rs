@@ -7,7 +7,7 @@ use management::setup::storage::sbd::{self, NodeSbd, SbdDisk};
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use super::facts::Found;
+use super::facts::LocalDisk;
 use super::{claims, disk, end_of, inspection, is_installed, refused, run};
 use crate::agent::problem::ApiError;
 use node::files::{self, off_loop};
@@ -29,7 +29,7 @@ pub(super) async fn has_header(device: &Path) -> bool {
     capture("/bin/dd", &arguments, READ_WAIT).await.is_ok_and(|ended| ended.stdout.starts_with(sbd::MAGIC))
 }
 
-pub(super) async fn read(disks: &[Found]) -> NodeSbd {
+pub(super) async fn read(disks: &[LocalDisk]) -> NodeSbd {
     let daemon = off_loop(node::sbd::daemon).await;
     let watched: Vec<(&str, u32)> = daemon.titles.iter().filter_map(|title| sbd::watched(title)).collect();
     let marked = disks.iter().filter(|found| found.disk.content == [sbd::CONTENT]).map(|found| found.device.clone());

@@ -15,13 +15,13 @@ use management::wire::api::CheckConf;
 use management::wire::api::StorageStepResult;
 use node::files::{self, off_loop};
 use rgmanager::by_hand;
-use rgmanager::take_over::{Mark, corosync_obstacle};
+use rgmanager::take_over::{TakeOverMarker, corosync_obstacle};
 use serde::Serialize;
 use shared::adoption::{Adoption, AdoptionForecast};
 use shared::conf::model::Conf;
 use shared::socket::{Reply, SocketRequest};
 
-use self::record::Record;
+use self::record::TakeOverStore;
 use super::app::App;
 use super::conf;
 use super::problem::ApiError;
@@ -29,23 +29,23 @@ use super::request_body::JsonBody;
 use super::routes::Manager;
 use super::servers::system::{query, run};
 
-type Shared = State<Arc<App>>;
+type AppState = State<Arc<App>>;
 
 /// The other members wait 30 s for a daemon that restarts.
 const RELEASE_LIMIT: Duration = Duration::from_secs(15);
 const CONTINUE_TIMER: &str = "keepalived-continue.timer";
 const POLL: Duration = Duration::from_millis(100);
 
-pub(super) async fn ask_pacemaker(State(app): Shared) -> Result<Json<PacemakerForecast>, ApiError> {
+pub(super) async fn ask_pacemaker(State(app): AppState) -> Result<Json<PacemakerForecast>, ApiError> {
     pacemaker::forecast(&app.options.run_dir).await.map(Json)
 }
 
-pub(super) async fn record(State(app): Shared) -> Result<Json<TakeOverRecord>, ApiError> {
-    Ok(Json(TakeOverRecord { text: Record::of(&app).text()? }))
+pub(super) async fn record(State(app): AppState) -> Result<Json<TakeOverRecord>, ApiError> {
+    Ok(Json(TakeOverRecord { text: TakeOverStore::of(&app).text()? }))
 }
 
 pub(super) async fn inspect(
-    State(app): Shared,
+    State(app): AppState,
     JsonBody(CheckConf { text, .. }): JsonBody<CheckConf>,
 ) -> Result<Json<TakeOverFacts>, ApiError> {
     let conf = accept(&text)?;
@@ -81,7 +81,7 @@ fn accept(text: &str) -> Result<Conf, ApiError> {
 }
 
 pub(super) async fn step(
-    State(app): Shared,
+    State(app): AppState,
     Extension(manager): Extension<Manager>,
     JsonBody(step): JsonBody<TakeOverStep>,
 ) -> Result<Json<StorageStepResult>, ApiError> {
@@ -92,7 +92,7 @@ pub(super) async fn step(
 }
 
 async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError> {
-    let record = Record::of(app);
+    let record = TakeOverStore::of(app);
     Ok(match step {
         TakeOverStep::Prepare { text } => {
             accept(&text)?;
@@ -107,7 +107,7 @@ async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError
             record.require()?;
             let is_running = is_active("pacemaker").await?;
             if is_running {
-                write_json(&Mark::Attributes.path(&app.options.socket), &pacemaker::attributes().await?)?;
+                write_json(&TakeOverMarker::Attributes.path(&app.options.socket), &pacemaker::attributes().await?)?;
             }
             pacemaker::stop(is_running).await?;
             "Pacemaker is stopped"
@@ -125,7 +125,7 @@ async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError
             if is_active("rgmanager").await? {
                 return Err(ApiError::refused("rgmanager is still running"));
             }
-            files::remove(&Mark::Attributes.path(&app.options.socket))?;
+            files::remove(&TakeOverMarker::Attributes.path(&app.options.socket))?;
             record.restore()?;
             pacemaker::start(record.was_enabled()).await?;
             "Pacemaker is started"
@@ -173,22 +173,22 @@ async fn is_active(unit: &str) -> Result<bool, ApiError> {
 }
 
 async fn start_rgmanager(app: &App) -> Result<(), ApiError> {
-    files::remove(&Mark::Release.path(&app.options.socket))?;
+    files::remove(&TakeOverMarker::Release.path(&app.options.socket))?;
     if !is_active("rgmanager").await? {
-        files::write_atomic(&Mark::AwaitAllNodes.path(&app.options.socket), b"", 0o600)?;
+        files::write_atomic(&TakeOverMarker::AwaitAllNodes.path(&app.options.socket), b"", 0o600)?;
     }
     run("systemctl", &["enable", "--now", "rgmanager"]).await
 }
 
 /// Replaces the daemon with one that exits at once.
-async fn release_services(app: &App, record: &Record) -> Result<(), ApiError> {
+async fn release_services(app: &App, record: &TakeOverStore) -> Result<(), ApiError> {
     if is_active("rgmanager").await? {
         record.require()?;
         if let Ok(Reply::Attributes { attributes }) = app.rgmanager.ask(&SocketRequest::Attributes, RELEASE_LIMIT).await
         {
             write_json(&record.attributes_path(), &attributes)?;
         }
-        files::write_atomic(&Mark::Release.path(&app.options.socket), b"", 0o600)?;
+        files::write_atomic(&TakeOverMarker::Release.path(&app.options.socket), b"", 0o600)?;
         run("systemctl", &["reload", "rgmanager"]).await?;
         let deadline = tokio::time::Instant::now() + RELEASE_LIMIT;
         while is_active("rgmanager").await? {

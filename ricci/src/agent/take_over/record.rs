@@ -14,7 +14,7 @@ const COROSYNC_CONF: &str = "corosync.conf";
 /// Exists if Pacemaker started at boot.
 const ENABLED: &str = "pacemaker-enabled";
 
-pub(super) struct Record {
+pub(super) struct TakeOverStore {
     folder: PathBuf,
     cluster_conf: PathBuf,
     corosync_conf: PathBuf,
@@ -22,7 +22,7 @@ pub(super) struct Record {
     state: [PathBuf; 2],
 }
 
-impl Record {
+impl TakeOverStore {
     pub(super) fn of(App { options, .. }: &App) -> Self {
         Self {
             folder: options.state_dir.join("take-over"),

@@ -16,7 +16,7 @@ use management::setup::witness::{WitnessCertificate, WitnessVote};
 use management::wire::api::ProblemCode;
 use node::corosync::query;
 use node::files::{self, FileError};
-use node::process::{Ended, capture};
+use node::process::{ProgramOutput, capture};
 use shared::sentence;
 use tokio::time::{Instant, sleep};
 
@@ -187,6 +187,6 @@ async fn has_vote() -> bool {
     })
 }
 
-async fn run(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
+async fn run(program: &str, arguments: &[&str]) -> Result<ProgramOutput, ApiError> {
     Ok(capture(program, arguments, RUN_WAIT).await?)
 }

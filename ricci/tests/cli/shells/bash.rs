@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use commands::definition::{Completes, Definition, Operands};
+use commands::definition::{CompletionSource, Definition, Operands};
 
 use super::{offered, spellings, words};
 
@@ -65,18 +65,24 @@ pub(crate) fn render(definition: &Definition) -> String {
     out
 }
 
-fn names(completes: Completes) -> String {
+fn names(completes: CompletionSource) -> String {
     match completes {
-        Completes::Nothing => "return".to_owned(),
-        Completes::Asked => r#"names=$("${before[0]}" complete "${before[@]:1}" "$current" 2>/dev/null)"#.to_owned(),
-        Completes::File => "names=$(compgen -f -- \"$current\")".to_owned(),
-        Completes::Words(words) => format!("names=$'{}'", words.join("\\n")),
-        Completes::Live(live) => format!("names=$(clustat --complete {} 2>/dev/null)", live.name()),
+        CompletionSource::Nothing => "return".to_owned(),
+        CompletionSource::Asked => {
+            r#"names=$("${before[0]}" complete "${before[@]:1}" "$current" 2>/dev/null)"#.to_owned()
+        }
+        CompletionSource::File => "names=$(compgen -f -- \"$current\")".to_owned(),
+        CompletionSource::Words(words) => format!("names=$'{}'", words.join("\\n")),
+        CompletionSource::Live(live) => format!("names=$(clustat --complete {} 2>/dev/null)", live.name()),
     }
 }
 
 fn takes_files(definition: &Definition) -> bool {
     let of_options =
-        offered(definition).filter_map(|option| option.value).any(|value| value.completes == Completes::File);
-    of_options || matches!(definition.operands, Operands::Each(Completes::File) | Operands::Words(_, Completes::File))
+        offered(definition).filter_map(|option| option.value).any(|value| value.completes == CompletionSource::File);
+    of_options
+        || matches!(
+            definition.operands,
+            Operands::Each(CompletionSource::File) | Operands::Words(_, CompletionSource::File)
+        )
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use commands::definition::{Completes, Definition, Operands};
+use commands::definition::{CompletionSource, Definition, Operands};
 
 use super::{offered, words};
 
@@ -31,9 +31,9 @@ pub(crate) fn render(definition: &Definition) -> String {
         format!(" -n '__fish_seen_subcommand_from {list}'")
     };
     match rest {
-        Completes::Nothing => {}
-        Completes::File => writeln!(out, "complete -c {program}{condition} -F").unwrap(),
-        Completes::Words(_) | Completes::Live(_) | Completes::Asked => {
+        CompletionSource::Nothing => {}
+        CompletionSource::File => writeln!(out, "complete -c {program}{condition} -F").unwrap(),
+        CompletionSource::Words(_) | CompletionSource::Live(_) | CompletionSource::Asked => {
             writeln!(out, "complete -c {program}{condition} {}", argument(program, rest).trim_start_matches("-x "))
                 .unwrap();
         }
@@ -41,14 +41,14 @@ pub(crate) fn render(definition: &Definition) -> String {
     out
 }
 
-fn argument(program: &str, completes: Completes) -> String {
+fn argument(program: &str, completes: CompletionSource) -> String {
     match completes {
-        Completes::Nothing => "-x".to_owned(),
-        Completes::Asked => {
+        CompletionSource::Nothing => "-x".to_owned(),
+        CompletionSource::Asked => {
             format!("-x -a '({program} complete (commandline -opc)[2..] (commandline -ct) 2>/dev/null)'")
         }
-        Completes::File => "-r -F".to_owned(),
-        Completes::Words(words) => format!("-x -a '{}'", words.join(" ")),
-        Completes::Live(live) => format!("-x -a '(clustat --complete {} 2>/dev/null)'", live.name()),
+        CompletionSource::File => "-r -F".to_owned(),
+        CompletionSource::Words(words) => format!("-x -a '{}'", words.join(" ")),
+        CompletionSource::Live(live) => format!("-x -a '(clustat --complete {} 2>/dev/null)'", live.name()),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use commands::definition::{Completes, Definition, Operands};
+use commands::definition::{CompletionSource, Definition, Operands};
 
 use super::{offered, spellings, words};
 
@@ -20,7 +20,7 @@ pub(crate) fn render(definition: &Definition) -> String {
     let program = definition.program;
     let mut out =
         format!("#compdef {program}\n# zsh completion for {program}; made from the options of the command\n\n");
-    if definition.operands == Operands::Each(Completes::Asked) {
+    if definition.operands == Operands::Each(CompletionSource::Asked) {
         out.push_str(ASK_PROGRAM);
     }
     out.push_str("_arguments -s -S \\\n");
@@ -42,13 +42,13 @@ pub(crate) fn render(definition: &Definition) -> String {
     out
 }
 
-fn action(completes: Completes) -> String {
+fn action(completes: CompletionSource) -> String {
     match completes {
-        Completes::Nothing => " ".to_owned(),
-        Completes::Asked => "_cluster_words".to_owned(),
-        Completes::File => "_files".to_owned(),
-        Completes::Words(words) => format!("({})", words.join(" ")),
-        Completes::Live(live) => {
+        CompletionSource::Nothing => " ".to_owned(),
+        CompletionSource::Asked => "_cluster_words".to_owned(),
+        CompletionSource::File => "_files".to_owned(),
+        CompletionSource::Words(words) => format!("({})", words.join(" ")),
+        CompletionSource::Live(live) => {
             format!("{{compadd -- ${{(f)\"$(clustat --complete {} 2>/dev/null)\"}}}}", live.name())
         }
     }

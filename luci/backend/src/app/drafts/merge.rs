@@ -5,7 +5,7 @@ use shared::conf::diff::{LineKind, compare_lines};
 
 /// Base lines replaced by one side; an insertion replaces none.
 #[derive(Debug, PartialEq, Eq)]
-struct Replaced<'t> {
+struct Replacement<'t> {
     from: usize,
     to: usize,
     by: Vec<&'t str>,
@@ -13,14 +13,14 @@ struct Replaced<'t> {
 
 /// A conflict: both sides changed the same lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Clash {
+pub(super) struct MergeConflict {
     /// First conflicting line of the base, from 1.
     pub(super) line: usize,
 }
 
-fn replaced<'t>(base: &[&'t str], changed: &[&'t str]) -> Vec<Replaced<'t>> {
-    let mut all: Vec<Replaced<'t>> = Vec::new();
-    let mut open: Option<Replaced<'t>> = None;
+fn replaced<'t>(base: &[&'t str], changed: &[&'t str]) -> Vec<Replacement<'t>> {
+    let mut all: Vec<Replacement<'t>> = Vec::new();
+    let mut open: Option<Replacement<'t>> = None;
     let mut at = 0;
     for (kind, line) in compare_lines(base, changed) {
         if kind == LineKind::Both {
@@ -28,7 +28,7 @@ fn replaced<'t>(base: &[&'t str], changed: &[&'t str]) -> Vec<Replaced<'t>> {
             at += 1;
             continue;
         }
-        let open = open.get_or_insert_with(|| Replaced { from: at, to: at, by: Vec::new() });
+        let open = open.get_or_insert_with(|| Replacement { from: at, to: at, by: Vec::new() });
         if kind == LineKind::Old {
             at += 1;
             open.to = at;
@@ -41,20 +41,20 @@ fn replaced<'t>(base: &[&'t str], changed: &[&'t str]) -> Vec<Replaced<'t>> {
 }
 
 /// Applies the changes from `base` to `mine` to `theirs`. Adjacent changes conflict, unless they are identical.
-pub(super) fn merge(base: &str, mine: &str, theirs: &str) -> Result<String, Vec<Clash>> {
+pub(super) fn merge(base: &str, mine: &str, theirs: &str) -> Result<String, Vec<MergeConflict>> {
     let (base, mine, theirs_lines): (Vec<&str>, Vec<&str>, Vec<&str>) =
         (base.lines().collect(), mine.lines().collect(), theirs.lines().collect());
     let (my_changes, their_changes) = (replaced(&base, &mine), replaced(&base, &theirs_lines));
-    let clashes: Vec<Clash> = my_changes
+    let clashes: Vec<MergeConflict> = my_changes
         .iter()
         .flat_map(|my| their_changes.iter().map(move |their| (my, their)))
         .filter(|(my, their)| my != their && my.from <= their.to && their.from <= my.to)
-        .map(|(my, their)| Clash { line: my.from.min(their.from) + 1 })
+        .map(|(my, their)| MergeConflict { line: my.from.min(their.from) + 1 })
         .collect();
     if !clashes.is_empty() {
         return Err(clashes);
     }
-    let mut changes: Vec<&Replaced<'_>> = their_changes.iter().collect();
+    let mut changes: Vec<&Replacement<'_>> = their_changes.iter().collect();
     changes.extend(my_changes.iter().filter(|my| !their_changes.contains(my)));
     changes.sort_by_key(|change| (change.from, change.to));
     let mut merged: Vec<&str> = Vec::new();
@@ -95,9 +95,9 @@ mod tests {
 
     #[test]
     fn adjacent_changes_conflict() {
-        assert_eq!(merge(BASE, "a\nX\nc\nd\ne\nf\n", "a\nY\nc\nd\ne\nf\n"), Err(vec![Clash { line: 2 }]));
-        assert_eq!(merge(BASE, "a\nb\nX\nc\nd\ne\nf\n", "a\nb\nY\nc\nd\ne\nf\n"), Err(vec![Clash { line: 3 }]));
-        assert_eq!(merge(BASE, "a\nc\nd\ne\nf\n", "a\nY\nc\nd\ne\nf\n"), Err(vec![Clash { line: 2 }]));
+        assert_eq!(merge(BASE, "a\nX\nc\nd\ne\nf\n", "a\nY\nc\nd\ne\nf\n"), Err(vec![MergeConflict { line: 2 }]));
+        assert_eq!(merge(BASE, "a\nb\nX\nc\nd\ne\nf\n", "a\nb\nY\nc\nd\ne\nf\n"), Err(vec![MergeConflict { line: 3 }]));
+        assert_eq!(merge(BASE, "a\nc\nd\ne\nf\n", "a\nY\nc\nd\ne\nf\n"), Err(vec![MergeConflict { line: 2 }]));
     }
 
     #[test]

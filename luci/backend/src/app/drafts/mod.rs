@@ -18,14 +18,15 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::conf::{
-    Change, Changed, Current, Derive, check_message, moved, or_edited, raise_version, refused, shorten_message,
+    ChangeOutcome, ConfChange, ConfDerivation, CurrentConf, check_message, moved, or_edited, raise_version, refused,
+    shorten_message,
 };
 use super::secrets::in_edits;
-use super::{App, AppError, Who, errors_of};
+use super::{App, AppError, Principal, errors_of};
 use crate::repo::clusters::Cluster;
 use crate::repo::drafts::{Draft, Step, StepContent};
 use crate::repo::versions::StoredConf;
-use crate::watcher::Link;
+use crate::watcher::StreamState;
 use catch_up::has_same_effect;
 use keep_both::keep_both;
 use merge::merge;
@@ -35,7 +36,7 @@ const STEPS_MAX: usize = 500;
 
 /// The base version and destination of a change submitted from a form.
 #[derive(Debug, Clone, Copy)]
-pub struct Base {
+pub struct EditBase {
     pub version: ConfVersion,
     /// Add the change to the user's draft, which is created if necessary, instead of applying it.
     pub to_draft: bool,
@@ -64,7 +65,7 @@ pub struct Choices {
 
 /// Changes to the configuration since the draft was started.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Moved {
+pub struct ConcurrentChanges {
     pub newest: ConfVersion,
     /// Newer versions: number, author and message. A version that was saved on a node has no author.
     pub versions: Vec<(ConfVersion, Option<String>, Text)>,
@@ -82,7 +83,7 @@ pub struct Review {
     pub after: String,
     pub words: Vec<Text>,
     pub findings: Vec<Finding>,
-    pub moved: Option<Moved>,
+    pub moved: Option<ConcurrentChanges>,
 }
 
 /// Differences between two texts, each with its object.
@@ -199,7 +200,7 @@ fn repeat_steps(
 
 impl App {
     /// The configuration that a user sees and edits: the draft, or the latest version.
-    pub async fn working_conf(&self, who: &Who, cluster: &Cluster) -> Result<Option<StoredConf>, AppError> {
+    pub async fn working_conf(&self, who: &Principal, cluster: &Cluster) -> Result<Option<StoredConf>, AppError> {
         match self.repo.draft(cluster.id, who.id).await? {
             Some(draft) => {
                 let base = self.base_of(cluster, &draft).await?;
@@ -212,7 +213,7 @@ impl App {
 
     /// The text of the user's draft, for comparing it with the cluster. An outdated draft counts as updated, unless it
     /// has a conflict. Queries no node.
-    pub async fn updated_draft(&self, who: &Who, cluster: &Cluster) -> Result<Option<String>, AppError> {
+    pub async fn updated_draft(&self, who: &Principal, cluster: &Cluster) -> Result<Option<String>, AppError> {
         let Some(draft) = self.repo.draft(cluster.id, who.id).await? else { return Ok(None) };
         let base = self.base_of(cluster, &draft).await?;
         let after = after_steps(&base.text, &draft.steps)?;
@@ -227,19 +228,19 @@ impl App {
         base.ok_or_else(|| AppError::NoSuch { what: "version", name: draft.base.to_string() })
     }
 
-    pub(super) async fn open_draft(&self, who: &Who, cluster: &Cluster) -> Result<Draft, AppError> {
+    pub(super) async fn open_draft(&self, who: &Principal, cluster: &Cluster) -> Result<Draft, AppError> {
         let draft = self.repo.draft(cluster.id, who.id).await?;
         draft.ok_or_else(|| AppError::Conflict("you have no draft for this cluster; start one under Configure".into()))
     }
 
     /// Starts a draft from the latest version.
-    pub async fn begin_draft(&self, who: &Who, cluster: &Cluster) -> Result<(), AppError> {
+    pub async fn begin_draft(&self, who: &Principal, cluster: &Cluster) -> Result<(), AppError> {
         let current = self.current_conf(cluster).await?;
         Ok(self.repo.begin_draft(cluster.id, who.id, current.stored.version).await?)
     }
 
     /// Discards a draft.
-    pub async fn discard_draft(&self, who: &Who, cluster: &Cluster) -> Result<(), AppError> {
+    pub async fn discard_draft(&self, who: &Principal, cluster: &Cluster) -> Result<(), AppError> {
         let draft = self.open_draft(who, cluster).await?;
         self.repo.remove_draft(cluster.id, who.id).await?;
         let detail = sentence!("{count} changes", count = draft.steps.len());
@@ -247,7 +248,7 @@ impl App {
     }
 
     /// Undoes the last change.
-    pub async fn undo_step(&self, who: &Who, cluster: &Cluster) -> Result<Text, AppError> {
+    pub async fn undo_step(&self, who: &Principal, cluster: &Cluster) -> Result<Text, AppError> {
         let lock = self.conf_lock.of(cluster.id);
         let _one_at_a_time = lock.lock().await;
         let mut draft = self.open_draft(who, cluster).await?;
@@ -261,24 +262,24 @@ impl App {
     /// new version.
     pub async fn change_conf(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
-        base: Base,
+        base: EditBase,
         message: impl Into<Text>,
-        make: impl FnOnce(&Current) -> Result<Vec<Edit>, AppError> + Send,
-    ) -> Result<Changed, AppError> {
+        make: impl FnOnce(&CurrentConf) -> Result<Vec<Edit>, AppError> + Send,
+    ) -> Result<ChangeOutcome, AppError> {
         let message: &Text = &message.into();
         self.change_conf_boxed(who, cluster, base, message, Box::new(make)).await
     }
 
     async fn change_conf_boxed(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
-        base: Base,
+        base: EditBase,
         message: &Text,
-        make: Derive<'_, Vec<Edit>>,
-    ) -> Result<Changed, AppError> {
+        make: ConfDerivation<'_, Vec<Edit>>,
+    ) -> Result<ChangeOutcome, AppError> {
         let has_draft = self.repo.draft(cluster.id, who.id).await?.is_some();
         let (version, make) =
             if has_draft { (base.version, make) } else { self.catch_up(cluster, base.version, make).await? };
@@ -293,8 +294,8 @@ impl App {
         &self,
         cluster: &Cluster,
         shown: ConfVersion,
-        make: Derive<'a, Vec<Edit>>,
-    ) -> Result<(ConfVersion, Derive<'a, Vec<Edit>>), AppError> {
+        make: ConfDerivation<'a, Vec<Edit>>,
+    ) -> Result<(ConfVersion, ConfDerivation<'a, Vec<Edit>>), AppError> {
         let is_outdated = self.known_conf(cluster.id).await?.is_some_and(|latest| latest.version > shown);
         let seen = if is_outdated { self.repo.conf(cluster.id, shown).await? } else { None };
         let Some(seen) = seen else { return Ok((shown, make)) };
@@ -308,12 +309,12 @@ impl App {
     /// predicts the effect.
     pub async fn change_placement(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
-        mut base: Base,
+        mut base: EditBase,
         message: impl Into<Text>,
-        make: impl Fn(&Current) -> Result<Vec<Edit>, AppError> + Send + Sync,
-    ) -> Result<Changed, AppError> {
+        make: impl Fn(&CurrentConf) -> Result<Vec<Edit>, AppError> + Send + Sync,
+    ) -> Result<ChangeOutcome, AppError> {
         let message: &Text = &message.into();
         if !base.to_draft && self.repo.draft(cluster.id, who.id).await?.is_none() {
             let current = self.current_conf(cluster).await?;
@@ -328,12 +329,12 @@ impl App {
     /// Adds changes to the user's draft, which is created if necessary.
     pub async fn change_in_draft(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         base: ConfVersion,
         message: impl Into<Text>,
-        make: impl FnOnce(&Current) -> Result<Vec<Edit>, AppError> + Send,
-    ) -> Result<Changed, AppError> {
+        make: impl FnOnce(&CurrentConf) -> Result<Vec<Edit>, AppError> + Send,
+    ) -> Result<ChangeOutcome, AppError> {
         let message: &Text = &message.into();
         self.begin_with(who, cluster, base, message, |current| Ok(StepContent::Edits(make(current)?))).await
     }
@@ -341,12 +342,12 @@ impl App {
     /// Adds a change to the user's draft, which is created if necessary.
     async fn begin_with(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         base: ConfVersion,
         message: &Text,
-        make: impl FnOnce(&Current) -> Result<StepContent, AppError>,
-    ) -> Result<Changed, AppError> {
+        make: impl FnOnce(&CurrentConf) -> Result<StepContent, AppError>,
+    ) -> Result<ChangeOutcome, AppError> {
         let begun = self.repo.draft(cluster.id, who.id).await?.is_none();
         if begun {
             let newest = self.current_conf(cluster).await?.stored;
@@ -371,12 +372,12 @@ impl App {
     /// services would stop or move; the review of the draft predicts the effect. Otherwise as a new version.
     pub async fn change_text(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
-        base: Base,
+        base: EditBase,
         message: impl Into<Text>,
         text: String,
-    ) -> Result<Changed, AppError> {
+    ) -> Result<ChangeOutcome, AppError> {
         let message: &Text = &message.into();
         let drafting = base.to_draft || self.repo.draft(cluster.id, who.id).await?.is_some();
         if !drafting && !self.disturbs(cluster, &text).await? {
@@ -389,7 +390,7 @@ impl App {
     /// Whether a running service would stop, restart partly or be placed by other rules with this configuration.
     pub async fn disturbs(&self, cluster: &Cluster, text: &str) -> Result<bool, AppError> {
         let snapshot = self.watchers.snapshot(cluster.id);
-        if snapshot.as_ref().is_some_and(|snapshot| matches!(snapshot.link, Link::NotRunning { .. })) {
+        if snapshot.as_ref().is_some_and(|snapshot| matches!(snapshot.link, StreamState::NotRunning { .. })) {
             return Ok(false);
         }
         let Some((now, next)) = self.current_conf(cluster).await?.loaded.conf.zip(conf::load_view(text)) else {
@@ -426,12 +427,12 @@ impl App {
 
     async fn add_step(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         base: ConfVersion,
         message: &Text,
-        make: impl FnOnce(&Current) -> Result<StepContent, AppError>,
-    ) -> Result<Changed, AppError> {
+        make: impl FnOnce(&CurrentConf) -> Result<StepContent, AppError>,
+    ) -> Result<ChangeOutcome, AppError> {
         check_message(message)?;
         let lock = self.conf_lock.of(cluster.id);
         let _one_at_a_time = lock.lock().await;
@@ -447,7 +448,8 @@ impl App {
         }
         let stored = self.base_of(cluster, &draft).await?;
         let before = after_steps(&stored.text, &draft.steps)?;
-        let current = Current { loaded: conf::load(&before), stored: StoredConf { text: before.clone(), ..stored } };
+        let current =
+            CurrentConf { loaded: conf::load(&before), stored: StoredConf { text: before.clone(), ..stored } };
         let content = make(&current)?;
         let after = after_step(&before, &content)?;
         let sealed = self.seal(cluster, &before, &after).await?;
@@ -477,11 +479,17 @@ impl App {
         });
         self.repo.set_draft(cluster.id, who.id, draft.base, &draft.steps).await?;
         let steps = Some(draft.steps.len());
-        Ok(Changed { version: draft.base, missed: Vec::new(), warnings: Vec::new(), draft: steps, still_wrong: 0 })
+        Ok(ChangeOutcome {
+            version: draft.base,
+            missed: Vec::new(),
+            warnings: Vec::new(),
+            draft: steps,
+            still_wrong: 0,
+        })
     }
 
     /// Everything to review before a draft is applied.
-    pub async fn review(&self, who: &Who, cluster: &Cluster) -> Result<Review, AppError> {
+    pub async fn review(&self, who: &Principal, cluster: &Cluster) -> Result<Review, AppError> {
         let draft = self.open_draft(who, cluster).await?;
         let base = self.base_of(cluster, &draft).await?;
         let after = after_steps(&base.text, &draft.steps)?;
@@ -514,7 +522,7 @@ impl App {
         (base, steps): (&StoredConf, &[Step]),
         after: &str,
         newest: &StoredConf,
-    ) -> Result<Moved, AppError> {
+    ) -> Result<ConcurrentChanges, AppError> {
         let mine = changes(&base.text, after);
         let theirs = changes(&base.text, &newest.text);
         let about = |changes: &[(String, Text)], subject: &str| -> Vec<Text> {
@@ -538,7 +546,7 @@ impl App {
             })
             .collect();
         let between = self.repo.confs(cluster.id).await?.into_iter().filter(|conf| conf.version > base.version);
-        Ok(Moved {
+        Ok(ConcurrentChanges {
             newest: newest.version,
             versions: between.map(|conf| (conf.version, conf.author, conf.message)).collect(),
             words: theirs.iter().map(|(_, words)| words.clone()).collect(),
@@ -549,7 +557,7 @@ impl App {
 
     /// The next version, with the user's draft if there is one. An outdated draft counts as updated, because its own text
     /// would undo the later versions. `None` while the user must resolve a conflict.
-    pub(super) async fn next_conf(&self, who: &Who, cluster: &Cluster) -> Result<Option<String>, AppError> {
+    pub(super) async fn next_conf(&self, who: &Principal, cluster: &Cluster) -> Result<Option<String>, AppError> {
         let newest = self.current_conf(cluster).await?.stored;
         let Some(draft) = self.repo.draft(cluster.id, who.id).await? else {
             return raise_version(&newest.text, newest.version).map(Some);
@@ -565,7 +573,12 @@ impl App {
     }
 
     /// Updates a draft to the latest version.
-    pub async fn move_draft(&self, who: &Who, cluster: &Cluster, choices: &Choices) -> Result<ConfVersion, AppError> {
+    pub async fn move_draft(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        choices: &Choices,
+    ) -> Result<ConfVersion, AppError> {
         let lock = self.conf_lock.of(cluster.id);
         let _one_at_a_time = lock.lock().await;
         let draft = self.open_draft(who, cluster).await?;
@@ -579,10 +592,10 @@ impl App {
     /// Applies a draft as one version and deletes the draft.
     pub async fn apply_draft(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         message: impl Into<Text>,
-    ) -> Result<Changed, AppError> {
+    ) -> Result<ChangeOutcome, AppError> {
         let message: &Text = &message.into();
         let review = self.review(who, cluster).await?;
         if review.draft.steps.is_empty() {
@@ -593,7 +606,7 @@ impl App {
             "" => shorten_message(Text::clauses(review.draft.steps.iter().map(Step::said))),
             given => given.into(),
         };
-        let change = Change {
+        let change = ConfChange {
             cluster,
             user: &who.name,
             who: Some(who),

@@ -10,10 +10,10 @@ use crate::repo::events::Event;
 
 /// The latest events and incidents of each cluster, because every open page needs them.
 #[derive(Debug, Default)]
-pub(crate) struct RecentEvents(Mutex<HashMap<ClusterId, Arc<Recent>>>);
+pub(crate) struct RecentEvents(Mutex<HashMap<ClusterId, Arc<RecentHistory>>>);
 
 #[derive(Debug, Default)]
-pub(in crate::app) struct Recent {
+pub(in crate::app) struct RecentHistory {
     /// The highest event ID, and the events. Empty for a cluster without events.
     pub(in crate::app) events: tokio::sync::Mutex<(i64, Arc<Vec<Event>>)>,
     /// `None` after a change.
@@ -28,7 +28,7 @@ impl RecentEvents {
         self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(&cluster);
     }
 
-    pub(in crate::app) fn of(&self, cluster: ClusterId) -> Arc<Recent> {
+    pub(in crate::app) fn of(&self, cluster: ClusterId) -> Arc<RecentHistory> {
         let mut all = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         Arc::clone(all.entry(cluster).or_default())
     }

@@ -15,7 +15,7 @@ const PENDING_MAX: usize = 1000;
 
 /// A login with a correct password and a missing code.
 #[derive(Debug, Clone)]
-pub(in crate::app) struct HalfLogin {
+pub(in crate::app) struct PendingLogin {
     pub(in crate::app) user: UserId,
     /// The User-Agent header; another browser cannot continue this login.
     pub(in crate::app) browser: String,
@@ -26,7 +26,7 @@ pub(in crate::app) struct HalfLogin {
 /// Logins and setups in progress; lost when luci restarts.
 #[derive(Clone, Default)]
 pub(crate) struct Pending {
-    logins: Arc<Mutex<HashMap<String, HalfLogin>>>,
+    logins: Arc<Mutex<HashMap<String, PendingLogin>>>,
     /// By session, so that another session of the same account cannot see the secret without the password.
     secrets: Arc<Mutex<HashMap<String, (String, i64)>>>,
 }
@@ -43,12 +43,12 @@ impl Pending {
         {
             logins.remove(&oldest);
         }
-        logins.insert(tokens::hash(&token), HalfLogin { user, browser: browser.to_owned(), tries: 0, at: now });
+        logins.insert(tokens::hash(&token), PendingLogin { user, browser: browser.to_owned(), tries: 0, at: now });
         token
     }
 
     /// Counts an attempt; the last one cancels the login.
-    pub(in crate::app) fn take_try(&self, token: &str) -> Option<HalfLogin> {
+    pub(in crate::app) fn take_try(&self, token: &str) -> Option<PendingLogin> {
         let now = clock::now_ms();
         let hash = tokens::hash(token);
         let mut logins = self.logins.lock().unwrap_or_else(PoisonError::into_inner);

@@ -73,12 +73,12 @@ impl Secrets {
 
 /// The queue of tasks that are ready to run.
 #[derive(Clone, Default)]
-pub(crate) struct Woken {
+pub(crate) struct RunQueue {
     tasks: Arc<Mutex<BTreeSet<String>>>,
     more: Arc<Notify>,
 }
 
-impl Woken {
+impl RunQueue {
     pub(crate) fn wake(&self, task: String) {
         self.lock().insert(task);
         self.more.notify_one();

@@ -55,7 +55,7 @@ pub fn users_of(document: &Document, conf: &Conf, kind: &str, name: &str) -> Vec
 
 /// Result of a validation on one node, ordered best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Verdict {
+pub enum ValidationStatus {
     Fine,
     /// The agent does not support validation.
     NotOffered,
@@ -69,26 +69,28 @@ pub enum Verdict {
 
 /// The agent's result on one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AgentWord {
+pub struct NodeValidation {
     pub node: NodeName,
-    pub verdict: Verdict,
+    pub verdict: ValidationStatus,
     /// `None` if the agent was not run.
     pub said: Option<AgentOutput>,
 }
 
-impl AgentWord {
+impl NodeValidation {
     fn new(node: NodeName, said: Option<AgentOutput>) -> Self {
         let verdict = match &said {
-            None => Verdict::NotOffered,
-            Some(AgentOutput { code: None, .. }) => Verdict::Silent,
-            Some(AgentOutput { code: Some(0), output, .. }) if output.lines().all(is_harmless) => Verdict::Fine,
-            Some(AgentOutput { code: Some(0), .. }) => Verdict::Doubtful,
-            Some(_) => Verdict::Refused,
+            None => ValidationStatus::NotOffered,
+            Some(AgentOutput { code: None, .. }) => ValidationStatus::Silent,
+            Some(AgentOutput { code: Some(0), output, .. }) if output.lines().all(is_harmless) => {
+                ValidationStatus::Fine
+            }
+            Some(AgentOutput { code: Some(0), .. }) => ValidationStatus::Doubtful,
+            Some(_) => ValidationStatus::Refused,
         };
         Self { node, verdict, said }
     }
 
-    fn without_agent(node: NodeName, verdict: Verdict) -> Self {
+    fn without_agent(node: NodeName, verdict: ValidationStatus) -> Self {
         Self { node, verdict, said: None }
     }
 }
@@ -100,15 +102,15 @@ fn is_harmless(line: &str) -> bool {
 
 /// The agent's results on all nodes that were asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AgentWords {
+pub struct AgentValidation {
     pub agent: String,
     /// The worst first.
-    pub words: Vec<AgentWord>,
+    pub words: Vec<NodeValidation>,
 }
 
-impl AgentWords {
+impl AgentValidation {
     /// Nodes with this verdict.
-    pub fn nodes(&self, verdict: Verdict) -> Vec<&str> {
+    pub fn nodes(&self, verdict: ValidationStatus) -> Vec<&str> {
         self.words.iter().filter(|word| word.verdict == verdict).map(|word| word.node.as_str()).collect()
     }
 }
@@ -146,7 +148,7 @@ impl App {
         cluster: &Cluster,
         sketch: ResourceInput<'_>,
         nodes: &[NodeName],
-    ) -> Result<AgentWords, AppError> {
+    ) -> Result<AgentValidation, AppError> {
         let mapped = sketch.mapped().map_err(|error| AppError::field("form", error.sentence()))?;
         let Some(MappedResource { runner: Runner::Ocf { provider, agent }, parameters }) = mapped else {
             let text = "this resource cannot be validated on its own; it is checked when you review the draft";
@@ -159,26 +161,28 @@ impl App {
         let (rows, name, given, schema) = (&rows, &agent, &given, schema.as_ref());
         let asked = nodes.iter().map(|node| async move {
             let paired = rows.iter().find(|row| row.name == *node).map(|row| self.clients.paired(row));
-            let Some(Ok(ricci)) = paired else { return Ok(AgentWord::without_agent(node.clone(), Verdict::Silent)) };
+            let Some(Ok(ricci)) = paired else {
+                return Ok(NodeValidation::without_agent(node.clone(), ValidationStatus::Silent));
+            };
             let asked = management::wire::api::ValidateAgent { parameters: given.to_vec() };
             match tokio::time::timeout(ASK_DEADLINE, ricci.call(calls::VALIDATE_AGENT.of(name), &asked)).await {
                 Ok(Ok(ValidateAgentResponse { said, .. })) => {
                     let said = said.map(|said| masked(said, schema, given));
-                    Ok(AgentWord::new(node.clone(), said))
+                    Ok(NodeValidation::new(node.clone(), said))
                 }
                 Ok(Err(error)) if error.problem().is_some_and(|problem| problem.code == ProblemCode::NotFound) => {
-                    Ok(AgentWord::without_agent(node.clone(), Verdict::NotInstalled))
+                    Ok(NodeValidation::without_agent(node.clone(), ValidationStatus::NotInstalled))
                 }
                 Ok(Err(error)) if !error.is_about_the_node() => Err(AppError::Ricci(error)),
-                Ok(Err(_)) | Err(_) => Ok(AgentWord::without_agent(node.clone(), Verdict::Silent)),
+                Ok(Err(_)) | Err(_) => Ok(NodeValidation::without_agent(node.clone(), ValidationStatus::Silent)),
             }
         });
-        let mut words = join_all(asked).await.into_iter().collect::<Result<Vec<AgentWord>, AppError>>()?;
+        let mut words = join_all(asked).await.into_iter().collect::<Result<Vec<NodeValidation>, AppError>>()?;
         words.sort_by_key(|word| std::cmp::Reverse(word.verdict));
-        if words.iter().all(|word| word.verdict == Verdict::Silent && word.said.is_none()) {
+        if words.iter().all(|word| word.verdict == ValidationStatus::Silent && word.said.is_none()) {
             return Err(no_member(cluster));
         }
-        Ok(AgentWords { agent, words })
+        Ok(AgentValidation { agent, words })
     }
 }
 
@@ -249,13 +253,13 @@ mod tests {
     #[test]
     fn an_agent_that_accepts_settings_and_reports_a_problem_is_not_fine() {
         let verdict = |code, output: &str| {
-            AgentWord::new("n".into(), Some(AgentOutput { code, output: output.into(), duration_ms: 1 })).verdict
+            NodeValidation::new("n".into(), Some(AgentOutput { code, output: output.into(), duration_ms: 1 })).verdict
         };
-        assert_eq!(verdict(Some(0), ""), Verdict::Fine);
-        assert_eq!(verdict(Some(0), "Filesystem(d)[7]: INFO: Running validate-all"), Verdict::Fine);
-        assert_eq!(verdict(Some(0), "INFO: x\nERROR: Couldn't find device [/dev/sdz9]"), Verdict::Doubtful);
-        assert_eq!(verdict(Some(5), ""), Verdict::Refused);
-        assert_eq!(verdict(None, ""), Verdict::Silent);
+        assert_eq!(verdict(Some(0), ""), ValidationStatus::Fine);
+        assert_eq!(verdict(Some(0), "Filesystem(d)[7]: INFO: Running validate-all"), ValidationStatus::Fine);
+        assert_eq!(verdict(Some(0), "INFO: x\nERROR: Couldn't find device [/dev/sdz9]"), ValidationStatus::Doubtful);
+        assert_eq!(verdict(Some(5), ""), ValidationStatus::Refused);
+        assert_eq!(verdict(None, ""), ValidationStatus::Silent);
     }
 
     #[test]

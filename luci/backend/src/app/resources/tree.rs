@@ -10,15 +10,16 @@ use shared::agents::servers::guard_for;
 use shared::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec};
 use shared::ids::ServiceName;
 
-use crate::app::conf::Current;
+use crate::app::conf::CurrentConf;
 use crate::app::{AppError, client_checks};
 
 /// Position of a resource: its index on each level, from 0. `0.1` is the second child of the first resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String", into = "String")]
-pub struct Place(Vec<usize>);
+#[schemars(rename = "Place")]
+pub struct TreePosition(Vec<usize>);
 
-impl FromStr for Place {
+impl FromStr for TreePosition {
     type Err = AppError;
 
     /// Empty for the service itself.
@@ -33,7 +34,7 @@ impl FromStr for Place {
     }
 }
 
-impl TryFrom<String> for Place {
+impl TryFrom<String> for TreePosition {
     type Error = AppError;
 
     fn try_from(text: String) -> Result<Self, AppError> {
@@ -41,13 +42,13 @@ impl TryFrom<String> for Place {
     }
 }
 
-impl From<Place> for String {
-    fn from(place: Place) -> Self {
+impl From<TreePosition> for String {
+    fn from(place: TreePosition) -> Self {
         place.to_string()
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for TreePosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.iter().map(ToString::to_string).collect::<Vec<_>>().join("."))
     }
@@ -74,24 +75,24 @@ pub enum TreeChange {
     /// Adds the resource as the last child of `parent`, or at an index.
     Add {
         #[serde(default)]
-        parent: Place,
+        parent: TreePosition,
         #[serde(default)]
         at: Option<usize>,
         resource: ResourceSpec,
     },
     /// Changes only the given attributes, and the actions if given.
     Set {
-        place: Place,
+        place: TreePosition,
         #[serde(default)]
         attributes: AttributeChanges,
         #[serde(default)]
         actions: Option<Vec<Attributes>>,
     },
     /// Moves the resource with its children.
-    Move { place: Place, to: Direction },
+    Move { place: TreePosition, to: Direction },
     /// Removes the resource. With `keep_children`, its children take its place; otherwise they are removed, too.
     Remove {
-        place: Place,
+        place: TreePosition,
         #[serde(default)]
         keep_children: bool,
     },
@@ -113,7 +114,7 @@ fn level<'t>(tree: &'t mut Vec<ResourceSpec>, place: &[usize]) -> Result<(&'t mu
 }
 
 /// The resource at a position.
-pub fn find<'t>(tree: &'t [ResourceSpec], place: &Place) -> Option<&'t ResourceSpec> {
+pub fn find<'t>(tree: &'t [ResourceSpec], place: &TreePosition) -> Option<&'t ResourceSpec> {
     let (first, rest) = place.0.split_first()?;
     rest.iter().try_fold(tree.get(*first)?, |spec, index| spec.children.get(*index))
 }
@@ -131,7 +132,7 @@ pub fn identity(spec: &ResourceSpec) -> String {
 }
 
 /// Fails unless `expected` is empty or identifies the resource at the position.
-pub fn expect(tree: &[ResourceSpec], place: &Place, expected: &str) -> Result<(), AppError> {
+pub fn expect(tree: &[ResourceSpec], place: &TreePosition, expected: &str) -> Result<(), AppError> {
     let same = expected.is_empty() || find(tree, place).is_some_and(|spec| identity(spec) == expected);
     if same { Ok(()) } else { Err(gone()) }
 }
@@ -205,7 +206,7 @@ fn shift(tree: &mut Vec<ResourceSpec>, place: &[usize], to: Direction) -> Result
 
 /// The edit that replaces a service's tree with the changed tree.
 pub fn edit(
-    current: &Current,
+    current: &CurrentConf,
     service: &ServiceName,
     change: impl FnOnce(&mut Vec<ResourceSpec>) -> Result<(), AppError>,
 ) -> Result<Edit, AppError> {
@@ -291,6 +292,6 @@ mod tests {
         assert!(expect(&tree(), &"0.1".parse().unwrap(), "fs c").is_ok());
         assert!(expect(&tree(), &"0.1".parse().unwrap(), "").is_ok());
         assert!(expect(&tree(), &"0.1".parse().unwrap(), "fs b").is_err());
-        assert!("0.x".parse::<Place>().is_err());
+        assert!("0.x".parse::<TreePosition>().is_err());
     }
 }

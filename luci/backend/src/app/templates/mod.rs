@@ -15,33 +15,33 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::conf::Changed;
-use super::drafts::Base;
+use super::conf::ChangeOutcome;
+use super::drafts::EditBase;
 use super::task_inputs::outline;
 use super::tasks::Start;
-use super::{App, AppError, Who};
+use super::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 
 pub use procedures::template::{Cloud, Finding, Review, RunningServers, ServiceFromTemplate, ServiceTemplate};
-pub use programs::Presence;
+pub use programs::ProgramPresence;
 
 /// A user waits for the form.
 const LIST_WAIT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// The result of submitting a template.
 #[derive(Debug)]
-pub enum Created {
+pub enum TemplateOutcome {
     /// Nothing was changed: the review has errors, or it was not accepted.
     Review(Box<Review>),
     /// The service needed no task: it is a virtual machine, or was added to a draft.
-    Saved(ServiceName, Changed),
+    Saved(ServiceName, ChangeOutcome),
     Task(String, Box<Review>),
 }
 
 /// How a form was submitted.
 #[derive(Debug, Clone, Copy)]
-pub struct Submitted<'a> {
-    pub base: Base,
+pub struct TemplateSubmission<'a> {
+    pub base: EditBase,
     /// The digest of the review that the administrator has accepted.
     pub accepted: &'a str,
 }
@@ -86,11 +86,11 @@ impl App {
     /// draft.
     pub async fn create_service(
         &self,
-        who: &Who,
+        who: &Principal,
         cluster: &Cluster,
         wanted: ServiceFromTemplate,
-        form: Option<Submitted<'_>>,
-    ) -> Result<Created, AppError> {
+        form: Option<TemplateSubmission<'_>>,
+    ) -> Result<TemplateOutcome, AppError> {
         let wanted = wanted.trimmed();
         let current = self.current_conf(cluster).await?.stored;
         let has_draft = form.is_some() && self.repo.draft(cluster.id, who.id).await?.is_some();
@@ -99,24 +99,24 @@ impl App {
             Box::pin(review(&self.reach(cluster), &wanted, &working.as_ref().unwrap_or(&current).text)).await?;
         let is_accepted = wanted.accept || form.is_some_and(|form| form.accepted == review.digest());
         if review.has_errors() || !(review.is_clean() || is_accepted) {
-            return Ok(Created::Review(Box::new(review)));
+            return Ok(TemplateOutcome::Review(Box::new(review)));
         }
         let service = review.creation.service.clone();
-        let needs_no_task = |base: &Base| has_draft || base.to_draft || wanted.template == ServiceTemplate::Vm;
+        let needs_no_task = |base: &EditBase| has_draft || base.to_draft || wanted.template == ServiceTemplate::Vm;
         if let Some(base) = form.map(|form| form.base).filter(|it| needs_no_task(it) && review.corrections.is_empty()) {
             let (name, message) = (service.name.clone(), sentence!("{subject} added", subject = service.name));
             let done =
                 self.change_conf(who, cluster, base, message, |_| Ok(vec![Edit::AddService { service }])).await?;
-            return Ok(Created::Saved(name, done));
+            return Ok(TemplateOutcome::Saved(name, done));
         }
         with_service(&current.text, &service)?;
         let detail = Text::clauses(review.corrections.iter().cloned());
         let start = Start::new(review.creation.clone(), "create-service", service.name.as_str(), detail);
-        Ok(Created::Task(self.start(who, cluster, start).await?, Box::new(review)))
+        Ok(TemplateOutcome::Task(self.start(who, cluster, start).await?, Box::new(review)))
     }
 
     /// The login that a task has created, read from a node.
-    pub async fn service_login(&self, who: &Who, task: &str) -> Result<ServiceLogin, AppError> {
+    pub async fn service_login(&self, who: &Principal, task: &str) -> Result<ServiceLogin, AppError> {
         let stored = self.stored_task(task).await?;
         let none = || AppError::Conflict("this task has not generated a password".into());
         let (plan, cluster) = outline(&stored).zip(stored.cluster_id).ok_or_else(none)?;
@@ -151,7 +151,12 @@ impl App {
     }
 
     /// Starts a service on each node of its failover domain in turn. Returns the ID of the task.
-    pub async fn rehearse(&self, who: &Who, cluster: &Cluster, service: &ServiceName) -> Result<String, AppError> {
+    pub async fn rehearse(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        service: &ServiceName,
+    ) -> Result<String, AppError> {
         let (rehearsal, _) = Rehearsal::plan(&self.reach(cluster), service).await?;
         self.start(who, cluster, Start::new(rehearsal, "rehearse", service.as_str(), "")).await
     }

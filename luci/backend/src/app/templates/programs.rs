@@ -35,14 +35,14 @@ fn users_of(conf: &Conf, program: &str) -> Vec<ServiceName> {
 
 /// Where a unit or script is installed.
 #[derive(Debug, Clone)]
-pub struct Presence {
+pub struct ProgramPresence {
     pub program: String,
     /// The number of nodes that have it.
     pub found: usize,
     pub missing_on: Vec<String>,
 }
 
-impl Presence {
+impl ProgramPresence {
     /// Nodes have responded, and none has it.
     pub fn is_nowhere(&self) -> bool {
         self.found == 0 && !self.missing_on.is_empty()
@@ -87,7 +87,7 @@ impl App {
         cluster: &Cluster,
         program: &str,
         only: Option<&[NodeName]>,
-    ) -> Result<Presence, AppError> {
+    ) -> Result<ProgramPresence, AppError> {
         let subject = if program.starts_with('/') {
             InspectServer { script: Some(program.to_owned()), ..InspectServer::default() }
         } else {
@@ -96,7 +96,7 @@ impl App {
         let reports = Box::pin(self.inspect_briefly(cluster, &subject, only)).await?;
         let lacking = reports.iter().filter(|(_, facts)| facts.program.is_none());
         let missing_on: Vec<String> = lacking.map(|(node, _)| node.to_string()).collect();
-        Ok(Presence { program: program.to_owned(), found: reports.len() - missing_on.len(), missing_on })
+        Ok(ProgramPresence { program: program.to_owned(), found: reports.len() - missing_on.len(), missing_on })
     }
 
     /// Refuses a unit or script that no node has, with an error for this field.

@@ -44,11 +44,11 @@ fn answer_of_member(evidence: &FenceEvidence, devices: usize) -> DeviceAnswer {
 #[derive(Debug, Clone)]
 pub struct Devices {
     due_at: i64,
-    failed: Vec<Failed>,
+    failed: Vec<FailedDevice>,
 }
 
 #[derive(Debug, Clone)]
-struct Failed {
+struct FailedDevice {
     device: FenceInstance,
     answer: DeviceAnswer,
     at: i64,
@@ -108,7 +108,7 @@ impl Devices {
         app: &App,
         cluster: &Cluster,
         (conf, nodes): (&Conf, &[(&Node, bool)]),
-        (held, is_requested): (&[Failed], bool),
+        (held, is_requested): (&[FailedDevice], bool),
     ) -> Result<Vec<DeviceQuery>, AppError> {
         let (mut queries, snapshot) = (Vec::new(), app.watchers.snapshot_or_unknown(cluster));
         let answers = snapshot.live().and_then(|status| status.evidence.as_ref()).map_or(&[][..], |it| &it.fencing);
@@ -144,9 +144,10 @@ impl Devices {
         app: &App,
         cluster: &Cluster,
         (tester, device): (Option<&Node>, &FenceInstance),
-        held: &[Failed],
+        held: &[FailedDevice],
     ) -> Result<DeviceAnswer, AppError> {
-        let has_refused = |other: &&Failed| other.device.device == device.device && mentions(&other.answer, &LOGIN);
+        let has_refused =
+            |other: &&FailedDevice| other.device.device == device.device && mentions(&other.answer, &LOGIN);
         let known =
             held.iter().find(|failed| failed.device == *device).or_else(|| self.failed.iter().find(has_refused));
         let (answer, times) = match (known, tester) {
@@ -163,7 +164,7 @@ impl Devices {
 
     fn note(&mut self, device: &FenceInstance, answer: DeviceAnswer, (at, retry_at): (i64, i64)) -> DeviceAnswer {
         if matches!(answer, DeviceAnswer::Failed { .. }) {
-            self.failed.push(Failed { device: device.clone(), answer: answer.clone(), at, retry_at });
+            self.failed.push(FailedDevice { device: device.clone(), answer: answer.clone(), at, retry_at });
         }
         answer
     }

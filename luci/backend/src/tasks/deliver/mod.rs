@@ -25,11 +25,11 @@ const PAUSE_MS: i64 = 30_000;
 const RETRY: Duration = Duration::from_secs(30);
 
 /// The channels to which a message is being sent.
-type Busy = HashMap<Id, ChannelId>;
+type BusyChannels = HashMap<Id, ChannelId>;
 
 /// Runs until luci stops.
 pub async fn run(app: App) {
-    let (mut deliveries, mut busy) = (JoinSet::new(), Busy::new());
+    let (mut deliveries, mut busy) = (JoinSet::new(), BusyChannels::new());
     loop {
         let wait = match begin(&app, &mut deliveries, &mut busy).await {
             Ok(Some(due_at)) => Duration::from_millis(u64::try_from(due_at - clock::now_ms()).unwrap_or_default()),
@@ -50,7 +50,7 @@ pub async fn run(app: App) {
 }
 
 /// Starts sending one due message per idle channel; returns when the next one is due.
-async fn begin(app: &App, deliveries: &mut JoinSet<()>, busy: &mut Busy) -> Result<Option<i64>, RepoError> {
+async fn begin(app: &App, deliveries: &mut JoinSet<()>, busy: &mut BusyChannels) -> Result<Option<i64>, RepoError> {
     let mut waiting = app.repo.next_notices().await?;
     waiting.retain(|notice| !busy.values().any(|channel| *channel == notice.channel_id));
     let now = clock::now_ms();

@@ -11,11 +11,11 @@ use crate::app::{App, AppError, notifications};
 use crate::clock;
 use crate::ids::{ChannelId, ClusterId};
 use crate::incidents::{Incident, Outage, has_no_failing_checks};
-use crate::notify::{Subject, severity_of};
+use crate::notify::{ClusterLink, severity_of};
 use crate::repo::checks::Message;
 use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::notifications::{Channel, Severity};
-use crate::repo::problems::Reported;
+use crate::repo::problems::ReportedProblem;
 
 const EVERY: Duration = Duration::from_secs(3);
 /// A restart of ricci or luci is over sooner than this.
@@ -101,10 +101,10 @@ pub async fn run(app: App) {
 
 /// The problems of each cluster between two passes.
 #[derive(Debug, Default)]
-pub struct Reporter(HashMap<ClusterId, Seen>);
+pub struct Reporter(HashMap<ClusterId, ObservedProblems>);
 
 #[derive(Debug, Default)]
-struct Seen {
+struct ObservedProblems {
     /// When each present problem was first seen.
     since: BTreeMap<String, i64>,
     /// Whether the last pass left nothing to report or to end.
@@ -127,7 +127,7 @@ impl Reporter {
     }
 }
 
-impl Seen {
+impl ObservedProblems {
     async fn report(&mut self, app: &App, cluster: &Cluster, channels: &[Channel], now: i64) -> Result<(), AppError> {
         let snapshot = app.watchers.snapshot_or_unknown(cluster);
         let Health { mut problems, work, .. } = snapshot.health();
@@ -157,7 +157,8 @@ impl Seen {
             let service = checked_service(key).and_then(|name| snapshot.live()?.service(&ServiceName::parse(name)));
             service.is_some_and(|service| !has_no_failing_checks(service))
         };
-        let is_over = |one: &Reported| !is_obscured && !self.since.contains_key(&one.name) && !is_unanswered(&one.name);
+        let is_over =
+            |one: &ReportedProblem| !is_obscured && !self.since.contains_key(&one.name) && !is_unanswered(&one.name);
         let (mut over, mut reported): (Vec<_>, Vec<_>) =
             app.repo.reported_problems(cluster.id).await?.into_iter().partition(is_over);
         let work = app.repo.planned_work(cluster.id).await?;
@@ -172,7 +173,7 @@ impl Seen {
             problems.retain(|one| !(is_down(one) && have_open_outages(&one.services, &incidents)));
             over.retain(|one| !ends_with_incident(&one.name, now, &incidents));
         }
-        let subject = Subject { cluster: &cluster.name, console: &app.console };
+        let subject = ClusterLink { cluster: &cluster.name, console: &app.console };
         let mut messages: Vec<Message> = Vec::new();
         for severity in [Severity::Error, Severity::Warning] {
             let takers = channels.iter().filter(|channel| channel.covers(cluster.id) && channel.takes(severity));
@@ -182,7 +183,7 @@ impl Seen {
             let notices = [subject.of_problems(&begun), subject.of_solved_problems(&over)];
             messages.extend(notices.into_iter().flatten().map(|notice| (takers.clone(), notice)));
         }
-        reported.extend(problems.iter().map(|problem| Reported {
+        reported.extend(problems.iter().map(|problem| ReportedProblem {
             name: problem.key.clone(),
             severity: severity_of(problem),
             summary: problem.summary.to_string(),

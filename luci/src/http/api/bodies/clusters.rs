@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use backend::app::clusters::NodeEntry;
 use backend::app::memory::tasks::PairSecret;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::nodes::Node;
 use backend::repo::requests::{RequestState, StoredRequest};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use shared::status::{Command, NodeStatus};
 
 use crate::http::api::problem::ApiError;
-use crate::http::api::route::{Answer, made};
+use crate::http::api::route::{ApiResult, made};
 use crate::http::pages::snapshot;
 
 #[derive(Serialize, JsonSchema)]
@@ -86,12 +86,13 @@ impl NewNodeBody {
 
 /// A task that was started.
 #[derive(Serialize, JsonSchema)]
-pub(in crate::http::api) struct Begun {
+#[schemars(rename = "Begun")]
+pub(in crate::http::api) struct StartedTaskBody {
     pub(in crate::http::api) id: String,
 }
 
 pub(in crate::http::api) fn begun(task: String) -> Response {
-    made(StatusCode::ACCEPTED, format!("/api/v1/tasks/{task}"), Begun { id: task })
+    made(StatusCode::ACCEPTED, format!("/api/v1/tasks/{task}"), StartedTaskBody { id: task })
 }
 
 /// A request and its result.
@@ -133,7 +134,12 @@ pub(in crate::http::api) fn request_body(request: StoredRequest) -> RequestBody 
 }
 
 /// Submits a request: 202 with the URL of the result, or 409 with the reason why the engine rejected it.
-pub(in crate::http::api) async fn ask(app: &App, who: &Who, cluster: &Cluster, command: Command) -> Answer<Response> {
+pub(in crate::http::api) async fn ask(
+    app: &App,
+    who: &Principal,
+    cluster: &Cluster,
+    command: Command,
+) -> ApiResult<Response> {
     let request = app.request(who, cluster, command).await?;
     if request.state == RequestState::Refused {
         let verb = request.command.verb();
@@ -145,7 +151,7 @@ pub(in crate::http::api) async fn ask(app: &App, who: &Who, cluster: &Cluster, c
 }
 
 /// The nodes of a cluster as known to luci.
-pub(in crate::http::api) async fn node_bodies(app: &App, cluster: &Cluster) -> Answer<Vec<NodeBody>> {
+pub(in crate::http::api) async fn node_bodies(app: &App, cluster: &Cluster) -> ApiResult<Vec<NodeBody>> {
     let snapshot = snapshot(app, cluster);
     let nodes = app.repo.nodes_of(cluster.id).await?;
     Ok(nodes.iter().map(|node| NodeBody::new(node, &snapshot)).collect())

@@ -1,9 +1,9 @@
 //! The sources and the preview of an import in the API.
 
 use backend::app::clusters::NodeEntry;
-use backend::app::import::{Files, Format, Source};
+use backend::app::import::{Files, Format, ImportHost};
 use backend::app::memory::tasks::PairSecret;
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use imports::{Import, ImportedGroup, Report};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -27,8 +27,13 @@ pub(in crate::http::api) struct SourceBody {
 }
 
 impl SourceBody {
-    pub(in crate::http::api) async fn read(self, app: &App, who: &Who, format: Format) -> Result<Files, AppError> {
-        let source = Source { host: self.host, port: self.port.unwrap_or(management::wire::api::PORT) };
+    pub(in crate::http::api) async fn read(
+        self,
+        app: &App,
+        who: &Principal,
+        format: Format,
+    ) -> Result<Files, AppError> {
+        let source = ImportHost { host: self.host, port: self.port.unwrap_or(management::wire::api::PORT) };
         let secret = self.token.map(PairSecret::Token).or(self.password.map(PairSecret::Password));
         app.read_old_files(who, format, &source, &self.fingerprint, secret).await
     }

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use backend::app::conf::Changed;
+use backend::app::conf::ChangeOutcome;
 use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -19,7 +19,7 @@ pub(in crate::http::api) struct ChangedBody {
     warnings: Vec<String>,
 }
 
-pub(in crate::http::api) fn changed(cluster: &Cluster, changed: &Changed) -> Response {
+pub(in crate::http::api) fn changed(cluster: &Cluster, changed: &ChangeOutcome) -> Response {
     let location = format!("/api/v1/clusters/{}/config/versions/{}", cluster.name, changed.version);
     let missed = changed.missed.iter().map(ToString::to_string).collect();
     let warnings = changed.warnings.clone();

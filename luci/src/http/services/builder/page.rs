@@ -2,7 +2,7 @@
 
 use backend::app::agents::AgentChoice;
 use backend::app::resources::{agent_of, tree};
-use backend::app::{App, AppError, Who};
+use backend::app::{App, AppError, Principal};
 use backend::language::plain_told;
 use futures_util::future::try_join_all;
 use shared::agents::mapping;
@@ -34,7 +34,7 @@ use crate::http::parts::resources::{choices, proposals, script_of};
 const UNUSED_MAX: usize = 6;
 
 /// The form as it was sent.
-pub(in crate::http::services) struct Entered<'a> {
+pub(in crate::http::services) struct SubmittedForm<'a> {
     pub(in crate::http::services) form: ServiceForm,
     pub(in crate::http::services) fields: &'a Fields,
     pub(in crate::http::services) outline: &'a Outline,
@@ -42,15 +42,15 @@ pub(in crate::http::services) struct Entered<'a> {
 
 pub(in crate::http::services) async fn page(
     app: &App,
-    who: Who,
+    who: Principal,
     known: &WorkingConf,
-    Entered { form, fields, outline }: Entered<'_>,
+    SubmittedForm { form, fields, outline }: SubmittedForm<'_>,
     errors: FormErrors,
 ) -> Result<NewServicePage, PageError> {
     let agents = app.agent_choices(&known.cluster, AgentClass::Resource).await?;
     let kinds = Vec::from_iter(outline.rows.iter().map(|row| row.spec.kind.as_str()));
     let found = Box::pin(proposals(app, &known.cluster, &kinds)).await?;
-    let drawing = Drawing { app, known, outline, agents: &agents, proposals: &found, errors: &errors };
+    let drawing = RenderContext { app, known, outline, agents: &agents, proposals: &found, errors: &errors };
     let mut pending = Vec::new();
     for row in &outline.rows {
         pending.push(drawing.row(row));
@@ -109,7 +109,7 @@ fn new_domain(conf: &Conf, fields: &Fields) -> NewDomain {
     }
 }
 
-struct Drawing<'a> {
+struct RenderContext<'a> {
     app: &'a App,
     known: &'a WorkingConf,
     outline: &'a Outline,
@@ -118,7 +118,7 @@ struct Drawing<'a> {
     errors: &'a FormErrors,
 }
 
-impl Drawing<'_> {
+impl RenderContext<'_> {
     async fn row(&self, row: &Row) -> Result<ResourceRow, AppError> {
         let (cluster, defined) = (&self.known.cluster, row.defined(self.known));
         let ResourceSpec { kind, attributes, .. } = &defined;

@@ -1,7 +1,7 @@
 //! The commands for the cluster, its nodes and their fencing.
 
 use super::{DEVICE, MANAGER, NODE, NOTHING, Topic};
-use crate::definition::{Completes, Key, Keys, key, long, long_value};
+use crate::definition::{CompletionSource, Key, Keys, key, long, long_value};
 
 pub(super) const CLUSTER: Topic = Topic {
     name: "cluster",
@@ -164,17 +164,27 @@ pub(super) const MIGRATION: Topic = Topic {
             are created but do not start. OLD=NEW renames a node, and the report names a KEY=ANSWER for each open \
             question.",
     options: &[
-        long_value("import-heartbeat", "DIR", Completes::File, "create a configuration from the files of Heartbeat")
-            .then("[OPTIONS]")
-            .about("It reads ha.cf, authkeys, and haresources or, with \"crm on\", cib.xml.")
-            .examples(&["ccs -f new.conf --import-heartbeat /etc/ha.d"]),
-        long_value("import-pacemaker", "CIB", Completes::File, "create a configuration from the CIB of Pacemaker")
-            .then("[OPTIONS]")
-            .about(
-                "CIB is the output of cibadmin --query. The path of corosync.conf can follow. A service with a part \
+        long_value(
+            "import-heartbeat",
+            "DIR",
+            CompletionSource::File,
+            "create a configuration from the files of Heartbeat",
+        )
+        .then("[OPTIONS]")
+        .about("It reads ha.cf, authkeys, and haresources or, with \"crm on\", cib.xml.")
+        .examples(&["ccs -f new.conf --import-heartbeat /etc/ha.d"]),
+        long_value(
+            "import-pacemaker",
+            "CIB",
+            CompletionSource::File,
+            "create a configuration from the CIB of Pacemaker",
+        )
+        .then("[OPTIONS]")
+        .about(
+            "CIB is the output of cibadmin --query. The path of corosync.conf can follow. A service with a part \
                  that is not translated does not start.",
-            )
-            .examples(&["ccs -f new.conf --import-pacemaker cib.xml corosync.conf"]),
+        )
+        .examples(&["ccs -f new.conf --import-pacemaker cib.xml corosync.conf"]),
         long_value("import-keepalived", "NODE=FILE", NOTHING, "create a configuration from the files of keepalived")
             .then("[OPTIONS]")
             .about(

@@ -1,7 +1,7 @@
 //! The options that accompany a command, and the commands for the whole configuration.
 
 use super::{NODE, NOTHING, Topic};
-use crate::definition::{Completes, Keys, long, long_value, value};
+use crate::definition::{CompletionSource, Keys, long, long_value, value};
 
 pub(super) const OPTIONS: Topic = Topic {
     name: "options",
@@ -17,7 +17,9 @@ pub(super) const OPTIONS: Topic = Topic {
                  password.",
             )
             .examples(&["ccs -h node1 --lsnodes"]),
-        long_value("file", "FILE", Completes::File, "edit a file").or('f').examples(&["ccs -f cluster.conf --lsnodes"]),
+        long_value("file", "FILE", CompletionSource::File, "edit a file")
+            .or('f')
+            .examples(&["ccs -f cluster.conf --lsnodes"]),
         long_value("password", "PASSWORD", NOTHING, "password of the user ricci on the host")
             .or('p')
             .about("Only the first connection needs it."),
@@ -38,7 +40,7 @@ pub(super) const OPTIONS: Topic = Topic {
         long("dry-run", "show a change and its effect, without making it")
             .about("It runs the checks of the real command, and fails if they do.")
             .examples(&["ccs --setservice web recovery=relocate --dry-run"]),
-        value('o', "FORMAT", Completes::Words(&["text", "json"]), "output format")
+        value('o', "FORMAT", CompletionSource::Words(&["text", "json"]), "output format")
             .about(
                 "With json, standard output is one object. It has ok, the error if ok is false, and the text as \
                  output. A list adds items, a review findings and changes, and a task adds task with its ID and its \
@@ -60,7 +62,7 @@ pub(super) const CONFIGURATION: Topic = Topic {
             activates it at once.",
     options: &[
         long("getconf", "print the configuration").about("It includes the passwords that --movesecrets has not moved."),
-        long_value("apply", "FILE", Completes::File, "make the configuration, or one service, match a file")
+        long_value("apply", "FILE", CompletionSource::File, "make the configuration, or one service, match a file")
             .about(
                 "If the file has one <service>, <vm> or <rm>, only the elements with these names are replaced or \
                  added. The version is set for you. It prints \"No change.\" if only comments, white space and the \

@@ -9,7 +9,7 @@ mod services;
 mod storage;
 mod tasks;
 
-use crate::definition::{Completes, Definition, HELP, Key, Live, Operands, OptionDefinition, key};
+use crate::definition::{ClusterNameKind, CompletionSource, Definition, HELP, Key, Operands, OptionDefinition, key};
 
 /// A section of the help and of the manual page.
 #[derive(Debug, Clone, Copy)]
@@ -49,14 +49,14 @@ pub const DEFINITION: Definition = Definition {
     operands: Operands::Each(ASKED),
 };
 
-const NODE: Completes = Completes::Live(Live::Nodes);
-const SERVICE: Completes = Completes::Live(Live::Services);
-const DEVICE: Completes = Completes::Live(Live::Devices);
-const DOMAIN: Completes = Completes::Live(Live::Domains);
-const RULE: Completes = Completes::Words(&["apart", "together", "require", "prefer"]);
-const MANAGER: Completes = Completes::Words(&["pacemaker", "keepalived"]);
-const ASKED: Completes = Completes::Asked;
-const NOTHING: Completes = Completes::Nothing;
+const NODE: CompletionSource = CompletionSource::Live(ClusterNameKind::Nodes);
+const SERVICE: CompletionSource = CompletionSource::Live(ClusterNameKind::Services);
+const DEVICE: CompletionSource = CompletionSource::Live(ClusterNameKind::Devices);
+const DOMAIN: CompletionSource = CompletionSource::Live(ClusterNameKind::Domains);
+const RULE: CompletionSource = CompletionSource::Words(&["apart", "together", "require", "prefer"]);
+const MANAGER: CompletionSource = CompletionSource::Words(&["pacemaker", "keepalived"]);
+const ASKED: CompletionSource = CompletionSource::Asked;
+const NOTHING: CompletionSource = CompletionSource::Nothing;
 
 const PROBE_PORT: Key = key("probe_port", "PORT", "It answers HTTP 200 only on the owner, for a load balancer.");
 const SPACE: Key = key("space", "NODE/PLACE,...", "A volume group, a disk, or the word file, for the folder.")

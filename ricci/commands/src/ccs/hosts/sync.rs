@@ -8,44 +8,45 @@ use shared::ids::ConfVersion;
 use shared::status::ClusterStatus;
 
 use super::{Hosts, each, wait_for_end};
-use crate::ccs::fault::{Fault, warn};
-use crate::ccs::remote::Remote;
+use crate::ccs::fault::{CcsError, warn};
+use crate::ccs::remote::NodeConnection;
 use crate::ccs::target::{complain_of, host_conf};
 
 /// What the nodes get.
-struct Source<'a> {
+struct SyncPayload<'a> {
     text: &'a str,
     key: CorosyncKey,
     /// The host that has the secrets.
-    host: Option<&'a Remote>,
+    host: Option<&'a NodeConnection>,
     /// The text is in force in a quorate cluster.
     active: bool,
 }
 
 impl Hosts<'_> {
     /// Copies the files of one host to all its nodes.
-    pub(in crate::ccs) fn sync(&self, from: &Remote) -> Result<(), Fault> {
-        let conf = host_conf(from)?
-            .ok_or_else(|| Fault::new(format!("{} has no cluster.conf; create one with --createcluster", from.host)))?;
+    pub(in crate::ccs) fn sync(&self, from: &NodeConnection) -> Result<(), CcsError> {
+        let conf = host_conf(from)?.ok_or_else(|| {
+            CcsError::new(format!("{} has no cluster.conf; create one with --createcluster", from.host))
+        })?;
         let key = from.fetch(calls::MAKE_COROSYNC_KEY, &())?;
-        let source = Source { text: &conf.text, key, host: Some(from), active: quorate_status(from).is_some() };
+        let source = SyncPayload { text: &conf.text, key, host: Some(from), active: quorate_status(from).is_some() };
         let mut hosts = self.nodes(&conf.text, Some(&from.address));
         hosts.retain(|host| *host != from.address);
         self.distribute(&source, &hosts)
     }
 
     /// `--sync -f FILE`: copies a file and the key of the cluster to all nodes that it names.
-    pub(in crate::ccs) fn sync_text(&self, text: &str) -> Result<(), Fault> {
+    pub(in crate::ccs) fn sync_text(&self, text: &str) -> Result<(), CcsError> {
         let hosts = self.nodes(text, None);
         match self.key_of(&hosts)? {
-            Some(key) => self.distribute(&Source { text, key, host: None, active: false }, &hosts),
+            Some(key) => self.distribute(&SyncPayload { text, key, host: None, active: false }, &hosts),
             None => each(&hosts, |host| self.open(host).map(drop)),
         }
     }
 
     /// The key of the quorate cluster on these hosts, else of one on which rgmanager runs, else of the first host, which
     /// generates one if it has none. `None` if no host responds.
-    fn key_of(&self, hosts: &[String]) -> Result<Option<CorosyncKey>, Fault> {
+    fn key_of(&self, hosts: &[String]) -> Result<Option<CorosyncKey>, CcsError> {
         let ranked = hosts.iter().filter_map(|host| {
             let remote = self.open(host).ok()?;
             let report: NodeReport = remote.fetch(calls::NODE, &()).ok()?;
@@ -56,7 +57,7 @@ impl Hosts<'_> {
     }
 
     /// Members of a quorate cluster come first: if they refuse, the source may be the node that is wrong.
-    fn distribute(&self, source: &Source<'_>, hosts: &[String]) -> Result<(), Fault> {
+    fn distribute(&self, source: &SyncPayload<'_>, hosts: &[String]) -> Result<(), CcsError> {
         let mut faults = Vec::new();
         let mut nodes = Vec::new();
         for host in hosts {
@@ -78,10 +79,15 @@ impl Hosts<'_> {
                 faults.push(fault.text);
             }
         }
-        if faults.is_empty() { Ok(()) } else { Err(Fault::new(faults.join("\n"))) }
+        if faults.is_empty() { Ok(()) } else { Err(CcsError::new(faults.join("\n"))) }
     }
 
-    fn sync_node(&self, source: &Source<'_>, to: &Remote, status: Option<&ClusterStatus>) -> Result<(), Fault> {
+    fn sync_node(
+        &self,
+        source: &SyncPayload<'_>,
+        to: &NodeConnection,
+        status: Option<&ClusterStatus>,
+    ) -> Result<(), CcsError> {
         let (document, wanted) = (Document::parse(source.text).0, digest(source.text));
         if let Some(from) = source.host.filter(|_| !sealed::references(&document).is_empty()) {
             Self::hand_on_secrets(from, to, source.text)?;
@@ -118,7 +124,7 @@ impl Hosts<'_> {
     }
 
     /// The ricci of earlier releases accepts only a newer version of the same cluster.
-    fn sync_older_node(&self, source: &Source<'_>, to: &Remote) -> Result<(), Fault> {
+    fn sync_older_node(&self, source: &SyncPayload<'_>, to: &NodeConnection) -> Result<(), CcsError> {
         to.fetch(calls::PUT_COROSYNC_KEY, &source.key)?;
         match host_conf(to)? {
             Some(present) if present.digest == digest(source.text) => Ok(()),
@@ -128,14 +134,19 @@ impl Hosts<'_> {
 }
 
 /// Without `-h`, nobody has chosen this stopped node as the source, and it may have missed changes.
-fn refuse_outdated(source: &Source<'_>, own: &Remote, to: &Remote, is_quorate: bool) -> Result<(), Fault> {
+fn refuse_outdated(
+    source: &SyncPayload<'_>,
+    own: &NodeConnection,
+    to: &NodeConnection,
+    is_quorate: bool,
+) -> Result<(), CcsError> {
     let report: NodeReport = to.fetch(calls::NODE, &())?;
     let has_other_key = report.has_corosync_key && to.fetch(calls::COROSYNC_KEY, &())? != source.key;
     let other = report.conf.filter(|conf| conf.digest != digest(source.text)).map(|conf| conf.version);
     let version = shared::conf::load_view(source.text).map(|conf| conf.version).unwrap_or_default();
     let Some(why) = doubt(version, other, is_quorate, has_other_key) else { return Ok(()) };
     let (own, to) = (&own.host, &to.host);
-    Err(Fault::new(format!(
+    Err(CcsError::new(format!(
         "nothing was copied: {to} {why}, so the files of this node may be outdated.\n\
          Name the node whose files count: ccs -h {to} --sync, or ccs -h {own} --sync"
     )))
@@ -153,13 +164,13 @@ fn doubt(own: ConfVersion, other: Option<ConfVersion>, is_quorate: bool, has_oth
 }
 
 /// The status of a host that is a member of a quorate cluster.
-fn quorate_status(remote: &Remote) -> Option<ClusterStatus> {
+fn quorate_status(remote: &NodeConnection) -> Option<ClusterStatus> {
     let status: ClusterStatus = remote.call(calls::STATUS, &()).ok()?;
     (status.quorum.quorate && status.conf.is_some()).then_some(status)
 }
 
 /// Copies the certificate of the witness to a node that lacks it, or has another one.
-fn hand_on_certificate(from: &Remote, to: &Remote) -> Result<(), Fault> {
+fn hand_on_certificate(from: &NodeConnection, to: &NodeConnection) -> Result<(), CcsError> {
     match from.call(calls::WITNESS_CERTIFICATE, &()) {
         Ok(certificate) => to.fetch(calls::PUT_WITNESS_CERTIFICATE, &certificate),
         // The quorum device was set up by hand.

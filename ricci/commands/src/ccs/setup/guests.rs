@@ -6,14 +6,14 @@ use procedures::fence_test::unsaved::swapped_guest;
 use shared::agents::fence_targets::switches_guests;
 use shared::ids::NodeName;
 
-use crate::ccs::fault::Fault;
-use crate::ccs::remote::Remote;
+use crate::ccs::fault::CcsError;
+use crate::ccs::remote::NodeConnection;
 
 pub(super) struct Guests<'a>(Vec<(&'a PowerDevice, GuestList)>);
 
 impl<'a> Guests<'a> {
     /// The ricci of earlier releases has no list.
-    pub(super) fn list(host: &Remote, devices: &'a [PowerDevice]) -> Self {
+    pub(super) fn list(host: &NodeConnection, devices: &'a [PowerDevice]) -> Self {
         let lists = devices.iter().filter(|device| switches_guests(&device.agent)).map(|device| {
             let query = GuestQuery { agent: device.agent.clone(), attributes: device.attributes.clone() };
             (device, host.call(calls::FENCE_GUESTS, &query).unwrap_or_default())
@@ -22,7 +22,7 @@ impl<'a> Guests<'a> {
     }
 
     /// Without `plug=`, lists the guests to choose from.
-    pub(super) fn require_plugs(&self) -> Result<(), Fault> {
+    pub(super) fn require_plugs(&self) -> Result<(), CcsError> {
         let nodes = || self.0.iter().flat_map(|(device, list)| device.nodes.iter().map(move |node| (node, list)));
         if nodes().all(|((_, own), _)| own.contains_key("plug")) {
             return Ok(());
@@ -30,7 +30,7 @@ impl<'a> Guests<'a> {
         let named: Option<Vec<&str>> = nodes().map(|((node, _), list)| Some(list.named(node)?.plug.as_str())).collect();
         let proposal = named.map(|plugs| format!("; by their names: plug={}", plugs.join(","))).unwrap_or_default();
         let first = format!("plug= needs the guest of each node, in their order{proposal}");
-        Err(Fault::usage(self.explain(vec![first]).join("\n")))
+        Err(CcsError::usage(self.explain(vec![first]).join("\n")))
     }
 
     /// The guests that have the name of another node.

@@ -12,30 +12,31 @@ use shared::conf::{Document, Edit, apply};
 use shared::ids::ConfVersion;
 
 use self::review::{Review, with_fencing};
-use self::wanted::Wanted;
-use super::fault::{Fault, warn};
+use self::wanted::ClusterSpec;
+use super::fault::{CcsError, warn};
 use super::hosts::{extract_secrets, store_secrets};
 use super::options::Options;
-use super::remote::{Remote, ask_password};
+use super::remote::{NodeConnection, ask_password};
 use super::run::{block_on, start};
-use super::target::{Target, Terms, put_to_host};
+use super::target::{Target, WriteOptions, put_to_host};
 use super::{edit, witness, wording};
 use crate::console::print;
 
-pub(super) fn run(options: &Options) -> Result<String, Fault> {
+pub(super) fn run(options: &Options) -> Result<String, CcsError> {
     if options.host.is_some() || options.file.is_some() || options.sync || options.activate || options.backup {
-        return Err(Fault::usage("--setup connects to nodes=; leave out -h, -f, -b, --sync and --activate"));
+        return Err(CcsError::usage("--setup connects to nodes=; leave out -h, -f, -b, --sync and --activate"));
     }
     let schema = match wanted::unlisted_agent(&options.words) {
         Some((node, agent)) => {
-            Remote::of(options, &node).ok().and_then(|host| super::fence_secrets::schema(Some(&host), &agent))
+            NodeConnection::of(options, &node).ok().and_then(|host| super::fence_secrets::schema(Some(&host), &agent))
         }
         None => None,
     };
-    let mut wanted = Wanted::parse(&options.words, schema.as_ref())?;
+    let mut wanted = ClusterSpec::parse(&options.words, schema.as_ref())?;
     if let Some(user) = wanted.user_without_password() {
         let password = ask_password(&format!("Fence device: {user}'s"));
-        let password = password.map_err(|_| Fault::new(format!("enter the password of {user}, or add password=")))?;
+        let password =
+            password.map_err(|_| CcsError::new(format!("enter the password of {user}, or add password=")))?;
         wanted
             .devices
             .iter_mut()
@@ -54,13 +55,13 @@ pub(super) fn run(options: &Options) -> Result<String, Fault> {
     carry_out(options, &wanted, &review).map_err(|fault| {
         // A retry would finish only one part of the setup.
         let lines = Vec::from_iter(fault.text.lines().filter(|line| !line.contains(" --retry ")));
-        Fault::new(format!("{}\nTo finish the setup, repeat this command.", lines.join("\n")))
+        CcsError::new(format!("{}\nTo finish the setup, repeat this command.", lines.join("\n")))
     })?;
     summary(&review)
 }
 
 /// Fencing comes last, so that a node that fails to start is not switched off.
-fn carry_out(options: &Options, wanted: &Wanted, review: &Review) -> Result<(), Fault> {
+fn carry_out(options: &Options, wanted: &ClusterSpec, review: &Review) -> Result<(), CcsError> {
     let nodes = &review.nodes;
     if let Some(text) = &review.first_version {
         put_to_host(&nodes.host, text, false)?;
@@ -84,13 +85,13 @@ fn carry_out(options: &Options, wanted: &Wanted, review: &Review) -> Result<(), 
     review.remotes.iter().try_for_each(|remote| store_secrets(remote, &secrets))?;
     let version = ConfVersion(edit::version(&present)?.0.saturating_add(1));
     apply(&mut next, &Edit::SetVersion { version })?;
-    target.write(&source, &next.print(), Terms::of(options))?;
+    target.write(&source, &next.print(), WriteOptions::of(options))?;
     print(&format!("Fencing saved in configuration version {version}.\n"));
     Ok(())
 }
 
 /// The state of the cluster, and each thing that a failover still needs with its command.
-fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, Fault> {
+fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, CcsError> {
     let conf = check_edits(&block_on(nodes.conf())?, &[])?;
     let view = block_on(async { Ok(nodes.view().await) })?;
     let (ccs, mut missing) = (format!("ccs -h {}", nodes.host.host), Vec::new());
@@ -124,7 +125,7 @@ fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, Fault> {
     let state = format!("The cluster {} is running on {members}.", conf.name);
     let missing = wording::bullets("missing", &missing.into_iter().map(Into::into).collect::<Vec<_>>());
     match view.live() {
-        None => Err(Fault::new("no cluster member responded; find the cause on a node with: clustat --diagnose")),
+        None => Err(CcsError::new("no cluster member responded; find the cause on a node with: clustat --diagnose")),
         Some(_) if missing.is_empty() => Ok(format!("{state} Nothing is missing for a failover.\n")),
         Some(_) => Ok(format!("{state}\nStill missing for a failover:\n{missing}")),
     }

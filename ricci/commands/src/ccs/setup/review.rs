@@ -11,19 +11,19 @@ use shared::conf::{Document, Edit, Severity, declared, new_document, watchdog};
 use shared::ids::NodeName;
 
 use super::guests::Guests;
-use super::wanted::Wanted;
+use super::wanted::ClusterSpec;
 use crate::ccs::cluster::Nodes;
 use crate::ccs::declared::keep_references;
-use crate::ccs::fault::Fault;
+use crate::ccs::fault::CcsError;
 use crate::ccs::options::Options;
-use crate::ccs::remote::Remote;
+use crate::ccs::remote::NodeConnection;
 use crate::ccs::run::block_on;
 use crate::ccs::target::{Target, host_conf};
 use crate::ccs::wording;
 
 pub(super) struct Review {
     /// The first one, which is also the host, has the key and the latest configuration if any node has.
-    pub(super) remotes: Vec<Remote>,
+    pub(super) remotes: Vec<NodeConnection>,
     pub(super) nodes: Nodes,
     /// The first version, if no node has one.
     pub(super) first_version: Option<String>,
@@ -38,7 +38,7 @@ pub(super) struct Review {
 }
 
 impl Review {
-    pub(super) fn of(options: &Options, wanted: &Wanted) -> Result<Self, Fault> {
+    pub(super) fn of(options: &Options, wanted: &ClusterSpec) -> Result<Self, CcsError> {
         // Names are checked before anything is sent to them.
         let empty = new_document(&wanted.name, &wanted.nodes)?.print();
         checked(&empty, &[])?;
@@ -46,7 +46,7 @@ impl Review {
         let stopped = found.iter().filter(|(_, report)| !report.rgmanager.running);
         let stopped = stopped.map(|(remote, _)| remote.host.as_str().into()).collect();
         found.sort_by_key(|(_, it)| std::cmp::Reverse((it.rgmanager.running, it.conf.as_ref().map(|it| it.version))));
-        let remotes: Vec<Remote> = found.into_iter().map(|(remote, _)| remote).collect();
+        let remotes: Vec<NodeConnection> = found.into_iter().map(|(remote, _)| remote).collect();
         let addresses = remotes.iter().map(|it| (it.host.as_str().into(), it.address.clone())).collect();
         let nodes = Nodes::open(options, remotes[0].clone(), addresses)?.without_draft()?;
 
@@ -94,7 +94,7 @@ impl Review {
     }
 
     /// One line for each change.
-    pub(super) fn changes(&self, wanted: &Wanted) -> String {
+    pub(super) fn changes(&self, wanted: &ClusterSpec) -> String {
         let mut lines = Vec::new();
         if self.first_version.is_some() {
             lines.push(format!("create the cluster {}", wanted.name));
@@ -117,7 +117,7 @@ impl Review {
     }
 }
 
-fn refuse(problems: Vec<String>) -> Result<(), Fault> {
+fn refuse(problems: Vec<String>) -> Result<(), CcsError> {
     if problems.is_empty() {
         return Ok(());
     }
@@ -137,10 +137,12 @@ fn checked(text: &str, edits: &[Edit]) -> procedures::Result<Conf> {
 }
 
 /// Reports the problems of all nodes together.
-fn connect(options: &Options, wanted: &Wanted) -> Result<Vec<(Remote, NodeReport)>, Fault> {
+fn connect(options: &Options, wanted: &ClusterSpec) -> Result<Vec<(NodeConnection, NodeReport)>, CcsError> {
     let (mut found, mut problems) = (Vec::new(), Vec::new());
     for node in &wanted.nodes {
-        match Remote::of(options, node.as_str()).and_then(|remote| Ok((remote.fetch(calls::NODE, &())?, remote))) {
+        match NodeConnection::of(options, node.as_str())
+            .and_then(|remote| Ok((remote.fetch(calls::NODE, &())?, remote)))
+        {
             Ok((report, remote)) => {
                 problems.extend(unsuitable(node, &report, &wanted.name, &found));
                 found.push((remote, report));
@@ -155,7 +157,12 @@ fn connect(options: &Options, wanted: &Wanted) -> Result<Vec<(Remote, NodeReport
     refuse(problems).map(|()| found)
 }
 
-fn unsuitable(node: &NodeName, report: &NodeReport, name: &str, earlier: &[(Remote, NodeReport)]) -> Option<String> {
+fn unsuitable(
+    node: &NodeName,
+    report: &NodeReport,
+    name: &str,
+    earlier: &[(NodeConnection, NodeReport)],
+) -> Option<String> {
     let is_same_machine = |other: &NodeReport| other.boot_id == report.boot_id && other.hostname == report.hostname;
     if let Some((remote, _)) = earlier.iter().find(|(_, other)| is_same_machine(other)) {
         return Some(format!("{} and {node} are the same machine", remote.host));
@@ -174,7 +181,7 @@ fn unsuitable(node: &NodeName, report: &NodeReport, name: &str, earlier: &[(Remo
 }
 
 /// What the command would have to take away from an existing cluster.
-fn conflicts(wanted: &Wanted, conf: &Conf) -> Vec<String> {
+fn conflicts(wanted: &ClusterSpec, conf: &Conf) -> Vec<String> {
     let present = wording::list(conf.nodes.iter().map(|node| &node.name));
     if present != wording::list(&wanted.nodes) {
         return vec![format!("{} has the nodes {present}; change them with --addnode and --rmnode", conf.name)];
@@ -187,19 +194,23 @@ fn conflicts(wanted: &Wanted, conf: &Conf) -> Vec<String> {
     nodes.map(|node| format!("{} has another fence device; remove it first, or leave agent= out", node.name)).collect()
 }
 
-fn new_witness(wanted: &Wanted, conf: &Conf) -> Result<Option<String>, Fault> {
+fn new_witness(wanted: &ClusterSpec, conf: &Conf) -> Result<Option<String>, CcsError> {
     let Some(typed) = &wanted.witness else { return Ok(None) };
     refuse(witness::unsuitable(conf).iter().map(ToString::to_string).collect())?;
     let host = witness::clean_host(conf, typed).map_err(Failure::refused)?;
     Ok(witness::edit(conf, Some(&host)).map(|_| host))
 }
 
-fn fencing_edits(wanted: &Wanted, document: &Document) -> Vec<Edit> {
+fn fencing_edits(wanted: &ClusterSpec, document: &Document) -> Vec<Edit> {
     fencing::edits(document, &wanted.devices, wanted.watchdog.then(Attributes::new).as_ref())
 }
 
 /// The configuration with the wanted fencing, or `None` if it has that already.
-pub(super) fn with_fencing(wanted: &Wanted, target: &Target, present: &Document) -> Result<Option<Document>, Fault> {
+pub(super) fn with_fencing(
+    wanted: &ClusterSpec,
+    target: &Target,
+    present: &Document,
+) -> Result<Option<Document>, CcsError> {
     let mut next = present.clone();
     apply_all(&mut next, &fencing_edits(wanted, present)).map_err(|(_, error)| error)?;
     keep_references(target, present, &mut next);

@@ -12,7 +12,7 @@ use shared::conf::edit::Attributes;
 use shared::conf::watchdog::parse_switch;
 use shared::ids::NodeName;
 
-use crate::ccs::fault::Fault;
+use crate::ccs::fault::CcsError;
 use crate::ccs::options::attributes;
 use crate::likeness::suggestion;
 
@@ -21,7 +21,7 @@ const OWN_OPTIONS: [&str; 5] = ["nodes", "agent", "watchdog", "witness", "certif
 const SLOW_QUERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
-pub(super) struct Wanted {
+pub(super) struct ClusterSpec {
     pub(super) name: String,
     pub(super) nodes: Vec<NodeName>,
     pub(super) devices: Vec<PowerDevice>,
@@ -30,11 +30,11 @@ pub(super) struct Wanted {
     pub(super) certificate: Option<String>,
 }
 
-impl Wanted {
+impl ClusterSpec {
     /// `schema`: that of the [`unlisted_agent`].
-    pub(super) fn parse(words: &[String], schema: Option<&AgentSchema>) -> Result<Self, Fault> {
+    pub(super) fn parse(words: &[String], schema: Option<&AgentSchema>) -> Result<Self, CcsError> {
         let Some((name, rest)) = words.split_first().filter(|(name, _)| !name.contains('=')) else {
-            return Err(Fault::usage("--setup requires the name of the cluster, then nodes=NODE,NODE"));
+            return Err(CcsError::usage("--setup requires the name of the cluster, then nodes=NODE,NODE"));
         };
         let mut given = Attributes::new();
         for (key, value) in attributes(rest)? {
@@ -48,26 +48,26 @@ impl Wanted {
                 let known = Vec::from_iter(OWN_OPTIONS.into_iter().chain(shared::agents::fence_names::arguments()));
                 let meant = suggestion(&key, OWN_OPTIONS).or_else(|| suggestion(&key, known));
                 let advice = meant.map(|name| format!("; did you mean {name}=?")).unwrap_or_default();
-                Fault::usage(format!("{key}= is not an option of --setup or of a fence agent{advice}"))
+                CcsError::usage(format!("{key}= is not an option of --setup or of a fence agent{advice}"))
             };
             if given.insert(known.ok_or_else(unknown)?, value).is_some() {
-                return Err(Fault::usage(format!("{key}= is given twice")));
+                return Err(CcsError::usage(format!("{key}= is given twice")));
             }
         }
         let [nodes, agent, watchdog, witness, certificate] = OWN_OPTIONS.map(|name| given.remove(name));
-        let nodes = nodes.ok_or_else(|| Fault::usage("nodes= is missing; list the nodes as nodes=NODE,NODE"))?;
+        let nodes = nodes.ok_or_else(|| CcsError::usage("nodes= is missing; list the nodes as nodes=NODE,NODE"))?;
         let nodes: Vec<NodeName> = list("nodes", &nodes)?.into_iter().map(NodeName::from).collect();
         if let Some((_, node)) = nodes.iter().enumerate().find(|(place, node)| nodes[..*place].contains(node)) {
-            return Err(Fault::usage(format!("{node} is listed twice")));
+            return Err(CcsError::usage(format!("{node} is listed twice")));
         }
         let watchdog = watchdog.map_or(Some(false), |text| parse_switch(text.trim()));
-        let watchdog = watchdog.ok_or_else(|| Fault::usage("watchdog= must be 1 or 0"))?;
+        let watchdog = watchdog.ok_or_else(|| CcsError::usage("watchdog= must be 1 or 0"))?;
         if certificate.is_some() && witness.is_none() {
-            return Err(Fault::usage("certificate= requires witness=HOST"));
+            return Err(CcsError::usage("certificate= requires witness=HOST"));
         }
         let devices = match (agent, given.keys().next()) {
             (Some(agent), _) => devices(&agent, schema, &nodes, given)?,
-            (None, Some(key)) => return Err(Fault::usage(format!("{key}= requires agent=, such as fence_ipmilan"))),
+            (None, Some(key)) => return Err(CcsError::usage(format!("{key}= requires agent=, such as fence_ipmilan"))),
             (None, None) => Vec::new(),
         };
         Ok(Self { name: name.clone(), nodes, devices, watchdog, witness, certificate })
@@ -120,20 +120,22 @@ impl Wanted {
     }
 }
 
-fn list<'a>(key: &str, text: &'a str) -> Result<Vec<&'a str>, Fault> {
+fn list<'a>(key: &str, text: &'a str) -> Result<Vec<&'a str>, CcsError> {
     let values: Vec<&str> = text.split([',', '\u{ff0c}']).map(str::trim).collect();
     if values.contains(&"") {
-        return Err(Fault::usage(format!("{key}= has an empty value; separate the values by commas, without spaces")));
+        return Err(CcsError::usage(format!(
+            "{key}= has an empty value; separate the values by commas, without spaces"
+        )));
     }
     Ok(values)
 }
 
-fn per_node<'a>(key: &str, text: Option<&'a str>, nodes: &[NodeName]) -> Result<Vec<&'a str>, Fault> {
+fn per_node<'a>(key: &str, text: Option<&'a str>, nodes: &[NodeName]) -> Result<Vec<&'a str>, CcsError> {
     let values = text.map(|text| list(key, text)).transpose()?.unwrap_or_default();
     if values.len() == nodes.len() {
         return Ok(values);
     }
-    Err(Fault::usage(format!("{key}= needs one value for each of the {} nodes, in their order", nodes.len())))
+    Err(CcsError::usage(format!("{key}= needs one value for each of the {} nodes, in their order", nodes.len())))
 }
 
 fn agent_name(typed: &str) -> String {
@@ -154,12 +156,12 @@ fn devices(
     schema: Option<&AgentSchema>,
     nodes: &[NodeName],
     mut login: Attributes,
-) -> Result<Vec<PowerDevice>, Fault> {
+) -> Result<Vec<PowerDevice>, CcsError> {
     let agent = agent_name(agent);
     let Some(PowerAgent { has_plugs, needs_address }) = PowerAgent::of(&agent, schema) else {
         let is_missing = schema.is_none() && fence_target(&agent).is_none();
         let install = if is_missing { "install it on the nodes, or " } else { "" };
-        return Err(Fault::usage(format!(
+        return Err(CcsError::usage(format!(
             "{agent} is not known to switch power; {install}leave agent= out, and add the device later with --addfencedev"
         )));
     };
@@ -167,7 +169,7 @@ fn devices(
     let (addresses, plugs) = (login.remove("ip"), login.remove("plug"));
     if !has_plugs {
         if plugs.is_some() {
-            return Err(Fault::usage(format!("{agent} has no plug=; each node has a board with its own ip=")));
+            return Err(CcsError::usage(format!("{agent} has no plug=; each node has a board with its own ip=")));
         }
         let with = |ip: &str| login.clone().into_iter().chain([("ip".to_owned(), ip.to_owned())]).collect();
         let boards = nodes.iter().zip(per_node("ip", addresses.as_deref(), nodes)?);
@@ -180,7 +182,7 @@ fn devices(
         per_node("plug", plugs.as_deref(), nodes)?
     };
     let addresses = match addresses.as_deref().map(|text| list("ip", text)).transpose()? {
-        None if needs_address => return Err(Fault::usage(format!("{agent} requires ip=ADDRESS"))),
+        None if needs_address => return Err(CcsError::usage(format!("{agent} requires ip=ADDRESS"))),
         Some(several) if several.len() > 1 => per_node("ip", addresses.as_deref(), nodes)?,
         one => one.unwrap_or_default(),
     };
@@ -195,8 +197,8 @@ mod tests {
 
     use super::*;
 
-    fn parse(line: &str) -> Result<Wanted, Fault> {
-        Wanted::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>(), None)
+    fn parse(line: &str) -> Result<ClusterSpec, CcsError> {
+        ClusterSpec::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>(), None)
     }
 
     /// Each device of each node with its arguments, after the edits have run twice.

@@ -12,9 +12,9 @@ use management::judgement::diagnosis::facts::ConfFile;
 use management::wire::bundle::{Bundle, BundleFile, BundlePart, LENGTH_US};
 
 use super::diagnosis::peers::addresses_of;
-use super::diagnosis::{Places, gather, within};
+use super::diagnosis::{NodePaths, gather, within};
 use crate::console::{complain, print};
-use crate::logs::Local;
+use crate::logs::LocalConf;
 use crate::{VERSION, clock};
 
 const EXIT_INCOMPLETE: u8 = 1;
@@ -22,7 +22,7 @@ const EXIT_FAILED: u8 = 255;
 
 /// The options of `--bundle`.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Order {
+pub(super) struct BundleOptions {
     /// A file, or a folder for a file with the usual name.
     pub target: Option<String>,
     pub since: String,
@@ -30,7 +30,7 @@ pub(super) struct Order {
 }
 
 /// Prints the path of the archive and returns the exit code.
-pub(super) fn save(order: &Order) -> u8 {
+pub(super) fn save(order: &BundleOptions) -> u8 {
     match write(order) {
         Ok((path, missing)) => {
             missing.iter().for_each(|line| complain(&format!("clustat: missing from {line}")));
@@ -44,7 +44,7 @@ pub(super) fn save(order: &Order) -> u8 {
     }
 }
 
-fn write(order: &Order) -> Result<(PathBuf, Vec<String>), String> {
+fn write(order: &BundleOptions) -> Result<(PathBuf, Vec<String>), String> {
     // Must come before the first query: local time is unavailable once a thread runs.
     let clock = Clock { now_us: clock::now().0.saturating_mul(1000), offset_s: clock::local_offset_s };
     let period = Period::parse(&order.since, &order.until, LENGTH_US, clock);
@@ -58,7 +58,7 @@ fn write(order: &Order) -> Result<(PathBuf, Vec<String>), String> {
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot run programs: {error}"))?;
-    let bundle = runtime.block_on(Box::pin(collect(&Places::default(), period, clock.now_us)));
+    let bundle = runtime.block_on(Box::pin(collect(&NodePaths::default(), period, clock.now_us)));
     let path = if target.is_dir() { target.join(bundle.file_name()) } else { target.to_owned() };
     let archive = bundle.archive().map_err(|error| format!("cannot create the archive: {error}"))?;
     // A bare file name has no folder that could be synchronised.
@@ -66,7 +66,7 @@ fn write(order: &Order) -> Result<(PathBuf, Vec<String>), String> {
     Ok((path, bundle.missing()))
 }
 
-async fn collect(places: &Places, period: Period, at_us: u64) -> Bundle {
+async fn collect(places: &NodePaths, period: Period, at_us: u64) -> Bundle {
     let (facts, key) = (Box::pin(gather(places, None)).await, places.corosync_key().await);
     let own = facts.local.name();
     let mut asked = Vec::new();
@@ -81,7 +81,7 @@ async fn collect(places: &Places, period: Period, at_us: u64) -> Bundle {
     }
     nodes.sort_by(|(one, _), (other, _)| one.cmp(other));
     let conf = places.conf.clone();
-    let local = within(move || Local::read(&conf).ok()).await.flatten().unwrap_or_default();
+    let local = within(move || LocalConf::read(&conf).ok()).await.flatten().unwrap_or_default();
     let cluster = match &facts.local.conf {
         ConfFile::Usable(outline) => outline.cluster.clone(),
         ConfFile::Missing | ConfFile::Broken { .. } => facts.local.hostname.clone(),

@@ -14,18 +14,18 @@ use shared::socket::{Reply, SocketRequest};
 use shared::status::{Fact, StreamItem};
 
 use crate::client::Client;
-use crate::clustat::diagnosis::{LIMIT, Places, examine, within};
-use crate::logs::{self, Local};
+use crate::clustat::diagnosis::{LIMIT, NodePaths, examine, within};
+use crate::logs::{self, LocalConf};
 
 /// For each of two reads. ricci responds within 40 s.
 const JOURNAL_LIMIT: Duration = Duration::from_secs(15);
 
-type Collected = Result<String, String>;
+type SourceResult = Result<String, String>;
 
 /// Works whether or not corosync and rgmanager run.
-pub async fn collect(places: &Places, period: Period) -> BundlePart {
+pub async fn collect(places: &NodePaths, period: Period) -> BundlePart {
     let conf = places.conf.clone();
-    let local = match limited(move || Local::read(&conf).map_err(|error| shared::chain(&error))).await {
+    let local = match limited(move || LocalConf::read(&conf).map_err(|error| shared::chain(&error))).await {
         Ok(local) => local,
         Err(why) => {
             return BundlePart::failed(format!("nothing was collected, because secrets cannot be masked: {why}"));
@@ -76,7 +76,7 @@ async fn add_older_lines(part: &mut BundlePart, period: Period, mask: &Mask) {
     }
 }
 
-fn add(part: &mut BundlePart, name: &str, collected: Collected, mask: &Mask) {
+fn add(part: &mut BundlePart, name: &str, collected: SourceResult, mask: &Mask) {
     match collected {
         Ok(text) => part.files.push(BundleFile::new(name, mask.hide(&text))),
         Err(why) => part.missing.push(format!("{name}: {why}")),
@@ -88,7 +88,7 @@ async fn limited<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + S
 }
 
 /// The events of the period that rgmanager still has in memory. The journal has older ones.
-fn events(socket: &Path, period: Period) -> Collected {
+fn events(socket: &Path, period: Period) -> SourceResult {
     let watch =
         Client::connect(socket, LIMIT).and_then(|mut client| client.ask(&SocketRequest::Watch { since: None }, LIMIT));
     let Reply::Stream { stream: StreamItem::Whole { facts, .. } } = watch.map_err(|error| error.to_string())? else {
@@ -103,7 +103,7 @@ fn events(socket: &Path, period: Period) -> Collected {
 }
 
 /// Members, timeouts and link statistics of the running corosync.
-async fn corosync_runtime() -> Collected {
+async fn corosync_runtime() -> SourceResult {
     let asked = tokio::try_join!(query::values("runtime.", LIMIT), query::statistics("stats.knet.node", LIMIT));
     let (values, statistics) = asked.map_err(|error| error.to_string())?;
     let mut text = String::new();

@@ -11,7 +11,7 @@ use management::wire::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, Pee
 use reqwest::StatusCode;
 
 use super::part::collect;
-use crate::clustat::diagnosis::Places;
+use crate::clustat::diagnosis::NodePaths;
 use crate::peer_client::{PeerClient, body};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(40);
@@ -20,7 +20,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(40);
 pub const TOPIC: &str = "bundle";
 
 /// The response to an admitted question.
-pub async fn answer(places: &Places, proof: String, question: &PeerBundleQuestion) -> PeerBundleAnswer {
+pub async fn answer(places: &NodePaths, proof: String, question: &PeerBundleQuestion) -> PeerBundleAnswer {
     PeerBundleAnswer { proof, part: Box::pin(collect(places, question.period)).await }
 }
 

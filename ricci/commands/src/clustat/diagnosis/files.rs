@@ -12,7 +12,7 @@ use shared::conf::model::Conf;
 use shared::conf::{Severity, load, sealed};
 use shared::ids::NodeName;
 
-use super::Places;
+use super::NodePaths;
 use crate::conf_file::{self, ConfFileError};
 
 /// corosync writes it when it starts.
@@ -37,7 +37,7 @@ impl Files {
     }
 }
 
-pub(super) fn read(places: &Places) -> Files {
+pub(super) fn read(places: &NodePaths) -> Files {
     let generated = std::fs::read_to_string(places.corosync_dir.join("corosync.conf")).unwrap_or_default();
     let nodes = nodes_of(&generated);
     let mut files = Files { key: key_state(&places.corosync_dir.join("authkey")), nodes, ..Files::default() };

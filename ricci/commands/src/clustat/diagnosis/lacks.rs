@@ -17,10 +17,10 @@ const OCF_AGENTS: &str = "/usr/lib/ocf/resource.d";
 const INIT_SCRIPTS: &str = "/etc/init.d/";
 
 /// By name, each with the first service that uses it.
-type Needs = BTreeMap<String, (Runner, ServiceName)>;
+type RequiredPrograms = BTreeMap<String, (Runner, ServiceName)>;
 
 pub(super) async fn find(conf: &Conf, node: &Node) -> Vec<ProgramProblem> {
-    let mut needs = Needs::new();
+    let mut needs = RequiredPrograms::new();
     for service in conf.services.iter().filter(|service| shared::placement::is_allowed(conf, service, node.id)) {
         for mapped in shared::tree::start_order(service).into_iter().filter_map(|it| mapping::map(it).ok()) {
             needs.entry(mapped.runner.name()).or_insert_with(|| (mapped.runner, service.name.clone()));
@@ -34,7 +34,7 @@ pub(super) async fn find(conf: &Conf, node: &Node) -> Vec<ProgramProblem> {
     lacks
 }
 
-async fn units(needs: &Needs) -> Vec<ProgramProblem> {
+async fn units(needs: &RequiredPrograms) -> Vec<ProgramProblem> {
     let mut units = vec![("corosync.service", None), ("rgmanager.service", None)];
     units.extend(needs.values().filter_map(|(runner, service)| match runner {
         Runner::Systemd { unit } => Some((unit.as_str(), Some(service))),
@@ -54,7 +54,7 @@ async fn units(needs: &Needs) -> Vec<ProgramProblem> {
     lacks.collect()
 }
 
-fn programs(needs: &Needs, mut fence_agents: Vec<String>) -> Vec<ProgramProblem> {
+fn programs(needs: &RequiredPrograms, mut fence_agents: Vec<String>) -> Vec<ProgramProblem> {
     let missing = |name: &str| ProgramFault::Missing { command: node::distribution::here().install_command(name) };
     let of_services = needs.iter().filter_map(|(name, (runner, service))| {
         let path = match runner {

@@ -33,7 +33,7 @@ const CERTIFICATE: &str = "/var/lib/ricci/certificate.pem";
 
 /// Where this node keeps its things.
 #[derive(Debug, Clone)]
-pub struct Places {
+pub struct NodePaths {
     pub conf: PathBuf,
     pub corosync_dir: PathBuf,
     pub socket: PathBuf,
@@ -47,14 +47,14 @@ pub struct Places {
     pub port: u16,
 }
 
-impl Places {
+impl NodePaths {
     pub async fn corosync_key(&self) -> Option<Vec<u8>> {
         let path = self.corosync_dir.join("authkey");
         within(move || std::fs::read(&path).ok().filter(|_| key_state(&path) != KeyFile::Missing)).await?
     }
 }
 
-impl Default for Places {
+impl Default for NodePaths {
     fn default() -> Self {
         Self {
             conf: crate::conf_file::default_path(),
@@ -69,7 +69,7 @@ impl Default for Places {
 }
 
 /// The facts of this node and of the others.
-pub async fn gather(places: &Places, service: Option<&ServiceName>) -> Facts {
+pub async fn gather(places: &NodePaths, service: Option<&ServiceName>) -> Facts {
     let (local, conf) = examine(places).await;
     let down = local.working().into_iter().flat_map(|status| &status.services);
     let down = down.filter(|it| it.state != ServiceState::Started).map(|it| it.name.clone());
@@ -83,7 +83,7 @@ pub async fn gather(places: &Places, service: Option<&ServiceName>) -> Facts {
 }
 
 /// The facts of this node.
-pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
+pub(super) async fn examine(places: &NodePaths) -> (NodeFacts, Option<Conf>) {
     let (here, socket) = (places.clone(), places.socket.clone());
     let (files, status, (ring, in_use), units, other_manager, (firewall, accepted), unwritable) = tokio::join!(
         within(move || files::read(&here)),

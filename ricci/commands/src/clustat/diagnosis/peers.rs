@@ -10,7 +10,7 @@ use node::fingerprint::Fingerprint;
 use shared::ids::NodeName;
 use tokio::time::timeout;
 
-use super::{LIMIT, Places};
+use super::{LIMIT, NodePaths};
 use crate::peer_client::{PeerClient, admit, body};
 
 /// The other node gathers its facts in several rounds.
@@ -25,7 +25,7 @@ const TOPIC: &str = "diagnosis";
 /// The response of this node, whose ricci has `certificate`. Without the proof, nothing but the key is read.
 /// `is_node` finds out whether the caller is a node of this cluster.
 pub async fn answer(
-    places: &Places,
+    places: &NodePaths,
     certificate: &Fingerprint,
     question: &PeerQuestion,
     is_node: impl Future<Output = bool>,
@@ -42,7 +42,7 @@ pub async fn answer(
 }
 
 /// Asks all other nodes at once.
-pub(super) async fn ask_all(places: &Places, local: &NodeFacts) -> Vec<(NodeName, Peer)> {
+pub(super) async fn ask_all(places: &NodePaths, local: &NodeFacts) -> Vec<(NodeName, Peer)> {
     let (own, key) = (local.name(), places.corosync_key().await);
     let mut asked = Vec::new();
     for other in local.addresses.iter().filter(|other| other.node != own) {

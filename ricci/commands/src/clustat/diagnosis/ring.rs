@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use management::judgement::diagnosis::facts::{OutlineNode, Ring};
-use node::corosync::Running;
+use node::corosync::RuntimeConf;
 use node::corosync::query::{self, NodeLinks};
 use shared::conf::corosync::DIGEST_KEY;
 use shared::ids::NodeName;
@@ -16,7 +16,7 @@ use super::files::PID_FILE;
 pub(super) async fn read() -> (Option<Ring>, BTreeMap<NodeName, String>) {
     let asked = tokio::try_join!(
         query::votes(LIMIT),
-        Running::query(LIMIT),
+        RuntimeConf::query(LIMIT),
         query::values(DIGEST_KEY, LIMIT),
         // Only knet reports links.
         async { Ok(query::link_status(LIMIT).await.unwrap_or_default()) }

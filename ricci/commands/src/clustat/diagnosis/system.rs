@@ -9,7 +9,7 @@ use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use serde_json::Value;
 
-use super::Places;
+use super::NodePaths;
 
 /// corosync saves the number of each membership here, and exits if it cannot.
 const COROSYNC_STATE: &str = "/var/lib/corosync";
@@ -17,7 +17,7 @@ const COROSYNC_STATE: &str = "/var/lib/corosync";
 const SHARED_MEMORY: &str = "/dev/shm";
 const BUFFERS_BYTES: u64 = 4 << 20;
 
-pub(super) async fn units(places: &Places) -> Units {
+pub(super) async fn units(places: &NodePaths) -> Units {
     if !places.systemd {
         return Units::default();
     }
@@ -58,7 +58,7 @@ async fn first_error(invocation: &str) -> String {
 }
 
 /// Also returns the UDP ports that its rules accept.
-pub(super) async fn firewall(places: &Places) -> (Option<Firewall>, Vec<RangeInclusive<u16>>) {
+pub(super) async fn firewall(places: &NodePaths) -> (Option<Firewall>, Vec<RangeInclusive<u16>>) {
     if !places.systemd {
         return (None, Vec::new());
     }
@@ -116,7 +116,7 @@ fn dropping_chains(ruleset: &Value) -> Vec<Vec<String>> {
     all("chain").filter(|chain| chain["hook"] == "input" && drops(chain)).map(name).collect()
 }
 
-pub(super) async fn unwritable(places: &Places) -> Option<UnwritableFolder> {
+pub(super) async fn unwritable(places: &NodePaths) -> Option<UnwritableFolder> {
     let mut folders = vec![places.state_dir.clone(), places.corosync_dir.clone()];
     folders.extend(places.conf.parent().map(Path::to_owned));
     folders.splice(0..0, places.systemd.then(|| PathBuf::from(COROSYNC_STATE)));

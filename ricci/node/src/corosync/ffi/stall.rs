@@ -20,16 +20,16 @@ use super::{CallError, check, raw};
 pub(in crate::corosync) const STALL_LIMIT: Duration = Duration::from_millis(100);
 
 /// Decides whether to close a connection with an overdue request. Runs on the watching thread.
-type Closes = Arc<dyn Fn() -> bool + Send + Sync>;
+type ClosePredicate = Arc<dyn Fn() -> bool + Send + Sync>;
 
 thread_local! {
-    static POLICY: RefCell<Option<(Duration, Closes)>> = const { RefCell::new(None) };
+    static POLICY: RefCell<Option<(Duration, ClosePredicate)>> = const { RefCell::new(None) };
 }
 
 struct Pending {
     socket: Arc<OwnedFd>,
     due: Instant,
-    closes: Closes,
+    closes: ClosePredicate,
 }
 
 struct Requests {

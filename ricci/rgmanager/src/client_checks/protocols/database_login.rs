@@ -14,14 +14,14 @@ use sha2::{Digest as _, Sha256};
 const ITERATIONS_MAX: u32 = 1_000_000;
 
 /// Password, salt and iterations.
-type Ingredients = (String, Vec<u8>, u32);
+type SaltInput = (String, Vec<u8>, u32);
 
 /// The last salted password of a check. Computing it costs as much as a hundred requests.
 #[derive(Default)]
-pub(crate) struct SaltedPassword(Mutex<Option<(Ingredients, Vec<u8>)>>);
+pub(crate) struct SaltedPassword(Mutex<Option<(SaltInput, Vec<u8>)>>);
 
 impl SaltedPassword {
-    async fn of(&self, ingredients: Ingredients) -> Vec<u8> {
+    async fn of(&self, ingredients: SaltInput) -> Vec<u8> {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some((_, salted)) = kept.filter(|(known, _)| *known == ingredients) {
             return salted;

@@ -7,12 +7,12 @@ use shared::sentence;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
-use super::{Fault, Request};
+use super::{Request, RequestFault};
 
 /// Each query has a socket of its own, so the ID need not change.
 const ID: [u8; 2] = *b"cc";
 
-pub(super) async fn ask(request: Request<'_>, server: SocketAddr) -> Result<(), Fault> {
+pub(super) async fn ask(request: Request<'_>, server: SocketAddr) -> Result<(), RequestFault> {
     // The first exchange stands for the connection. A name can take much longer, because the server may ask others.
     let first = timeout(request.connect_limit, exchange(server, None)).await;
     first.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
@@ -23,7 +23,7 @@ pub(super) async fn ask(request: Request<'_>, server: SocketAddr) -> Result<(), 
 }
 
 /// Asks for the address of a name. Without a name, it asks for that of the root, without recursion.
-pub(super) async fn exchange(server: SocketAddr, name: Option<&str>) -> Result<(), Fault> {
+pub(super) async fn exchange(server: SocketAddr, name: Option<&str>) -> Result<(), RequestFault> {
     let mut query = [&ID[..], &[u8::from(name.is_some()), 0, 0, 1, 0, 0, 0, 0, 0, 0]].concat();
     for label in name.unwrap_or_default().split('.').filter(|label| !label.is_empty()) {
         query.push(u8::try_from(label.len()).unwrap_or(u8::MAX));
@@ -39,13 +39,13 @@ pub(super) async fn exchange(server: SocketAddr, name: Option<&str>) -> Result<(
     judge(&answer[..length], name)
 }
 
-pub(super) fn judge(answer: &[u8], name: Option<&str>) -> Result<(), Fault> {
+pub(super) fn judge(answer: &[u8], name: Option<&str>) -> Result<(), RequestFault> {
     let code = match answer.strip_prefix(&ID) {
         Some([flags, code, ..]) if flags & 0x80 != 0 => code & 0x0f,
-        _ => return Err(Fault::other_protocol("DNS")),
+        _ => return Err(RequestFault::other_protocol("DNS")),
     };
     let (Some(name), 1..) = (name, code) else { return Ok(()) };
     let known = ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED"].get(usize::from(code));
     let code = known.map_or_else(|| code.to_string(), |word| (*word).to_owned());
-    Err(Fault::error(sentence!("the query for {name} returned {code}", name, code)))
+    Err(RequestFault::error(sentence!("the query for {name} returned {code}", name, code)))
 }

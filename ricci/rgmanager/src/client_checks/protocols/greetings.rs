@@ -3,12 +3,12 @@
 use shared::sentence;
 use tokio::io::{AsyncReadExt as _, BufReader};
 
-use super::{Fault, FaultKind, Request, Wire, read_line, receive, send};
+use super::{BoxedStream, FaultKind, Request, RequestFault, read_line, receive, send};
 
 const GREETING_LINES_MAX: usize = 50;
 
 /// `AUTH` if there is a password, then `PING`.
-pub(super) async fn redis(request: Request<'_>, mut wire: Wire) -> Result<(), Fault> {
+pub(super) async fn redis(request: Request<'_>, mut wire: BoxedStream) -> Result<(), RequestFault> {
     let mut commands = String::new();
     if let Some(password) = request.password {
         let words: Vec<&str> = ["AUTH"].into_iter().chain(request.check.attribute("user")).chain([password]).collect();
@@ -25,17 +25,21 @@ pub(super) async fn redis(request: Request<'_>, mut wire: Wire) -> Result<(), Fa
     }
     match (line.strip_prefix('-'), request.password) {
         (None, _) if line == "+PONG" => Ok(()),
-        (None, _) => Err(Fault::other_protocol("Redis")),
+        (None, _) => Err(RequestFault::other_protocol("Redis")),
         (Some(error), None) if error.starts_with("NOAUTH") => Ok(()),
-        (Some(error), _) if error.starts_with("WRONGPASS") => Err(Fault::said(FaultKind::Denied, error.as_bytes())),
+        (Some(error), _) if error.starts_with("WRONGPASS") => {
+            Err(RequestFault::said(FaultKind::Denied, error.as_bytes()))
+        }
         // A server without the command AUTH repeats its arguments.
-        (Some(error), Some(password)) => Err(Fault::said(FaultKind::Error, error.replace(password, "…").as_bytes())),
-        (Some(error), None) => Err(Fault::said(FaultKind::Error, error.as_bytes())),
+        (Some(error), Some(password)) => {
+            Err(RequestFault::said(FaultKind::Error, error.replace(password, "…").as_bytes()))
+        }
+        (Some(error), None) => Err(RequestFault::said(FaultKind::Error, error.as_bytes())),
     }
 }
 
 /// The greeting, then `QUIT` (RFC 5321, 3.1).
-pub(super) async fn smtp(wire: Wire) -> Result<(), Fault> {
+pub(super) async fn smtp(wire: BoxedStream) -> Result<(), RequestFault> {
     let mut wire = BufReader::new(wire);
     for _ in 0..GREETING_LINES_MAX {
         let line = read_line(&mut wire).await?;
@@ -43,17 +47,17 @@ pub(super) async fn smtp(wire: Wire) -> Result<(), Fault> {
             continue;
         }
         if !line.starts_with("220") {
-            return Err(Fault::said(FaultKind::Error, line.as_bytes()));
+            return Err(RequestFault::said(FaultKind::Error, line.as_bytes()));
         }
         // The server has answered; how it ends the session does not matter.
         drop(send(&mut wire, b"QUIT\r\n").await);
         return Ok(());
     }
-    Err(Fault::other_protocol("SMTP"))
+    Err(RequestFault::other_protocol("SMTP"))
 }
 
 /// The procedure NULL of NFS 4 (RFC 5531). A server with only other versions passes, too.
-pub(super) async fn nfs(mut wire: Wire) -> Result<(), Fault> {
+pub(super) async fn nfs(mut wire: BoxedStream) -> Result<(), RequestFault> {
     const LAST_FRAGMENT: u32 = 1 << 31;
     const ID: u32 = 0x6368_6563;
     // ID, call, RPC version, program, version, procedure, and an empty credential and verifier.
@@ -65,13 +69,13 @@ pub(super) async fn nfs(mut wire: Wire) -> Result<(), Fault> {
     match words.as_slice() {
         // ID, reply, accepted, an empty verifier, and success or another version.
         [ID, 1, 0, _, 0, 0 | 2, ..] => Ok(()),
-        [ID, 1, ..] => Err(Fault::error(sentence!("the RPC server does not offer NFS"))),
-        _ => Err(Fault::other_protocol("NFS")),
+        [ID, 1, ..] => Err(RequestFault::error(sentence!("the RPC server does not offer NFS"))),
+        _ => Err(RequestFault::other_protocol("NFS")),
     }
 }
 
 /// NEGOTIATE of SMB 2 (MS-SMB2, 2.2.3). A server with only other dialects passes, too.
-pub(super) async fn smb(mut wire: Wire) -> Result<(), Fault> {
+pub(super) async fn smb(mut wire: BoxedStream) -> Result<(), RequestFault> {
     const MAGIC: &[u8] = b"\xfeSMB";
     const NOT_SUPPORTED: u32 = 0xc000_00bb;
     let dialects = [0x0202_u16, 0x0210, 0x0300, 0x0302].map(u16::to_le_bytes);
@@ -85,7 +89,7 @@ pub(super) async fn smb(mut wire: Wire) -> Result<(), Fault> {
     let status = reply.strip_prefix(MAGIC).and_then(|rest| rest.get(4..)?.first_chunk::<4>().copied());
     match status.map(u32::from_le_bytes) {
         Some(0 | NOT_SUPPORTED) => Ok(()),
-        Some(status) => Err(Fault::error(sentence!("SMB status {status}", status = format!("{status:#010x}")))),
-        None => Err(Fault::other_protocol("SMB")),
+        Some(status) => Err(RequestFault::error(sentence!("SMB status {status}", status = format!("{status:#010x}")))),
+        None => Err(RequestFault::other_protocol("SMB")),
     }
 }

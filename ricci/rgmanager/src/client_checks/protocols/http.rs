@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use super::{Fault, Wire, quote, read_line, send};
+use super::{BoxedStream, RequestFault, quote, read_line, send};
 
 /// How much of a page is searched for the text.
 const BODY_BYTES_MAX: u64 = 256 * 1024;
@@ -25,7 +25,7 @@ struct Head {
     is_chunked: bool,
 }
 
-pub(super) async fn get(check: &ClientCheck, mut wire: Wire) -> Result<(), Fault> {
+pub(super) async fn get(check: &ClientCheck, mut wire: BoxedStream) -> Result<(), RequestFault> {
     let (path, host) = (check.attribute("path").unwrap_or("/"), host(check));
     let request = format!(
         "GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: rgmanager-clientcheck\r\nConnection: close\r\n\r\n"
@@ -43,13 +43,13 @@ pub(super) async fn get(check: &ClientCheck, mut wire: Wire) -> Result<(), Fault
         None => (200..400).contains(&head.status),
     };
     if !passes {
-        return Err(Fault::error(sentence!("HTTP status {status}", status = quote(head.line.as_bytes()))));
+        return Err(RequestFault::error(sentence!("HTTP status {status}", status = quote(head.line.as_bytes()))));
     }
     let Some(text) = check.attribute("text") else { return Ok(()) };
     if String::from_utf8_lossy(&read_body(&mut wire, &head, BODY_BYTES_MAX).await?).contains(text) {
         Ok(())
     } else {
-        Err(Fault::error(sentence!("the page does not contain “{text}”", text = quote(text.as_bytes()))))
+        Err(RequestFault::error(sentence!("the page does not contain “{text}”", text = quote(text.as_bytes()))))
     }
 }
 
@@ -59,8 +59,8 @@ pub(crate) async fn call(
     request: &str,
     bytes_max: u64,
 ) -> Result<(u16, String, Vec<u8>), Sentence> {
-    let mut wire: Wire = Box::new(stream);
-    send(&mut wire, request.as_bytes()).await.map_err(|error| Fault::from(error).text)?;
+    let mut wire: BoxedStream = Box::new(stream);
+    send(&mut wire, request.as_bytes()).await.map_err(|error| RequestFault::from(error).text)?;
     let mut wire = BufReader::new(wire);
     let head = read_head(&mut wire).await.map_err(|fault| fault.text)?;
     let body = read_body(&mut wire, &head, bytes_max).await.map_err(|fault| fault.text)?;
@@ -76,11 +76,11 @@ fn host(check: &ClientCheck) -> String {
     }
 }
 
-async fn read_head(wire: &mut BufReader<Wire>) -> Result<Head, Fault> {
+async fn read_head(wire: &mut BufReader<BoxedStream>) -> Result<Head, RequestFault> {
     let first = read_line(wire).await?;
     let line = first.strip_prefix("HTTP/").and_then(|rest| rest.split_once(' ')).map(|(_, line)| line);
     let status = line.and_then(|line| line.split(' ').next()?.parse().ok());
-    let (line, status) = line.zip(status).ok_or_else(|| Fault::other_protocol("HTTP"))?;
+    let (line, status) = line.zip(status).ok_or_else(|| RequestFault::other_protocol("HTTP"))?;
     let mut head = Head { status, line: line.to_owned(), length: None, is_chunked: false };
     for _ in 0..HEADERS_MAX {
         let header = read_line(wire).await?.to_ascii_lowercase();
@@ -91,10 +91,10 @@ async fn read_head(wire: &mut BufReader<Wire>) -> Result<Head, Fault> {
             _ => {}
         }
     }
-    Err(Fault::other_protocol("HTTP"))
+    Err(RequestFault::other_protocol("HTTP"))
 }
 
-async fn read_body(wire: &mut BufReader<Wire>, head: &Head, bytes_max: u64) -> Result<Vec<u8>, Fault> {
+async fn read_body(wire: &mut BufReader<BoxedStream>, head: &Head, bytes_max: u64) -> Result<Vec<u8>, RequestFault> {
     let mut body = Vec::new();
     if matches!(head.status, 204 | 304) {
         return Ok(body);
@@ -108,7 +108,7 @@ async fn read_body(wire: &mut BufReader<Wire>, head: &Head, bytes_max: u64) -> R
     loop {
         let line = read_line(wire).await?;
         let size = u64::from_str_radix(line.split(';').next().unwrap_or_default().trim(), 16);
-        let size = size.map_err(|_| Fault::other_protocol("HTTP"))?.min(left);
+        let size = size.map_err(|_| RequestFault::other_protocol("HTTP"))?.min(left);
         (&mut *wire).take(size).read_to_end(&mut body).await?;
         left -= size;
         if size == 0 || left == 0 {

@@ -37,7 +37,7 @@ const LOOPBACK_LIMIT: Duration = Duration::from_millis(200);
 
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Fault {
+pub(crate) struct RequestFault {
     pub(super) kind: FaultKind,
     pub(super) text: Sentence,
 }
@@ -65,7 +65,7 @@ impl FaultKind {
     }
 }
 
-impl Fault {
+impl RequestFault {
     pub(super) fn error(text: Sentence) -> Self {
         Self { kind: FaultKind::Error, text }
     }
@@ -88,7 +88,7 @@ impl Fault {
     }
 }
 
-impl From<io::Error> for Fault {
+impl From<io::Error> for RequestFault {
     fn from(error: io::Error) -> Self {
         use io::ErrorKind::{
             BrokenPipe, ConnectionAborted, ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable,
@@ -111,7 +111,7 @@ trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
-type Wire = Box<dyn Stream>;
+type BoxedStream = Box<dyn Stream>;
 
 /// One request.
 #[derive(Clone, Copy)]
@@ -127,11 +127,12 @@ pub(super) struct Request<'a> {
 
 impl Request<'_> {
     /// Ends within the timeout of the check.
-    pub(super) async fn send(self) -> Result<(), Fault> {
+    pub(super) async fn send(self) -> Result<(), RequestFault> {
         if self.check.kind == CheckKind::Program {
             return program::run(self).await;
         }
-        let socket = self.check.socket().ok_or_else(|| Fault::error(sentence!("the check has no address or port")))?;
+        let socket =
+            self.check.socket().ok_or_else(|| RequestFault::error(sentence!("the check has no address or port")))?;
         let exchange = Box::pin(async {
             match self.check.kind {
                 CheckKind::Dns => dns::ask(self, socket).await,
@@ -142,7 +143,7 @@ impl Request<'_> {
         timeout(limit, exchange).await.unwrap_or_else(|_| Err(no_answer(limit)))
     }
 
-    async fn talk(self, wire: Wire) -> Result<(), Fault> {
+    async fn talk(self, wire: BoxedStream) -> Result<(), RequestFault> {
         match self.check.kind {
             CheckKind::Tcp | CheckKind::Dns | CheckKind::Program => Ok(()),
             CheckKind::Http => http::get(self.check, wire).await,
@@ -157,7 +158,7 @@ impl Request<'_> {
     }
 
     /// After a refused connection on the owner: the fault, if the port is open only on a loopback address.
-    pub(super) async fn try_loopback(self) -> Option<Fault> {
+    pub(super) async fn try_loopback(self) -> Option<RequestFault> {
         let port = self.check.port?;
         // Docker's proxy listens on all addresses, and accepts on loopback also if the server in the container is dead.
         if connect(SocketAddr::from(([127, 0, 0, 2], port)), LOOPBACK_LIMIT).await.is_ok() {
@@ -171,7 +172,7 @@ impl Request<'_> {
             };
             if is_open {
                 let text = sentence!("connection refused; the server listens on {socket}", socket = socket.to_string());
-                return Some(Fault { kind: FaultKind::Loopback, text });
+                return Some(RequestFault { kind: FaultKind::Loopback, text });
             }
         }
         None
@@ -199,11 +200,11 @@ pub async fn passes_client_check(kind: CheckKind, server: SocketAddr, status: Op
     Box::pin(Request { service, check, password: None, salted, connect_limit }.send()).await.is_ok()
 }
 
-fn no_answer(limit: Duration) -> Fault {
-    Fault::silent(sentence!("no answer within {seconds} s", seconds = limit.as_secs()))
+fn no_answer(limit: Duration) -> RequestFault {
+    RequestFault::silent(sentence!("no answer within {seconds} s", seconds = limit.as_secs()))
 }
 
-async fn connect(socket: SocketAddr, limit: Duration) -> Result<Wire, Fault> {
+async fn connect(socket: SocketAddr, limit: Duration) -> Result<BoxedStream, RequestFault> {
     let stream =
         timeout(limit, TcpStream::connect(socket)).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
     stream.set_nodelay(true)?;
@@ -216,9 +217,9 @@ async fn send(wire: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<
 }
 
 /// Reads a message whose length the server has announced.
-async fn receive(wire: &mut Wire, length: usize, protocol: &str) -> Result<Vec<u8>, Fault> {
+async fn receive(wire: &mut BoxedStream, length: usize, protocol: &str) -> Result<Vec<u8>, RequestFault> {
     if length > MESSAGE_BYTES_MAX {
-        return Err(Fault::other_protocol(protocol));
+        return Err(RequestFault::other_protocol(protocol));
     }
     let mut message = vec![0; length];
     wire.read_exact(&mut message).await?;

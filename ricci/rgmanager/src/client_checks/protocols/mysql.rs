@@ -7,7 +7,7 @@ use shared::conf::client_check::ClientCheck;
 use shared::sentence;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 
-use super::{Fault, FaultKind, Request, Wire, database_login, receive, send, tls};
+use super::{BoxedStream, FaultKind, Request, RequestFault, database_login, receive, send, tls};
 
 const NAME: &str = "MySQL";
 /// LONG_PASSWORD, PROTOCOL_41, SECURE_CONNECTION and PLUGIN_AUTH.
@@ -24,7 +24,7 @@ const QUIT: u8 = 1;
 const PING: u8 = 14;
 
 pub(crate) struct Session {
-    wire: Wire,
+    wire: BoxedStream,
     /// The number of the next packet.
     sequence: u8,
 }
@@ -72,20 +72,20 @@ impl Session {
         Ok(packet)
     }
 
-    async fn read(&mut self) -> Result<Vec<u8>, Fault> {
+    async fn read(&mut self) -> Result<Vec<u8>, RequestFault> {
         let head = self.wire.read_u32_le().await?;
         self.sequence = head.to_le_bytes()[3].wrapping_add(1);
         receive(&mut self.wire, (head & 0x00ff_ffff) as usize, NAME).await
     }
 
-    async fn write(&mut self, body: &[u8]) -> Result<(), Fault> {
+    async fn write(&mut self, body: &[u8]) -> Result<(), RequestFault> {
         let mut head = u32::try_from(body.len()).unwrap_or(u32::MAX).to_le_bytes();
         head[3] = self.sequence;
         self.sequence = self.sequence.wrapping_add(1);
         Ok(send(&mut self.wire, &[&head[..], body].concat()).await?)
     }
 
-    async fn command(&mut self, code: u8) -> Result<(), Fault> {
+    async fn command(&mut self, code: u8) -> Result<(), RequestFault> {
         self.sequence = 0;
         self.write(&[code]).await
     }
@@ -105,7 +105,7 @@ fn read_greeting(packet: &[u8]) -> Option<Greeting<'_>> {
     Some(Greeting { has_tls: u32::from(capabilities) & WITH_TLS != 0, salt, plugin })
 }
 
-pub(super) async fn ask(request: Request<'_>, wire: Wire) -> Result<(), Fault> {
+pub(super) async fn ask(request: Request<'_>, wire: BoxedStream) -> Result<(), RequestFault> {
     let (user, database) = (request.check.attribute("user"), request.check.attribute("database"));
     let password = request.password.unwrap_or_default();
     let login = Login { user, password, database, encrypts: user.is_some(), check: Some(request.check) };
@@ -116,14 +116,14 @@ pub(super) async fn ask(request: Request<'_>, wire: Wire) -> Result<(), Fault> {
 }
 
 /// `None`: the server has refused a login without a user.
-async fn log_in(login: Login<'_>, wire: Wire) -> Result<Option<Session>, Fault> {
+async fn log_in(login: Login<'_>, wire: BoxedStream) -> Result<Option<Session>, RequestFault> {
     let Login { user, password, database, encrypts, check } = login;
     let mut session = Session { wire, sequence: 0 };
     let packet = session.read().await?;
     if let [0xff, error @ ..] = packet.as_slice() {
         return judge_error(error, user.is_some()).map(|()| None);
     }
-    let greeting = read_greeting(&packet).ok_or_else(|| Fault::other_protocol(NAME))?;
+    let greeting = read_greeting(&packet).ok_or_else(|| RequestFault::other_protocol(NAME))?;
     let is_encrypted = greeting.has_tls && encrypts;
     let flags = CAPABILITIES | database.map_or(0, |_| WITH_DATABASE) | if is_encrypted { WITH_TLS } else { 0 };
     let mut login = [&flags.to_le_bytes()[..], &(1_u32 << 24).to_le_bytes(), &[UTF8MB4], &[0; 23]].concat();
@@ -136,7 +136,7 @@ async fn log_in(login: Login<'_>, wire: Wire) -> Result<Option<Session>, Fault> 
     login.extend(database.into_iter().flat_map(|database| database.bytes().chain([0])));
     login.extend(greeting.plugin.iter().copied().chain([0]));
     session.write(&login).await?;
-    let unsupported = || Fault {
+    let unsupported = || RequestFault {
         kind: FaultKind::Denied,
         text: sentence!("the server requires a login method that the check does not support"),
     };
@@ -157,10 +157,10 @@ async fn log_in(login: Login<'_>, wire: Wire) -> Result<Option<Session>, Fault> 
             _ => return Err(unsupported()),
         }
     }
-    Err(Fault::other_protocol(NAME))
+    Err(RequestFault::other_protocol(NAME))
 }
 
-async fn ping(mut session: Session) -> Result<(), Fault> {
+async fn ping(mut session: Session) -> Result<(), RequestFault> {
     session.command(PING).await?;
     let packet = session.read().await?;
     if let [0xff, error @ ..] = packet.as_slice() {
@@ -171,13 +171,13 @@ async fn ping(mut session: Session) -> Result<(), Fault> {
     Ok(())
 }
 
-fn judge_error(error: &[u8], logs_in: bool) -> Result<(), Fault> {
-    let (code, text) = error.split_first_chunk::<2>().ok_or_else(|| Fault::other_protocol(NAME))?;
+fn judge_error(error: &[u8], logs_in: bool) -> Result<(), RequestFault> {
+    let (code, text) = error.split_first_chunk::<2>().ok_or_else(|| RequestFault::other_protocol(NAME))?;
     let text = text.strip_prefix(b"#").and_then(|state| state.get(5..)).unwrap_or(text);
     match u16::from_le_bytes(*code) {
         // Access denied, a host without accounts, a login without TLS.
         1044 | 1045 | 1130 | 1698 | 3159 if !logs_in => Ok(()),
-        1044 | 1045 | 1130 | 1698 => Err(Fault::said(FaultKind::Denied, text)),
-        _ => Err(Fault::said(FaultKind::Error, text)),
+        1044 | 1045 | 1130 | 1698 => Err(RequestFault::said(FaultKind::Denied, text)),
+        _ => Err(RequestFault::said(FaultKind::Error, text)),
     }
 }

@@ -4,7 +4,7 @@
 use shared::sentence;
 use tokio::io::AsyncReadExt as _;
 
-use super::{Fault, FaultKind, Request, Wire, database_login, receive, send, tls};
+use super::{BoxedStream, FaultKind, Request, RequestFault, database_login, receive, send, tls};
 
 const NAME: &str = "PostgreSQL";
 const VERSION: u32 = 3 << 16;
@@ -17,7 +17,7 @@ fn message(tag: &[u8], body: &[u8]) -> Vec<u8> {
     [tag, &u32::try_from(body.len() + 4).unwrap_or(u32::MAX).to_be_bytes(), body].concat()
 }
 
-pub(super) async fn ask(request: Request<'_>, mut wire: Wire) -> Result<(), Fault> {
+pub(super) async fn ask(request: Request<'_>, mut wire: BoxedStream) -> Result<(), RequestFault> {
     let user = request.check.attribute("user");
     if user.is_some() {
         send(&mut wire, &message(b"", &TLS_REQUEST.to_be_bytes())).await?;
@@ -25,7 +25,7 @@ pub(super) async fn ask(request: Request<'_>, mut wire: Wire) -> Result<(), Faul
         match answer {
             b'S' => wire = tls::for_database(Some(request.check), wire).await?,
             b'N' => {}
-            _ => return Err(Fault::other_protocol(NAME)),
+            _ => return Err(RequestFault::other_protocol(NAME)),
         }
     }
     let (name, database) = (user.unwrap_or("clientcheck"), request.check.attribute("database").unwrap_or("postgres"));
@@ -57,14 +57,14 @@ pub(super) async fn ask(request: Request<'_>, mut wire: Wire) -> Result<(), Faul
             _ => {}
         }
     }
-    Err(Fault::other_protocol(NAME))
+    Err(RequestFault::other_protocol(NAME))
 }
 
 /// The answer to an authentication request, if it needs one.
-async fn authenticate(request: Request<'_>, first: &str, body: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-    let (method, data) = body.split_first_chunk::<4>().ok_or_else(|| Fault::other_protocol(NAME))?;
+async fn authenticate(request: Request<'_>, first: &str, body: &[u8]) -> Result<Option<Vec<u8>>, RequestFault> {
+    let (method, data) = body.split_first_chunk::<4>().ok_or_else(|| RequestFault::other_protocol(NAME))?;
     let user = request.check.attribute("user").unwrap_or_default();
-    let denied = |text| Err(Fault { kind: FaultKind::Denied, text });
+    let denied = |text| Err(RequestFault { kind: FaultKind::Denied, text });
     Ok(Some(match (u32::from_be_bytes(*method), request.password) {
         // Accepted, and the end of SCRAM.
         (0 | 12, _) => return Ok(None),
@@ -78,19 +78,19 @@ async fn authenticate(request: Request<'_>, first: &str, body: &[u8]) -> Result<
         }
         (11, Some(password)) => {
             let last = request.salted.scram(password, first, &String::from_utf8_lossy(data)).await;
-            last.ok_or_else(|| Fault::other_protocol(NAME))?.into_bytes()
+            last.ok_or_else(|| RequestFault::other_protocol(NAME))?.into_bytes()
         }
         _ => return denied(sentence!("the server requires a login method that the check does not support")),
     }))
 }
 
-fn judge_error(body: &[u8], logs_in: bool) -> Result<(), Fault> {
+fn judge_error(body: &[u8], logs_in: bool) -> Result<(), RequestFault> {
     let field =
         |tag: u8| body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[tag])).unwrap_or_default();
     match field(b'C') {
         // Invalid authorization, an unknown database, no privilege to connect.
         [b'2', b'8', ..] | b"3D000" | b"42501" if !logs_in => Ok(()),
-        [b'2', b'8', ..] => Err(Fault::said(FaultKind::Denied, field(b'M'))),
-        _ => Err(Fault::said(FaultKind::Error, field(b'M'))),
+        [b'2', b'8', ..] => Err(RequestFault::said(FaultKind::Denied, field(b'M'))),
+        _ => Err(RequestFault::said(FaultKind::Error, field(b'M'))),
     }
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use node::process::{ProcessError, Run};
 use shared::sentence;
 
-use super::{Fault, FaultKind, Request, no_answer, quote};
+use super::{FaultKind, Request, RequestFault, no_answer, quote};
 
 const EXIT_NO_ANSWER: i32 = 2;
 
-pub(super) async fn run(request: Request<'_>) -> Result<(), Fault> {
+pub(super) async fn run(request: Request<'_>) -> Result<(), RequestFault> {
     let check = request.check;
     let mut words = check.attribute("program").unwrap_or_default().split_whitespace();
     let program = Path::new(words.next().unwrap_or_default());
@@ -27,7 +27,7 @@ pub(super) async fn run(request: Request<'_>) -> Result<(), Fault> {
         Ok(ended) => ended,
         Err(ProcessError::TooSlow { .. }) => return Err(no_answer(wait)),
         Err(error) => {
-            return Err(Fault::unsent(sentence!("the request failed: {error}", error = shared::chain(&error))));
+            return Err(RequestFault::unsent(sentence!("the request failed: {error}", error = shared::chain(&error))));
         }
     };
     let end = match ended.code {
@@ -39,5 +39,8 @@ pub(super) async fn run(request: Request<'_>) -> Result<(), Fault> {
         Some(line) => sentence!("{failure}: “{output}”", failure = end, output = quote(line.as_bytes())),
         None => end,
     };
-    Err(Fault { kind: if ended.code == Some(EXIT_NO_ANSWER) { FaultKind::Silent } else { FaultKind::Error }, text })
+    Err(RequestFault {
+        kind: if ended.code == Some(EXIT_NO_ANSWER) { FaultKind::Silent } else { FaultKind::Error },
+        text,
+    })
 }

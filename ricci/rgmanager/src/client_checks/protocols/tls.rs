@@ -16,13 +16,13 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::{Fault, Wire, quote};
+use super::{BoxedStream, RequestFault, quote};
 
 /// The system's certificate authorities are read again after this time.
 const AUTHORITIES_LIFE: Duration = Duration::from_secs(60);
 
-fn failed(error: impl std::fmt::Display) -> Fault {
-    Fault::error(sentence!("TLS failed: {error}", error = quote(error.to_string().as_bytes())))
+fn failed(error: impl std::fmt::Display) -> RequestFault {
+    RequestFault::error(sentence!("TLS failed: {error}", error = quote(error.to_string().as_bytes())))
 }
 
 /// Accepts any certificate, as database clients do by default.
@@ -45,8 +45,8 @@ pub(crate) fn verified() -> Result<ClientConfig, rustls::Error> {
 async fn handshake(
     check: Option<&ClientCheck>,
     mut config: ClientConfig,
-    wire: Wire,
-) -> Result<TlsStream<Wire>, Fault> {
+    wire: BoxedStream,
+) -> Result<TlsStream<BoxedStream>, RequestFault> {
     // A resumed session would hide a replaced certificate.
     config.resumption = Resumption::disabled();
     let name = match check.and_then(|check| check.attribute("host")?.split(':').next()) {
@@ -58,12 +58,12 @@ async fn handshake(
 }
 
 /// Encrypts a connection to a database.
-pub(super) async fn for_database(check: Option<&ClientCheck>, wire: Wire) -> Result<Wire, Fault> {
+pub(super) async fn for_database(check: Option<&ClientCheck>, wire: BoxedStream) -> Result<BoxedStream, RequestFault> {
     Ok(Box::new(handshake(check, unverified().map_err(failed)?, wire).await?))
 }
 
 /// Always checks the dates of the certificate; with `verify`, also its issuer and name.
-pub(super) async fn for_web(check: &ClientCheck, wire: Wire) -> Result<Wire, Fault> {
+pub(super) async fn for_web(check: &ClientCheck, wire: BoxedStream) -> Result<BoxedStream, RequestFault> {
     let verifies = check.attribute("verify").is_some_and(shared::agents::mapping::is_true);
     let config = if verifies { off_loop(verified).await } else { unverified() };
     let stream = handshake(Some(check), config.map_err(failed)?, wire).await?;
@@ -87,18 +87,21 @@ pub(crate) async fn served_certificate(
     tokio::time::timeout(Duration::from_millis(check.timeout_ms), read).await.ok()?
 }
 
-fn dates(certificate: &[u8]) -> Result<[time::OffsetDateTime; 2], Fault> {
+fn dates(certificate: &[u8]) -> Result<[time::OffsetDateTime; 2], RequestFault> {
     let (_, certificate) = X509Certificate::from_der(certificate).map_err(failed)?;
     Ok([certificate.validity().not_before.to_datetime(), certificate.validity().not_after.to_datetime()])
 }
 
-fn check_dates(certificate: &[u8]) -> Result<(), Fault> {
+fn check_dates(certificate: &[u8]) -> Result<(), RequestFault> {
     let [from, until] = dates(certificate)?;
     let now = time::OffsetDateTime::now_utc();
     if until < now {
-        Err(Fault::error(sentence!("the certificate expired on {date}", date = until.date().to_string())))
+        Err(RequestFault::error(sentence!("the certificate expired on {date}", date = until.date().to_string())))
     } else if now < from {
-        Err(Fault::error(sentence!("the certificate is not valid before {date}", date = from.date().to_string())))
+        Err(RequestFault::error(sentence!(
+            "the certificate is not valid before {date}",
+            date = from.date().to_string()
+        )))
     } else {
         Ok(())
     }

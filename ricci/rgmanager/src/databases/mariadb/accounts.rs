@@ -13,8 +13,8 @@ use shared::ids::NodeId;
 
 use super::files::Files;
 use super::session::{identifier, literal};
-use super::{ANSWER_WAIT, Mariadb, Patience};
-use crate::databases::server::{Context, Outcome};
+use super::{ANSWER_WAIT, Mariadb, PollDeadline};
+use crate::databases::server::{Context, DriverResult};
 
 /// The driver's account for the local socket. It gets a new password at every start.
 pub(super) const ADMINISTRATOR: &str = "rgmanager";
@@ -48,7 +48,7 @@ fn hexadecimal(bytes: &[u8]) -> String {
 }
 
 /// Derived from the secret, because `CHANGE MASTER` limits the length of a password.
-pub(super) fn replication_password(ctx: &Context) -> Outcome<String> {
+pub(super) fn replication_password(ctx: &Context) -> DriverResult<String> {
     Ok(hexadecimal(&Sha1::digest(ctx.password("password")?)[..16]))
 }
 
@@ -124,7 +124,7 @@ fn client_hosts(ctx: &Context) -> BTreeSet<String> {
 
 impl Mariadb {
     /// Returns when only the accounts that the job admits can stream.
-    pub(super) async fn admit(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    pub(super) async fn admit(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let wanted: Admission = (replication_password(ctx)?, locks(&ctx.job));
         if self.admitted.as_ref() == Some(&wanted) {
             return Ok(());
@@ -156,7 +156,7 @@ impl Mariadb {
             }
         }
         let sessions = format!("SELECT DISTINCT User FROM information_schema.processlist WHERE User {own}");
-        let patience = Patience::new(ANSWER_WAIT, "disconnect a standby");
+        let patience = PollDeadline::new(ANSWER_WAIT, "disconnect a standby");
         loop {
             let mut shut_out = self.ask(files, &sessions).await?;
             shut_out.retain(|row| locks.get(row.text("User")) != Some(&false));
@@ -173,7 +173,7 @@ impl Mariadb {
     }
 
     /// Data that an earlier database of the cluster has left has the password of that database.
-    pub(super) async fn renew_password(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    pub(super) async fn renew_password(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let Some(user) = ctx.job.database.attribute("user") else { return Ok(()) };
         let (name, hash) = (literal(user), hash(&ctx.password("user_password")?));
         for row in self.ask(files, &format!("{ACCOUNTS} WHERE User = {name}")).await? {
@@ -187,7 +187,7 @@ impl Mariadb {
 
     /// Gives the user of the database one account for each network of its clients. A user that the data had before is
     /// left alone, because a new account could hide its own.
-    pub(super) async fn admit_clients(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    pub(super) async fn admit_clients(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let Some(user) = ctx.job.database.attribute("user") else { return Ok(()) };
         let (name, hash) = (literal(user), hash(&ctx.password("user_password")?));
         let present = self.ask(files, &format!("{ACCOUNTS} WHERE User = {name}")).await?;

@@ -13,7 +13,7 @@ use super::accounts::REPLICATOR;
 use super::files::{Files, Settings, complaint, line, lines};
 use super::session::{LOG, Log, Peer, identifier};
 use super::{ANSWER_WAIT, SLOW_POLL};
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 
 const SCRIPT: &str = include_str!("copy.sh");
 const INSTALL_WAIT: Duration = Duration::from_secs(600);
@@ -39,7 +39,7 @@ const LOADING: &str = "skip_networking = 1\nskip_log_bin\nskip_log_error\nevent_
     pid_file = copy.pid\n";
 
 /// The database and the name of each view that would end a dump, because it refers to something that was dropped.
-async fn broken_views(peer: &Peer) -> Outcome<Vec<(String, String)>> {
+async fn broken_views(peer: &Peer) -> DriverResult<Vec<(String, String)>> {
     let (session, views) = peer.ask(None, VIEWS).await?;
     let (mut kept, mut broken) = (Some(session), Vec::new());
     for (database, view) in views.iter().map(|row| (row.text("d"), row.text("n"))) {
@@ -64,7 +64,7 @@ fn placeholder((database, view): &(String, String)) -> String {
 
 impl Files {
     /// Creates the system tables in a missing folder. Returns the option file of a server that loads data into it.
-    pub(super) async fn install(&self, into: &Path, settings: &Settings) -> Outcome<String> {
+    pub(super) async fn install(&self, into: &Path, settings: &Settings) -> DriverResult<String> {
         self.account.create_folder(into)?;
         // Enterprise Linux has the socket for all users in this folder.
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
@@ -78,7 +78,13 @@ impl Files {
         installed.map(|_| file).map_err(|why| format!("mariadb-install-db failed: {}", complaint(&why)))
     }
 
-    pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path, settings: &Settings) -> Outcome<()> {
+    pub(super) async fn copy(
+        &self,
+        ctx: &Context,
+        source: &NodeName,
+        into: &Path,
+        settings: &Settings,
+    ) -> DriverResult<()> {
         let (options, peer) = (self.install(into, settings).await?, Peer::of(ctx, source)?);
         let begun = Instant::now();
         let (session, version) = loop {

@@ -14,7 +14,7 @@ use shared::conf::database::Database;
 use super::history::standby_id;
 use super::session::literal;
 use crate::databases::folder::{self, text};
-use crate::databases::server::{Context, Outcome, run_folder};
+use crate::databases::server::{Context, DriverResult, run_folder};
 use crate::databases::unit::{self, Account, COMMAND_WAIT};
 
 /// The start of the names of the binary log.
@@ -54,7 +54,7 @@ const RESERVED: [&str; 10] = [
 
 /// What the driver has noted about the running server. A start or a reboot removes all notes.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Note {
+pub(super) enum ServerMarker {
     /// It has finished its recovery.
     Ready,
     /// It has everything that this copy ever confirmed.
@@ -135,7 +135,7 @@ fn oldest_kept(sizes: &BTreeMap<u64, u64>, limit: u64) -> Option<u64> {
 }
 
 impl Files {
-    pub(super) async fn new(layout: Layout, database: &Database) -> Outcome<Self> {
+    pub(super) async fn new(layout: Layout, database: &Database) -> DriverResult<Self> {
         let account = Account::find("mysql").await?;
         Ok(Self { layout, account, run: run_folder(&database.name), unit: unit::name(database) })
     }
@@ -150,17 +150,17 @@ impl Files {
     }
 
     /// Returns the path of the file.
-    pub(super) fn generate(&self, name: &str, content: &str) -> Outcome<String> {
+    pub(super) fn generate(&self, name: &str, content: &str) -> DriverResult<String> {
         node::files::create_folder(&self.run, 0o755).map_err(text)?;
         let path = self.run.join(name);
         self.account.write(&path, content).map(|_| path.display().to_string())
     }
 
-    pub(super) fn has(&self, note: Note) -> bool {
+    pub(super) fn has(&self, note: ServerMarker) -> bool {
         self.generated(&format!("{note:?}").to_lowercase()) == "yes\n"
     }
 
-    pub(super) fn note(&self, note: Note, holds: bool) -> Outcome<()> {
+    pub(super) fn note(&self, note: ServerMarker, holds: bool) -> DriverResult<()> {
         self.generate(&format!("{note:?}").to_lowercase(), if holds { "yes\n" } else { "no\n" }).map(drop)
     }
 
@@ -168,7 +168,7 @@ impl Files {
         self.layout.data.join(UNAPPLIED).exists()
     }
 
-    pub(super) async fn set_unapplied(&self, may_have: bool) -> Outcome<()> {
+    pub(super) async fn set_unapplied(&self, may_have: bool) -> DriverResult<()> {
         let path = self.layout.data.join(UNAPPLIED);
         let change = move || match may_have {
             true if path.exists() => Ok(()),
@@ -179,7 +179,7 @@ impl Files {
     }
 
     /// Removes the files of a stopped server whose names start with this text.
-    async fn remove_files(&self, start: &str) -> Outcome<()> {
+    async fn remove_files(&self, start: &str) -> DriverResult<()> {
         for path in entries(&self.layout.data) {
             if path.is_file() && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(start)) {
                 folder::remove(path).await?;
@@ -189,12 +189,12 @@ impl Files {
     }
 
     /// Makes a stopped server a standby of nobody.
-    pub(super) async fn forget_source(&self) -> Outcome<()> {
+    pub(super) async fn forget_source(&self) -> DriverResult<()> {
         self.remove_files("rgmanager-relay.").await
     }
 
     /// Removes what an earlier database of the cluster has left in the data.
-    pub(super) async fn forget_history(&self) -> Outcome<()> {
+    pub(super) async fn forget_history(&self) -> DriverResult<()> {
         self.remove_files(BINARY_LOG).await?;
         self.set_unapplied(false).await
     }
@@ -215,7 +215,7 @@ impl Files {
     }
 
     /// Writes the option file, and returns the argument of the server that names it.
-    pub(super) fn write_options(&self, ctx: &Context, settings: &Settings) -> Outcome<String> {
+    pub(super) fn write_options(&self, ctx: &Context, settings: &Settings) -> DriverResult<String> {
         let Layout { data, socket, options, .. } = &self.layout;
         if let Some(name) = options.keys().find(|name| omits_data(name)) {
             return Err(format!("every copy must have all data; remove {name} from the option files of MariaDB"));
@@ -263,7 +263,7 @@ impl Files {
         (allowed, ignored)
     }
 
-    async fn check(&self, lines: &str) -> Outcome<()> {
+    async fn check(&self, lines: &str) -> DriverResult<()> {
         let file = self.generate("candidate.cnf", &format!("[mysqld]\n{lines}"))?;
         let (server, option) = (self.server(), format!("--defaults-extra-file={file}"));
         // Only with --verbose does the server load its plugins and check all names.

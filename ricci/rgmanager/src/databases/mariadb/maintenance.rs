@@ -9,7 +9,7 @@ use super::Mariadb;
 use super::files::Files;
 use super::history::History;
 use super::session::{Log, literal};
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 
 const HARMLESS: [&str; 3] = ["flush ", "analyze table", "optimize table"];
 const BOOKMARK_EVERY: Duration = Duration::from_secs(2);
@@ -20,7 +20,7 @@ const START: u64 = 4;
 
 /// A place in the binary log before which the standby had no writes of its own.
 #[derive(Debug, Clone)]
-pub(super) struct Bookmark {
+pub(super) struct BinlogCheckpoint {
     file: String,
     position: u64,
     at: Instant,
@@ -35,13 +35,13 @@ fn is_harmless(info: &str) -> bool {
 
 impl Mariadb {
     /// The state of the binary log, after such statements are removed from that of a standby with a source.
-    pub(super) async fn tidy_log(&mut self, files: &Files) -> Outcome<Log> {
+    pub(super) async fn tidy_log(&mut self, files: &Files) -> DriverResult<Log> {
         let is_due = self.has_source && self.bookmark.as_ref().is_none_or(|it| it.at.elapsed() >= BOOKMARK_EVERY);
         let end = if is_due { self.ask(files, "SHOW MASTER STATUS").await?.pop() } else { None };
         let mut log = self.log(files).await?;
         if let Some(end) = end.filter(|_| !log.history.has_local_writes()) {
             let (file, position) = (end.text("File").to_owned(), end.number("Position").unwrap_or(START));
-            self.bookmark = Some(Bookmark { file, position, at: Instant::now() });
+            self.bookmark = Some(BinlogCheckpoint { file, position, at: Instant::now() });
         }
         // A script can run the next statement meanwhile.
         for _ in 0..PAGES_MAX {
@@ -58,7 +58,7 @@ impl Mariadb {
     }
 
     /// Returns whether all local writes of this history are harmless.
-    async fn forget_maintenance(&mut self, files: &Files, history: &History) -> Outcome<bool> {
+    async fn forget_maintenance(&mut self, files: &Files, history: &History) -> DriverResult<bool> {
         let (clean, local) = history.split_local_writes();
         // The relay log lasts only while one thread runs, and the position must survive a crash without the binary log.
         let stream = self.stream(files).await?.filter(|it| it.0.text("Slave_IO_Running") != "No");
@@ -81,7 +81,7 @@ impl Mariadb {
     }
 
     /// The GTIDs of such statements since the bookmark, or else in the last file.
-    async fn harmless_writes(&mut self, files: &Files) -> Outcome<BTreeSet<String>> {
+    async fn harmless_writes(&mut self, files: &Files) -> DriverResult<BTreeSet<String>> {
         let logs = self.ask(files, "SHOW BINARY LOGS").await?;
         let marked = self
             .bookmark

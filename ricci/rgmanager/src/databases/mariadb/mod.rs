@@ -25,12 +25,12 @@ use shared::conf::database::{Database, ReplicationMode};
 use shared::ids::NodeName;
 use tokio::time::{sleep, timeout};
 
-use self::files::{Files, Note, Settings};
+use self::files::{Files, ServerMarker, Settings};
 use self::history::{FIRST_TERM, History};
-use self::primary::{Probe, Waiting};
+use self::primary::{Probe, WaitingCommit};
 use self::session::{LOG, Log, Row, Session, silent};
 use super::folder::{self, Folder, text};
-use super::server::{ANSWER_WAIT, Context, Fit, Outcome, Seen, Server, State};
+use super::server::{ANSWER_WAIT, Context, DriverResult, FollowAbility, Server, ServerObservation, State};
 use super::unit;
 
 /// For a crash recovery, and for applying the relay log.
@@ -63,18 +63,18 @@ pub(super) fn read_output(text: &str) {
 }
 
 /// The limit of a loop that polls the server.
-struct Patience {
+struct PollDeadline {
     begun: Instant,
     limit: Duration,
     what: &'static str,
 }
 
-impl Patience {
+impl PollDeadline {
     fn new(limit: Duration, what: &'static str) -> Self {
         Self { begun: Instant::now(), limit, what }
     }
 
-    async fn pause(&self) -> Outcome<()> {
+    async fn pause(&self) -> DriverResult<()> {
         if self.begun.elapsed() > self.limit {
             return Err(format!("MariaDB did not {} within {} s", self.what, self.limit.as_secs()));
         }
@@ -102,13 +102,13 @@ pub(super) struct Mariadb {
     has_source: bool,
     /// The stream flows, and the source has the writes of other servers with which the log of this standby ends.
     has_vouched: bool,
-    bookmark: Option<maintenance::Bookmark>,
+    bookmark: Option<maintenance::BinlogCheckpoint>,
     /// A history whose local writes may have changed data.
     written: History,
     probes: BTreeMap<NodeName, Probe>,
     /// False for a primary that an earlier daemon has promoted, until its standbys have been queried.
     knows_standbys: bool,
-    waiting: Option<Waiting>,
+    waiting: Option<WaitingCommit>,
     has_granted: bool,
     surveyed: Option<Instant>,
     /// The variables before any `SET GLOBAL`.
@@ -118,11 +118,11 @@ pub(super) struct Mariadb {
     /// A MEMORY table whose rows differ from those of the primary.
     volatile_table: Option<String>,
     /// `None`: the system tables have not been compared with the server yet.
-    upgraded: Option<Outcome<()>>,
+    upgraded: Option<DriverResult<()>>,
 }
 
 impl Mariadb {
-    fn layout(&mut self, database: &Database) -> Outcome<&Layout> {
+    fn layout(&mut self, database: &Database) -> DriverResult<&Layout> {
         let wanted = database.attribute("directory").map(str::to_owned);
         let found = match self.layout.take().filter(|(known, _)| *known == wanted) {
             Some((_, layout)) => layout,
@@ -131,7 +131,7 @@ impl Mariadb {
         Ok(&self.layout.insert((wanted, found)).1)
     }
 
-    async fn files(&mut self, database: &Database) -> Outcome<Files> {
+    async fn files(&mut self, database: &Database) -> DriverResult<Files> {
         let layout = self.layout(database)?.clone();
         if let Some(files) = self.files.as_ref().filter(|files| files.layout == layout) {
             return Ok(files.clone());
@@ -140,14 +140,14 @@ impl Mariadb {
     }
 
     /// A cancelled or failed query drops the session, so that its answer cannot be taken for the next one.
-    async fn query(&mut self, files: &Files, statement: &str, wait: Duration) -> Outcome<Vec<Row>> {
+    async fn query(&mut self, files: &Files, statement: &str, wait: Duration) -> DriverResult<Vec<Row>> {
         let kept = self.session.take();
         let asked = async {
             let mut session = match kept {
                 Some(session) => session,
                 None => {
                     let session = Session::local(&files.layout.socket, &files.generated("password")).await?;
-                    files.note(Note::Ready, true)?;
+                    files.note(ServerMarker::Ready, true)?;
                     session
                 }
             };
@@ -160,7 +160,7 @@ impl Mariadb {
     }
 
     /// Runs a statement that can be repeated. An administrator can end our session.
-    async fn ask(&mut self, files: &Files, statement: &str) -> Outcome<Vec<Row>> {
+    async fn ask(&mut self, files: &Files, statement: &str) -> DriverResult<Vec<Row>> {
         let (begun, had_session) = (Instant::now(), self.session.is_some());
         match self.query(files, statement, ANSWER_WAIT).await {
             Err(_) if had_session && begun.elapsed() < ANSWER_WAIT => self.query(files, statement, ANSWER_WAIT).await,
@@ -168,7 +168,7 @@ impl Mariadb {
         }
     }
 
-    async fn log(&mut self, files: &Files) -> Outcome<Log> {
+    async fn log(&mut self, files: &Files) -> DriverResult<Log> {
         Log::read(&self.ask(files, LOG).await?)
     }
 
@@ -199,7 +199,7 @@ impl Mariadb {
     }
 
     /// Starts the server, and returns when it answers.
-    async fn launch(&mut self, ctx: &Context, options: &[&str]) -> Outcome<Files> {
+    async fn launch(&mut self, ctx: &Context, options: &[&str]) -> DriverResult<Files> {
         // The option files of the node may have changed.
         *self = Self { checked: self.checked.take(), ..Self::default() };
         let files = self.files(&ctx.job.database).await?;
@@ -208,12 +208,14 @@ impl Mariadb {
         files.generate("settings.json", &serde_json::to_string(&settings).map_err(text)?)?;
         files.generate("init.sql", &accounts::init_file(&password))?;
         files.generate("password", &password)?;
-        [Note::Ready, Note::Promoted, Note::NeedsRestart].into_iter().try_for_each(|note| files.note(note, false))?;
-        files.note(Note::Complete, !files.has_unapplied())?;
+        [ServerMarker::Ready, ServerMarker::Promoted, ServerMarker::NeedsRestart]
+            .into_iter()
+            .try_for_each(|note| files.note(note, false))?;
+        files.note(ServerMarker::Complete, !files.has_unapplied())?;
         files.forget_source().await?;
         let command: Vec<&str> = [server.as_str(), defaults.as_str()].iter().chain(options).copied().collect();
         unit::start(&files.unit, &["User=mysql", "UMask=007", "LimitNOFILE=32768"], &command).await?;
-        let (patience, mut checked) = (Patience::new(REPLAY_WAIT, "start"), Instant::now());
+        let (patience, mut checked) = (PollDeadline::new(REPLAY_WAIT, "start"), Instant::now());
         while let Err(why) = self.query(&files, "DO 1", ANSWER_WAIT).await {
             if why.contains("Access denied") {
                 return Err(format!("cannot log in to MariaDB: {why}"));
@@ -233,7 +235,7 @@ impl Mariadb {
     }
 
     /// Prepares the data of a server without a network for the first promotion.
-    async fn prepare(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    async fn prepare(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let query = format!("SELECT CONCAT(User, '@', Host) AS account FROM mysql.global_priv WHERE {PASSWORDLESS}");
         if let Some(account) = self.ask(files, &query).await?.first().map(|row| row.text("account")) {
             return Err(format!("MariaDB is not opened to the network, because the account {account} has no password"));
@@ -247,7 +249,7 @@ impl Mariadb {
     }
 
     /// Writes a transaction without an effect to the binary log.
-    async fn log_nothing(&mut self, files: &Files, server: u64, domain: &str) -> Outcome<()> {
+    async fn log_nothing(&mut self, files: &Files, server: u64, domain: &str) -> DriverResult<()> {
         let statement = format!("SET SESSION sql_log_bin = 1, server_id = {server}, gtid_domain_id = {domain}");
         self.query(files, &statement, ANSWER_WAIT).await?;
         self.query(files, "DROP TABLE IF EXISTS mysql.rgmanager_start", ANSWER_WAIT).await?;
@@ -265,7 +267,7 @@ impl Mariadb {
         value.starts_with('\'') || self.ask(files, &query).await.is_ok_and(|rows| !rows.is_empty())
     }
 
-    async fn keep_house(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    async fn keep_house(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         if let Some(purge) = files.purge() {
             self.ask(files, &purge).await?;
         }
@@ -275,7 +277,7 @@ impl Mariadb {
         self.survey(ctx, files).await
     }
 
-    async fn see(&mut self, ctx: &Context, files: &Files) -> Outcome<Seen> {
+    async fn see(&mut self, ctx: &Context, files: &Files) -> DriverResult<ServerObservation> {
         let Log { has_term, is_writable, history, version } = self.tidy_log(files).await?;
         ctx.note_version(version);
         self.has_source = false;
@@ -292,29 +294,33 @@ impl Mariadb {
             let host = stream.as_ref().filter(|stream| stream.flows()).map(|stream| stream.host());
             State::Standby {
                 position: history.position(),
-                is_complete: files.has(Note::Complete),
+                is_complete: files.has(ServerMarker::Complete),
                 receives_from: host.and_then(|host| ctx.job.copies.values().find(|it| ctx.host(it) == host)).cloned(),
             }
-        } else if files.has(Note::Promoted) {
+        } else if files.has(ServerMarker::Promoted) {
             State::Primary { offset: history.offset(), standbys: self.followers(ctx, history.offset()).await }
         } else {
             State::Promoting
         };
-        Ok(Seen { needs_restart: files.has(Note::NeedsRestart), has_local_writes, ..Seen::from(state) })
+        Ok(ServerObservation {
+            needs_restart: files.has(ServerMarker::NeedsRestart),
+            has_local_writes,
+            ..ServerObservation::from(state)
+        })
     }
 }
 
 impl Server for Mariadb {
-    fn folder(&mut self, database: &Database) -> Outcome<(PathBuf, Contents)> {
+    fn folder(&mut self, database: &Database) -> DriverResult<(PathBuf, Contents)> {
         self.layout(database).map(|layout| (layout.data.clone(), layout.contents()))
     }
 
-    async fn claim(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn claim(&mut self, ctx: &Context) -> DriverResult<()> {
         let Some(theirs) = self.layout(&ctx.job.database)?.unit.clone() else { return Ok(()) };
         unit::mask(&theirs).await
     }
 
-    async fn create(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn create(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         let data = &files.layout.data;
         if files.layout.contents() == Contents::Nothing {
@@ -334,7 +340,7 @@ impl Server for Mariadb {
         prepared
     }
 
-    async fn start(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn start(&mut self, ctx: &Context) -> DriverResult<()> {
         let (job, files) = (&ctx.job, self.files(&ctx.job.database).await?);
         // In asynchronous mode, the old primary keeps everything that its clients may have seen.
         let is_synchronous = job.database.mode != ReplicationMode::Async;
@@ -347,7 +353,7 @@ impl Server for Mariadb {
                 Err(why) => tracing::warn!("database {}: {why}; starting it with all commits", job.database.name),
             }
             unit::stop(&files.unit).await?;
-        } else if is_synchronous && files.has(Note::Promoted) {
+        } else if is_synchronous && files.has(ServerMarker::Promoted) {
             sleep(SUCCESSOR_WAIT).await;
         }
         let Err(why) = self.launch(ctx, &[]).await else { return self.configure(ctx).await };
@@ -360,17 +366,17 @@ impl Server for Mariadb {
     }
 
     /// The end of the log is never reported, because privileged accounts can write until the server has ended.
-    async fn stop(&mut self, ctx: &Context) -> Outcome<Option<Position>> {
+    async fn stop(&mut self, ctx: &Context) -> DriverResult<Option<Position>> {
         if self.is_down {
             return Ok(None);
         }
         let files = self.files(&ctx.job.database).await?;
-        if files.has(Note::Promoted) {
+        if files.has(ServerMarker::Promoted) {
             match self.step_down(ctx, &files).await {
-                true => files.note(Note::Promoted, false)?,
+                true => files.note(ServerMarker::Promoted, false)?,
                 false => unit::signal(&files.unit, "SIGKILL").await,
             }
-        } else if files.has(Note::Ready) {
+        } else if files.has(ServerMarker::Ready) {
             // Otherwise the copy is incomplete at its next start.
             drop(timeout(HALT_WAIT, Box::pin(self.freeze(ctx))).await);
         }
@@ -385,7 +391,7 @@ impl Server for Mariadb {
         Ok(None)
     }
 
-    async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
+    async fn look(&mut self, ctx: &Context) -> DriverResult<ServerObservation> {
         let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
         while !self.is_down {
             let why = match self.see(ctx, &files).await {
@@ -395,14 +401,14 @@ impl Server for Mariadb {
             self.is_down = !unit::is_active(&files.unit).await?;
             if self.is_down {
                 break;
-            } else if !files.has(Note::Ready) {
-                return Ok(Seen::from(State::Starting));
+            } else if !files.has(ServerMarker::Ready) {
+                return Ok(ServerObservation::from(State::Starting));
             } else if begun.elapsed() >= ANSWER_WAIT {
                 return Err(why);
             }
             sleep((begun.elapsed() / 20).min(SLOW_POLL)).await;
         }
-        Ok(Seen::from(State::Down))
+        Ok(ServerObservation::from(State::Down))
     }
 
     async fn pause(&mut self, limit: Duration) {
@@ -413,7 +419,7 @@ impl Server for Mariadb {
         }
     }
 
-    async fn configure(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn configure(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         Box::pin(self.upgrade(ctx, &files)).await?;
         self.admit(ctx, &files).await?;
@@ -430,26 +436,26 @@ impl Server for Mariadb {
                 files.generate("settings.json", &serde_json::to_string(&in_force).map_err(text)?)?;
             }
         }
-        files.note(Note::NeedsRestart, in_force != wanted)?;
+        files.note(ServerMarker::NeedsRestart, in_force != wanted)?;
         self.configured = Some(ctx.job.database.clone());
         Ok(())
     }
 
-    async fn freeze(&mut self, ctx: &Context) -> Outcome<Position> {
+    async fn freeze(&mut self, ctx: &Context) -> DriverResult<Position> {
         let files = self.files(&ctx.job.database).await?;
         self.halt(&files).await?;
-        if files.has(Note::Complete) {
+        if files.has(ServerMarker::Complete) {
             files.set_unapplied(false).await?;
         }
         Ok(self.log(&files).await?.history.position())
     }
 
-    async fn follow(&mut self, ctx: &Context, source: &NodeName) -> Outcome<Fit> {
+    async fn follow(&mut self, ctx: &Context, source: &NodeName) -> DriverResult<FollowAbility> {
         let files = self.files(&ctx.job.database).await?;
         self.join(ctx, &files, source).await
     }
 
-    async fn steer(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn steer(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         match &ctx.job.role {
             Role::Standby { source: Some(source), .. } => self.steer_standby(ctx, &files, source).await,
@@ -458,32 +464,32 @@ impl Server for Mariadb {
         }
     }
 
-    async fn rewind(&mut self, _: &Context, _: &NodeName, _: &Folder) -> Outcome<()> {
+    async fn rewind(&mut self, _: &Context, _: &NodeName, _: &Folder) -> DriverResult<()> {
         Err("MariaDB can take back commits only in a crash recovery".into())
     }
 
-    async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
+    async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         let settings = self.settings(ctx, &files).await;
         files.copy(ctx, source, into, &settings).await
     }
 
-    async fn promote(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn promote(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         self.lead(ctx, &files).await
     }
 
-    async fn require(&mut self, ctx: &Context) -> Outcome<u64> {
+    async fn require(&mut self, ctx: &Context) -> DriverResult<u64> {
         let files = self.files(&ctx.job.database).await?;
         self.set_acknowledgers(ctx, &files).await
     }
 
-    async fn tend(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn tend(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         self.keep_house(ctx, &files).await
     }
 
-    async fn release(&mut self, database: &Database, starts: bool) -> Outcome<()> {
+    async fn release(&mut self, database: &Database, starts: bool) -> DriverResult<()> {
         let files = self.files(database).await?;
         files.forget_source().await?;
         let Some(theirs) = &files.layout.unit else { return Ok(()) };

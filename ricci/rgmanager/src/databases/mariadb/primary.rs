@@ -10,11 +10,11 @@ use shared::ids::NodeName;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::files::{Files, Note};
+use super::files::{Files, ServerMarker};
 use super::history::{History, primary_id};
 use super::session::{Peer, Row, STREAM, Session, Stream};
-use super::{ANSWER_WAIT, Mariadb, POLL, Patience, READ_ONLY};
-use crate::databases::server::{Context, Follower, Outcome};
+use super::{ANSWER_WAIT, Mariadb, POLL, PollDeadline, READ_ONLY};
+use crate::databases::server::{Context, DriverResult, StandbyProgress};
 
 /// How long a look waits for a standby that has a session. A later answer counts in the next look.
 const REPORT_WAIT: Duration = Duration::from_millis(100);
@@ -34,20 +34,20 @@ const WAIT_FOR_STANDBYS: &str = "SET GLOBAL rpl_semi_sync_master_timeout = 42949
     rpl_semi_sync_master_wait_no_slave = 1, rpl_semi_sync_master_enabled = 1";
 const SESSIONS: &str = "FROM information_schema.processlist";
 
-type Answer = Outcome<(Session, Vec<Row>)>;
+type QueryResult = DriverResult<(Session, Vec<Row>)>;
 
 /// The primary's connection to the server of one standby.
 #[derive(Default)]
 pub(super) struct Probe {
     session: Option<Session>,
     /// A query that has not been answered yet, and until when a look waits for it.
-    asked: Option<(Instant, JoinHandle<Answer>)>,
-    seen: Option<(Instant, Follower)>,
+    asked: Option<(Instant, JoinHandle<QueryResult>)>,
+    seen: Option<(Instant, StandbyProgress)>,
 }
 
 /// A commit that waits for a standby.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Waiting {
+pub(super) struct WaitingCommit {
     query: u64,
     /// A standby with this offset has the commit.
     offset: u64,
@@ -83,7 +83,7 @@ impl Probe {
                 let (saved, replayed) = (stream.received().offset(), stream.applied().offset());
                 let lag = if replayed >= offset { Some(0) } else { stream.0.number("Seconds_Behind_Master") };
                 let lag_us = lag.map(|seconds| seconds.saturating_mul(1_000_000));
-                Some((Instant::now(), Follower { saved, replayed, lag_bytes: None, lag_us }))
+                Some((Instant::now(), StandbyProgress { saved, replayed, lag_bytes: None, lag_us }))
             }
             None => self.seen.filter(|(at, _)| at.elapsed() < RECONNECT_WAIT * 2),
         };
@@ -91,7 +91,7 @@ impl Probe {
 }
 
 impl Mariadb {
-    pub(super) async fn followers(&mut self, ctx: &Context, offset: u64) -> BTreeMap<NodeName, Follower> {
+    pub(super) async fn followers(&mut self, ctx: &Context, offset: u64) -> BTreeMap<NodeName, StandbyProgress> {
         let (job, own) = (&ctx.job, ctx.host(&ctx.job.node.1));
         self.probes.retain(|node, _| job.copies.values().any(|copy| copy == node));
         for node in job.copies.values().filter(|node| **node != job.node.1) {
@@ -110,14 +110,14 @@ impl Mariadb {
     }
 
     /// Ends the present sessions of clients.
-    pub(super) async fn end_sessions(&mut self, files: &Files) -> Outcome<()> {
+    pub(super) async fn end_sessions(&mut self, files: &Files) -> DriverResult<()> {
         let newest = self.ask(files, &format!("SELECT MAX(id) AS id {SESSIONS}")).await?;
         let query = format!(
             "SELECT id AS id, user = 'unauthenticated user' AS logs_in {SESSIONS} WHERE id <= {} \
             AND command NOT IN ('Killed', 'Daemon') AND user <> 'system user' AND user NOT RLIKE '^rgmanager(_|$)'",
             newest.first().and_then(|row| row.number("id")).unwrap_or_default()
         );
-        let patience = Patience::new(ANSWER_WAIT, "end the sessions of its clients");
+        let patience = PollDeadline::new(ANSWER_WAIT, "end the sessions of its clients");
         loop {
             let sessions = self.ask(files, &query).await?;
             if sessions.is_empty() {
@@ -133,7 +133,7 @@ impl Mariadb {
         }
     }
 
-    pub(super) async fn lead(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    pub(super) async fn lead(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         self.halt(files).await?;
         // What this copy has is now the whole database, also after an accepted loss.
         files.set_unapplied(false).await?;
@@ -154,11 +154,11 @@ impl Mariadb {
             self.ask(files, WAIT_FOR_STANDBYS).await?;
         }
         self.ask(files, "SET GLOBAL read_only = 0").await?;
-        files.note(Note::Promoted, true)
+        files.note(ServerMarker::Promoted, true)
     }
 
     /// Whether commits wait for a standby, and whether one is waiting now.
-    async fn semi_sync(&mut self, files: &Files, wait: Duration) -> Outcome<(bool, bool)> {
+    async fn semi_sync(&mut self, files: &Files, wait: Duration) -> DriverResult<(bool, bool)> {
         let rows = self.query(files, "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_%s'", wait).await?;
         let value = |name: &str| rows.iter().find(|it| it.text("Variable_name") == name).map(|it| it.text("Value"));
         Ok((
@@ -168,7 +168,7 @@ impl Mariadb {
     }
 
     /// Returns the offset that an acknowledger must reach.
-    pub(super) async fn set_acknowledgers(&mut self, ctx: &Context, files: &Files) -> Outcome<u64> {
+    pub(super) async fn set_acknowledgers(&mut self, ctx: &Context, files: &Files) -> DriverResult<u64> {
         let (nodes, waits) = acknowledgers(&ctx.job);
         if !waits {
             self.ask(files, "SET GLOBAL rpl_semi_sync_master_enabled = 0").await?;
@@ -178,7 +178,7 @@ impl Mariadb {
             // The primary is still a guarantor, so commits need not wait while the first standby changes its account.
             let query =
                 format!("SELECT id {SESSIONS} WHERE command = 'Binlog Dump' AND user RLIKE '^rgmanager_.*_sync$'");
-            let patience = Patience::new(RECONNECT_WAIT, "get a standby");
+            let patience = PollDeadline::new(RECONNECT_WAIT, "get a standby");
             while !nodes.is_empty() && self.ask(files, &query).await?.is_empty() && patience.pause().await.is_ok() {}
             self.ask(files, WAIT_FOR_STANDBYS).await?;
         }
@@ -186,7 +186,7 @@ impl Mariadb {
     }
 
     /// Keeps commits waiting for a standby, but not for one that has them.
-    pub(super) async fn steer_primary(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    pub(super) async fn steer_primary(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let ((nodes, waits), before) = (acknowledgers(&ctx.job), self.waiting.take());
         let (is_on, has_waiting) = self.semi_sync(files, ANSWER_WAIT).await?;
         if waits && !is_on {
@@ -202,7 +202,7 @@ impl Mariadb {
         let Some(query) = self.ask(files, &query).await?.first().and_then(|row| row.number("id")) else {
             return Ok(());
         };
-        let now = Waiting { query, offset: self.log(files).await?.history.offset(), since: Instant::now() };
+        let now = WaitingCommit { query, offset: self.log(files).await?.history.offset(), since: Instant::now() };
         let waiting = *self.waiting.insert(before.filter(|before| before.query == query).unwrap_or(now));
         let saved = nodes.iter().filter_map(|node| Some(self.probes.get(node)?.seen?.1.saved)).max();
         if waiting.since.elapsed() >= CONFIRMATION_WAIT && saved >= Some(waiting.offset) {

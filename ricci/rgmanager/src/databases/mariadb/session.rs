@@ -13,7 +13,7 @@ use super::accounts::{self, ADMINISTRATOR, REPLICATOR};
 use super::history::{FIRST_TERM, History};
 use crate::client_checks::MysqlSession;
 use crate::databases::folder::text;
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 
 const QUERY: u8 = 3;
 const CONNECT_WAIT: Duration = Duration::from_secs(2);
@@ -57,7 +57,7 @@ pub(super) struct Log {
 }
 
 impl Log {
-    pub(super) fn read(rows: &[Row]) -> Outcome<Self> {
+    pub(super) fn read(rows: &[Row]) -> DriverResult<Self> {
         let row = rows.first().ok_or("the server did not report its position")?;
         Ok(Self {
             has_term: row.number("id") >= Some(FIRST_TERM),
@@ -122,12 +122,12 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) fn of(ctx: &Context, node: &NodeName) -> Outcome<Self> {
+    pub(super) fn of(ctx: &Context, node: &NodeName) -> DriverResult<Self> {
         Ok(Self { host: ctx.host(node), port: ctx.job.database.port, password: accounts::replication_password(ctx)? })
     }
 
     /// Runs a query in `kept`, or in a new session.
-    pub(super) async fn ask(&self, kept: Option<Session>, query: &str) -> Outcome<(Session, Vec<Row>)> {
+    pub(super) async fn ask(&self, kept: Option<Session>, query: &str) -> DriverResult<(Session, Vec<Row>)> {
         let asked = async {
             let mut session = match kept {
                 Some(session) => session,
@@ -139,7 +139,7 @@ impl Peer {
         timeout(PEER_WAIT, Box::pin(asked)).await.map_err(|_| silent(PEER_WAIT))?
     }
 
-    async fn open(&self) -> Outcome<Session> {
+    async fn open(&self) -> DriverResult<Session> {
         let stream = timeout(CONNECT_WAIT, TcpStream::connect((self.host.as_str(), self.port))).await;
         let stream = stream.map_err(|_| silent(CONNECT_WAIT))?.map_err(text)?;
         stream.set_nodelay(true).map_err(text)?;
@@ -164,7 +164,7 @@ pub(super) fn identifier(name: &str) -> String {
 pub(super) struct Session(MysqlSession);
 
 impl Session {
-    pub(super) async fn local(socket: &Path, password: &str) -> Outcome<Self> {
+    pub(super) async fn local(socket: &Path, password: &str) -> DriverResult<Self> {
         let stream = UnixStream::connect(socket).await;
         let stream = stream.map_err(|error| format!("cannot connect to {}: {error}", socket.display()))?;
         let mut session = Self(MysqlSession::open(stream, ADMINISTRATOR, password, false).await?);
@@ -173,7 +173,7 @@ impl Session {
     }
 
     /// Runs one statement. After an error, the session must be dropped.
-    pub(super) async fn query(&mut self, statement: &str) -> Outcome<Vec<Row>> {
+    pub(super) async fn query(&mut self, statement: &str) -> DriverResult<Vec<Row>> {
         self.0.request(&[&[QUERY][..], statement.as_bytes()].concat()).await?;
         if self.0.answer().await?.first() == Some(&0) {
             return Ok(Vec::new());
@@ -186,7 +186,7 @@ impl Session {
     }
 
     /// The packets up to the next EOF packet.
-    async fn list(&mut self) -> Outcome<Vec<Vec<u8>>> {
+    async fn list(&mut self) -> DriverResult<Vec<Vec<u8>>> {
         let mut packets = Vec::new();
         while packets.len() <= ROWS_MAX {
             match self.0.answer().await? {

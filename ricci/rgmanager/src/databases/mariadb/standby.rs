@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use shared::ids::NodeName;
 
 use super::accounts::{replication_password, stream_user};
-use super::files::{Files, Note};
+use super::files::{Files, ServerMarker};
 use super::session::{LOG, Log, Peer, STREAM, Stream, literal};
-use super::{Mariadb, Patience, REPLAY_WAIT};
-use crate::databases::server::{Context, Fit, Outcome};
+use super::{Mariadb, PollDeadline, REPLAY_WAIT};
+use crate::databases::server::{Context, DriverResult, FollowAbility};
 
 /// The errors of the receiving thread: the source lacks the requested log; the account is locked.
 const LOG_IS_GONE: u64 = 1236;
@@ -22,12 +22,12 @@ const READER_GRACE: Duration = Duration::from_secs(1);
 const TEND_EVERY: Duration = Duration::from_secs(10);
 
 impl Mariadb {
-    pub(super) async fn stream(&mut self, files: &Files) -> Outcome<Option<Stream>> {
+    pub(super) async fn stream(&mut self, files: &Files) -> DriverResult<Option<Stream>> {
         self.ask(files, STREAM).await.map(Stream::read)
     }
 
     /// Stops receiving, applies the relay log and forgets the source. Returns the error if the log cannot be applied.
-    pub(super) async fn halt(&mut self, files: &Files) -> Outcome<Option<String>> {
+    pub(super) async fn halt(&mut self, files: &Files) -> DriverResult<Option<String>> {
         self.tidy_log(files).await?;
         self.has_vouched = false;
         let Some(stream) = self.stream(files).await? else { return Ok(None) };
@@ -39,7 +39,7 @@ impl Mariadb {
         }
         self.ask(files, "STOP SLAVE IO_THREAD").await?;
         let (mut received, mut has_readers) = (stream.received(), true);
-        let patience = Patience::new(REPLAY_WAIT, "apply its relay log");
+        let patience = PollDeadline::new(REPLAY_WAIT, "apply its relay log");
         let error = loop {
             let stream = self.stream(files).await?.ok_or("the source of this standby was removed")?;
             received.extend(&stream.received());
@@ -49,7 +49,7 @@ impl Mariadb {
             }
             if !stream.applies() {
                 self.goal = None;
-                files.note(Note::Complete, false)?;
+                files.note(ServerMarker::Complete, false)?;
                 break Some(stream.0.text("Last_SQL_Error").to_owned()).filter(|error| !error.is_empty());
             }
             if patience.begun.elapsed() > READER_GRACE && std::mem::take(&mut has_readers) {
@@ -64,7 +64,7 @@ impl Mariadb {
 
     /// A restart empties MEMORY tables, also those of a new copy, so their rows cannot match. Returns whether the replay
     /// had stopped at such a row, and continues now.
-    async fn forgive_memory_table(&mut self, files: &Files, stream: &Stream) -> Outcome<bool> {
+    async fn forgive_memory_table(&mut self, files: &Files, stream: &Stream) -> DriverResult<bool> {
         let keeps_relay_log = !stream.applies() && stream.0.text("Slave_IO_Running") != "No";
         let Some((database, table)) = stream.mismatched_table().filter(|_| keeps_relay_log) else { return Ok(false) };
         let query = format!(
@@ -86,7 +86,7 @@ impl Mariadb {
     }
 
     /// Starts the stream of a halted standby. `confirms`: in semi-synchronous mode, with the account for it.
-    async fn connect(&mut self, ctx: &Context, files: &Files, host: &str, confirms: bool) -> Outcome<()> {
+    async fn connect(&mut self, ctx: &Context, files: &Files, host: &str, confirms: bool) -> DriverResult<()> {
         files.set_unapplied(true).await?;
         let end = self.log(files).await?.history.end();
         let change = format!(
@@ -106,7 +106,12 @@ impl Mariadb {
         Ok(())
     }
 
-    pub(super) async fn join(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<Fit> {
+    pub(super) async fn join(
+        &mut self,
+        ctx: &Context,
+        files: &Files,
+        source: &NodeName,
+    ) -> DriverResult<FollowAbility> {
         let peer = Peer::of(ctx, source)?;
         let stream = self.stream(files).await?.filter(|stream| stream.host() == peer.host);
         let error = stream.as_ref().and_then(|stream| stream.0.number("Last_IO_Errno"));
@@ -115,48 +120,56 @@ impl Mariadb {
             .as_ref()
             .is_some_and(|it| it.is_connecting() || it.flows() || (it.applies() && error == Some(ACCOUNT_IS_LOCKED)))
         {
-            return Ok(Fit::Follows { behind: None });
+            return Ok(FollowAbility::Follows { behind: None });
         }
         let is_refused = error == Some(LOG_IS_GONE);
         let confirms = stream.is_none_or(|it| it.0.text("Master_User") != stream_user(ctx.job.node.0, false));
         if let Some(error) = self.halt(files).await? {
-            return Ok(Fit::NeedsCopy(format!("it cannot apply a commit: {error}")));
+            return Ok(FollowAbility::NeedsCopy(format!("it cannot apply a commit: {error}")));
         }
         let own = self.log(files).await?.history;
         let Log { has_term, history, version, .. } = match peer.ask(None, LOG).await {
             Ok((_, rows)) => Log::read(&rows)?,
-            Err(why) => return Ok(Fit::Later(why)),
+            Err(why) => return Ok(FollowAbility::Later(why)),
         };
         if let Err(why) = ctx.refuse_newer(source, version) {
-            return Ok(Fit::Later(why));
+            return Ok(FollowAbility::Later(why));
         }
         match (history.contains(&own), has_term) {
-            (false, false) => return Ok(Fit::Later("it is not promoted, and lacks commits of this copy".into())),
-            (false, true) if own.has_local_writes() => return Ok(Fit::Stray),
-            (false, true) => return Ok(Fit::NeedsCopy(format!("it has commits that {source} lacks"))),
-            (true, true) if is_refused => return Ok(Fit::NeedsCopy(format!("{source} no longer has the log"))),
+            (false, false) => {
+                return Ok(FollowAbility::Later("it is not promoted, and lacks commits of this copy".into()));
+            }
+            (false, true) if own.has_local_writes() => return Ok(FollowAbility::Stray),
+            (false, true) => return Ok(FollowAbility::NeedsCopy(format!("it has commits that {source} lacks"))),
+            (true, true) if is_refused => {
+                return Ok(FollowAbility::NeedsCopy(format!("{source} no longer has the log")));
+            }
             (true, _) => {}
         }
         // Before the stream flows: the copy can become a guarantor, and the primary can fail, before the next look.
         self.goal = has_term.then(|| history.clone());
         self.connect(ctx, files, &peer.host, confirms).await?;
-        Ok(Fit::Follows { behind: (!has_term).then(|| history.position()) })
+        Ok(FollowAbility::Follows { behind: (!has_term).then(|| history.position()) })
     }
 
     /// A primary has every commit that this copy has ever confirmed. With those, the copy is complete again.
-    fn note_progress(&self, files: &Files, stream: &Stream) -> Outcome<()> {
+    fn note_progress(&self, files: &Files, stream: &Stream) -> DriverResult<()> {
         let has_reached = self.goal.as_ref().is_some_and(|goal| stream.received().reaches(goal));
-        if has_reached && !files.has(Note::Complete) { files.note(Note::Complete, true) } else { Ok(()) }
+        if has_reached && !files.has(ServerMarker::Complete) {
+            files.note(ServerMarker::Complete, true)
+        } else {
+            Ok(())
+        }
     }
 
     /// Changes to the account that the primary has unlocked, and notes when the copy has become complete.
-    pub(super) async fn steer_standby(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<()> {
+    pub(super) async fn steer_standby(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> DriverResult<()> {
         let stream = self.stream(files).await?.filter(|stream| stream.host() == ctx.host(source));
         let Some(stream) = stream else { return Ok(()) };
         self.forgive_memory_table(files, &stream).await?;
         let is_locked =
             stream.applies() && !stream.flows() && stream.0.number("Last_IO_Errno") == Some(ACCOUNT_IS_LOCKED);
-        if self.goal.is_none() && (is_locked || stream.flows()) && !files.has(Note::Complete) {
+        if self.goal.is_none() && (is_locked || stream.flows()) && !files.has(ServerMarker::Complete) {
             let asked = Peer::of(ctx, source)?.ask(None, LOG).await.and_then(|(_, rows)| Log::read(&rows));
             self.goal = asked.ok().filter(|log| log.has_term).map(|log| log.history);
         }
@@ -181,7 +194,7 @@ impl Mariadb {
     }
 
     /// Ends the stream of a standby that was written to. Otherwise it would flow until the next commit.
-    async fn check_local_writes(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<()> {
+    async fn check_local_writes(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> DriverResult<()> {
         let own = self.tidy_log(files).await?.history;
         if !own.has_local_writes() {
             return Ok(());

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::Mariadb;
 use super::copy::PLACEHOLDER;
 use super::files::{Files, Settings, objection};
-use crate::databases::server::{Context, Outcome, local_setting};
+use crate::databases::server::{Context, DriverResult, local_setting};
 
 const SURVEY_EVERY: Duration = Duration::from_secs(15);
 
@@ -20,7 +20,7 @@ const USES: &str = "SELECT DISTINCT CONCAT('the plugin ', plugin_library) AS nam
 const OWN: [&str; 5] = ["gtid_slave_pos", "read_only", "rpl_semi_sync_", "server_id", "slave_exec_mode"];
 
 impl Mariadb {
-    pub(super) async fn survey(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    pub(super) async fn survey(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         if self.surveyed.is_some_and(|at| at.elapsed() < SURVEY_EVERY) {
             return Ok(());
         }

@@ -8,7 +8,7 @@ use shared::status::ServerVersion;
 use super::accounts::ADMINISTRATOR;
 use super::files::{Files, line};
 use super::{Mariadb, REPLAY_WAIT};
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 use crate::databases::unit;
 
 /// In the data folder: the release that has created or upgraded the system tables. Before 11.0, it has the second name.
@@ -21,7 +21,7 @@ fn data_version(data: &Path) -> Option<ServerVersion> {
 }
 
 impl Files {
-    pub(super) fn set_data_version(&self, data: &Path, version: &ServerVersion) -> Outcome<()> {
+    pub(super) fn set_data_version(&self, data: &Path, version: &ServerVersion) -> DriverResult<()> {
         let is_other = data_version(data).as_ref() != Some(version);
         let mut records = RECORDS.iter().map(|name| data.join(name)).filter(|path| is_other && path.exists());
         records.try_for_each(|path| self.account.write(&path, &format!("{version}.0-MariaDB")).map(drop))
@@ -36,7 +36,7 @@ impl Files {
 impl Mariadb {
     /// Runs `mariadb-upgrade` on a standby, at most once per start. Its failure is a warning, because a broken view can
     /// cause it.
-    pub(super) async fn upgrade(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    pub(super) async fn upgrade(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         if self.upgraded.is_some() || matches!(ctx.job.role, Role::Primary { .. }) {
             return Ok(());
         }

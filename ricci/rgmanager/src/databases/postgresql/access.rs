@@ -3,7 +3,7 @@
 
 use super::files::Files;
 use super::{ANSWER_WAIT, Postgresql, settings};
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 
 const IN_FORCE: &str = "pg_hba.conf";
 /// All rules, whether the server accepts them or not.
@@ -33,7 +33,7 @@ fn without(text: &str, errors: &[(u64, &str)]) -> (String, String) {
 
 impl Files {
     /// Returns whether the rules have changed.
-    pub(super) fn write_rules(&self, rules: &str) -> Outcome<bool> {
+    pub(super) fn write_rules(&self, rules: &str) -> DriverResult<bool> {
         if self.generated(WANTED) == rules {
             return Ok(false);
         }
@@ -44,7 +44,7 @@ impl Files {
 
     /// After a failed start: if the rules can be the cause, admits only the cluster until the server has checked them.
     /// Returns whether another start is worth a try.
-    pub(super) fn suspend_rules(&self, failure: &str) -> Outcome<bool> {
+    pub(super) fn suspend_rules(&self, failure: &str) -> DriverResult<bool> {
         if !self.generated(VERDICT).is_empty() && !failure.contains(IN_FORCE) {
             return Ok(false);
         }
@@ -55,7 +55,7 @@ impl Files {
 
 impl Postgresql {
     /// Fast if the rules have not changed.
-    pub(super) async fn check_rules(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    pub(super) async fn check_rules(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         if files.generated(VERDICT).is_empty() {
             let wanted = files.generated(WANTED);
             // An earlier release has started the server.

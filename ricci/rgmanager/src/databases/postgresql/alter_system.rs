@@ -11,7 +11,7 @@ use shared::status::LocalSetting;
 use super::files::{Files, word};
 use super::settings;
 use crate::databases::folder;
-use crate::databases::server::{Outcome, local_setting};
+use crate::databases::server::{DriverResult, local_setting};
 use crate::databases::unit::COMMAND_WAIT;
 
 pub(super) const AUTO_CONF: &str = "postgresql.auto.conf";
@@ -27,14 +27,14 @@ impl Files {
         self.read(AUTO_CONF).unwrap_or_default()
     }
 
-    pub(super) async fn save(&self, name: &str, text: &str) -> Outcome<()> {
+    pub(super) async fn save(&self, name: &str, text: &str) -> DriverResult<()> {
         let path = self.layout.data.join(name);
         self.account.write(&path, text)?;
         self.account.run(&["sync", &word(&path)], "", COMMAND_WAIT).await.map(drop)
     }
 
     /// Removes what `ALTER SYSTEM` must not set. Returns whether there was something.
-    pub(super) async fn clean_auto_conf(&self, database: &Database) -> Outcome<bool> {
+    pub(super) async fn clean_auto_conf(&self, database: &Database) -> DriverResult<bool> {
         let (present, has_backups) = (self.auto_conf(), database.backup().is_some());
         let is_taken =
             |line: &&str| has_backups && setting(line).is_some_and(|(name, _)| ARCHIVE_SETTINGS.contains(&&*name));
@@ -49,7 +49,7 @@ impl Files {
 
     /// Removes the settings that cluster.conf has just changed, or has with the same value. `next` is the text that
     /// replaces settings.conf. Returns whether there were any.
-    pub(super) async fn yield_auto_conf(&self, database: &Database, next: &str) -> Outcome<bool> {
+    pub(super) async fn yield_auto_conf(&self, database: &Database, next: &str) -> DriverResult<bool> {
         let (present, before) = (self.auto_conf(), self.generated("settings.conf"));
         let yields = |(name, own): (String, String)| {
             let configured = database.settings.iter().find(|(other, _)| other.eq_ignore_ascii_case(&name));
@@ -66,7 +66,7 @@ impl Files {
     }
 
     /// Makes the values of a server that is taken over a part of its inherited configuration.
-    pub(super) async fn inherit_auto_conf(&self, database: &Database) -> Outcome<()> {
+    pub(super) async fn inherit_auto_conf(&self, database: &Database) -> DriverResult<()> {
         self.clean_auto_conf(database).await?;
         let lines = self.read(EARLIER).unwrap_or_default() + &setting_lines(&self.auto_conf());
         if lines.is_empty() {
@@ -80,7 +80,7 @@ impl Files {
     }
 
     /// Gives those values back to a server that leaves the cluster.
-    pub(super) async fn restore_auto_conf(&self) -> Outcome<()> {
+    pub(super) async fn restore_auto_conf(&self) -> DriverResult<()> {
         let Some(earlier) = self.read(EARLIER) else { return Ok(()) };
         self.save(AUTO_CONF, &(earlier + &setting_lines(&self.auto_conf()))).await?;
         folder::remove(self.layout.data.join(EARLIER)).await

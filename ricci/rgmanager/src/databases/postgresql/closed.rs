@@ -15,9 +15,9 @@ use super::Postgresql;
 use super::files::{Files, word};
 use super::history;
 use super::session::lsn;
-use super::settings::Part;
+use super::settings::ConfiguredRole;
 use super::source::WRITE_WAIT;
-use crate::databases::server::{Outcome, Seen, State};
+use crate::databases::server::{DriverResult, ServerObservation, State};
 
 /// A replay that sleeps for this long has reached the end of the log.
 const IDLE: Duration = Duration::from_secs(1);
@@ -102,7 +102,7 @@ impl Files {
     }
 
     /// The end of the last complete record in the log files. `None`: the data is not consistent there.
-    async fn log_end(&self) -> Outcome<Option<Position>> {
+    async fn log_end(&self) -> DriverResult<Option<Position>> {
         let (control, program) = (self.control().await?, self.program("pg_waldump"));
         if !Path::new(&program).exists() {
             return Err(format!("the server accepts no connections, and {program} is missing; install it"));
@@ -140,11 +140,13 @@ impl Postgresql {
     }
 
     /// Looks at a server that is starting. Fails if it waits for log that does not come.
-    pub(super) async fn see_starting(&mut self, files: &Files) -> Outcome<Seen> {
+    pub(super) async fn see_starting(&mut self, files: &Files) -> DriverResult<ServerObservation> {
         let source = match files.part() {
-            Part::Frozen => None,
-            Part::Follows(node) => Some(node),
-            Part::Promoting | Part::Primary => return Ok(Seen::from(State::Promoting)),
+            ConfiguredRole::Frozen => None,
+            ConfiguredRole::Follows(node) => Some(node),
+            ConfiguredRole::Promoting | ConfiguredRole::Primary => {
+                return Ok(ServerObservation::from(State::Promoting));
+            }
         };
         let children = files.children();
         let is_idle = children.iter().any(|child| child.is("startup") && child.is_asleep);
@@ -159,14 +161,14 @@ impl Postgresql {
             if idle >= INCONSISTENT_MAX {
                 return Err("PostgreSQL lacks log that it needs to start".into());
             }
-            return Ok(Seen::from(State::Starting));
+            return Ok(ServerObservation::from(State::Starting));
         };
         let receives_from = source.filter(|_| children.iter().any(|child| child.is("walreceiver")));
         let why = "it accepts no connections until a transaction with many subtransactions has ended on the primary";
-        Ok(Seen {
+        Ok(ServerObservation {
             timeline: files.timeline(position.timeline),
             obstacle: Some(why.into()),
-            ..Seen::from(State::Standby { position, is_complete: true, receives_from })
+            ..ServerObservation::from(State::Standby { position, is_complete: true, receives_from })
         })
     }
 }

@@ -9,9 +9,9 @@ use shared::conf::database::Database;
 
 use super::history;
 use super::session::lsn;
-use super::settings::{self, Part, REPLICATOR, Sources};
+use super::settings::{self, ConfiguredRole, REPLICATOR, Sources};
 use crate::databases::folder::{self, text};
-use crate::databases::server::{Context, Outcome, run_folder};
+use crate::databases::server::{Context, DriverResult, run_folder};
 use crate::databases::unit::{self, Account, COMMAND_WAIT};
 
 /// In the data folder: the configuration that Debian keeps in /etc, where no copy would get it.
@@ -94,7 +94,7 @@ pub(super) fn word(path: &Path) -> String {
 }
 
 impl Files {
-    pub(super) async fn new(layout: Layout, database: &Database) -> Outcome<Self> {
+    pub(super) async fn new(layout: Layout, database: &Database) -> DriverResult<Self> {
         let account = Account::find("postgres").await?;
         Ok(Self { layout, account, run: run_folder(&database.name), unit: unit::name(database) })
     }
@@ -124,13 +124,13 @@ impl Files {
     }
 
     /// Returns whether the file has changed.
-    pub(super) fn generate(&self, name: &str, content: &str) -> Outcome<bool> {
+    pub(super) fn generate(&self, name: &str, content: &str) -> DriverResult<bool> {
         node::files::create_folder(&self.run, 0o755).map_err(text)?;
         self.account.write(&self.run.join(name), content)
     }
 
-    pub(super) fn part(&self) -> Part {
-        Part::read(&self.generated("role.conf"))
+    pub(super) fn part(&self) -> ConfiguredRole {
+        ConfiguredRole::read(&self.generated("role.conf"))
     }
 
     /// The server of the cluster's unit. The file may be left from a crash, or belong to another server.
@@ -138,19 +138,19 @@ impl Files {
         Postmaster::read(&self.read("postmaster.pid")?).filter(|it| unit::has_process(&self.unit, it.pid))
     }
 
-    pub(super) async fn control(&self) -> Outcome<Control> {
+    pub(super) async fn control(&self) -> DriverResult<Control> {
         self.account.run(&[&self.program("pg_controldata"), "-D", &self.data()], "", COMMAND_WAIT).await.map(Control)
     }
 
     /// The value of a setting according to a generated file. Fails if the file has an error.
-    async fn setting(&self, file: &str, name: &str) -> Outcome<String> {
+    async fn setting(&self, file: &str, name: &str) -> DriverResult<String> {
         let config = format!("config_file={}", word(&self.run.join(file)));
         let command = [&self.program("postgres"), "-C", name, "-D", &self.data(), "-c", &config];
         self.account.run(&command, "", COMMAND_WAIT).await
     }
 
     /// The settings that a standby needs higher than they are configured.
-    pub(super) async fn raised(&self) -> Outcome<String> {
+    pub(super) async fn raised(&self) -> DriverResult<String> {
         let configured = AT_LEAST.map(|(name, _)| self.setting("settings.conf", name));
         let (control, configured) = tokio::try_join!(self.control(), futures_util::future::try_join_all(configured))?;
         let raised = AT_LEAST.into_iter().zip(configured).filter_map(|((name, recorded), configured)| {
@@ -165,7 +165,7 @@ impl Files {
     }
 
     /// Copies the distribution's configuration into the data folder.
-    pub(super) async fn inherit(&self) -> Outcome<()> {
+    pub(super) async fn inherit(&self) -> DriverResult<()> {
         let Layout { config, data, .. } = &self.layout;
         if config == data || !config.join("postgresql.conf").exists() {
             return Ok(());
@@ -181,13 +181,13 @@ impl Files {
     }
 
     /// The password file of the replication account.
-    pub(super) fn write_password(&self, ctx: &Context) -> Outcome<()> {
+    pub(super) fn write_password(&self, ctx: &Context) -> DriverResult<()> {
         let password = ctx.password("password")?.replace('\\', "\\\\").replace(':', "\\:");
         self.generate("pgpass", &format!("*:*:*:{REPLICATOR}:{password}\n")).map(drop)
     }
 
     /// Writes all files but role.conf and raised.conf. Returns whether the server must reload.
-    pub(super) async fn configure(&self, ctx: &Context, kept_mb: u64) -> Outcome<bool> {
+    pub(super) async fn configure(&self, ctx: &Context, kept_mb: u64) -> DriverResult<bool> {
         self.write_password(ctx)?;
         self.configure_backups(ctx)?;
         if !self.run.join("server.crt").exists() {
@@ -218,7 +218,7 @@ impl Files {
 
     /// One invalid setting would make the server ignore every reload, including a change of its role. Such settings are
     /// left out.
-    async fn valid_settings(&self, ctx: &Context, sources: &Sources<'_>) -> Outcome<String> {
+    async fn valid_settings(&self, ctx: &Context, sources: &Sources<'_>) -> DriverResult<String> {
         let database = &ctx.job.database;
         let (mut lines, mut ignored) = (Vec::new(), Vec::new());
         for (name, value) in &database.settings {
@@ -242,7 +242,7 @@ impl Files {
         Ok(text)
     }
 
-    async fn check(&self, text: &str) -> Outcome<()> {
+    async fn check(&self, text: &str) -> DriverResult<()> {
         self.generate("candidate.conf", text)?;
         self.setting("candidate.conf", "port").await.map(drop)
     }

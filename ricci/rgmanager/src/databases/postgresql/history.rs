@@ -7,7 +7,7 @@ use engine::database::{Position, Timeline};
 use shared::ids::Time;
 
 use super::session::{Row, lsn};
-use crate::databases::server::Fit;
+use crate::databases::server::FollowAbility;
 
 /// The number of promotions that the data remembers.
 pub(super) const PROMOTIONS_KEPT: usize = 100;
@@ -40,7 +40,7 @@ pub(super) struct History {
 
 /// What a source reports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Source {
+pub(super) struct SourceReport {
     pub(super) history: History,
     pub(super) is_standby: bool,
     pub(super) version: u64,
@@ -113,7 +113,7 @@ pub(super) fn segment(name: &str, segment_bytes: u64) -> Option<(u64, u64)> {
     Some((part(0)?, (part(8)? << 32).checked_add(part(16)?.checked_mul(segment_bytes)?)?))
 }
 
-impl Source {
+impl SourceReport {
     /// Reads the output of the query in `source`: one row, then the history file.
     pub(super) fn read(output: &str) -> Option<Self> {
         let (first, history) = output.split_once('\n')?;
@@ -139,7 +139,7 @@ impl Source {
     }
 
     /// `behind` is left to the caller.
-    pub(super) fn fit(&self, own: &History) -> Fit {
+    pub(super) fn fit(&self, own: &History) -> FollowAbility {
         let theirs = &self.history;
         let is_remembered = theirs.timeline < own.timeline + PROMOTIONS_KEPT as u64;
         // A source that is being promoted may not have replayed its last promotion yet.
@@ -149,16 +149,16 @@ impl Source {
         let is_related = own.system == theirs.system && has_same_forks && !is_other_promotion;
         let is_interrupted = own.forks.iter().any(|(earlier, _)| *earlier == own.timeline);
         let fit = match self.end_of(own.timeline).filter(|_| is_related) {
-            None if is_interrupted => Fit::NeedsCopy("its history differs from that of the primary".into()),
-            None => Fit::Stray,
-            Some(end) if own.end > end && own.timeline == theirs.timeline => Fit::Stray,
+            None if is_interrupted => FollowAbility::NeedsCopy("its history differs from that of the primary".into()),
+            None => FollowAbility::Stray,
+            Some(end) if own.end > end && own.timeline == theirs.timeline => FollowAbility::Stray,
             Some(end) if own.end.min(end) < self.oldest => {
-                Fit::NeedsCopy("the primary no longer has the log that it needs".into())
+                FollowAbility::NeedsCopy("the primary no longer has the log that it needs".into())
             }
-            Some(end) if own.end > end => Fit::NeedsRewind,
-            Some(_) => return Fit::Follows { behind: None },
+            Some(end) if own.end > end => FollowAbility::NeedsRewind,
+            Some(_) => return FollowAbility::Follows { behind: None },
         };
-        if self.is_standby { Fit::Later("it is not promoted yet".into()) } else { fit }
+        if self.is_standby { FollowAbility::Later("it is not promoted yet".into()) } else { fit }
     }
 }
 
@@ -175,13 +175,13 @@ mod tests {
         History { system: "77".into(), timeline, end, forks, marks: Vec::new(), promotions }
     }
 
-    fn word(source: &Source, own: &History) -> &'static str {
+    fn word(source: &SourceReport, own: &History) -> &'static str {
         match source.fit(own) {
-            Fit::Follows { .. } => "follows",
-            Fit::Later(_) => "later",
-            Fit::NeedsRewind => "rewind",
-            Fit::NeedsCopy(_) => "copy",
-            Fit::Stray => "stray",
+            FollowAbility::Follows { .. } => "follows",
+            FollowAbility::Later(_) => "later",
+            FollowAbility::NeedsRewind => "rewind",
+            FollowAbility::NeedsCopy(_) => "copy",
+            FollowAbility::Stray => "stray",
         }
     }
 
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn standby_follows_only_a_source_that_continues_its_log() {
-        let source = Source::read(OUTPUT).unwrap();
+        let source = SourceReport::read(OUTPUT).unwrap();
         for (case, own, expected) in [
             ("behind", own(3, 0x600_0000, "a b"), "follows"),
             ("at the fork", own(2, 0x500_0100, "a"), "follows"),
@@ -217,7 +217,7 @@ mod tests {
         ] {
             assert_eq!(word(&source, &own), expected, "{case}");
             // Nothing is repaired from a source that is not the primary yet.
-            let early = Source { is_standby: true, ..source.clone() };
+            let early = SourceReport { is_standby: true, ..source.clone() };
             assert_eq!(word(&early, &own), if expected == "follows" { expected } else { "later" }, "{case}");
         }
     }

@@ -32,16 +32,18 @@ use shared::status::ServerVersion;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use self::backups::Archivist;
+use self::backups::BackupScheduler;
 pub use self::backups::{BackupRequest, BackupWork};
 pub use self::collation::reindex;
 use self::files::{Control, Files, Postmaster, word};
-use self::history::{History, PROMOTIONS_KEPT, Source};
+use self::history::{History, PROMOTIONS_KEPT, SourceReport};
 use self::session::{Row, Session};
-use self::settings::{Part, REPLICATOR};
+use self::settings::{ConfiguredRole, REPLICATOR};
 use self::source::{PROMOTIONS, WRITE_WAIT};
 use super::folder::{self, Folder, text};
-use super::server::{ANSWER_WAIT, Context, Fit, Follower, Outcome, Seen, Server, State};
+use super::server::{
+    ANSWER_WAIT, Context, DriverResult, FollowAbility, Server, ServerObservation, StandbyProgress, State,
+};
 use super::unit;
 
 /// For replaying the log.
@@ -83,8 +85,8 @@ const ROLE: &str = "select oid, rolpassword, rolcanlogin, rolreplication, rolval
 
 /// Only for tests with damaged text.
 pub(super) fn read_output(text: &str) {
-    drop((Source::read(text), Postmaster::read(text), Control(text.to_owned()).last_record()));
-    drop((settings::cleaned(text, Default::default()), Part::read(text), files::first_complaint(text)));
+    drop((SourceReport::read(text), Postmaster::read(text), Control(text.to_owned()).last_record()));
+    drop((settings::cleaned(text, Default::default()), ConfiguredRole::read(text), files::first_complaint(text)));
     backups::read_output(text);
     let _ = closed::record_end(text, 8192, 1 << 24);
     let _ = (text.lines().filter_map(source::progress).max(), text.lines().any(settings::trusts_the_network));
@@ -111,7 +113,7 @@ pub(super) struct Postgresql {
     tended: Option<Instant>,
     /// It ends when the next one is due.
     survey: Option<JoinHandle<()>>,
-    archivist: Option<Archivist>,
+    archivist: Option<BackupScheduler>,
     /// These three have the job for which they were started.
     deputy: Option<(Job, backups::Task)>,
     renewals: Option<(Job, backups::Task)>,
@@ -142,7 +144,7 @@ fn acknowledgers(job: &Job) -> (Vec<String>, bool) {
 }
 
 impl Postgresql {
-    fn layout(&mut self, database: &Database) -> Outcome<Layout> {
+    fn layout(&mut self, database: &Database) -> DriverResult<Layout> {
         let wanted = ["directory", "version"].map(|name| database.attribute(name).map(str::to_owned));
         if let Some((_, layout)) = self.layout.as_ref().filter(|(known, it)| *known == wanted && it.bin.exists()) {
             return Ok(layout.clone());
@@ -155,7 +157,7 @@ impl Postgresql {
         Ok(layout)
     }
 
-    async fn files(&mut self, database: &Database) -> Outcome<Files> {
+    async fn files(&mut self, database: &Database) -> DriverResult<Files> {
         let layout = self.layout(database)?;
         if let Some(files) = self.files.as_ref().filter(|files| files.layout == layout) {
             return Ok(files.clone());
@@ -164,7 +166,7 @@ impl Postgresql {
     }
 
     /// A cancelled or failed query drops the session, so that its answer cannot be taken for the next one.
-    async fn query_within(&mut self, files: &Files, statements: &str, wait: Duration) -> Outcome<Vec<Row>> {
+    async fn query_within(&mut self, files: &Files, statements: &str, wait: Duration) -> DriverResult<Vec<Row>> {
         let kept = self.session.take();
         let asked = async {
             let mut session = match kept {
@@ -182,7 +184,7 @@ impl Postgresql {
     }
 
     /// The first row of statements that can be repeated. An administrator or the replay can end our session.
-    async fn ask(&mut self, files: &Files, statements: &str) -> Outcome<Row> {
+    async fn ask(&mut self, files: &Files, statements: &str) -> DriverResult<Row> {
         let begun = Instant::now();
         let rows = match self.query_within(files, statements, ANSWER_WAIT).await {
             Err(_) if begun.elapsed() < ANSWER_WAIT => self.query_within(files, statements, ANSWER_WAIT).await?,
@@ -192,7 +194,7 @@ impl Postgresql {
     }
 
     /// Repeats a query until its first value is true.
-    async fn until(&mut self, files: &Files, query: &str, wait: Duration, what: &str) -> Outcome<Row> {
+    async fn until(&mut self, files: &Files, query: &str, wait: Duration, what: &str) -> DriverResult<Row> {
         let begun = Instant::now();
         loop {
             let row = self.ask(files, query).await?;
@@ -206,7 +208,7 @@ impl Postgresql {
         }
     }
 
-    async fn set_part(&mut self, ctx: &Context, files: &Files, part: Part, value: &str) -> Outcome<()> {
+    async fn set_part(&mut self, ctx: &Context, files: &Files, part: ConfiguredRole, value: &str) -> DriverResult<()> {
         files.generate("role.conf", &part.text(ctx.job.node.0, value))?;
         files.clean_auto_conf(&ctx.job.database).await?;
         if self.closed_at(files).is_some() {
@@ -217,7 +219,7 @@ impl Postgresql {
     }
 
     /// Returns when new sessions have the job's acknowledgers.
-    async fn set_acknowledgers(&mut self, ctx: &Context, files: &Files, part: Part) -> Outcome<()> {
+    async fn set_acknowledgers(&mut self, ctx: &Context, files: &Files, part: ConfiguredRole) -> DriverResult<()> {
         let (names, waits) = acknowledgers(&ctx.job);
         let value = settings::synchronous(&names, waits);
         self.commits_wait &= waits;
@@ -226,7 +228,7 @@ impl Postgresql {
         self.until(files, &query, ANSWER_WAIT, "reload its configuration").await.map(drop)
     }
 
-    async fn write_files(&mut self, ctx: &Context, files: &Files) -> Outcome<bool> {
+    async fn write_files(&mut self, ctx: &Context, files: &Files) -> DriverResult<bool> {
         let kept_mb = folder::room(&files.layout.data.join("pg_wal")).map_or(1024, folder::kept_mb);
         let has_changed = files.configure(ctx, kept_mb).await?;
         self.has_own_limits &= !has_changed;
@@ -235,7 +237,13 @@ impl Postgresql {
     }
 
     /// Starts the server as a standby with role.conf of `part`.
-    async fn start_standby(&mut self, ctx: &Context, files: &Files, part: Part, value: &str) -> Outcome<()> {
+    async fn start_standby(
+        &mut self,
+        ctx: &Context,
+        files: &Files,
+        part: ConfiguredRole,
+        value: &str,
+    ) -> DriverResult<()> {
         files.hold_unarchived(&ctx.job.database);
         self.write_files(ctx, files).await?;
         files.generate("role.conf", &part.text(ctx.job.node.0, value))?;
@@ -254,16 +262,22 @@ impl Postgresql {
     }
 
     /// Starts the server without standby.signal. It accepts writes when this returns.
-    async fn start_writable(&mut self, ctx: &Context, files: &Files, value: &str, options: &[&str]) -> Outcome<()> {
+    async fn start_writable(
+        &mut self,
+        ctx: &Context,
+        files: &Files,
+        value: &str,
+        options: &[&str],
+    ) -> DriverResult<()> {
         self.write_files(ctx, files).await?;
-        files.generate("role.conf", &Part::Promoting.text(ctx.job.node.0, value))?;
+        files.generate("role.conf", &ConfiguredRole::Promoting.text(ctx.job.node.0, value))?;
         files.generate("raised.conf", "")?;
         folder::remove(files.layout.data.join("standby.signal")).await?;
         self.commits_wait = false;
         self.launch(files, options).await
     }
 
-    async fn launch(&mut self, files: &Files, options: &[&str]) -> Outcome<()> {
+    async fn launch(&mut self, files: &Files, options: &[&str]) -> DriverResult<()> {
         (self.is_down, self.is_hung, self.frozen, self.session) = (false, false, None, None);
         (self.closed, self.idle_since, self.has_dropped_slots) = (None, None, false);
         let properties = [
@@ -289,7 +303,7 @@ impl Postgresql {
     }
 
     /// Returns when the server accepts connections, or is a standby that stays closed.
-    async fn await_start(&mut self, files: &Files) -> Outcome<()> {
+    async fn await_start(&mut self, files: &Files) -> DriverResult<()> {
         let (begun, mut checked) = (Instant::now(), Instant::now());
         while files.postmaster().is_none_or(|postmaster| postmaster.status != "ready") {
             if checked.elapsed() > SLOW_POLL {
@@ -311,7 +325,7 @@ impl Postgresql {
     }
 
     /// Creates the replication account and the account for clients.
-    async fn create_accounts(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    async fn create_accounts(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let wanted = (ctx.password("password")?, ctx.job.database.attribute("user").map(str::to_owned));
         if self.accounts.as_ref() == Some(&wanted) {
             if self.ask(files, ROLE).await? == self.role {
@@ -349,7 +363,7 @@ impl Postgresql {
     }
 
     /// Before the first write of a client, so that no copy has that write without this record.
-    async fn record_locales(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    async fn record_locales(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let mut surveyed = Vec::new();
         ctx.reporter.note(|figures| surveyed.extend(figures.locale_versions.iter().cloned()));
         match self.ask(files, &writers::update("", &surveyed)).await?.text(0) {
@@ -359,7 +373,7 @@ impl Postgresql {
     }
 
     /// The history of a standby, which is frozen for it.
-    async fn history(&mut self, ctx: &Context, files: &Files) -> Outcome<History> {
+    async fn history(&mut self, ctx: &Context, files: &Files) -> DriverResult<History> {
         let Position { timeline, offset } = self.freeze(ctx).await?;
         let (system, promotions) = if self.closed_at(files).is_some() {
             (files.control().await?.system().to_owned(), String::new())
@@ -380,7 +394,7 @@ impl Postgresql {
         })
     }
 
-    async fn tend_standby(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<()> {
+    async fn tend_standby(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> DriverResult<()> {
         if !self.has_dropped_slots {
             // Slots from a time as the primary would keep the log forever.
             self.ask(files, &drop_slots(&[])).await?;
@@ -391,7 +405,7 @@ impl Postgresql {
             tracing::info!("database {}: restarting this standby with the limits of {source}", ctx.job.database.name);
             self.stop(ctx).await?;
             let stream = Self::stream_from(ctx, files, source);
-            return self.start_standby(ctx, files, Part::Follows(source.clone()), &stream).await;
+            return self.start_standby(ctx, files, ConfiguredRole::Follows(source.clone()), &stream).await;
         }
         if self.tended.get_or_insert_with(Instant::now).elapsed() >= TEND_EVERY {
             self.tended = None;
@@ -406,7 +420,7 @@ impl Postgresql {
 
     /// Data that an earlier database of the cluster has left has the password of that database. If that was
     /// this one, as after a major upgrade, the password may be newer than that of cluster.conf.
-    async fn renew_password(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+    async fn renew_password(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let Some(user) = ctx.job.database.attribute("user") else { return Ok(()) };
         if !backups::password::was_released(&ctx.job.database)
             && self.ask(files, &format!("select {PROMOTIONS} <> ''")).await?.is_true(0)
@@ -423,7 +437,7 @@ impl Postgresql {
         format!("{} application_name='{name}'", files.connection(ctx, source))
     }
 
-    async fn see(&mut self, ctx: &Context, files: &Files) -> Outcome<Seen> {
+    async fn see(&mut self, ctx: &Context, files: &Files) -> DriverResult<ServerObservation> {
         let rows = self.query_within(files, LOOK, ANSWER_WAIT).await?;
         let (own, followers) = rows.split_first().ok_or("the server returned no row")?;
         let is_configured = |name: &str| ctx.job.database.settings.keys().any(|it| it.eq_ignore_ascii_case(name));
@@ -433,7 +447,7 @@ impl Postgresql {
         self.is_paused = own.is_true(7);
         let obstacle = self.is_paused.then(|| "its replay is paused; run there: select pg_wal_replay_resume()".into());
         let state = match (own.is_true(0), files.part()) {
-            (_, Part::Promoting) | (true, Part::Primary) => State::Promoting,
+            (_, ConfiguredRole::Promoting) | (true, ConfiguredRole::Primary) => State::Promoting,
             (false, _) => {
                 let role = files.generated("role.conf");
                 if last_setting(&role, "synchronous_standby_names").as_deref() != Some(own.text(5)) {
@@ -450,7 +464,7 @@ impl Postgresql {
                     (None, Some(timeline)) => Position { timeline, offset },
                     (None, None) => identify(files).await?,
                 };
-                let source = if let Part::Follows(node) = part { Some(node) } else { None };
+                let source = if let ConfiguredRole::Follows(node) = part { Some(node) } else { None };
                 State::Standby { position, is_complete: true, receives_from: own.number(2).and(source) }
             }
         };
@@ -462,17 +476,23 @@ impl Postgresql {
             _ => u64::from_str_radix(own.text(6), 16).ok(),
         };
         let timeline = number.and_then(|number| files.timeline(number));
-        Ok(Seen { needs_restart, last_commit: own.number(4).map(Time), timeline, obstacle, ..Seen::from(state) })
+        Ok(ServerObservation {
+            needs_restart,
+            last_commit: own.number(4).map(Time),
+            timeline,
+            obstacle,
+            ..ServerObservation::from(state)
+        })
     }
 }
 
 impl Server for Postgresql {
-    fn folder(&mut self, database: &Database) -> Outcome<(PathBuf, Contents)> {
+    fn folder(&mut self, database: &Database) -> DriverResult<(PathBuf, Contents)> {
         let layout = self.layout(database)?;
         Ok((layout.data.clone(), layout.contents()))
     }
 
-    async fn claim(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn claim(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         if let Some(theirs) = &files.layout.unit {
             unit::mask(theirs).await?;
@@ -488,7 +508,7 @@ impl Server for Postgresql {
         }
     }
 
-    async fn create(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn create(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         let data = &files.layout.data;
         if files.layout.contents() == Contents::Nothing {
@@ -515,7 +535,7 @@ impl Server for Postgresql {
         created.map_err(|why| format!("cannot create the accounts: {why}"))
     }
 
-    async fn start(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn start(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         if self.archives {
             self.stop(ctx).await?;
@@ -523,18 +543,18 @@ impl Server for Postgresql {
         if needs::doubt_locales(&ctx.reporter) {
             self.survey.take().inspect(JoinHandle::abort);
         }
-        self.start_standby(ctx, &files, Part::Frozen, "").await
+        self.start_standby(ctx, &files, ConfiguredRole::Frozen, "").await
     }
 
-    async fn stop(&mut self, ctx: &Context) -> Outcome<Option<Position>> {
+    async fn stop(&mut self, ctx: &Context) -> DriverResult<Option<Position>> {
         self.shut_down(ctx, false).await
     }
 
-    async fn demote(&mut self, ctx: &Context) -> Outcome<Option<Position>> {
+    async fn demote(&mut self, ctx: &Context) -> DriverResult<Option<Position>> {
         self.shut_down(ctx, true).await
     }
 
-    async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
+    async fn look(&mut self, ctx: &Context) -> DriverResult<ServerObservation> {
         let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
         self.keep_house(ctx, &files);
         ctx.note_version(ServerVersion(vec![files.layout.version]));
@@ -553,7 +573,7 @@ impl Server for Postgresql {
             sleep((begun.elapsed() / 20).min(SLOW_POLL)).await;
         }
         (self.archivist, self.renewals) = (None, None);
-        Ok(Seen::from(State::Down))
+        Ok(ServerObservation::from(State::Down))
     }
 
     fn forget_data(&mut self) {
@@ -572,7 +592,7 @@ impl Server for Postgresql {
         }
     }
 
-    async fn configure(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn configure(&mut self, ctx: &Context) -> DriverResult<()> {
         if self
             .configured
             .as_ref()
@@ -595,13 +615,13 @@ impl Server for Postgresql {
         Ok(())
     }
 
-    async fn freeze(&mut self, ctx: &Context) -> Outcome<Position> {
+    async fn freeze(&mut self, ctx: &Context) -> DriverResult<Position> {
         if let Some((position, _)) = self.frozen {
             return Ok(position);
         }
         let files = self.files(&ctx.job.database).await?;
         // No query can confirm that a closed server has stopped receiving.
-        if self.closed_at(&files).is_some() && files.part() != Part::Frozen {
+        if self.closed_at(&files).is_some() && files.part() != ConfiguredRole::Frozen {
             self.stop(ctx).await?;
             self.start(ctx).await?;
         }
@@ -609,7 +629,7 @@ impl Server for Postgresql {
             self.frozen = Some((position, position.offset));
             return Ok(position);
         }
-        self.set_part(ctx, &files, Part::Frozen, "").await?;
+        self.set_part(ctx, &files, ConfiguredRole::Frozen, "").await?;
         self.ask(&files, "select pg_wal_replay_resume()").await?;
         let (mut last, mut unchanged) = (None, 0);
         loop {
@@ -629,27 +649,28 @@ impl Server for Postgresql {
         }
     }
 
-    async fn follow(&mut self, ctx: &Context, source: &NodeName) -> Outcome<Fit> {
+    async fn follow(&mut self, ctx: &Context, source: &NodeName) -> DriverResult<FollowAbility> {
         let files = self.files(&ctx.job.database).await?;
         let own = self.history(ctx, &files).await?;
         let theirs = match files.ask_source(ctx, source).await {
             Ok(theirs) => theirs,
-            Err(why) => return Ok(Fit::Later(why)),
+            Err(why) => return Ok(FollowAbility::Later(why)),
         };
         let fit = theirs.fit(&own);
-        if !matches!(fit, Fit::Follows { .. }) {
+        if !matches!(fit, FollowAbility::Follows { .. }) {
             return Ok(fit);
         }
         self.frozen = None;
-        self.set_part(ctx, &files, Part::Follows(source.clone()), &Self::stream_from(ctx, &files, source)).await?;
+        self.set_part(ctx, &files, ConfiguredRole::Follows(source.clone()), &Self::stream_from(ctx, &files, source))
+            .await?;
         (self.catches_up, self.has_dropped_slots) = (theirs.is_standby, false);
         // Another primary sets the password with a new salt, which is no change by an administrator.
         self.accounts = None;
         let History { timeline, end, .. } = theirs.history;
-        Ok(Fit::Follows { behind: theirs.is_standby.then_some(Position { timeline, offset: end }) })
+        Ok(FollowAbility::Follows { behind: theirs.is_standby.then_some(Position { timeline, offset: end }) })
     }
 
-    async fn steer(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn steer(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         if self.closed_at(&files).is_some() {
             return Ok(());
@@ -669,7 +690,7 @@ impl Server for Postgresql {
         }
     }
 
-    async fn rewind(&mut self, ctx: &Context, source: &NodeName, folder: &Folder) -> Outcome<()> {
+    async fn rewind(&mut self, ctx: &Context, source: &NodeName, folder: &Folder) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         let (own, theirs) = (self.history(ctx, &files).await?, files.ask_source(ctx, source).await?);
         // After a restartpoint, the stop records the exact end of the log, which `pg_rewind` reads.
@@ -686,10 +707,16 @@ impl Server for Postgresql {
         }
         files.rewind(ctx, source).await?;
         // The data is consistent only with log that the source has written during the rewind.
-        self.start_standby(ctx, &files, Part::Follows(source.clone()), &Self::stream_from(ctx, &files, source)).await
+        self.start_standby(
+            ctx,
+            &files,
+            ConfiguredRole::Follows(source.clone()),
+            &Self::stream_from(ctx, &files, source),
+        )
+        .await
     }
 
-    async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
+    async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         self.forget_data();
         files.write_password(ctx)?;
@@ -709,7 +736,7 @@ impl Server for Postgresql {
         files.copy(ctx, source, into).await
     }
 
-    async fn promote(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn promote(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         if let Some((position, _)) = self.frozen {
             self.avoid_archived_timelines(ctx, &files, position.timeline).await?;
@@ -718,7 +745,10 @@ impl Server for Postgresql {
         }
         if files.is_starting() {
             // No commit completes until the acknowledgers below are in force.
-            files.generate("role.conf", &Part::Promoting.text(ctx.job.node.0, &settings::synchronous(&[], true)))?;
+            files.generate(
+                "role.conf",
+                &ConfiguredRole::Promoting.text(ctx.job.node.0, &settings::synchronous(&[], true)),
+            )?;
             let command = [&files.program("pg_ctl"), "promote", "--no-wait", "-D", &files.data()];
             let asked = files.account.run(&command, "", ANSWER_WAIT).await;
             // An earlier attempt may have got that far.
@@ -727,7 +757,7 @@ impl Server for Postgresql {
             }
             self.await_start(&files).await?;
         }
-        self.set_acknowledgers(ctx, &files, Part::Promoting).await?;
+        self.set_acknowledgers(ctx, &files, ConfiguredRole::Promoting).await?;
         self.ask(&files, "select pg_promote(false) where pg_is_in_recovery()").await?;
         let promoted = format!("select not pg_is_in_recovery(), {PROMOTIONS}");
         let row = self.until(&files, &promoted, REPLAY_WAIT, "finish its promotion").await?;
@@ -747,12 +777,12 @@ impl Server for Postgresql {
             self.start_writable(ctx, &files, &value, &[]).await?;
         }
         self.has_own_limits = !self.look(ctx).await?.needs_restart;
-        files.generate("role.conf", &Part::Primary.text(ctx.job.node.0, &value)).map(drop)
+        files.generate("role.conf", &ConfiguredRole::Primary.text(ctx.job.node.0, &value)).map(drop)
     }
 
-    async fn require(&mut self, ctx: &Context) -> Outcome<u64> {
+    async fn require(&mut self, ctx: &Context) -> DriverResult<u64> {
         let files = self.files(&ctx.job.database).await?;
-        self.set_acknowledgers(ctx, &files, Part::Primary).await?;
+        self.set_acknowledgers(ctx, &files, ConfiguredRole::Primary).await?;
         let (names, waits) = acknowledgers(&ctx.job);
         if waits {
             // Each sender reloads by itself. Until then, a removed standby still completes commits.
@@ -771,7 +801,7 @@ impl Server for Postgresql {
         self.ask(&files, "select pg_current_wal_flush_lsn()").await?.lsn(0).ok_or_else(|| "no log position".into())
     }
 
-    async fn tend(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn tend(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         if self.write_files(ctx, &files).await? {
             self.ask(&files, "select pg_reload_conf()").await?;
@@ -788,7 +818,7 @@ impl Server for Postgresql {
         self.create_accounts(ctx, &files).await
     }
 
-    async fn release(&mut self, database: &Database, starts: bool) -> Outcome<()> {
+    async fn release(&mut self, database: &Database, starts: bool) -> DriverResult<()> {
         let files = self.files(database).await?;
         let data = &files.layout.data;
         self.housekeeping = None;
@@ -807,7 +837,7 @@ impl Server for Postgresql {
     }
 }
 
-async fn open(files: &Files, replicates: bool) -> Outcome<Session> {
+async fn open(files: &Files, replicates: bool) -> DriverResult<Session> {
     let postmaster = files.postmaster().ok_or("PostgreSQL is not running")?;
     Session::open(&postmaster.socket, replicates).await
 }
@@ -817,7 +847,7 @@ fn silent(wait: Duration) -> String {
 }
 
 /// The position of a standby. SQL shows only the timeline of the last checkpoint, which can be an earlier one.
-async fn identify(files: &Files) -> Outcome<Position> {
+async fn identify(files: &Files) -> DriverResult<Position> {
     let asked = async { open(files, true).await?.query("IDENTIFY_SYSTEM").await };
     let rows = timeout(ANSWER_WAIT, asked).await.map_err(|_| silent(ANSWER_WAIT))??;
     let position = rows.first().and_then(|row| Some(Position { timeline: row.number(1)?, offset: row.lsn(2)? }));
@@ -838,13 +868,13 @@ fn drop_slots(kept: &[String]) -> String {
     )
 }
 
-fn read_followers(job: &Job, offset: u64, rows: &[Row]) -> BTreeMap<NodeName, Follower> {
+fn read_followers(job: &Job, offset: u64, rows: &[Row]) -> BTreeMap<NodeName, StandbyProgress> {
     let follower = |row: &Row| {
         let (_, node) = job.copies.iter().find(|(id, node)| settings::standby_name(**id, node) == row.text(0))?;
         let (saved, replayed) = (row.lsn(1)?, row.lsn(2)?);
         let lag_bytes = offset.saturating_sub(replayed);
         let lag_us = row.number(3).or((lag_bytes == 0).then_some(0));
-        Some((node.clone(), Follower { saved, replayed, lag_bytes: Some(lag_bytes), lag_us }))
+        Some((node.clone(), StandbyProgress { saved, replayed, lag_bytes: Some(lag_bytes), lag_us }))
     };
     rows.iter().filter_map(follower).collect()
 }

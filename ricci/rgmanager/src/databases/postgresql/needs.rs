@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::files::{Files, word};
 use super::writers;
 use crate::databases::reporter::Reporter;
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 use crate::databases::unit::COMMAND_WAIT;
 
 /// The pause between two surveys, and what each database adds to it.
@@ -62,7 +62,7 @@ pub(super) fn doubt_locales(reporter: &Reporter) -> bool {
 }
 
 /// Returns the number of databases.
-async fn compare(files: &Files, port: u16, reporter: &Reporter) -> Outcome<u32> {
+async fn compare(files: &Files, port: u16, reporter: &Reporter) -> DriverResult<u32> {
     let server = ask(files, port, "postgres", &(writers::others() + SERVER), COMMAND_WAIT).await?;
     let mut lines = server.lines();
     let mut obsolete = lines.next().filter(|others| !others.is_empty());
@@ -110,7 +110,13 @@ fn has_library(libraries: &Path, name: &str) -> bool {
     libraries.join(name).exists() || libraries.join(format!("{name}.so")).exists()
 }
 
-pub(super) async fn ask(files: &Files, port: u16, database: &str, script: &str, wait: Duration) -> Outcome<String> {
+pub(super) async fn ask(
+    files: &Files,
+    port: u16,
+    database: &str,
+    script: &str,
+    wait: Duration,
+) -> DriverResult<String> {
     let socket = files.postmaster().ok_or("PostgreSQL is not running")?.socket;
     let (folder, port) = (word(socket.parent().unwrap_or(&socket)), port.to_string());
     // In an argument, the name could be a connection string.

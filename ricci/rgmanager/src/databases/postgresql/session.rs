@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
 use crate::databases::folder::text;
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 
 /// Whatever the administrator has set, this session never waits for a standby, never times out and logs no password.
 const PARAMETERS: [(&str, &str); 13] = [
@@ -65,7 +65,7 @@ pub(super) struct Session {
 
 impl Session {
     /// `replicates`: the session also accepts replication commands.
-    pub(super) async fn open(socket: &Path, replicates: bool) -> Outcome<Self> {
+    pub(super) async fn open(socket: &Path, replicates: bool) -> DriverResult<Self> {
         let stream = UnixStream::connect(socket).await;
         let stream = stream.map_err(|error| format!("cannot connect to {}: {error}", socket.display()))?;
         let mut session = Self { stream, received: BytesMut::new() };
@@ -83,7 +83,7 @@ impl Session {
     }
 
     /// The rows of all statements. After an error, the session must be dropped.
-    pub(super) async fn query(&mut self, statements: &str) -> Outcome<Vec<Row>> {
+    pub(super) async fn query(&mut self, statements: &str) -> DriverResult<Vec<Row>> {
         let mut request = BytesMut::new();
         frontend::query(statements, &mut request).map_err(text)?;
         self.exchange(&request).await
@@ -94,7 +94,7 @@ impl Session {
         drop(self.stream.read_buf(&mut self.received).await);
     }
 
-    async fn exchange(&mut self, request: &[u8]) -> Outcome<Vec<Row>> {
+    async fn exchange(&mut self, request: &[u8]) -> DriverResult<Vec<Row>> {
         self.stream.write_all(request).await.map_err(text)?;
         let mut rows = Vec::new();
         loop {
@@ -113,7 +113,7 @@ impl Session {
     }
 }
 
-fn read_row(row: &DataRowBody) -> Outcome<Row> {
+fn read_row(row: &DataRowBody) -> DriverResult<Row> {
     let (mut ranges, mut values) = (row.ranges(), Vec::new());
     while let Some(range) = ranges.next().map_err(text)? {
         let bytes = range.and_then(|range| row.buffer().get(range)).unwrap_or_default();

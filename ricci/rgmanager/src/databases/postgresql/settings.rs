@@ -201,14 +201,14 @@ pub(super) fn synchronous(names: &[String], waits: bool) -> String {
 
 /// The role that role.conf gives the server. A new daemon reads it from the first line.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum ConfiguredRole {
     Frozen,
     Follows(NodeName),
     Promoting,
     Primary,
 }
 
-impl Part {
+impl ConfiguredRole {
     pub(super) fn read(text: &str) -> Self {
         match text.lines().next().unwrap_or_default() {
             "# promoting" => Self::Promoting,
@@ -263,8 +263,13 @@ mod tests {
 
     #[test]
     fn role_is_read_back_from_its_file() {
-        for part in [Part::Frozen, Part::Follows("node2".into()), Part::Promoting, Part::Primary] {
-            assert_eq!(Part::read(&part.text(NodeId(1), "x")), part);
+        for part in [
+            ConfiguredRole::Frozen,
+            ConfiguredRole::Follows("node2".into()),
+            ConfiguredRole::Promoting,
+            ConfiguredRole::Primary,
+        ] {
+            assert_eq!(ConfiguredRole::read(&part.text(NodeId(1), "x")), part);
         }
     }
 

@@ -9,9 +9,9 @@ use engine::database::Position;
 use tokio::time::sleep;
 
 use super::files::Files;
-use super::settings::{Part, REPLICATOR};
+use super::settings::{ConfiguredRole, REPLICATOR};
 use super::{ANSWER_WAIT, Postgresql};
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 use crate::databases::unit;
 
 /// How long the client of a sender may take to confirm the last record.
@@ -47,13 +47,13 @@ async fn end_senders(files: &Files) {
 
 impl Postgresql {
     /// `leaves_archiver`: returns while the archiver of a primary still works, and notes that in `archives`.
-    pub(super) async fn shut_down(&mut self, ctx: &Context, leaves_archiver: bool) -> Outcome<Option<Position>> {
+    pub(super) async fn shut_down(&mut self, ctx: &Context, leaves_archiver: bool) -> DriverResult<Option<Position>> {
         (self.archivist, self.deputy, self.renewals) = (None, None, None);
         if self.is_down {
             return Ok(None);
         }
         let files = self.files(&ctx.job.database).await?;
-        let was_primary = files.part() == Part::Primary;
+        let was_primary = files.part() == ConfiguredRole::Primary;
         if self.session.is_none() && !self.is_hung && files.postmaster().is_some_and(|it| it.status == "ready") {
             drop(self.query_within(&files, "select", ANSWER_WAIT).await);
         }

@@ -11,9 +11,9 @@ use node::databases::{beside, entries, unused_beside};
 use shared::ids::NodeName;
 
 use super::files::{Files, word};
-use super::history::{self, History, Source};
+use super::history::{self, History, SourceReport};
 use super::settings::{self, REPLICATOR};
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 use crate::databases::{folder, tablespaces};
 
 const QUERY_WAIT: Duration = Duration::from_secs(20);
@@ -46,14 +46,14 @@ impl Files {
         )
     }
 
-    async fn psql(&self, connection: &str, script: &str, wait: Duration) -> Outcome<String> {
+    async fn psql(&self, connection: &str, script: &str, wait: Duration) -> DriverResult<String> {
         let command = [&self.program("psql"), "-XAtqw", "--set=ON_ERROR_STOP=1", "--dbname", connection];
         let output = self.account.run(&command, script, wait).await;
         output.map_err(|why| why.trim_start_matches("psql: error: ").to_owned())
     }
 
     /// Reads the history of a source, and makes it keep its log for this node. This node must not be streaming.
-    pub(super) async fn ask_source(&self, ctx: &Context, source: &NodeName) -> Outcome<Source> {
+    pub(super) async fn ask_source(&self, ctx: &Context, source: &NodeName) -> DriverResult<SourceReport> {
         let slot = settings::slot(ctx.job.node.0);
         let own = format!("from pg_replication_slots where slot_name = '{slot}'");
         // After a power cut, the sender of the previous boot holds the slot until its timeout.
@@ -72,16 +72,16 @@ impl Files {
         );
         let connection = format!("{} replication=database", self.connection(ctx, source));
         let output = self.psql(&connection, &script, QUERY_WAIT).await?;
-        Source::read(&output).ok_or_else(|| format!("unexpected answer from {source}: {}", output.trim()))
+        SourceReport::read(&output).ok_or_else(|| format!("unexpected answer from {source}: {}", output.trim()))
     }
 
     /// `pg_rewind` reads the timeline of the last checkpoint. Soon after a promotion it would find nothing to rewind.
-    pub(super) async fn checkpoint_source(&self, ctx: &Context, source: &NodeName) -> Outcome<()> {
+    pub(super) async fn checkpoint_source(&self, ctx: &Context, source: &NodeName) -> DriverResult<()> {
         self.psql(&self.connection(ctx, source), &format!("{NO_TIMEOUTS}checkpoint;\n"), WRITE_WAIT).await.map(drop)
     }
 
     /// Keeps the log that a rewind drops, for `pg_waldump`, until the next rewind.
-    pub(super) async fn save_log(&self, own: &History, source: &Source) -> Outcome<()> {
+    pub(super) async fn save_log(&self, own: &History, source: &SourceReport) -> DriverResult<()> {
         let target = beside(&self.layout.data, "rewound-wal");
         folder::remove(target.clone()).await?;
         self.account.create_folder(&target)?;
@@ -101,7 +101,7 @@ impl Files {
 
     /// `pg_rewind` also takes the timeline of this copy from its last checkpoint. A standby cannot write one, so a copy
     /// that has none since the last promotion recovers in single-user mode. The data must be marked as unfinished.
-    pub(super) async fn recover_alone(&self) -> Outcome<()> {
+    pub(super) async fn recover_alone(&self) -> DriverResult<()> {
         folder::remove(self.layout.data.join("standby.signal")).await?;
         let (program, data) = (self.program("postgres"), self.data());
         let config = format!("config_file={}", word(&self.run.join("postgresql.conf")));
@@ -110,7 +110,7 @@ impl Files {
     }
 
     /// The server must have been stopped cleanly. Its next start syncs all files, so this does not.
-    pub(super) async fn rewind(&self, ctx: &Context, source: &NodeName) -> Outcome<()> {
+    pub(super) async fn rewind(&self, ctx: &Context, source: &NodeName) -> DriverResult<()> {
         let (config, connection) = (word(&self.run.join("postgresql.conf")), self.connection(ctx, source));
         let (program, data) = (self.program("pg_rewind"), self.data());
         let options = ["--config-file", &config, "--source-server", &connection, "--progress", "--no-sync"];
@@ -128,7 +128,7 @@ impl Files {
 
     /// If the earlier data of this node has its log elsewhere: an empty folder on that disk. Removes the folders of
     /// copies that no longer exist.
-    async fn prepare_log_folder(&self) -> Outcome<Option<PathBuf>> {
+    async fn prepare_log_folder(&self) -> DriverResult<Option<PathBuf>> {
         let data = self.layout.data.canonicalize().unwrap_or_else(|_| self.layout.data.clone());
         let is_of_data = |path: &PathBuf| *path == data || word(path).starts_with(&format!("{}.", word(&data)));
         let links = entries(data.parent().unwrap_or(&data)).into_iter().filter(is_of_data).map(|it| it.join("pg_wal"));
@@ -147,7 +147,7 @@ impl Files {
     }
 
     /// The options that give each tablespace an empty folder.
-    async fn map_tablespaces(&self, connection: &str) -> Outcome<Vec<String>> {
+    async fn map_tablespaces(&self, connection: &str) -> DriverResult<Vec<String>> {
         let paths =
             self.psql(connection, "select pg_tablespace_location(oid) from pg_tablespace;\n", QUERY_WAIT).await?;
         let escaped = |path: &Path| word(path).replace('=', "\\=");
@@ -161,7 +161,7 @@ impl Files {
             .collect())
     }
 
-    pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
+    pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path) -> DriverResult<()> {
         self.account.create_folder(into)?;
         let (program, target, connection) = (self.program("pg_basebackup"), word(into), self.connection(ctx, source));
         let options = ["--checkpoint=fast", "--wal-method=stream", "--progress", "--no-password", "--no-manifest"];

@@ -13,10 +13,10 @@ use shared::conf::database::Database;
 use shared::ids::NodeName;
 use tokio::sync::Mutex;
 
-use super::position::{Info, Record, TITLE};
+use super::position::{PositionRecord, ServerInfo, TITLE};
 use super::settings::{self, ADMINISTRATOR, Logins, REPLICATOR, Tls};
 use crate::databases::folder::text;
-use crate::databases::server::{Context, Outcome, run_folder};
+use crate::databases::server::{Context, DriverResult, run_folder};
 use crate::databases::unit::{self, Account, COMMAND_WAIT};
 
 /// In the data folder.
@@ -42,13 +42,13 @@ fn word(path: &Path) -> String {
 }
 
 /// Writes the record of a data folder durably.
-pub(super) async fn write_record(data: &Path, record: Record) -> Outcome<()> {
+pub(super) async fn write_record(data: &Path, record: PositionRecord) -> DriverResult<()> {
     let path = data.join(RECORD);
     off_loop(move || files::write_atomic(&path, format!("{record}\n").as_bytes(), 0o644)).await.map_err(text)
 }
 
 impl Files {
-    pub(super) async fn new(layout: Layout, database: &Database) -> Outcome<Self> {
+    pub(super) async fn new(layout: Layout, database: &Database) -> DriverResult<Self> {
         let account = Account::find(layout.name).await?;
         Ok(Self {
             layout,
@@ -60,7 +60,7 @@ impl Files {
     }
 
     /// Writes a file in the run folder, and returns its path.
-    fn generate(&self, name: &str, content: &str) -> Outcome<String> {
+    fn generate(&self, name: &str, content: &str) -> DriverResult<String> {
         files::create_folder(&self.run, 0o755).map_err(text)?;
         self.account.write(&self.run.join(name), content)?;
         Ok(word(&self.run.join(name)))
@@ -84,20 +84,20 @@ impl Files {
     }
 
     /// Without a record, the copy ranks below every other.
-    pub(super) fn record(&self) -> Record {
-        self.account.read(&self.layout.data.join(RECORD)).and_then(|it| Record::read(&it)).unwrap_or_default()
+    pub(super) fn record(&self) -> PositionRecord {
+        self.account.read(&self.layout.data.join(RECORD)).and_then(|it| PositionRecord::read(&it)).unwrap_or_default()
     }
 
     pub(super) fn in_force(&self) -> BTreeMap<String, String> {
         self.account.read(&self.run.join(IN_FORCE)).and_then(|it| serde_json::from_str(&it).ok()).unwrap_or_default()
     }
 
-    pub(super) fn set_in_force(&self, settings: &BTreeMap<String, String>) -> Outcome<()> {
+    pub(super) fn set_in_force(&self, settings: &BTreeMap<String, String>) -> DriverResult<()> {
         self.generate(IN_FORCE, &serde_json::to_string(settings).map_err(text)?).map(drop)
     }
 
     /// Writes the certificates of the copies, and returns their paths.
-    pub(super) async fn certificates(&self, logins: &Logins) -> Outcome<Tls> {
+    pub(super) async fn certificates(&self, logins: &Logins) -> DriverResult<Tls> {
         let (mut derived, own) = (self.derived.lock().await, logins.clone());
         let contents = match derived.take().filter(|(known, _)| known == logins) {
             Some((_, contents)) => contents,
@@ -137,7 +137,7 @@ impl Files {
 
     /// Starts the server with these lines, and does not wait for it. It loads the snapshot if there is no append-only
     /// file: with `appendonly yes`, it would start empty.
-    pub(super) async fn launch(&self, lines: &str) -> Outcome<()> {
+    pub(super) async fn launch(&self, lines: &str) -> DriverResult<()> {
         let password = uuid::Uuid::new_v4().simple().to_string();
         self.generate(ADMINISTRATOR, &password)?;
         let socket_folder = self.socket_folder();
@@ -160,7 +160,7 @@ impl Files {
     }
 
     /// Renames an append-only file that the distribution's server no longer wrote. It would hide the snapshot.
-    pub(super) fn set_stale_log_aside(&self) -> Outcome<()> {
+    pub(super) fn set_stale_log_aside(&self) -> DriverResult<()> {
         let changed = |path: &PathBuf| path.metadata().and_then(|about| about.modified()).ok();
         let (folder, single) = (self.layout.log_folder(), self.layout.data.join(self.layout.names()[1].1));
         let logged = entries(&folder).iter().chain([&single]).filter_map(changed).max();
@@ -174,7 +174,7 @@ impl Files {
     }
 
     /// The command of a client that is logged in at `source`. The password is in no list of arguments.
-    async fn client(&self, ctx: &Context, source: &NodeName, redirection: &str) -> Outcome<Vec<String>> {
+    async fn client(&self, ctx: &Context, source: &NodeName, redirection: &str) -> DriverResult<Vec<String>> {
         let logins = Logins::of(ctx)?;
         let (tls, password) = (self.certificates(&logins).await?, self.generate(REPLICATOR, &logins.replication)?);
         let script = format!("REDISCLI_AUTH=$(cat \"$0\"); export REDISCLI_AUTH; exec \"$@\" {redirection}");
@@ -203,16 +203,16 @@ impl Files {
         Ok(words.map(str::to_owned).to_vec())
     }
 
-    pub(super) async fn ask_source(&self, ctx: &Context, source: &NodeName) -> Outcome<Info> {
+    pub(super) async fn ask_source(&self, ctx: &Context, source: &NodeName) -> DriverResult<ServerInfo> {
         // The client succeeds even if it cannot connect.
         let command = self.client(ctx, source, "2>&1").await?;
         let command: Vec<&str> = command.iter().map(String::as_str).collect();
         let output = self.account.run(&command, &format!("CONFIG GET {TITLE}\nINFO\n"), QUERY_WAIT).await?;
-        Info::read(&output).ok_or_else(|| output.lines().next().unwrap_or("it did not answer").to_owned())
+        ServerInfo::read(&output).ok_or_else(|| output.lines().next().unwrap_or("it did not answer").to_owned())
     }
 
     /// Saves a snapshot of `source`, which has about `total` bytes. The client syncs the file.
-    pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path, total: u64) -> Outcome<()> {
+    pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path, total: u64) -> DriverResult<()> {
         self.account.create_folder(into)?;
         let target = into.join(self.layout.names()[0].1);
         let mut command = self.client(ctx, source, "").await?;

@@ -20,10 +20,10 @@ use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 
 use self::files::{Files, RECORD, write_record};
-use self::position::{Info, Record, TITLE, Title};
+use self::position::{PositionRecord, ServerInfo, TITLE, TermRecord};
 use self::settings::{ADMINISTRATOR, Logins, NOBODY, REPLICATOR};
 use super::folder::{self, Folder, text};
-use super::server::{ANSWER_WAIT, Context, Fit, Outcome, Seen, Server, State};
+use super::server::{ANSWER_WAIT, Context, DriverResult, FollowAbility, Server, ServerObservation, State};
 use super::unit;
 
 /// For loading or saving all data.
@@ -45,8 +45,8 @@ const STANDBYS_NEEDED: &str = "min-replicas-to-write";
 
 /// Only for tests with damaged text.
 pub(super) fn read_output(text: &str) {
-    drop(Info::read(text).map(|info| (info.fit(info.record(), 1), info.followers(), info.next_title(1))));
-    let _ = (Record::read(text), installed::version(text), installed::value(text, "dir"));
+    drop(ServerInfo::read(text).map(|info| (info.fit(info.record(), 1), info.followers(), info.next_title(1))));
+    let _ = (PositionRecord::read(text), installed::version(text), installed::value(text, "dir"));
     let _ = installed::is_empty_snapshot(text.as_bytes());
     let mut session = Session::new(tokio::io::join(text.as_bytes(), tokio::io::sink()));
     drop(futures_util::FutureExt::now_or_never(session.run(LOOK)));
@@ -67,7 +67,7 @@ pub(super) struct Redis {
 }
 
 impl Redis {
-    fn layout(&mut self, database: &Database) -> Outcome<Layout> {
+    fn layout(&mut self, database: &Database) -> DriverResult<Layout> {
         let directory = database.attribute("directory");
         if let Some((_, layout)) = self.layout.as_ref().filter(|(known, _)| known.as_deref() == directory) {
             return Ok(layout.clone());
@@ -78,7 +78,7 @@ impl Redis {
         Ok(layout)
     }
 
-    async fn files(&mut self, database: &Database) -> Outcome<Files> {
+    async fn files(&mut self, database: &Database) -> DriverResult<Files> {
         let layout = self.layout(database)?;
         if let Some(files) = self.files.as_ref().filter(|files| files.layout == layout) {
             return Ok(files.clone());
@@ -87,7 +87,7 @@ impl Redis {
     }
 
     /// A cancelled or failed request drops the session, so that its answer cannot be taken for the next one.
-    async fn ask_within(&mut self, files: &Files, commands: &[&[&str]], wait: Duration) -> Outcome<Vec<String>> {
+    async fn ask_within(&mut self, files: &Files, commands: &[&[&str]], wait: Duration) -> DriverResult<Vec<String>> {
         let kept = self.session.take();
         let asked = async {
             let mut session = match kept {
@@ -109,7 +109,7 @@ impl Redis {
     }
 
     /// For commands that can be repeated. A client can end our session.
-    async fn ask(&mut self, files: &Files, commands: &[&[&str]]) -> Outcome<Vec<String>> {
+    async fn ask(&mut self, files: &Files, commands: &[&[&str]]) -> DriverResult<Vec<String>> {
         let begun = Instant::now();
         match self.ask_within(files, commands, ANSWER_WAIT).await {
             Err(_) if begun.elapsed() < ANSWER_WAIT => self.ask_within(files, commands, ANSWER_WAIT).await,
@@ -118,11 +118,13 @@ impl Redis {
     }
 
     /// `None`: no process is left.
-    async fn info(&mut self, files: &Files) -> Outcome<Option<Info>> {
+    async fn info(&mut self, files: &Files) -> DriverResult<Option<ServerInfo>> {
         let begun = Instant::now();
         while !self.is_down {
             let why = match self.ask_within(files, LOOK, ANSWER_WAIT).await {
-                Ok(values) => return Ok(Some(Info::read(&values.join("\n")).ok_or("the server reports no position")?)),
+                Ok(values) => {
+                    return Ok(Some(ServerInfo::read(&values.join("\n")).ok_or("the server reports no position")?));
+                }
                 Err(why) => why,
             };
             self.is_down = !unit::is_active(&files.unit).await?;
@@ -135,7 +137,7 @@ impl Redis {
     }
 
     /// Waits until the server has loaded its data and is in a state that `is_done` accepts.
-    async fn until(&mut self, files: &Files, is_done: fn(&Info) -> bool) -> Outcome<Info> {
+    async fn until(&mut self, files: &Files, is_done: fn(&ServerInfo) -> bool) -> DriverResult<ServerInfo> {
         let begun = Instant::now();
         loop {
             match self.info(files).await? {
@@ -152,15 +154,15 @@ impl Redis {
         }
     }
 
-    async fn launch(&mut self, files: &Files, lines: &str, record: Record) -> Outcome<Info> {
+    async fn launch(&mut self, files: &Files, lines: &str, record: PositionRecord) -> DriverResult<ServerInfo> {
         (self.is_down, self.needs_restart, self.session, self.unsynced) = (false, false, None, None);
-        let title = settings::line(TITLE, &Title::at_start(record).to_string());
+        let title = settings::line(TITLE, &TermRecord::at_start(record).to_string());
         files.launch(&format!("{lines}{title}")).await?;
         self.until(files, |_| true).await
     }
 
     /// Makes a standby stop receiving. A transfer that it is loading is complete, and counts.
-    async fn frozen(&mut self, files: &Files) -> Outcome<Info> {
+    async fn frozen(&mut self, files: &Files) -> DriverResult<ServerInfo> {
         let begun = Instant::now();
         loop {
             let info = self.until(files, |_| true).await?;
@@ -175,7 +177,7 @@ impl Redis {
     }
 
     /// Ends all writes. Returns whether the server was the primary, and its state afterwards.
-    async fn step_down(&mut self, files: &Files) -> Outcome<(bool, Info)> {
+    async fn step_down(&mut self, files: &Files) -> DriverResult<(bool, ServerInfo)> {
         let info = self.info(files).await?.filter(|info| !info.is_loading()).ok_or("the server is not ready")?;
         if info.is_primary() {
             let standbys = info.followers().values().filter(|(_, silent)| *silent <= 1).count().to_string();
@@ -194,14 +196,14 @@ impl Redis {
     }
 
     /// Its append-only file has everything but the writes of the last moment.
-    async fn kill(&mut self, files: &Files) -> Outcome<()> {
+    async fn kill(&mut self, files: &Files) -> DriverResult<()> {
         if !self.is_down {
             unit::signal(&files.unit, "SIGKILL").await;
         }
         self.end(files).await
     }
 
-    async fn end(&mut self, files: &Files) -> Outcome<()> {
+    async fn end(&mut self, files: &Files) -> DriverResult<()> {
         self.session = None;
         if !self.is_down {
             unit::stop(&files.unit).await?;
@@ -211,7 +213,7 @@ impl Redis {
     }
 
     /// Keeps the record close behind the server. After a power failure of all nodes, it decides on the primary.
-    async fn update_record(&mut self, files: &Files, info: &Info) {
+    async fn update_record(&mut self, files: &Files, info: &ServerInfo) {
         // The server runs on after its folder was emptied.
         if !info.is_logged() || !files.layout.has_log() {
             self.unsynced = None;
@@ -222,7 +224,7 @@ impl Redis {
             return;
         }
         self.unsynced = Some((Instant::now(), info.record().position));
-        let record = Record::at_least(position);
+        let record = PositionRecord::at_least(position);
         if files.record() != record
             && let Err(why) = write_record(&files.layout.data, record).await
         {
@@ -231,15 +233,15 @@ impl Redis {
     }
 
     /// Replaces the snapshot with the contents of the append-only file.
-    async fn save_snapshot(&mut self, files: &Files, database: &Database) -> Outcome<()> {
+    async fn save_snapshot(&mut self, files: &Files, database: &Database) -> DriverResult<()> {
         let lines = format!("{}port 0\n", settings::lines(&files.accepted(database).await.0));
-        self.launch(files, &lines, Record::default()).await?;
+        self.launch(files, &lines, PositionRecord::default()).await?;
         self.ask_within(files, &[&["SAVE"]], LOAD_WAIT).await.map(drop)
     }
 }
 
 /// A transfer that fails to load leaves a server without data, and with the append-only file off.
-fn require_log(info: Info) -> Outcome<Info> {
+fn require_log(info: ServerInfo) -> DriverResult<ServerInfo> {
     match info.has_log() || info.is_loading() {
         true => Ok(info),
         false => Err("the server has turned its append-only file off, and may have lost its data".into()),
@@ -247,7 +249,7 @@ fn require_log(info: Info) -> Outcome<Info> {
 }
 
 impl Server for Redis {
-    fn folder(&mut self, database: &Database) -> Outcome<(PathBuf, Contents)> {
+    fn folder(&mut self, database: &Database) -> DriverResult<(PathBuf, Contents)> {
         let layout = self.layout(database)?;
         let contents = match layout.contents() {
             // Redis would start empty. Only a new copy has no append-only file yet.
@@ -261,7 +263,7 @@ impl Server for Redis {
         Ok((layout.data, contents))
     }
 
-    async fn claim(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn claim(&mut self, ctx: &Context) -> DriverResult<()> {
         let layout = self.layout(&ctx.job.database)?;
         let Some(theirs) = &layout.unit else { return Ok(()) };
         if unit::is_active(theirs).await? {
@@ -270,7 +272,7 @@ impl Server for Redis {
         unit::mask(theirs).await
     }
 
-    async fn create(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn create(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         let layout = &files.layout;
         if layout.contents() == Contents::Data
@@ -289,21 +291,21 @@ impl Server for Redis {
         self.stop(ctx).await.map(drop)
     }
 
-    async fn start(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn start(&mut self, ctx: &Context) -> DriverResult<()> {
         let (files, logins) = (self.files(&ctx.job.database).await?, Logins::of(ctx)?);
         let (accepted, warning) = files.accepted(&ctx.job.database).await;
         ctx.warn(warning);
         files.set_in_force(&accepted)?;
         let record = files.record();
         if record.is_exact {
-            write_record(&files.layout.data, Record::at_least(record.position)).await?;
+            write_record(&files.layout.data, PositionRecord::at_least(record.position)).await?;
         }
         let lines =
             format!("{}{}", settings::lines(&accepted), logins.required(ctx, &files.certificates(&logins).await?));
         self.configured = Some((ctx.job.database.settings.clone(), logins));
         if !self.launch(&files, &lines, record).await?.has_log() {
             self.ask(&files, &[&["CONFIG", "SET", "appendonly", "yes"]]).await?;
-            let has_ended = |info: &Info| info.is_logged() || info.text("aof_last_bgrewrite_status") != "ok";
+            let has_ended = |info: &ServerInfo| info.is_logged() || info.text("aof_last_bgrewrite_status") != "ok";
             if !self.until(&files, has_ended).await?.is_logged() {
                 return Err(format!("cannot write the append-only file; see: journalctl -u {}", files.unit));
             }
@@ -311,7 +313,7 @@ impl Server for Redis {
         Ok(())
     }
 
-    async fn demote(&mut self, ctx: &Context) -> Outcome<Option<Position>> {
+    async fn demote(&mut self, ctx: &Context) -> DriverResult<Option<Position>> {
         let files = self.files(&ctx.job.database).await?;
         // A restart would cost a full transfer.
         match timeout(STEP_DOWN_WAIT, self.step_down(&files)).await {
@@ -320,7 +322,7 @@ impl Server for Redis {
         }
     }
 
-    async fn stop(&mut self, ctx: &Context) -> Outcome<Option<Position>> {
+    async fn stop(&mut self, ctx: &Context) -> DriverResult<Option<Position>> {
         let files = self.files(&ctx.job.database).await?;
         let Ok(Ok((was_primary, info))) = timeout(STEP_DOWN_WAIT, self.step_down(&files)).await else {
             return self.kill(&files).await.map(|()| None);
@@ -331,9 +333,9 @@ impl Server for Redis {
         Ok((is_saved && was_primary).then(|| info.record().position))
     }
 
-    async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
+    async fn look(&mut self, ctx: &Context) -> DriverResult<ServerObservation> {
         let files = self.files(&ctx.job.database).await?;
-        let Some(info) = self.info(&files).await? else { return Ok(Seen::from(State::Down)) };
+        let Some(info) = self.info(&files).await? else { return Ok(ServerObservation::from(State::Down)) };
         let info = require_log(info)?;
         ctx.note_version(info.version());
         self.update_record(&files, &info).await;
@@ -349,13 +351,13 @@ impl Server for Redis {
             let host =
                 info.source().filter(|_| info.text("master_link_status") == "up" && info.title.term == ctx.job.term);
             let source = host.and_then(|host| ctx.job.copies.values().find(|node| ctx.host(node) == host));
-            let Record { position, is_exact } = info.record();
+            let PositionRecord { position, is_exact } = info.record();
             // Nothing is acknowledged before the first promotion.
             State::Standby { position, is_complete: is_exact || ctx.job.term == 0, receives_from: source.cloned() }
         };
         let refuses = info.text("aof_last_write_status") == "err";
         let write_error = refuses.then(|| "the server cannot write its append-only file".to_owned());
-        Ok(Seen { needs_restart: self.needs_restart, write_error, ..Seen::from(state) })
+        Ok(ServerObservation { needs_restart: self.needs_restart, write_error, ..ServerObservation::from(state) })
     }
 
     async fn pause(&mut self, limit: Duration) {
@@ -365,7 +367,7 @@ impl Server for Redis {
         }
     }
 
-    async fn configure(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn configure(&mut self, ctx: &Context) -> DriverResult<()> {
         // A missing secret is no reason to end a running server.
         let logins = Logins::of(ctx).or_else(|why| self.configured.clone().map(|(_, logins)| logins).ok_or(why))?;
         let wanted = (ctx.job.database.settings.clone(), logins);
@@ -397,25 +399,25 @@ impl Server for Redis {
         Ok(())
     }
 
-    async fn freeze(&mut self, ctx: &Context) -> Outcome<Position> {
+    async fn freeze(&mut self, ctx: &Context) -> DriverResult<Position> {
         let files = self.files(&ctx.job.database).await?;
         Ok(self.frozen(&files).await?.record().position)
     }
 
-    async fn follow(&mut self, ctx: &Context, source: &NodeName) -> Outcome<Fit> {
+    async fn follow(&mut self, ctx: &Context, source: &NodeName) -> DriverResult<FollowAbility> {
         let (files, host, term) = (self.files(&ctx.job.database).await?, ctx.host(source), ctx.job.term);
         // The stream may be down because the replication password has changed.
         self.configure(ctx).await?;
         // Redis connects again by itself, and a transfer must not be interrupted.
         if self.info(&files).await?.is_some_and(|info| info.source() == Some(host.as_str()) && info.title.term == term)
         {
-            return Ok(Fit::Follows { behind: None });
+            return Ok(FollowAbility::Follows { behind: None });
         }
         let own = self.frozen(&files).await?;
         let theirs =
             files.ask_source(ctx, source).await.and_then(|it| ctx.refuse_newer(source, it.version()).map(|()| it));
-        let fit = theirs.map_or_else(Fit::Later, |theirs| theirs.fit(own.record(), term));
-        if matches!(fit, Fit::Follows { .. }) {
+        let fit = theirs.map_or_else(FollowAbility::Later, |theirs| theirs.fit(own.record(), term));
+        if matches!(fit, FollowAbility::Follows { .. }) {
             let (title, port) = (own.next_title(term).to_string(), settings::replication_port(ctx.job.database.port));
             let port = port.to_string();
             self.ask(&files, &[&["CONFIG", "SET", TITLE, &title], &["REPLICAOF", &host, &port]]).await?;
@@ -423,11 +425,11 @@ impl Server for Redis {
         Ok(fit)
     }
 
-    async fn rewind(&mut self, _: &Context, _: &NodeName, _: &Folder) -> Outcome<()> {
+    async fn rewind(&mut self, _: &Context, _: &NodeName, _: &Folder) -> DriverResult<()> {
         Err("this server cannot take writes back".into())
     }
 
-    async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
+    async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> DriverResult<()> {
         let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
         let theirs = loop {
             match files.ask_source(ctx, source).await {
@@ -442,10 +444,10 @@ impl Server for Redis {
         ctx.note_version(installed::version(&printed).map(Into::into));
         ctx.refuse_newer(source, theirs.version())?;
         files.copy(ctx, source, into, theirs.number("used_memory_dataset")).await?;
-        write_record(into, Record::at_least(Position { timeline: theirs.title.term, offset: 0 })).await
+        write_record(into, PositionRecord::at_least(Position { timeline: theirs.title.term, offset: 0 })).await
     }
 
-    async fn promote(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn promote(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         let title = self.frozen(&files).await?.next_title(ctx.job.term).to_string();
         let needed = files.in_force().remove(STANDBYS_NEEDED).unwrap_or_else(|| "0".into());
@@ -454,17 +456,17 @@ impl Server for Redis {
         self.ask(&files, &commands).await.map(drop)
     }
 
-    async fn require(&mut self, ctx: &Context) -> Outcome<u64> {
+    async fn require(&mut self, ctx: &Context) -> DriverResult<u64> {
         let files = self.files(&ctx.job.database).await?;
         Ok(self.until(&files, |_| true).await?.offset())
     }
 
-    async fn tend(&mut self, ctx: &Context) -> Outcome<()> {
+    async fn tend(&mut self, ctx: &Context) -> DriverResult<()> {
         // The contents of a secret can change without a new job.
         self.configure(ctx).await
     }
 
-    async fn release(&mut self, database: &Database, starts: bool) -> Outcome<()> {
+    async fn release(&mut self, database: &Database, starts: bool) -> DriverResult<()> {
         let files = self.files(database).await?;
         let layout = &files.layout;
         folder::remove(layout.data.join(RECORD)).await?;

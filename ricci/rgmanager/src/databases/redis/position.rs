@@ -2,7 +2,7 @@
 //!
 //! Redis has an offset but no timeline, and forgets the offset when it starts from its append-only file. The timeline
 //! is therefore the term of the primary whose writes the copy has. A running server carries it in its process title,
-//! which ends with the server and which other nodes can query. A stopped one has a `Record` in its data folder.
+//! which ends with the server and which other nodes can query. A stopped one has a `PositionRecord` in its data folder.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,9 +10,9 @@ use std::fmt;
 use engine::database::Position;
 use shared::ids::NodeName;
 
-use crate::databases::server::{Fit, Follower};
+use crate::databases::server::{FollowAbility, StandbyProgress};
 
-/// The setting that holds the `Title`.
+/// The setting that holds the `TermRecord`.
 pub(super) const TITLE: &str = "proc-title-template";
 
 /// A standby reports every second. The connection of a node that lost its power stays listed for a minute.
@@ -21,12 +21,12 @@ const SILENT_SECONDS: u64 = 10;
 /// A position that the data has reached. After a crash it may have more, so a crashed copy never outranks a standby
 /// that has more, and never counts as a part of another copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Record {
+pub(super) struct PositionRecord {
     pub(super) position: Position,
     pub(super) is_exact: bool,
 }
 
-impl Record {
+impl PositionRecord {
     pub(super) fn read(text: &str) -> Option<Self> {
         let (timeline, offset) = text.trim().trim_end_matches('+').split_once(':')?;
         let position = Position { timeline: timeline.parse().ok()?, offset: offset.parse().ok()? };
@@ -38,7 +38,7 @@ impl Record {
     }
 }
 
-impl fmt::Display for Record {
+impl fmt::Display for PositionRecord {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}:{}{}", self.position.timeline, self.position.offset, if self.is_exact { "" } else { "+" })
     }
@@ -46,15 +46,15 @@ impl fmt::Display for Record {
 
 /// Set before a server is promoted or follows a primary. Both change its replication ID; from then on it is in `term`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Title {
+pub(super) struct TermRecord {
     pub(super) term: u64,
-    pub(super) before: Record,
+    pub(super) before: PositionRecord,
     /// The start of the replication ID at `before`. `None` in the title with which a server starts.
     id: Option<String>,
 }
 
-impl Title {
-    pub(super) fn at_start(record: Record) -> Self {
+impl TermRecord {
+    pub(super) fn at_start(record: PositionRecord) -> Self {
         Self { term: record.position.timeline, before: record, id: None }
     }
 
@@ -63,13 +63,13 @@ impl Title {
         let [_, _, "term", term, "after", before, id @ ..] = words.as_slice() else { return None };
         Some(Self {
             term: term.parse().ok()?,
-            before: Record::read(before)?,
+            before: PositionRecord::read(before)?,
             id: id.first().map(|id| (*id).to_owned()),
         })
     }
 }
 
-impl fmt::Display for Title {
+impl fmt::Display for TermRecord {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{{title}} {{listen-addr}} term {} after {}", self.term, self.before)?;
         self.id.as_ref().map_or(Ok(()), |id| write!(out, " {id}"))
@@ -78,16 +78,16 @@ impl fmt::Display for Title {
 
 /// The title of a server and its answer to `INFO`.
 #[derive(Debug, Clone)]
-pub(super) struct Info {
-    pub(super) title: Title,
+pub(super) struct ServerInfo {
+    pub(super) title: TermRecord,
     lines: Vec<(String, String)>,
 }
 
-impl Info {
+impl ServerInfo {
     pub(super) fn read(text: &str) -> Option<Self> {
         let pairs = text.lines().filter_map(|line| line.trim().split_once(':'));
         let lines = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let info = Self { title: text.lines().find_map(Title::read)?, lines };
+        let info = Self { title: text.lines().find_map(TermRecord::read)?, lines };
         (!info.text("master_replid").is_empty()).then_some(info)
     }
 
@@ -139,9 +139,10 @@ impl Info {
             && ["aof_last_bgrewrite_status", "aof_last_write_status"].iter().all(|it| self.text(it) == "ok")
     }
 
-    pub(super) fn record(&self) -> Record {
-        let Title { term, before, id } = &self.title;
-        let exact = |timeline| Record { position: Position { timeline, offset: self.offset() }, is_exact: true };
+    pub(super) fn record(&self) -> PositionRecord {
+        let TermRecord { term, before, id } = &self.title;
+        let exact =
+            |timeline| PositionRecord { position: Position { timeline, offset: self.offset() }, is_exact: true };
         match id {
             Some(id) if !self.text("master_replid").starts_with(id.as_str()) => exact(*term),
             // The backlog exists from the first contact with a primary.
@@ -151,8 +152,8 @@ impl Info {
     }
 
     /// The title with which a frozen standby enters a term.
-    pub(super) fn next_title(&self, term: u64) -> Title {
-        Title { term, before: self.record(), id: Some(self.text("master_replid").chars().take(12).collect()) }
+    pub(super) fn next_title(&self, term: u64) -> TermRecord {
+        TermRecord { term, before: self.record(), id: Some(self.text("master_replid").chars().take(12).collect()) }
     }
 
     /// Whether this is the primary of a term.
@@ -161,19 +162,19 @@ impl Info {
     }
 
     /// Whether a frozen standby may follow this server. Redis would replace the standby's data without a check.
-    pub(super) fn fit(&self, own: Record, term: u64) -> Fit {
-        let (Record { position, is_exact }, fork) = (own, self.title.before.position);
+    pub(super) fn fit(&self, own: PositionRecord, term: u64) -> FollowAbility {
+        let (PositionRecord { position, is_exact }, fork) = (own, self.title.before.position);
         if !self.leads(term) {
-            Fit::Later("it is not promoted".into())
+            FollowAbility::Later("it is not promoted".into())
         } else if position.timeline == term || (is_exact && position.timeline == fork.timeline && position <= fork) {
-            Fit::Follows { behind: None }
+            FollowAbility::Follows { behind: None }
         } else {
-            Fit::NeedsCopy("it may have writes that the primary lacks".into())
+            FollowAbility::NeedsCopy("it may have writes that the primary lacks".into())
         }
     }
 
     /// The streaming standbys, which announce the name of their node, and the seconds since their last report.
-    pub(super) fn followers(&self) -> BTreeMap<NodeName, (Follower, u64)> {
+    pub(super) fn followers(&self) -> BTreeMap<NodeName, (StandbyProgress, u64)> {
         let follower = |(name, line): &(String, String)| {
             name.strip_prefix("slave")?.parse::<u32>().ok()?;
             let field = |name: &str| line.split(',').find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
@@ -182,7 +183,10 @@ impl Info {
             // The offset is 0 until the first report.
             let lag_bytes = (saved > 0 || self.offset() == 0).then(|| self.offset().saturating_sub(saved));
             let lag_us = (silent > 1).then_some(silent * 1_000_000).or((lag_bytes == Some(0)).then_some(0));
-            Some((NodeName::from(field("ip")?), (Follower { saved, replayed: saved, lag_bytes, lag_us }, silent)))
+            Some((
+                NodeName::from(field("ip")?),
+                (StandbyProgress { saved, replayed: saved, lag_bytes, lag_us }, silent),
+            ))
         };
         self.lines.iter().filter_map(follower).collect()
     }
@@ -192,8 +196,9 @@ impl Info {
 mod tests {
     use super::*;
 
-    fn info(title: &str, lines: &str) -> Info {
-        Info::read(&format!("{TITLE}\n{{title}} {{listen-addr}} {title}\n{}", lines.replace(' ', "\r\n"))).unwrap()
+    fn info(title: &str, lines: &str) -> ServerInfo {
+        ServerInfo::read(&format!("{TITLE}\n{{title}} {{listen-addr}} {title}\n{}", lines.replace(' ', "\r\n")))
+            .unwrap()
     }
 
     #[test]
@@ -207,13 +212,13 @@ mod tests {
         assert_eq!(record("term 5 after 4:70+ aa", "bb22", 1), "5:90");
         assert_eq!(record("term 4 after 4:70 aa", "aa11", 1), "4:90");
         let title = info("term 4 after 4:70", "master_replid:0123456789abcdef").next_title(6);
-        assert_eq!(Title::read(&title.to_string()), Some(title));
+        assert_eq!(TermRecord::read(&title.to_string()), Some(title));
     }
 
     #[test]
     fn data_is_replaced_in_place_only_if_the_primary_has_all_of_it() {
         let primary = info("term 5 after 4:70 aa", "role:master master_replid:bb22");
-        let follows = |own| matches!(primary.fit(Record::read(own).unwrap(), 5), Fit::Follows { .. });
+        let follows = |own| matches!(primary.fit(PositionRecord::read(own).unwrap(), 5), FollowAbility::Follows { .. });
         for own in ["4:70", "4:12", "5:900+"] {
             assert!(follows(own), "{own}");
         }
@@ -224,10 +229,16 @@ mod tests {
 
     #[test]
     fn restarted_primary_is_no_source_until_it_is_promoted_in_the_term_of_the_standby() {
-        let own = Record::read("5:900").unwrap();
-        assert!(matches!(info("term 5 after 5:800+", "role:slave master_replid:cc").fit(own, 5), Fit::Later(_)));
+        let own = PositionRecord::read("5:900").unwrap();
+        assert!(matches!(
+            info("term 5 after 5:800+", "role:slave master_replid:cc").fit(own, 5),
+            FollowAbility::Later(_)
+        ));
         let promoted = info("term 6 after 0:0+ cc", "role:master master_replid:dd");
-        assert!(matches!((promoted.fit(own, 5), promoted.fit(own, 6)), (Fit::Later(_), Fit::NeedsCopy(_))));
+        assert!(matches!(
+            (promoted.fit(own, 5), promoted.fit(own, 6)),
+            (FollowAbility::Later(_), FollowAbility::NeedsCopy(_))
+        ));
     }
 
     #[test]

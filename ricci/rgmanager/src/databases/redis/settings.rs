@@ -9,7 +9,7 @@ use std::path::Path;
 use aws_lc_rs::pbkdf2;
 use sha2::{Digest as _, Sha256};
 
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 
 /// The user of this daemon. Its password is new at each start of the server, and stays on the node.
 pub(super) const ADMINISTRATOR: &str = "rgmanager";
@@ -95,7 +95,7 @@ pub(super) struct Tls {
 }
 
 /// A certificate and its key, in PEM.
-fn certificate(seed: &[u8], subject: Option<&str>) -> Outcome<(String, String)> {
+fn certificate(seed: &[u8], subject: Option<&str>) -> DriverResult<(String, String)> {
     /// An Ed25519 key in PKCS #8, without its 32 bytes (RFC 8410, section 7).
     const HEAD: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
     let made = rcgen::KeyPair::try_from([HEAD, seed].concat()).and_then(|key| {
@@ -112,7 +112,7 @@ pub(super) fn file_name(content: &str) -> String {
 }
 
 impl Logins {
-    pub(super) fn of(ctx: &Context) -> Outcome<Self> {
+    pub(super) fn of(ctx: &Context) -> DriverResult<Self> {
         let read = |name: &str| match ctx.password(name)? {
             password if password.is_empty() => Err(format!("the {name} of the database is empty")),
             password => Ok(password),
@@ -127,7 +127,7 @@ impl Logins {
 
     /// The contents of the files. The key is derived from the replication password, so all copies have the same
     /// certificate and accept no other. That is slow, because anybody who connects can test passwords against it.
-    pub(super) fn certificates(&self) -> Outcome<Tls> {
+    pub(super) fn certificates(&self) -> DriverResult<Tls> {
         const ROUNDS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not 0");
         let mut seed = [0; 32];
         pbkdf2::derive(

@@ -15,13 +15,13 @@ use tokio::time::{sleep, timeout};
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
-use super::records::{VERDICT, Verdict};
+use super::records::{RestoreTestRecord, VERDICT};
 use super::{CONFIG, REQUEST, SURVEY_REQUEST, Task, now};
 use crate::databases::postgresql::files::Files;
 use crate::databases::postgresql::session::{Row, Session};
 use crate::databases::postgresql::{ANSWER_WAIT, history, open};
 use crate::databases::reporter::Reporter;
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 use crate::databases::{folder, unit};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -57,7 +57,7 @@ const ARCHIVER: &str = "select current_setting('archive_mode') <> 'off', \
     from pg_stat_archiver";
 
 /// Ends its work when it is dropped.
-pub(in crate::databases::postgresql) struct Archivist {
+pub(in crate::databases::postgresql) struct BackupScheduler {
     attributes: BTreeMap<String, String>,
     reporter: Reporter,
     task: Task,
@@ -67,7 +67,7 @@ fn attributes(database: &Database) -> BTreeMap<String, String> {
     database.attributes.clone().into_iter().filter(|(name, _)| name.starts_with(PREFIX)).collect()
 }
 
-impl Archivist {
+impl BackupScheduler {
     pub(super) fn start(ctx: &Context, files: &Files, is_new_primary: bool) -> Self {
         let (database, secrets) = (ctx.job.database.clone(), ctx.surroundings.secrets.clone());
         let (files, reporter) = (files.clone(), ctx.reporter.clone());
@@ -81,9 +81,16 @@ impl Archivist {
             loop {
                 match Pgbackrest::new(&files, &database, &secrets, CONFIG) {
                     Ok(program) => {
-                        return Duty { program, name: database.name, reporter, begun, standbys, doubts_expiry }
-                            .run()
-                            .await;
+                        return SchedulerLoop {
+                            program,
+                            name: database.name,
+                            reporter,
+                            begun,
+                            standbys,
+                            doubts_expiry,
+                        }
+                        .run()
+                        .await;
                     }
                     Err(why) => {
                         let status = BackupStatus {
@@ -104,7 +111,7 @@ impl Archivist {
     }
 }
 
-impl Drop for Archivist {
+impl Drop for BackupScheduler {
     fn drop(&mut self) {
         self.reporter
             .note(|figures| figures.backup.iter_mut().for_each(|it| (it.running_since, it.percent) = (None, None)));
@@ -112,7 +119,7 @@ impl Drop for Archivist {
 }
 
 /// What the primary reports about its archiver.
-pub(super) async fn ask_archiver(session: &mut Option<Session>, files: &Files) -> Outcome<Row> {
+pub(super) async fn ask_archiver(session: &mut Option<Session>, files: &Files) -> DriverResult<Row> {
     let kept = session.take();
     let asked = async {
         let mut session = match kept {
@@ -128,14 +135,14 @@ pub(super) async fn ask_archiver(session: &mut Option<Session>, files: &Files) -
 }
 
 /// Reads the repository of a primary, and fills its holes. `archiver` is the result of `ask_archiver`.
-pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Archive> {
+pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> DriverResult<Archive> {
     let (mut archive, unarchived) = (read_own(program, archiver).await?, program.files.unarchived());
     program.fill(&mut archive, archiver.number(3).unwrap_or(1), |name| !unarchived.contains(name)).await?;
     Ok(archive)
 }
 
 /// Fails unless the repository belongs to this primary.
-async fn read_own(program: &Pgbackrest, archiver: &Row) -> Outcome<Archive> {
+async fn read_own(program: &Pgbackrest, archiver: &Row) -> DriverResult<Archive> {
     let (repository, timeline) = (&program.backup.repository, archiver.number(3).unwrap_or(1));
     let mut archive = program.archive().await?.ok_or_else(|| program.missing())?;
     let system = archiver.text(4).parse().map(|system: i64| system.cast_unsigned().to_string());
@@ -184,7 +191,7 @@ fn next_time(schedule: Schedule, after: Time) -> Time {
 }
 
 #[derive(Clone)]
-struct Duty {
+struct SchedulerLoop {
     program: Pgbackrest,
     name: String,
     reporter: Reporter,
@@ -194,7 +201,7 @@ struct Duty {
     doubts_expiry: bool,
 }
 
-impl Duty {
+impl SchedulerLoop {
     fn note(&self, change: impl FnOnce(&mut BackupStatus)) {
         self.reporter.note(|figures| figures.backup.as_deref_mut().map(change).unwrap_or_default());
     }
@@ -248,7 +255,7 @@ impl Duty {
     }
 
     /// Updates the status from the repository.
-    async fn survey(&self, archiver: &Row) -> Outcome<Due> {
+    async fn survey(&self, archiver: &Row) -> DriverResult<BackupSchedule> {
         let files = &self.program.files;
         let request = files.generated(SURVEY_REQUEST);
         let result = Box::pin(self.read_repository(archiver)).await;
@@ -263,17 +270,17 @@ impl Duty {
     }
 
     /// Whether a test has ended since the survey that gave `due`.
-    async fn is_tested(&self, due: Option<&Due>, polled: &mut Instant) -> bool {
+    async fn is_tested(&self, due: Option<&BackupSchedule>, polled: &mut Instant) -> bool {
         let Some(due) = due.filter(|_| polled.elapsed() >= VERDICT_EVERY) else {
             return self.program.files.run.join(SURVEY_REQUEST).exists();
         };
-        let verdict = self.program.load::<Verdict>(&due.id, VERDICT).await;
+        let verdict = self.program.load::<RestoreTestRecord>(&due.id, VERDICT).await;
         *polled = Instant::now();
         verdict.is_some_and(|it| it.at != due.tested)
     }
 
     /// Keeps the status true during a backup, which can take hours.
-    async fn follow_tests(&self, archiver: &Row, mut due: Option<Due>) -> Infallible {
+    async fn follow_tests(&self, archiver: &Row, mut due: Option<BackupSchedule>) -> Infallible {
         let mut polled = Instant::now();
         loop {
             sleep(LOOK_EVERY).await;
@@ -283,7 +290,7 @@ impl Duty {
         }
     }
 
-    async fn read_repository(&self, archiver: &Row) -> Outcome<Due> {
+    async fn read_repository(&self, archiver: &Row) -> DriverResult<BackupSchedule> {
         self.program.configure()?;
         let mut coming = self.program.files.unarchived();
         let mut archive = survey(&self.program, archiver).await?;
@@ -293,7 +300,7 @@ impl Duty {
         Ok(off_loop(move || duty.judge(&archive, &coming)).await)
     }
 
-    fn judge(&self, archive: &Archive, coming: &[String]) -> Due {
+    fn judge(&self, archive: &Archive, coming: &[String]) -> BackupSchedule {
         let (head, mut periods) = (archive.head(), archive.periods());
         periods.drain(..periods.len().saturating_sub(PERIODS_MAX));
         let (last, has_hole) = (head.backups().last().map(|placed| placed.backup.clone()), head.has_hole(coming));
@@ -310,7 +317,7 @@ impl Duty {
             status.tested = archive.verdict.has_passed.then_some(archive.verdict.at);
             status.tests_weekly = self.program.backup.tests_weekly;
         });
-        Due {
+        BackupSchedule {
             next,
             started,
             full: full.filter(is_current),
@@ -322,7 +329,7 @@ impl Duty {
     }
 
     async fn keep_schedule(&self, faults: tokio::sync::watch::Sender<Option<String>>) {
-        let (mut session, mut due, mut surveyed) = (None, None::<Due>, None::<Instant>);
+        let (mut session, mut due, mut surveyed) = (None, None::<BackupSchedule>, None::<Instant>);
         let (mut attempted, mut retry) = (Time(0), None::<(Instant, Duration)>);
         let (mut polled, mut doubts_expiry) = (Instant::now(), self.doubts_expiry);
         loop {
@@ -353,7 +360,7 @@ impl Duty {
             let is_met =
                 due.as_ref().and_then(|due| due.started).is_some_and(|started| started.0 / 1000 >= requested.0 / 1000);
             let is_requested = requested > attempted && requested <= now() && !is_met;
-            let is_new = |due: &Due| is_tested || (attempted..now()).contains(&due.tested);
+            let is_new = |due: &BackupSchedule| is_tested || (attempted..now()).contains(&due.tested);
             let is_scheduled = due
                 .as_ref()
                 .is_some_and(|due| due.next <= now() && (is_new(due) || now().since_ms(attempted) >= PAUSE_MS));
@@ -401,7 +408,7 @@ impl Duty {
     }
 
     /// With a `fault`, a backup could go into a repository that belongs to another history.
-    async fn back_up(&self, is_full: bool, fault: Option<String>) -> Outcome<()> {
+    async fn back_up(&self, is_full: bool, fault: Option<String>) -> DriverResult<()> {
         self.note(|status| status.running_since = Some(now()));
         let progress = |percent| self.note(|status| status.percent = Some(percent));
         let result = match fault {
@@ -419,7 +426,7 @@ impl Duty {
 
 /// What the repository means for the next backup.
 #[derive(Debug, Clone)]
-struct Due {
+struct BackupSchedule {
     /// `Archive::id`, and the time of its verdict.
     id: String,
     tested: Time,

@@ -12,8 +12,8 @@ use super::pgbackrest::Pgbackrest;
 use crate::databases::folder::{self, text};
 use crate::databases::postgresql::files::Files;
 use crate::databases::postgresql::history;
-use crate::databases::postgresql::settings::Part;
-use crate::databases::server::Outcome;
+use crate::databases::postgresql::settings::ConfiguredRole;
+use crate::databases::server::DriverResult;
 
 /// With less free space, the server may fail to start or to end its recovery.
 const CRAMPED_BYTES: u64 = 256 << 20;
@@ -84,7 +84,7 @@ impl Files {
     }
 
     /// On a full disk, deletes archived WAL from before the last checkpoint. PostgreSQL needs room to get that far.
-    pub(super) async fn make_room(&self) -> Outcome<()> {
+    pub(super) async fn make_room(&self) -> DriverResult<()> {
         let data = &self.layout.data;
         if !self.is_cramped() || folder::lineage(data).is_none() || data.join("backup_label").exists() {
             return Ok(());
@@ -104,10 +104,10 @@ impl Files {
 
 impl Pgbackrest {
     /// Archives the held files, oldest first.
-    pub(super) async fn drain_backlog(&self) -> Outcome<()> {
+    pub(super) async fn drain_backlog(&self) -> DriverResult<()> {
         let (files, backlog) = (&self.files, folder(&self.files.layout.data));
         // A copy that follows nobody may have a history that the cluster has given up.
-        if !backlog.exists() || !self.may_archive() || (files.part() == Part::Frozen && !files.is_cramped()) {
+        if !backlog.exists() || !self.may_archive() || (files.part() == ConfiguredRole::Frozen && !files.is_cramped()) {
             return Ok(());
         }
         self.configure()?;
@@ -127,11 +127,12 @@ impl Pgbackrest {
     }
 
     /// Returns whether no file is left.
-    async fn drain(&self, held: &Path) -> Outcome<bool> {
+    async fn drain(&self, held: &Path) -> DriverResult<bool> {
         let files = &self.files;
         for path in entries(held).into_iter().filter(|path| !path.is_symlink()) {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let has_archiver = files.postmaster().is_some() && matches!(files.part(), Part::Primary | Part::Promoting);
+            let has_archiver = files.postmaster().is_some()
+                && matches!(files.part(), ConfiguredRole::Primary | ConfiguredRole::Promoting);
             if has_archiver && files.archive_note(&name, "ready").exists() {
                 return Ok(false);
             }

@@ -10,10 +10,10 @@ use serde::Deserialize;
 use shared::ids::Time;
 use shared::status::{RestorablePeriod, StoredBackup};
 
-use super::records::{self, Verdict};
+use super::records::{self, RestoreTestRecord};
 use crate::databases::postgresql::history;
 use crate::databases::postgresql::session::lsn;
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 
 /// The default first.
 const SEGMENT_MB: [u64; 11] = [16, 1, 2, 4, 8, 32, 64, 128, 256, 512, 1024];
@@ -78,13 +78,13 @@ struct Size {
 
 /// A value of `pgbackrest repo-ls --output=json`.
 #[derive(Deserialize)]
-struct Listed {
+struct RepositoryEntry {
     time: Option<u64>,
 }
 
 /// A backup and its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Placed {
+pub(super) struct LocatedBackup {
     pub(super) backup: StoredBackup,
     pub(super) timeline: u64,
     start: u64,
@@ -99,7 +99,7 @@ pub(super) struct Archive {
     /// The folder of its log.
     pub(super) id: String,
     /// Oldest first.
-    pub(super) backups: Vec<Placed>,
+    pub(super) backups: Vec<LocatedBackup>,
     pub(super) segment_bytes: u64,
     /// When each file of the log was archived, by its timeline and start.
     segments: BTreeMap<(u64, u64), Time>,
@@ -111,7 +111,7 @@ pub(super) struct Archive {
     pub(super) records: BTreeSet<(Time, String)>,
     /// The latest last.
     pub(super) writers: Vec<Writer>,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: RestoreTestRecord,
     /// A timeline that the database is known to have had lately.
     pub(super) own: Option<u64>,
     /// A WAL file that its primary has archived.
@@ -122,7 +122,7 @@ pub(super) struct Archive {
 
 /// A timeline with those that lead to it.
 #[derive(Debug, Clone)]
-pub(super) struct Line<'a> {
+pub(super) struct TimelinePath<'a> {
     archive: &'a Archive,
     pub(super) timeline: u64,
     forks: Vec<(u64, u64)>,
@@ -155,7 +155,7 @@ fn seconds(seconds: u64) -> Time {
 
 impl Set {
     /// With the size of a file of the log.
-    fn placed(self) -> Option<(Placed, u64)> {
+    fn placed(self) -> Option<(LocatedBackup, u64)> {
         let (start, stop) = self.lsn.and_then(|span| lsn(&span.start).zip(lsn(&span.stop)))?;
         let (timeline, bytes) = SEGMENT_MB.into_iter().map(|mb| mb << 20).find_map(|bytes| {
             let (timeline, at) = history::segment(&self.archive.start, bytes)?;
@@ -170,13 +170,13 @@ impl Set {
             size_bytes: self.info.size,
             has_page_errors: self.error == Some(true),
         };
-        Some((Placed { backup, timeline, start, stop }, bytes))
+        Some((LocatedBackup { backup, timeline, start, stop }, bytes))
     }
 }
 
 impl Archive {
     /// Reads the output of `info`, which succeeds even if the repository cannot be read.
-    pub(super) fn read(info: &str) -> Outcome<Option<Self>> {
+    pub(super) fn read(info: &str) -> DriverResult<Option<Self>> {
         let stanzas: Vec<Stanza> =
             serde_json::from_str(info).map_err(|error| format!("unexpected output of pgbackrest info: {error}"))?;
         let Some(stanza) = stanzas.into_iter().next() else { return Ok(None) };
@@ -186,7 +186,7 @@ impl Archive {
         }
         let Some(system) = stanza.db.into_iter().max_by_key(|system| system.id) else { return Ok(None) };
         let own = stanza.backup.into_iter().filter(|set| set.database.id == system.id);
-        let (backups, sizes): (Vec<Placed>, Vec<u64>) = own.filter_map(Set::placed).unzip();
+        let (backups, sizes): (Vec<LocatedBackup>, Vec<u64>) = own.filter_map(Set::placed).unzip();
         Ok(Some(Self {
             system: system.identifier.to_string(),
             id: format!("{}-{}", system.version, system.id),
@@ -198,8 +198,8 @@ impl Archive {
     }
 
     /// Reads the output of `repo-ls` for the folder `id`.
-    pub(super) fn read_files(&mut self, list: &str) -> Outcome<()> {
-        let files: BTreeMap<String, Listed> =
+    pub(super) fn read_files(&mut self, list: &str) -> DriverResult<()> {
+        let files: BTreeMap<String, RepositoryEntry> =
             serde_json::from_str(list).map_err(|error| format!("unexpected output of pgbackrest repo-ls: {error}"))?;
         for (path, listed) in files.iter().filter(|(path, _)| !path.contains(".pgbackrest.tmp")) {
             let name = path.rsplit('/').next().and_then(|name| name.split('-').next()).unwrap_or_default();
@@ -263,22 +263,22 @@ impl Archive {
         self.histories.get(&timeline).map_or("", String::as_str)
     }
 
-    fn line(&self, timeline: u64) -> Line<'_> {
+    fn line(&self, timeline: u64) -> TimelinePath<'_> {
         // After a restore to a time before a failover, PostgreSQL still lists that failover, and then an earlier fork.
         let (mut forks, mut end) = (history::forks(self.history(timeline)), u64::MAX);
         for (_, fork) in forks.iter_mut().rev() {
             end = end.min(*fork);
             *fork = end;
         }
-        Line { archive: self, timeline, forks }
+        TimelinePath { archive: self, timeline, forks }
     }
 
     /// The present history.
-    pub(super) fn head(&self) -> Line<'_> {
+    pub(super) fn head(&self) -> TimelinePath<'_> {
         self.line(self.present())
     }
 
-    fn line_at(&self, time: Time) -> Line<'_> {
+    fn line_at(&self, time: Time) -> TimelinePath<'_> {
         let mut timeline = self.present();
         loop {
             let later = history::departures(self.history(timeline)).filter(|(left, at)| *at > time && *left < timeline);
@@ -308,20 +308,21 @@ impl Archive {
     }
 
     /// The history from which a time is restored; `None` stands for the end of the archive.
-    pub(super) fn line_for(&self, target: Option<Time>) -> Line<'_> {
+    pub(super) fn line_for(&self, target: Option<Time>) -> TimelinePath<'_> {
         target.map_or_else(|| self.head(), |time| self.line_at(time))
     }
 
     /// The label of a differential backup begins with that of its full one.
-    pub(super) fn is_damaged(&self, placed: &Placed) -> bool {
+    pub(super) fn is_damaged(&self, placed: &LocatedBackup) -> bool {
         self.verdict.damaged.iter().any(|label| placed.backup.label.starts_with(label))
     }
 
     /// The oldest full backup that restores of all times from `since` on need. A sound one stays until a later sound one
     /// can replace it. `None`: no backup is that old.
     pub(super) fn oldest_needed(&self, since: Time) -> Option<&StoredBackup> {
-        let best = |line: Line<'_>, until: Time| {
-            let fits = |it: &&Placed| it.backup.is_full && it.backup.finished <= until && line.end_after(it) >= it.stop;
+        let best = |line: TimelinePath<'_>, until: Time| {
+            let fits =
+                |it: &&LocatedBackup| it.backup.is_full && it.backup.finished <= until && line.end_after(it) >= it.stop;
             let found = line.backups().filter(fits).max_by_key(|it| !it.backup.has_page_errors)?;
             self.backups.iter().position(|it| it == found)
         };
@@ -340,7 +341,7 @@ impl Archive {
     }
 
     /// Each history, with the beginning and the end of its time.
-    fn eras(&self) -> Vec<(Line<'_>, Time, Time)> {
+    fn eras(&self) -> Vec<(TimelinePath<'_>, Time, Time)> {
         let turns: BTreeSet<Time> = self.departures().map(|(_, at)| at).chain([Time(0), Time(u64::MAX)]).collect();
         turns.iter().zip(turns.iter().skip(1)).map(|(&begin, &end)| (self.line_at(begin), begin, end)).collect()
     }
@@ -397,7 +398,7 @@ impl Archive {
     }
 }
 
-impl Line<'_> {
+impl TimelinePath<'_> {
     /// The timeline of the file that begins at this offset. A file in which a timeline begins belongs to that one.
     pub(super) fn timeline_of(&self, offset: u64) -> u64 {
         let end = offset.saturating_add(self.archive.segment_bytes);
@@ -424,9 +425,10 @@ impl Line<'_> {
     }
 
     /// The backups from which a time can be restored, best first. They all reach as far as the first one.
-    pub(super) fn candidates(&self, target: Option<Time>) -> Vec<Placed> {
-        let fits = |it: &&Placed| target.is_none_or(|time| it.backup.finished <= time) && self.end_after(it) >= it.stop;
-        let mut all: Vec<Placed> = self.all_backups().filter(fits).cloned().collect();
+    pub(super) fn candidates(&self, target: Option<Time>) -> Vec<LocatedBackup> {
+        let fits =
+            |it: &&LocatedBackup| target.is_none_or(|time| it.backup.finished <= time) && self.end_after(it) >= it.stop;
+        let mut all: Vec<LocatedBackup> = self.all_backups().filter(fits).cloned().collect();
         all.reverse();
         // A damaged one may have been repaired.
         all.sort_by_key(|placed| self.archive.is_damaged(placed));
@@ -437,11 +439,11 @@ impl Line<'_> {
     }
 
     /// The sound ones that are a part of this history, oldest first.
-    pub(super) fn backups(&self) -> impl Iterator<Item = &Placed> {
+    pub(super) fn backups(&self) -> impl Iterator<Item = &LocatedBackup> {
         self.all_backups().filter(|placed| !self.archive.is_damaged(placed))
     }
 
-    fn all_backups(&self) -> impl Iterator<Item = &Placed> {
+    fn all_backups(&self) -> impl Iterator<Item = &LocatedBackup> {
         self.archive.backups.iter().filter(|placed| {
             let is_before = |(timeline, fork): &(u64, u64)| *timeline == placed.timeline && placed.stop <= *fork;
             placed.timeline == self.timeline || self.forks.iter().any(is_before)
@@ -466,7 +468,7 @@ impl Line<'_> {
     }
 
     /// The end of the log that can be replayed on this backup.
-    pub(super) fn end_after(&self, backup: &Placed) -> u64 {
+    pub(super) fn end_after(&self, backup: &LocatedBackup) -> u64 {
         self.first_missing(backup.start, &[])
     }
 

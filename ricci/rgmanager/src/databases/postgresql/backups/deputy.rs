@@ -10,10 +10,10 @@ use tokio::time::sleep;
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
 use super::recovery::Recovery;
-use super::scratch::Purpose;
+use super::scratch::ScratchPurpose;
 use super::{CONFIG, Task, now};
 use crate::databases::postgresql::files::Files;
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 
 /// A new primary first fills the holes that its predecessor has left.
 const FIRST_WAIT: Duration = Duration::from_secs(40);
@@ -48,7 +48,7 @@ pub(super) fn start(ctx: &Context, files: &Files) -> Task {
     }))
 }
 
-async fn look(program: Pgbackrest) -> Outcome<Pgbackrest> {
+async fn look(program: Pgbackrest) -> DriverResult<Pgbackrest> {
     program.version().await.ok_or("pgBackRest is not installed")?;
     program.check_access().await?;
     program.info().await?.ok_or_else(|| program.missing())?;
@@ -64,7 +64,7 @@ fn next_test(archive: &Archive) -> Option<Time> {
 }
 
 /// Returns whether a test awaits a backup.
-async fn test_if_due(mut program: Pgbackrest, job: &Job) -> Outcome<bool> {
+async fn test_if_due(mut program: Pgbackrest, job: &Job) -> DriverResult<bool> {
     let (Role::Standby { source: Some(primary), .. }, Some(true)) = (&job.role, program.backup.tests_weekly) else {
         return Ok(false);
     };
@@ -81,7 +81,7 @@ async fn test_if_due(mut program: Pgbackrest, job: &Job) -> Outcome<bool> {
     }
     let name = &job.database.name;
     program.priority = &LOW_PRIORITY;
-    match Recovery::new(&program, &job.database, Purpose::WeeklyTest, now().0).test().await {
+    match Recovery::new(&program, &job.database, ScratchPurpose::WeeklyTest, now().0).test().await {
         Ok(recovered) => tracing::info!("database {name}: the test restore of {} has passed", recovered.label),
         Err(why) => tracing::error!("database {name}: the test restore failed: {why}"),
     }

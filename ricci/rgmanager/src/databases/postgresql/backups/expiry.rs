@@ -5,7 +5,7 @@ use shared::ids::Time;
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -26,13 +26,13 @@ impl Pgbackrest {
 
     /// The folders of the backups before this one, and the others. pgBackRest drops a backup from its list first, so
     /// only the folders show what it has failed to delete.
-    async fn folders_around(&self, label: &str) -> Outcome<(Vec<String>, Vec<String>)> {
+    async fn folders_around(&self, label: &str) -> DriverResult<(Vec<String>, Vec<String>)> {
         let listed = self.run(&self.command(&["repo-ls", &format!("backup/{}", self.stanza)])).await?;
         Ok(listed.lines().filter(|it| is_label(it)).map(str::to_owned).partition(|it| it.as_str() < label))
     }
 
     /// pgBackRest also counts a complete backup that is not in its list yet.
-    async fn count_full(&self, folders: &[String]) -> Outcome<usize> {
+    async fn count_full(&self, folders: &[String]) -> DriverResult<usize> {
         let mut count = 0;
         for folder in folders.iter().filter(|it| it.ends_with('F')) {
             let files = self.run(&self.command(&["repo-ls", &format!("backup/{}/{folder}", self.stanza)])).await?;
@@ -42,7 +42,7 @@ impl Pgbackrest {
     }
 
     /// The repository must be that of this primary. `is_retry`: the last attempt has failed, perhaps only on WAL files.
-    pub(super) async fn expire(&self, mut archive: Archive, is_retry: bool) -> Outcome<()> {
+    pub(super) async fn expire(&self, mut archive: Archive, is_retry: bool) -> DriverResult<()> {
         let deleted = self.deleted_backups(&archive).await?;
         archive.verdict.damaged.extend(deleted.iter().cloned());
         let Some(oldest) = archive.oldest_needed(self.kept_since()) else { return Ok(()) };

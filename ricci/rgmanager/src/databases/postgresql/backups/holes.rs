@@ -6,7 +6,7 @@ use shared::ids::Time;
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 
 /// Gets the WAL file `$1` with the words after it, and prints the time of its last commit. `$0` is `pg_waldump`.
 const LAST_COMMIT: &str = "set -e; name=$1; shift; test -x \"$0\"; \
@@ -26,7 +26,7 @@ impl Pgbackrest {
     }
 
     /// Of the first of these files that has one.
-    async fn last_commit_in(&self, files: &[String]) -> Outcome<Time> {
+    async fn last_commit_in(&self, files: &[String]) -> DriverResult<Time> {
         for name in files {
             let script = ["sh", "-c", LAST_COMMIT, &self.files.program("pg_waldump"), name].map(str::to_owned);
             let printed = self.run(&[script.to_vec(), self.command(&["archive-get"])].concat()).await?;

@@ -9,12 +9,12 @@ use shared::conf::database::Database;
 use tokio::time::sleep;
 
 use super::pgbackrest::Pgbackrest;
-use super::scratch::Purpose;
+use super::scratch::ScratchPurpose;
 use super::{CONFIG, Task, backlog};
 use crate::databases::folder;
 use crate::databases::postgresql::files::Files;
 use crate::databases::reporter::Reporter;
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const ARCHIVE_EVERY: Duration = Duration::from_secs(5);
@@ -28,7 +28,7 @@ pub(super) fn start(ctx: &Context, files: &Files) -> Task {
         let archiving = async {
             loop {
                 sleep(ARCHIVE_EVERY).await;
-                // The archivist and the deputy report a repository that fails.
+                // The backup scheduler and the deputy report a repository that fails.
                 if let Err(why) = Box::pin(archive_backlog(&files, &database, &secrets)).await {
                     tracing::debug!("database {}: cannot archive the backlog: {why}", database.name);
                 }
@@ -54,7 +54,7 @@ pub(super) fn start(ctx: &Context, files: &Files) -> Task {
 /// Standbys get their permit in advance, so that a new primary archives at once.
 async fn keep_permit(files: &Files, database: &Database, secrets: &Secrets) {
     while database.backup().is_some() {
-        // The archivist and the deputy report a repository that fails, or that has other data.
+        // The backup scheduler and the deputy report a repository that fails, or that has other data.
         let requested = async { Pgbackrest::new(files, database, secrets, CONFIG)?.request_permit().await };
         if let Err(why) = Box::pin(requested).await {
             tracing::debug!("database {}: cannot compare its data with the repository: {why}", database.name);
@@ -63,7 +63,7 @@ async fn keep_permit(files: &Files, database: &Database, secrets: &Secrets) {
     }
 }
 
-async fn archive_backlog(files: &Files, database: &Database, secrets: &Secrets) -> Outcome<()> {
+async fn archive_backlog(files: &Files, database: &Database, secrets: &Secrets) -> DriverResult<()> {
     if database.backup().is_none() {
         let backlog = backlog::folder(&files.layout.data);
         return if backlog.exists() { folder::remove(backlog).await } else { Ok(()) };
@@ -85,7 +85,7 @@ async fn watch_scratch_folders(files: &Files, reporter: &Reporter) {
         if let Err(why) = files.sweep_restore().await {
             tracing::warn!("cannot delete an interrupted restore: {why}");
         }
-        let waits = files.is_left(Purpose::Restore) && files.postmaster().is_none();
+        let waits = files.is_left(ScratchPurpose::Restore) && files.postmaster().is_none();
         waits_since = waits.then(|| waits_since.unwrap_or_else(Instant::now));
         reporter.note(|figures| {
             figures.open_restore = open.map(Box::new);

@@ -28,17 +28,17 @@ use shared::conf::database::Database;
 use shared::ids::Time;
 use tokio::task::JoinHandle;
 
-pub(super) use self::archivist::Archivist;
+pub(super) use self::archivist::BackupScheduler;
 use self::pgbackrest::Pgbackrest;
 pub use self::work::{BackupRequest, BackupWork};
 use super::files::{Files, word};
 use super::{Postgresql, history, settings};
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 
 /// In the folder of generated files: the configuration of pgBackRest, and the time of the last request for a backup.
 const CONFIG: &str = "pgbackrest.conf";
 const REQUEST: &str = "backup-request";
-/// The same for reading the repository. The archivist deletes it when the status has the result.
+/// The same for reading the repository. The backup scheduler deletes it when the status has the result.
 const SURVEY_REQUEST: &str = "survey-request";
 /// The text of a history file that only keeps its number from being used.
 const TAKEN: &str = "# rgmanager: another history has this timeline\n";
@@ -80,8 +80,8 @@ pub(super) fn archive_settings(database: &Database, run: &Path, data: &Path) -> 
 }
 
 impl Files {
-    /// A missing secret must not keep the server from starting. The archivist reports it.
-    pub(super) fn configure_backups(&self, ctx: &Context) -> Outcome<()> {
+    /// A missing secret must not keep the server from starting. The backup scheduler reports it.
+    pub(super) fn configure_backups(&self, ctx: &Context) -> DriverResult<()> {
         match Pgbackrest::new(self, &ctx.job.database, &ctx.surroundings.secrets, CONFIG) {
             Ok(program) => program.configure(),
             Err(_) => node::files::remove(&self.run.join(CONFIG)).map(drop).map_err(crate::databases::folder::text),
@@ -117,13 +117,13 @@ impl Files {
     }
 
     /// A promotion takes the first number after `own` that has no history file.
-    fn skip_timelines(&self, own: u64, newest: u64) -> Outcome<()> {
+    fn skip_timelines(&self, own: u64, newest: u64) -> DriverResult<()> {
         let paths = (own + 1..=newest.min(own + TAKEN_MAX)).map(|number| self.layout.data.join(history::file(number)));
         paths.filter(|path| !path.exists()).try_for_each(|path| self.account.write(&path, TAKEN).map(drop))
     }
 
     /// After an interrupted promotion, a standby would try to follow the last skipped timeline, and fail to start.
-    pub(super) fn unskip_timelines(&self) -> Outcome<()> {
+    pub(super) fn unskip_timelines(&self) -> DriverResult<()> {
         let all = entries(&self.layout.data.join("pg_wal"));
         let histories = all.iter().rev().filter(|path| path.extension().is_some_and(|it| it == "history"));
         let mut skipped =
@@ -139,7 +139,7 @@ impl Postgresql {
         self.housekeeping.get_or_insert_with(|| (ctx.job.clone(), housekeeping::start(ctx, files)));
     }
 
-    /// With backups, runs the archivist beside a primary, and the deputy beside a standby.
+    /// With backups, runs the backup scheduler beside a primary, and the deputy beside a standby.
     pub(super) fn tend_backups(&mut self, ctx: &Context, files: &Files) {
         let (database, has_backups) = (&ctx.job.database, ctx.job.database.backup().is_some());
         let is_wanted = has_backups && matches!(ctx.job.role, Role::Primary { .. });
@@ -150,7 +150,7 @@ impl Postgresql {
             self.renewals = Some((ctx.job.clone(), records::start_renewals(ctx, files)));
         }
         if is_wanted && self.archivist.is_none() {
-            self.archivist = Some(Archivist::start(ctx, files, previous.is_none()));
+            self.archivist = Some(BackupScheduler::start(ctx, files, previous.is_none()));
         }
         if !is_wanted && self.deputy.is_none() {
             ctx.reporter.note(|figures| figures.backup = None);
@@ -165,7 +165,7 @@ impl Postgresql {
 
     /// A copy that has missed the last term may not know all timelines in the repository, as after an accepted loss. If
     /// its promotion took one of their numbers, two histories would be mixed there.
-    pub(super) async fn avoid_archived_timelines(&self, ctx: &Context, files: &Files, own: u64) -> Outcome<()> {
+    pub(super) async fn avoid_archived_timelines(&self, ctx: &Context, files: &Files, own: u64) -> DriverResult<()> {
         let database = &ctx.job.database;
         if database.backup().is_none() || self.known_term.is_some_and(|term| term + 1 >= ctx.job.term) {
             return Ok(());

@@ -12,7 +12,7 @@ use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
 use super::records::writer_lineage;
 use crate::databases::folder;
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 
 fn permit_name(backup: &Backup, data: &Path) -> String {
     let repository = shared::conf::digest(&backup.repository.identity());
@@ -39,7 +39,7 @@ impl Pgbackrest {
     }
 
     /// Reads the repository unless this copy has its permit, and creates that if the repository is its own.
-    pub(super) async fn request_permit(&self) -> Outcome<()> {
+    pub(super) async fn request_permit(&self) -> DriverResult<()> {
         let data = &self.files.layout.data;
         if self.may_archive() || folder::lineage(data).is_none() {
             return Ok(());

@@ -16,7 +16,7 @@ use crate::databases::folder::text;
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::open;
 use crate::databases::postgresql::source::WRITE_WAIT;
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 use crate::databases::unit::COMMAND_WAIT;
 
 const PROGRAM: &str = "pgbackrest";
@@ -89,7 +89,7 @@ fn bucket_options(bucket: &Bucket) -> Vec<(&'static str, String)> {
 
 impl Pgbackrest {
     /// `config`: the name of a generated file. `configure` writes it.
-    pub(super) fn new(files: &Files, database: &Database, secrets: &Secrets, config: &str) -> Outcome<Self> {
+    pub(super) fn new(files: &Files, database: &Database, secrets: &Secrets, config: &str) -> DriverResult<Self> {
         let mut backup = database.backup().ok_or("the database has no valid repository")?;
         if let Storage::S3(bucket) = &mut backup.repository.storage
             && let Some(name) = referred(&bucket.secret)
@@ -133,7 +133,7 @@ impl Pgbackrest {
         socket.into_iter().chain([format!("--pg1-port={}", self.port)]).collect()
     }
 
-    pub(super) fn configure(&self) -> Outcome<()> {
+    pub(super) fn configure(&self) -> DriverResult<()> {
         let mut options = Self::backup_options();
         let logging = [
             ("log-level-file", "off"),
@@ -173,13 +173,13 @@ impl Pgbackrest {
         own.into_iter().chain(arguments.iter().map(|argument| (*argument).to_owned())).collect()
     }
 
-    pub(super) async fn run(&self, command: &[String]) -> Outcome<String> {
+    pub(super) async fn run(&self, command: &[String]) -> DriverResult<String> {
         let command: Vec<&str> = command.iter().map(String::as_str).collect();
         self.files.account.run_unabridged(&command, REPOSITORY_WAIT).await
     }
 
     /// Returns the warnings.
-    pub(super) async fn run_long(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<Vec<String>> {
+    pub(super) async fn run_long(&self, command: &[String], progress: impl Fn(u8)) -> DriverResult<Vec<String>> {
         let mut warnings = Vec::new();
         let each = |line: &str| {
             percent(line).map(&progress);
@@ -205,7 +205,7 @@ impl Pgbackrest {
     }
 
     /// Tests what reading the repository does not: that a backup can be written.
-    pub(super) async fn check_access(&self) -> Outcome<()> {
+    pub(super) async fn check_access(&self) -> DriverResult<()> {
         // Only versions from 2026 on accept such a name.
         if let Storage::S3(Bucket { name, .. }) = &self.backup.repository.storage
             && name.contains('.')
@@ -231,7 +231,7 @@ impl Pgbackrest {
     }
 
     /// The server must be the primary. Can be repeated.
-    pub(super) async fn create_stanza(&self) -> Outcome<()> {
+    pub(super) async fn create_stanza(&self) -> DriverResult<()> {
         // It would need the lock of a backup that is running.
         if self.info().await.ok().flatten().is_some_and(|archive| Some(archive.system) == self.files.system()) {
             return Ok(());
@@ -246,7 +246,7 @@ impl Pgbackrest {
     }
 
     /// Like `run_long`. pgBackRest cannot wait for its lock, which may be on the repository host.
-    async fn run_in_turn(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<Vec<String>> {
+    async fn run_in_turn(&self, command: &[String], progress: impl Fn(u8)) -> DriverResult<Vec<String>> {
         let began = Instant::now();
         loop {
             match self.run_long(command, &progress).await {
@@ -261,13 +261,13 @@ impl Pgbackrest {
         }
     }
 
-    async fn list(&self, archive: &Archive, options: &[&str]) -> Outcome<String> {
+    async fn list(&self, archive: &Archive, options: &[&str]) -> DriverResult<String> {
         let folder = format!("archive/{}/{}", self.stanza, archive.id);
         self.run(&self.command(&[&["repo-ls", "--output=json", &folder], options].concat())).await
     }
 
     /// Without the files of the log.
-    pub(super) async fn info(&self) -> Outcome<Option<Archive>> {
+    pub(super) async fn info(&self) -> DriverResult<Option<Archive>> {
         match self.run(&self.command(&["info", "--output=json"])).await.and_then(|info| Archive::read(&info)) {
             Err(why) => Err(Box::pin(self.cipher_fault(&why)).await.map_or(why, str::to_owned)),
             read => read,
@@ -293,7 +293,7 @@ impl Pgbackrest {
     }
 
     /// The labels of backups whose folder was deleted by hand. `info` still lists them, and `verify` passes over them.
-    pub(super) async fn deleted_backups(&self, archive: &Archive) -> Outcome<Vec<String>> {
+    pub(super) async fn deleted_backups(&self, archive: &Archive) -> DriverResult<Vec<String>> {
         let folders = self.run(&self.command(&["repo-ls", &format!("backup/{}", self.stanza)])).await?;
         let labels = archive.backups.iter().map(|placed| placed.backup.label.clone());
         Ok(labels.filter(|label| !folders.lines().any(|folder| folder == label)).collect())
@@ -304,28 +304,28 @@ impl Pgbackrest {
         format!("{} has nothing of this database; is it mounted, and was it set up?", self.backup.repository)
     }
 
-    pub(super) async fn newest_timeline(&self) -> Outcome<u64> {
+    pub(super) async fn newest_timeline(&self) -> DriverResult<u64> {
         Ok(self.listing().await?.map_or(0, |archive| archive.newest()))
     }
 
     /// Like `outline`, with only the names of histories and records.
-    pub(super) async fn listing(&self) -> Outcome<Option<Archive>> {
+    pub(super) async fn listing(&self) -> DriverResult<Option<Archive>> {
         let Some(mut archive) = self.info().await? else { return Ok(None) };
         archive.read_files(&self.list(&archive, &[]).await?)?;
         Ok(Some(archive))
     }
 
     /// `None`: the repository has nothing of this database.
-    pub(super) async fn archive(&self) -> Outcome<Option<Archive>> {
+    pub(super) async fn archive(&self) -> DriverResult<Option<Archive>> {
         Box::pin(self.read(&["--recurse"])).await
     }
 
     /// Like `archive`, without the WAL files.
-    pub(super) async fn outline(&self) -> Outcome<Option<Archive>> {
+    pub(super) async fn outline(&self) -> DriverResult<Option<Archive>> {
         Box::pin(self.read(&[])).await
     }
 
-    async fn read(&self, options: &[&str]) -> Outcome<Option<Archive>> {
+    async fn read(&self, options: &[&str]) -> DriverResult<Option<Archive>> {
         let Some(mut archive) = self.info().await? else { return Ok(None) };
         let (listed, files) = (super::now(), self.list(&archive, options).await?);
         let mut archive = node::files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
@@ -352,16 +352,16 @@ impl Pgbackrest {
     }
 
     /// A small file in the folder `Archive::id`.
-    pub(super) async fn get(&self, id: &str, name: &str) -> Outcome<String> {
+    pub(super) async fn get(&self, id: &str, name: &str) -> DriverResult<String> {
         self.run(&self.command(&["repo-get", &format!("archive/{}/{id}/{name}", self.stanza)])).await
     }
 
-    pub(super) async fn push(&self, path: &Path) -> Outcome<()> {
+    pub(super) async fn push(&self, path: &Path) -> DriverResult<()> {
         self.run(&self.command(&["archive-push", &word(path)])).await.map(drop)
     }
 
     /// Two processes that archive one file would write the same temporary file.
-    pub(super) async fn lock_pushes(&self) -> Outcome<std::fs::File> {
+    pub(super) async fn lock_pushes(&self) -> DriverResult<std::fs::File> {
         let lock = std::fs::File::create(self.files.run.join("fill.lock")).map_err(text)?;
         node::files::off_loop(move || lock.lock().map(|()| lock)).await.map_err(text)
     }
@@ -373,7 +373,7 @@ impl Pgbackrest {
         archive: &mut Archive,
         timeline: u64,
         is_free: impl Fn(&String) -> bool,
-    ) -> Outcome<()> {
+    ) -> DriverResult<()> {
         let _lock = self.lock_pushes().await?;
         for path in node::databases::entries(&self.files.layout.data.join("pg_wal")) {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -423,7 +423,7 @@ impl Pgbackrest {
         )
     }
 
-    pub(super) async fn back_up(&self, is_full: bool, progress: impl Fn(u8)) -> Outcome<()> {
+    pub(super) async fn back_up(&self, is_full: bool, progress: impl Fn(u8)) -> DriverResult<()> {
         // pgBackRest fails while pg_control has the former timeline, and the checkpoint of a promotion takes minutes.
         // It reports a server that does not respond itself.
         let checkpoint = async { open(&self.files, false).await?.query("checkpoint").await };
@@ -451,7 +451,7 @@ impl Pgbackrest {
         into: &Files,
         tablespaces: &Path,
         progress: impl Fn(u8),
-    ) -> Outcome<Vec<String>> {
+    ) -> DriverResult<Vec<String>> {
         let (set, data) = (format!("--set={label}"), format!("--pg1-path={}", into.data()));
         let tablespaces = format!("--tablespace-map-all={}", word(tablespaces));
         // From 2.55 on, it would refuse a backup that does not lead to the newest timeline.

@@ -15,7 +15,7 @@ use super::pgbackrest::Pgbackrest;
 use super::{CONFIG, Task, now};
 use crate::databases::folder::{self, text};
 use crate::databases::postgresql::files::Files;
-use crate::databases::server::{Context, Outcome};
+use crate::databases::server::{Context, DriverResult};
 
 pub(super) const PREFIX: &str = "rgmanager-";
 pub(super) const VERDICT: &str = "rgmanager-test.json";
@@ -32,7 +32,7 @@ pub(super) fn writer_lineage(name: &str) -> Option<u64> {
 /// The result of the last test restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Verdict {
+pub(super) struct RestoreTestRecord {
     pub(super) at: Time,
     pub(super) has_passed: bool,
     /// Labels of backups, and names of WAL files.
@@ -40,7 +40,7 @@ pub(super) struct Verdict {
 }
 
 impl Pgbackrest {
-    pub(super) async fn store(&self, name: &str, record: &impl Serialize) -> Outcome<()> {
+    pub(super) async fn store(&self, name: &str, record: &impl Serialize) -> DriverResult<()> {
         self.files.generate(name, &serde_json::to_string(record).map_err(text)?)?;
         self.push(&self.files.run.join(name)).await
     }
@@ -72,7 +72,7 @@ impl Pgbackrest {
     }
 
     /// A stopped database still uses its repository, so the node of its last primary goes on renewing the record.
-    pub(super) async fn renew_stopped(&self, node: &NodeName) -> Outcome<()> {
+    pub(super) async fn renew_stopped(&self, node: &NodeName) -> DriverResult<()> {
         let data = &self.files.layout.data;
         if self.files.postmaster().is_some() || !folder::is_current(data, self.restored) {
             return Ok(());
@@ -85,7 +85,7 @@ impl Pgbackrest {
         }
     }
 
-    async fn store_writer(&self, writer: &Writer) -> Outcome<()> {
+    async fn store_writer(&self, writer: &Writer) -> DriverResult<()> {
         self.store(&format!("{PREFIX}writer-{}.json", writer.lineage), writer).await
     }
 
@@ -100,7 +100,7 @@ impl Pgbackrest {
     }
 }
 
-/// Runs beside the primary, and renews its `Writer`. The archivist reports a repository that fails.
+/// Runs beside the primary, and renews its `Writer`. The backup scheduler reports a repository that fails.
 pub(super) fn start_renewals(ctx: &Context, files: &Files) -> Task {
     let (job, secrets, files) = (ctx.job.clone(), ctx.surroundings.secrets.clone(), files.clone());
     Task(tokio::spawn(async move {

@@ -12,18 +12,18 @@ use shared::ids::Time;
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use super::catalog::{Archive, Line, Placed};
+use super::catalog::{Archive, LocatedBackup, TimelinePath};
 use super::pgbackrest::Pgbackrest;
 use super::replay::{ENDS_EARLY, Goal};
-use super::scratch::{Purpose, UNFINISHED};
+use super::scratch::{ScratchPurpose, UNFINISHED};
 use crate::databases::folder::{self, RELEASED, text};
 use crate::databases::postgresql::alter_system::AUTO_CONF;
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::{SLOW_POLL, history, settings};
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 use crate::databases::unit::COMMAND_WAIT;
 
-/// In a folder that is complete or paused: its `Recovered`.
+/// In a folder that is complete or paused: its `RestoreState`.
 const RECORD: &str = "rgmanager.recovered";
 /// For the last WAL files of a stopped primary. Clients wait meanwhile.
 const LAST_FILES_WAIT: Duration = Duration::from_secs(60);
@@ -31,7 +31,7 @@ const LAST_FILES_WAIT: Duration = Duration::from_secs(60);
 /// The state of a restore.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Recovered {
+pub(super) struct RestoreState {
     number: u64,
     timeline: u64,
     /// The end of the archive at that time.
@@ -57,7 +57,7 @@ pub(super) struct Recovery<'a> {
     pub(super) database: &'a Database,
     pub(super) number: u64,
     pub(super) target_us: Option<u64>,
-    pub(super) purpose: Purpose,
+    pub(super) purpose: ScratchPurpose,
     pub(super) options: RestoreOptions,
     /// The password of the user of the database, as cluster.conf has it.
     pub(super) password: Option<String>,
@@ -66,7 +66,7 @@ pub(super) struct Recovery<'a> {
 
 impl<'a> Recovery<'a> {
     /// Up to the end of the archive.
-    pub(super) fn new(program: &'a Pgbackrest, database: &'a Database, purpose: Purpose, number: u64) -> Self {
+    pub(super) fn new(program: &'a Pgbackrest, database: &'a Database, purpose: ScratchPurpose, number: u64) -> Self {
         Self {
             program,
             database,
@@ -87,12 +87,12 @@ impl<'a> Recovery<'a> {
         self.program.files.scratch_tablespaces(self.purpose, self.number)
     }
 
-    pub(super) async fn remove(&self) -> Outcome<()> {
+    pub(super) async fn remove(&self) -> DriverResult<()> {
         folder::remove(self.files().layout.data.join(RECORD)).await?;
         self.program.files.remove_scratch(self.purpose, self.number).await
     }
 
-    fn record(&self) -> Option<Recovered> {
+    fn record(&self) -> Option<RestoreState> {
         serde_json::from_str(&self.files().read(RECORD)?).ok()
     }
 
@@ -102,7 +102,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Reads the repository, and fails if another server interferes with this restore.
-    pub(super) async fn archive(&self) -> Outcome<Archive> {
+    pub(super) async fn archive(&self) -> DriverResult<Archive> {
         let archive = self.program.archive().await?.ok_or_else(|| self.program.missing())?;
         let has_written = |lineage, at| self.options.former_writer.is_some_and(|it| it.0 == lineage && it.1 != at);
         if let Some(rival) = archive.writers.iter().find(|writer| has_written(writer.lineage, writer.at)) {
@@ -121,7 +121,7 @@ impl<'a> Recovery<'a> {
 
     /// Only a restore sets it.
     pub(super) async fn present_password(&self) -> Option<String> {
-        (self.purpose == Purpose::Restore).then_some(())?;
+        (self.purpose == ScratchPurpose::Restore).then_some(())?;
         Box::pin(self.program.files.present_password(self.database)).await
     }
 
@@ -131,7 +131,7 @@ impl<'a> Recovery<'a> {
 
     /// Does what an earlier result lacks: the database may have taken its timeline, or archived more. With `may_pause`,
     /// the end of the replay is left to a later call. A failure deletes the folder.
-    pub(super) async fn ensure(&self, archive: &Archive, may_pause: bool) -> Outcome<Recovered> {
+    pub(super) async fn ensure(&self, archive: &Archive, may_pause: bool) -> DriverResult<RestoreState> {
         let watch_room = async {
             loop {
                 tokio::time::sleep(SLOW_POLL).await;
@@ -150,7 +150,7 @@ impl<'a> Recovery<'a> {
         result
     }
 
-    async fn advance(&self, archive: &Archive, may_pause: bool) -> Outcome<Recovered> {
+    async fn advance(&self, archive: &Archive, may_pause: bool) -> DriverResult<RestoreState> {
         let line = archive.line_for(self.target());
         let candidates = line.candidates(self.target());
         let end = line.end_after(candidates.first().ok_or("no backup was complete at that time")?);
@@ -164,16 +164,16 @@ impl<'a> Recovery<'a> {
                 return Ok(earlier);
             } else if can_continue {
                 folder::remove(self.files().layout.data.join(RECORD)).await?;
-                return self.finish(archive, &line, Recovered { end, paused_at: None, ..earlier }, Goal::End).await;
+                return self.finish(archive, &line, RestoreState { end, paused_at: None, ..earlier }, Goal::End).await;
             }
         }
         let (placed, copied) = self.copy_best(&candidates).await?;
-        let mut copied = Recovered { end, ..copied };
+        let mut copied = RestoreState { end, ..copied };
         if may_pause {
             let last_file = Some(end - archive.segment_bytes).filter(|start| *start > placed.stop);
             self.aim(archive, &line, end, Goal::PauseBefore(last_file))?;
             copied.warnings.extend(Box::pin(self.replay(&self.files(), true)).await?.warnings);
-            return Ok(Recovered { paused_at: Some(line.file_at(end - 1)), ..copied });
+            return Ok(RestoreState { paused_at: Some(line.file_at(end - 1)), ..copied });
         }
         // The repository has whole seconds.
         let newest = candidates.iter().map(|it| it.backup.finished).max();
@@ -198,7 +198,7 @@ impl<'a> Recovery<'a> {
 
     /// The first complete WAL file of the present data that `latest` would leave out. A hole has its own warning.
     async fn unarchived(&self, archive: &Archive) -> Option<String> {
-        let is_latest = self.purpose == Purpose::Restore && self.target_us.is_none();
+        let is_latest = self.purpose == ScratchPurpose::Restore && self.target_us.is_none();
         if !is_latest || self.program.local_history(archive).is_none() {
             return None;
         }
@@ -210,7 +210,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Reads the repository after the stop. The service counts as stopped while its archiver still works.
-    async fn final_archive(&self) -> Outcome<Archive> {
+    async fn final_archive(&self) -> DriverResult<Archive> {
         if !self.options.catches_up {
             return self.archive().await;
         }
@@ -231,7 +231,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// From now on, rgmanager takes the folder as soon as cluster.conf has the number of this restore.
-    pub(super) async fn release(&self) -> Outcome<Recovered> {
+    pub(super) async fn release(&self) -> DriverResult<RestoreState> {
         let (archive, files) = (Box::pin(self.final_archive()).await?, self.files());
         let recovered = self.ensure(&archive, false).await?;
         let history = files.layout.data.join(history::file(recovered.timeline));
@@ -242,14 +242,14 @@ impl<'a> Recovery<'a> {
     }
 
     /// Restores the first of the backups that is whole.
-    async fn copy_best<'p>(&self, candidates: &'p [Placed]) -> Outcome<(&'p Placed, Recovered)> {
+    async fn copy_best<'p>(&self, candidates: &'p [LocatedBackup]) -> DriverResult<(&'p LocatedBackup, RestoreState)> {
         let (mut damaged, mut failures) = (Vec::new(), Vec::new());
         for placed in candidates {
             match self.copy(placed).await {
                 Ok(copied) => {
                     return Ok((
                         placed,
-                        Recovered { damaged, warnings: [failures, copied.warnings].concat(), ..copied },
+                        RestoreState { damaged, warnings: [failures, copied.warnings].concat(), ..copied },
                     ));
                 }
                 Err(why) => failures.push(format!("cannot restore the backup {}: {why}", placed.backup.label)),
@@ -264,7 +264,7 @@ impl<'a> Recovery<'a> {
         Err(failures.into_iter().next().unwrap_or_default())
     }
 
-    async fn copy(&self, placed: &Placed) -> Outcome<Recovered> {
+    async fn copy(&self, placed: &LocatedBackup) -> DriverResult<RestoreState> {
         let (files, label) = (self.files(), placed.backup.label.clone());
         self.remove().await?;
         files.account.create_folder(&files.layout.data)?;
@@ -280,20 +280,28 @@ impl<'a> Recovery<'a> {
         for name in [MARK, RELEASED, RECORD, "standby.signal"] {
             folder::remove(files.layout.data.join(name)).await?;
         }
-        folder::Folder { path: files.layout.data.clone(), holds: folder::Holds::Foreign }.allow_writes().await?;
+        folder::Folder { path: files.layout.data.clone(), holds: folder::FolderContents::Foreign }
+            .allow_writes()
+            .await?;
         let (altered, size_bytes) = (files.auto_conf(), placed.backup.size_bytes);
         files.save(AUTO_CONF, "").await?;
-        Ok(Recovered { number: self.number, label, size_bytes, warnings, altered, ..Recovered::default() })
+        Ok(RestoreState { number: self.number, label, size_bytes, warnings, altered, ..RestoreState::default() })
     }
 
     /// Replays up to the goal, and promotes the data.
-    async fn finish(&self, archive: &Archive, line: &Line<'_>, mut state: Recovered, goal: Goal) -> Outcome<Recovered> {
+    async fn finish(
+        &self,
+        archive: &Archive,
+        line: &TimelinePath<'_>,
+        mut state: RestoreState,
+        goal: Goal,
+    ) -> DriverResult<RestoreState> {
         let files = self.files();
         files.account.create_folder(&files.run)?;
         files.skip_timelines(line.timeline, archive.newest())?;
         self.aim(archive, line, state.end, goal)?;
         let replayed = Box::pin(self.replay(&files, false)).await?;
-        if self.purpose == Purpose::Restore {
+        if self.purpose == ScratchPurpose::Restore {
             self.return_settings(&files, std::mem::take(&mut state.altered)).await?;
         }
         let timeline = files.control().await?.checkpoint_timeline().unwrap_or_default();
@@ -321,7 +329,7 @@ impl<'a> Recovery<'a> {
         state
             .warnings
             .extend(unarchived.map(|name| format!("{name} is not archived, so the last commits are left out")));
-        Ok(Recovered { password: replayed.password, timeline, last_commit, size_bytes, half_dropped, ..state })
+        Ok(RestoreState { password: replayed.password, timeline, last_commit, size_bytes, half_dropped, ..state })
     }
 
     /// Why the end of the archive cannot be reached, if that is the target.
@@ -332,7 +340,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// In place, the present values of `ALTER SYSTEM` stay. A clone must not use an archive that its original once had.
-    async fn return_settings(&self, files: &Files, restored: String) -> Outcome<()> {
+    async fn return_settings(&self, files: &Files, restored: String) -> DriverResult<()> {
         let present = &self.program.files;
         let altered = if self.program.is_configured && present.system() == files.system() {
             present.auto_conf()

@@ -13,16 +13,16 @@ use postgres_protocol::escape::{escape_identifier, escape_literal};
 use shared::ids::Time;
 use shared::sentence;
 
-use super::catalog::{Archive, Line};
+use super::catalog::{Archive, TimelinePath};
 use super::recovery::Recovery;
-use super::scratch::Purpose;
+use super::scratch::ScratchPurpose;
 use super::verification::READ_WAIT;
 use crate::databases::postgresql::files::{Files, Postmaster, word};
 use crate::databases::postgresql::session::{Session, lsn};
 use crate::databases::postgresql::settings::{self, line};
 use crate::databases::postgresql::source::WRITE_WAIT;
 use crate::databases::postgresql::{SLOW_POLL, history, verifier};
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 use crate::databases::unit::{COMMAND_WAIT, SILENCE_MAX};
 use crate::databases::{folder, tablespaces};
 
@@ -72,7 +72,7 @@ pub(super) enum Goal {
 
 /// What the server has reported.
 #[derive(Debug, Default)]
-pub(super) struct Replayed {
+pub(super) struct ReplayReport {
     pub(super) last_commit: Option<Time>,
     pub(super) size_bytes: u64,
     /// Databases and tablespaces.
@@ -107,7 +107,7 @@ impl Recovery<'_> {
     }
 
     /// `end`: where the usable WAL ends.
-    pub(super) fn aim(&self, archive: &Archive, history: &Line<'_>, end: u64, goal: Goal) -> Outcome<()> {
+    pub(super) fn aim(&self, archive: &Archive, history: &TimelinePath<'_>, end: u64, goal: Goal) -> DriverResult<()> {
         // PostgreSQL would take any failure for the end of the archive, unless the code is that of a signal.
         let get = commands::line(self.archive_get()).replace('%', "%%");
         let damaged = Some(history.file_at(end)).filter(|name| archive.verdict.damaged.contains(name));
@@ -120,7 +120,7 @@ impl Recovery<'_> {
         self.files().generate("recovery.conf", &(content + &goal.settings())).map(drop)
     }
 
-    async fn configure(&self, files: &Files) -> Outcome<()> {
+    async fn configure(&self, files: &Files) -> DriverResult<()> {
         let control = files.control().await?;
         let mut content = FIXED.to_owned();
         content.extend(OF_DATA.map(|(name, recorded)| line(name, control.value(recorded))));
@@ -128,10 +128,10 @@ impl Recovery<'_> {
         let prepared = prepared.into_iter().chain([control.value("max_prepared_xacts setting")]);
         content += &line("max_prepared_transactions", prepared.filter_map(|it| it.parse().ok()).fold(0, u32::max));
         content += match self.purpose {
-            Purpose::Restore if self.options.is_clone => "",
+            ScratchPurpose::Restore if self.options.is_clone => "",
             // Without a command, the files of the new timeline wait for the archiver of the restored primary.
-            Purpose::Restore => "archive_mode = on\n",
-            Purpose::Test | Purpose::WeeklyTest | Purpose::Open => "fsync = off\n",
+            ScratchPurpose::Restore => "archive_mode = on\n",
+            ScratchPurpose::Test | ScratchPurpose::WeeklyTest | ScratchPurpose::Open => "fsync = off\n",
         };
         content += &line("data_directory", files.data());
         content += &line("unix_socket_directories", word(&files.run));
@@ -144,7 +144,7 @@ impl Recovery<'_> {
 
     /// The replay of `CREATE TABLESPACE` uses the original path, where the present data or a kept folder has its files.
     /// Returns each such path with an empty folder to use instead.
-    fn covers(&self, files: &Files) -> Outcome<Vec<(PathBuf, PathBuf)>> {
+    fn covers(&self, files: &Files) -> DriverResult<Vec<(PathBuf, PathBuf)>> {
         let own = self.tablespaces();
         let used = tablespaces::in_use(&self.program.files.real_data(), &files.layout.data);
         let used: BTreeSet<&Path> = used.iter().map(|path| tablespaces::location(path)).collect();
@@ -158,7 +158,12 @@ impl Recovery<'_> {
     }
 
     /// The position of the last commit before the promotion, unless that is before `from`.
-    pub(super) async fn last_commit(&self, archive: &Archive, history: &Line<'_>, from: u64) -> Outcome<Option<u64>> {
+    pub(super) async fn last_commit(
+        &self,
+        archive: &Archive,
+        history: &TimelinePath<'_>,
+        from: u64,
+    ) -> DriverResult<Option<u64>> {
         let (files, bytes) = (self.files(), archive.segment_bytes);
         let (_, fork) = history::forks(&files.last_history().1).pop().ok_or("the restored data has no history")?;
         let (wal, program) = (files.layout.data.join("rgmanager.wal"), files.program("pg_waldump"));
@@ -197,7 +202,7 @@ impl Recovery<'_> {
     }
 
     /// Returns when the server has stopped again.
-    pub(super) async fn replay(&self, files: &Files, pauses: bool) -> Outcome<Replayed> {
+    pub(super) async fn replay(&self, files: &Files, pauses: bool) -> DriverResult<ReplayReport> {
         (self.progress)(sentence!("replaying the log"));
         self.configure(files).await?;
         let covers = self.covers(files)?;
@@ -220,8 +225,9 @@ impl Recovery<'_> {
             Ok(!["FATAL: ", "PANIC: ", "ERROR: ", "mount: ", "unshare: "].iter().any(|word| line.contains(word)))
         };
         // The server logs nothing while a test reads its databases.
-        let silence = if self.purpose == Purpose::Restore { SILENCE_MAX } else { READ_WAIT };
-        let query = async { if pauses { Ok(Replayed::default()) } else { Box::pin(self.query_and_stop(files)).await } };
+        let silence = if self.purpose == ScratchPurpose::Restore { SILENCE_MAX } else { READ_WAIT };
+        let query =
+            async { if pauses { Ok(ReplayReport::default()) } else { Box::pin(self.query_and_stop(files)).await } };
         let ended = tokio::try_join!(files.account.run_long_after(before, &command, silence, each), query);
         let ((), mut replayed) =
             ended.map_err(|why| match why.contains("recovery ended before configured recovery target") {
@@ -245,7 +251,7 @@ impl Recovery<'_> {
     }
 
     /// Waits for as long as the server runs.
-    async fn query_and_stop(&self, files: &Files) -> Outcome<Replayed> {
+    async fn query_and_stop(&self, files: &Files) -> DriverResult<ReplayReport> {
         let socket = loop {
             let postmaster = files.read("postmaster.pid").and_then(|text| Postmaster::read(&text));
             match postmaster.filter(|postmaster| postmaster.status == "ready") {
@@ -274,7 +280,7 @@ impl Recovery<'_> {
             tokio::time::timeout(QUERY_WAIT, query).await.map_err(|_| "the restored server does not respond")??;
         let (facts, dropped) = rows.split_first().ok_or("the server returned no row")?;
         let warnings = match self.purpose {
-            Purpose::Test | Purpose::WeeklyTest => self.read_databases(files).await?,
+            ScratchPurpose::Test | ScratchPurpose::WeeklyTest => self.read_databases(files).await?,
             _ => detached
                 .iter()
                 .map(|row| format!("the subscription {} is disabled in the clone", row.text(0)))
@@ -283,7 +289,7 @@ impl Recovery<'_> {
         let (program, wait) = (files.program("pg_ctl"), format!("--timeout={}", WRITE_WAIT.as_secs()));
         files.account.run(&[&program, "stop", "--mode=fast", &wait, "-D", &files.data()], "", WRITE_WAIT).await?;
         let half_dropped = dropped.iter().map(|row| row.text(0).to_owned()).collect();
-        Ok(Replayed {
+        Ok(ReplayReport {
             last_commit: facts.number(0).map(Time),
             size_bytes: facts.number(1).unwrap_or_default(),
             half_dropped,

@@ -15,22 +15,22 @@ use tokio::time::sleep;
 use crate::databases::folder::{self, RELEASED, RESTORED_SUFFIX, text};
 use crate::databases::postgresql::SLOW_POLL;
 use crate::databases::postgresql::files::{Files, word};
-use crate::databases::postgresql::settings::Part;
-use crate::databases::server::Outcome;
+use crate::databases::postgresql::settings::ConfiguredRole;
+use crate::databases::server::DriverResult;
 use crate::databases::{disk, unit};
 
 /// No restore takes this space from the copy.
 const RESERVE_BYTES: u64 = 256 << 20;
 /// For the deletion of an earlier folder, and for the start of a server.
 const WAIT: Duration = Duration::from_secs(600);
-/// A generated file with the `Stay`.
+/// A generated file with the `OpenRestoreRecord`.
 const STAY: &str = "stay.json";
 /// Beside the folder of a restore that has no result yet. An administrator may have a folder of the same name.
 pub(super) const UNFINISHED: &str = "unfinished";
-const TESTS: [Purpose; 3] = [Purpose::Test, Purpose::WeeklyTest, Purpose::Open];
+const TESTS: [ScratchPurpose; 3] = [ScratchPurpose::Test, ScratchPurpose::WeeklyTest, ScratchPurpose::Open];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum ScratchPurpose {
     Restore,
     Test,
     WeeklyTest,
@@ -39,13 +39,13 @@ pub(super) enum Purpose {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stay {
+struct OpenRestoreRecord {
     open: OpenRestore,
     /// The administrator has chosen the node of the primary.
     is_beside_primary: bool,
 }
 
-impl Purpose {
+impl ScratchPurpose {
     fn suffix(self) -> &'static str {
         match self {
             Self::Restore => RESTORED_SUFFIX,
@@ -63,22 +63,22 @@ impl Files {
     }
 
     /// The files of the scratch server. Only an open one has a unit.
-    pub(super) fn scratch(&self, purpose: Purpose) -> Self {
+    pub(super) fn scratch(&self, purpose: ScratchPurpose) -> Self {
         let layout = Layout { data: beside(&self.real_data(), purpose.suffix()), ..self.layout.clone() };
         let unit = self.unit.replacen("database", purpose.suffix(), 1);
         Self { layout, run: self.run.join(purpose.suffix()), unit, account: self.account }
     }
 
     /// Those of a restore stay in use, so they have its number.
-    pub(super) fn scratch_tablespaces(&self, purpose: Purpose, number: u64) -> PathBuf {
+    pub(super) fn scratch_tablespaces(&self, purpose: ScratchPurpose, number: u64) -> PathBuf {
         let suffix = purpose.suffix().strip_prefix("restore-").map_or_else(|| number.to_string(), str::to_owned);
         beside(&self.real_data(), &format!("tablespaces-{suffix}"))
     }
 
     /// The release goes first, so that rgmanager never takes a half-deleted folder.
-    pub(super) async fn remove_scratch(&self, purpose: Purpose, number: u64) -> Outcome<()> {
+    pub(super) async fn remove_scratch(&self, purpose: ScratchPurpose, number: u64) -> DriverResult<()> {
         let Self { layout, run, unit, .. } = self.scratch(purpose);
-        if purpose == Purpose::Open {
+        if purpose == ScratchPurpose::Open {
             unit::stop(&unit).await?;
         }
         let note = beside(&layout.data, UNFINISHED);
@@ -92,12 +92,12 @@ impl Files {
         Ok(())
     }
 
-    fn try_lock(&self, purpose: Purpose) -> Option<File> {
+    fn try_lock(&self, purpose: ScratchPurpose) -> Option<File> {
         node::files::create_folder(&self.run, 0o755).ok()?;
         File::create(self.run.join(format!("{}.lock", purpose.suffix()))).ok().filter(|file| file.try_lock().is_ok())
     }
 
-    pub(super) async fn lock_scratch(&self, purpose: Purpose) -> Outcome<File> {
+    pub(super) async fn lock_scratch(&self, purpose: ScratchPurpose) -> DriverResult<File> {
         let begun = Instant::now();
         while begun.elapsed() < WAIT {
             match self.try_lock(purpose) {
@@ -109,19 +109,19 @@ impl Files {
     }
 
     /// Whether the folder exists, and nobody works on it.
-    pub(super) fn is_left(&self, purpose: Purpose) -> bool {
+    pub(super) fn is_left(&self, purpose: ScratchPurpose) -> bool {
         self.scratch(purpose).layout.data.exists() && self.try_lock(purpose).is_some()
     }
 
     /// Fails if the scratch folder, with so many more bytes, would take room that the copy needs.
-    pub(super) fn check_room(&self, purpose: Purpose, more: u64) -> Outcome<()> {
+    pub(super) fn check_room(&self, purpose: ScratchPurpose, more: u64) -> DriverResult<()> {
         let data = self.real_data();
         let Some(room) = data.ancestors().find_map(folder::room) else { return Ok(()) };
         let reserve = match purpose {
-            Purpose::Restore => RESERVE_BYTES / 2,
+            ScratchPurpose::Restore => RESERVE_BYTES / 2,
             _ if beside(&data, "new").exists() => return Err("this node needs its room for a new copy".into()),
-            Purpose::WeeklyTest => disk::low_bytes(room.total).max(RESERVE_BYTES),
-            Purpose::Test | Purpose::Open => RESERVE_BYTES,
+            ScratchPurpose::WeeklyTest => disk::low_bytes(room.total).max(RESERVE_BYTES),
+            ScratchPurpose::Test | ScratchPurpose::Open => RESERVE_BYTES,
         };
         if room.free < reserve.saturating_add(more) {
             let (free, reserve) = (bytes_text(room.free), bytes_text(reserve));
@@ -134,12 +134,12 @@ impl Files {
     }
 
     fn is_primary(&self) -> bool {
-        matches!(self.part(), Part::Primary | Part::Promoting)
+        matches!(self.part(), ConfiguredRole::Primary | ConfiguredRole::Promoting)
     }
 
     /// Starts a standby of nobody on the restored folder, so that not even a superuser can write.
-    pub(super) async fn open_scratch(&self, stay_s: u64) -> Outcome<OpenRestore> {
-        let files = self.scratch(Purpose::Open);
+    pub(super) async fn open_scratch(&self, stay_s: u64) -> DriverResult<OpenRestore> {
+        let files = self.scratch(ScratchPurpose::Open);
         files.account.write(&files.layout.data.join("standby.signal"), "")?;
         let own = "hot_standby = on\nwal_retrieve_retry_interval = 1h\nrecovery_target_timeline = current\n";
         files.generate("recovery.conf", own)?;
@@ -157,18 +157,19 @@ impl Files {
         }
         let command =
             format!("{} -h {} -p 5432 -U postgres -t TABLE DATABASE", files.program("pg_dump"), word(&files.run));
-        let stay = Stay { open: OpenRestore { until, command }, is_beside_primary: self.is_primary() };
+        let stay = OpenRestoreRecord { open: OpenRestore { until, command }, is_beside_primary: self.is_primary() };
         files.generate(STAY, &serde_json::to_string(&stay).map_err(text)?).map(|_| stay.open)
     }
 
     /// Deletes the tests that have ended or must end. Returns the one that stays open.
-    pub(super) async fn sweep_tests(&self) -> Outcome<Option<OpenRestore>> {
+    pub(super) async fn sweep_tests(&self) -> DriverResult<Option<OpenRestore>> {
         let mut open = None;
         for purpose in TESTS {
             let files = self.scratch(purpose);
             let Some(_lock) = files.layout.data.exists().then(|| self.try_lock(purpose)).flatten() else { continue };
-            let stay =
-                serde_json::from_str::<Stay>(&files.generated(STAY)).ok().filter(|_| files.postmaster().is_some());
+            let stay = serde_json::from_str::<OpenRestoreRecord>(&files.generated(STAY))
+                .ok()
+                .filter(|_| files.postmaster().is_some());
             let why = match (stay, self.check_room(purpose, 0)) {
                 (None, _) => "it has ended".to_owned(),
                 (_, Err(why)) => why,
@@ -185,19 +186,19 @@ impl Files {
     }
 
     /// Deletes a restore that was interrupted before it had a result. A retry begins anew, and needs the room.
-    pub(super) async fn sweep_restore(&self) -> Outcome<()> {
-        let data = self.scratch(Purpose::Restore).layout.data;
+    pub(super) async fn sweep_restore(&self) -> DriverResult<()> {
+        let data = self.scratch(ScratchPurpose::Restore).layout.data;
         let is_useless = || beside(&data, UNFINISHED).exists() && !data.join(RELEASED).exists();
-        let lock = is_useless().then(|| self.try_lock(Purpose::Restore)).flatten();
+        let lock = is_useless().then(|| self.try_lock(ScratchPurpose::Restore)).flatten();
         if lock.is_some() && is_useless() {
             tracing::info!("deleting {}: its restore was interrupted", word(&data));
-            self.remove_scratch(Purpose::Restore, 0).await?;
+            self.remove_scratch(ScratchPurpose::Restore, 0).await?;
         }
         Ok(())
     }
 
     /// The database leaves this node.
-    pub(in crate::databases::postgresql) async fn end_tests(&self) -> Outcome<()> {
+    pub(in crate::databases::postgresql) async fn end_tests(&self) -> DriverResult<()> {
         for purpose in TESTS {
             if self.scratch(purpose).layout.data.exists() {
                 self.remove_scratch(purpose, 0).await?;

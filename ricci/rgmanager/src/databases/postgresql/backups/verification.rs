@@ -1,5 +1,5 @@
 //! A test restore: pgBackRest verifies the repository, a backup is restored, and PostgreSQL reads every database. The
-//! result is kept on the node, and as a `Verdict` in the repository.
+//! result is kept on the node, and as a `RestoreTestRecord` in the repository.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use shared::sentence;
 use shared::status::RestoreTest;
 
 use super::now;
-use super::records::{VERDICT, Verdict};
-use super::recovery::{Recovered, Recovery};
-use super::scratch::Purpose;
+use super::records::{RestoreTestRecord, VERDICT};
+use super::recovery::{Recovery, RestoreState};
+use super::scratch::ScratchPurpose;
 use crate::databases::folder::text;
 use crate::databases::postgresql::files::{Files, word};
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 
-/// Beside the data: the last `Tested`.
+/// Beside the data: the last `LastRestoreTest`.
 const TESTED: &str = "tested";
 /// For reading a whole repository or all databases.
 pub(super) const READ_WAIT: Duration = Duration::from_secs(48 * 3600);
@@ -34,7 +34,7 @@ const READ_DATABASES: &str = "export PGHOST=\"$1\" PGPORT=5432 \
     echo \"$said\"; [ $code = 0 ] || \"$0/pg_dumpall\" > /dev/null";
 
 #[derive(Serialize, Deserialize)]
-struct Tested {
+struct LastRestoreTest {
     #[serde(flatten)]
     test: RestoreTest,
     /// Earlier releases did not note it.
@@ -74,7 +74,8 @@ fn abridged(mut lines: Vec<String>) -> Vec<String> {
 impl Files {
     /// The last test on this node, if it was of this repository.
     pub(super) fn last_test(&self, repository: &Repository) -> Option<RestoreTest> {
-        let tested: Tested = serde_json::from_str(&self.account.read(&beside(&self.layout.data, TESTED))?).ok()?;
+        let tested: LastRestoreTest =
+            serde_json::from_str(&self.account.read(&beside(&self.layout.data, TESTED))?).ok()?;
         if tested.repository.is_none() {
             // Otherwise it would count for the next repository, too.
             drop(self.note_test(repository, tested.test.clone()));
@@ -82,19 +83,20 @@ impl Files {
         tested.repository.is_none_or(|it| it == repository.identity()).then_some(tested.test)
     }
 
-    fn note_test(&self, repository: &Repository, test: RestoreTest) -> Outcome<()> {
-        let record = serde_json::to_string(&Tested { test, repository: Some(repository.identity()) }).map_err(text)?;
+    fn note_test(&self, repository: &Repository, test: RestoreTest) -> DriverResult<()> {
+        let record =
+            serde_json::to_string(&LastRestoreTest { test, repository: Some(repository.identity()) }).map_err(text)?;
         self.account.write(&beside(&self.layout.data, TESTED), &record).map(drop)
     }
 }
 
 impl Recovery<'_> {
-    async fn read_with(&self, command: &[&str]) -> Outcome<String> {
+    async fn read_with(&self, command: &[&str]) -> DriverResult<String> {
         self.program.files.account.run_unabridged(&[self.program.priority, command].concat(), READ_WAIT).await
     }
 
     /// On the running scratch server. Returns the warnings.
-    pub(super) async fn read_databases(&self, files: &Files) -> Outcome<Vec<String>> {
+    pub(super) async fn read_databases(&self, files: &Files) -> DriverResult<Vec<String>> {
         (self.progress)(sentence!("reading every database"));
         let said = self.read_with(&["sh", "-c", READ_DATABASES, &word(&files.layout.bin), &word(&files.run)]).await;
         let said = said.map_err(|why| format!("the restored data cannot be read: {why}"))?;
@@ -102,7 +104,7 @@ impl Recovery<'_> {
     }
 
     /// Tests, records the result, and deletes the folder.
-    pub(super) async fn test(&self) -> Outcome<Recovered> {
+    pub(super) async fn test(&self) -> DriverResult<RestoreState> {
         let (program, begun) = (self.program, now());
         let _lock = program.files.lock_scratch(self.purpose).await?;
         let (mut damaged, mut warnings) = (None, Vec::new());
@@ -111,14 +113,15 @@ impl Recovery<'_> {
         for warning in &warnings {
             tracing::warn!("database {}: test restore: {warning}", self.database.name);
         }
-        if result.is_err() && self.purpose == Purpose::WeeklyTest {
+        if result.is_err() && self.purpose == ScratchPurpose::WeeklyTest {
             // A repository that is away is a problem of its own.
             program.info().await?;
         }
         let (at, mut warnings) = (now(), abridged(warnings));
         if program.is_configured {
             if let Some(damaged) = damaged {
-                let stored = program.store(VERDICT, &Verdict { at, has_passed: result.is_ok(), damaged }).await;
+                let stored =
+                    program.store(VERDICT, &RestoreTestRecord { at, has_passed: result.is_ok(), damaged }).await;
                 warnings.extend(stored.err().map(|why| format!("cannot note the result in the repository: {why}")));
             }
             let (last_commit, failure) =
@@ -133,7 +136,11 @@ impl Recovery<'_> {
     }
 
     /// Damage fails the test that finds it. Afterwards, its times are no longer shown as restorable.
-    async fn examine(&self, damaged: &mut Option<BTreeSet<String>>, warnings: &mut Vec<String>) -> Outcome<Recovered> {
+    async fn examine(
+        &self,
+        damaged: &mut Option<BTreeSet<String>>,
+        warnings: &mut Vec<String>,
+    ) -> DriverResult<RestoreState> {
         let listed = self.program.info().await?.ok_or_else(|| self.program.missing())?;
         let size = listed.backups.last().map(|placed| placed.backup.size_bytes);
         let deleted = self.program.deleted_backups(&listed).await?;

@@ -20,14 +20,14 @@ use tokio::time::{sleep, timeout};
 
 use super::archivist::{ask_archiver, survey};
 use super::pgbackrest::Pgbackrest;
-use super::recovery::{Recovered, Recovery};
-use super::scratch::Purpose;
+use super::recovery::{Recovery, RestoreState};
+use super::scratch::ScratchPurpose;
 use super::{CONFIG, REQUEST, SURVEY_REQUEST, now};
 use crate::databases::folder::{self, text};
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::session::Row;
 use crate::databases::postgresql::{ANSWER_WAIT, SLOW_POLL, open};
-use crate::databases::server::Outcome;
+use crate::databases::server::DriverResult;
 use crate::databases::unit::is_selinux_enforcing;
 
 /// How long a call waits for the end of its work.
@@ -45,7 +45,7 @@ const ARCHIVE_WAIT: Duration = Duration::from_secs(90);
 #[derive(Debug, Default)]
 pub struct BackupWork {
     /// By the database and by what the work uses.
-    running: Mutex<BTreeMap<(String, &'static str), Running>>,
+    running: Mutex<BTreeMap<(String, &'static str), RunningWork>>,
 }
 
 /// What a call is about.
@@ -59,7 +59,7 @@ pub struct BackupRequest {
 }
 
 #[derive(Debug)]
-struct Running {
+struct RunningWork {
     number: u64,
     kind: WorkKind,
     state: watch::Receiver<WorkState>,
@@ -67,19 +67,19 @@ struct Running {
 }
 
 /// A database with the repository of a request. The configuration of pgBackRest lasts as long as this.
-struct Subject {
+struct BackupTarget {
     database: Database,
     secrets: Secrets,
     program: Pgbackrest,
 }
 
-impl Drop for Subject {
+impl Drop for BackupTarget {
     fn drop(&mut self) {
         drop(std::fs::remove_file(&self.program.config));
     }
 }
 
-impl Running {
+impl RunningWork {
     /// Returns when its processes are killed.
     async fn end(self) {
         self.task.abort();
@@ -90,7 +90,7 @@ impl Running {
 impl BackupWork {
     /// What this node finds.
     pub async fn inspect(request: BackupRequest) -> Result<RepositoryFacts, String> {
-        let (only_reads, subject) = (request.only_reads, Subject::new(request).await?);
+        let (only_reads, subject) = (request.only_reads, BackupTarget::new(request).await?);
         let (program, files) = (&subject.program, &subject.program.files);
         let others = format!(
             "select current_setting('archive_mode') <> 'off' and (current_setting('archive_library') <> '' \
@@ -134,7 +134,7 @@ impl BackupWork {
             if all.get(&test).is_some_and(|running| running.number == number) {
                 all.remove(&test).expect("it was just found").end().await;
                 return finished(
-                    async { Subject::new(request).await?.discard(number, test_purpose(options)).await }.await,
+                    async { BackupTarget::new(request).await?.discard(number, test_purpose(options)).await }.await,
                 );
             }
         }
@@ -152,10 +152,10 @@ impl BackupWork {
                 let (sender, state) = watch::channel(WorkState::Running { text: Text::default() });
                 let task = tokio::spawn(async move {
                     let progress = |text: Sentence| drop(sender.send_replace(WorkState::Running { text: text.into() }));
-                    let work = async { Subject::new(request).await?.work(number, kind, options, &progress).await };
+                    let work = async { BackupTarget::new(request).await?.work(number, kind, options, &progress).await };
                     sender.send_replace(finished(Box::pin(work).await));
                 });
-                all.insert(key.clone(), Running { number, kind, state: state.clone(), task });
+                all.insert(key.clone(), RunningWork { number, kind, state: state.clone(), task });
                 state
             }
         };
@@ -182,18 +182,18 @@ fn place(kind: WorkKind) -> &'static str {
     }
 }
 
-fn test_purpose(options: RestoreOptions) -> Purpose {
-    if options.stay_s.is_some() { Purpose::Open } else { Purpose::Test }
+fn test_purpose(options: RestoreOptions) -> ScratchPurpose {
+    if options.stay_s.is_some() { ScratchPurpose::Open } else { ScratchPurpose::Test }
 }
 
-fn finished(result: Outcome<(Text, Time)>) -> WorkState {
+fn finished(result: DriverResult<(Text, Time)>) -> WorkState {
     match result {
         Ok((text, at)) => WorkState::Done { text, at },
         Err(why) => WorkState::Failed { text: why.into() },
     }
 }
 
-fn summary(Recovered { label, size_bytes, last_commit, paused_at, warnings, .. }: &Recovered) -> Text {
+fn summary(RestoreState { label, size_bytes, last_commit, paused_at, warnings, .. }: &RestoreState) -> Text {
     let size = bytes_text(*size_bytes);
     let result = match last_commit {
         _ if paused_at.is_some() => {
@@ -209,8 +209,8 @@ fn summary(Recovered { label, size_bytes, last_commit, paused_at, warnings, .. }
     )
 }
 
-impl Subject {
-    async fn new(BackupRequest { database, is_configured, secrets, .. }: BackupRequest) -> Outcome<Self> {
+impl BackupTarget {
+    async fn new(BackupRequest { database, is_configured, secrets, .. }: BackupRequest) -> DriverResult<Self> {
         let layout = Layout::of(&database).ok_or("PostgreSQL is not installed on this node, or not in this version")?;
         let config = format!("pgbackrest-{}.conf", uuid::Uuid::new_v4().simple());
         let mut program = Pgbackrest::new(&Files::new(layout, &database).await?, &database, &secrets, &config)?;
@@ -219,12 +219,12 @@ impl Subject {
         Ok(Self { database, secrets, program })
     }
 
-    async fn ask(&self, query: &str) -> Outcome<Row> {
+    async fn ask(&self, query: &str) -> DriverResult<Row> {
         let asked = async { open(&self.program.files, false).await?.query(query).await };
         Ok(timeout(ANSWER_WAIT, asked).await.map_err(|_| "PostgreSQL does not respond")??.pop().unwrap_or_default())
     }
 
-    async fn catalog(&self, only_reads: bool) -> Outcome<Option<Catalog>> {
+    async fn catalog(&self, only_reads: bool) -> DriverResult<Option<Catalog>> {
         if !only_reads {
             self.program.check_access().await?;
         }
@@ -255,7 +255,7 @@ impl Subject {
     }
 
     /// The password that clients and client checks use now.
-    fn user_password(&self) -> Outcome<Option<String>> {
+    fn user_password(&self) -> DriverResult<Option<String>> {
         let read =
             |value: &str| referred(value).map_or(Ok(value.to_owned()), |name| self.secrets.read(name).map_err(text));
         self.database.attribute("user_password").map(read).transpose()
@@ -267,7 +267,7 @@ impl Subject {
         kind: WorkKind,
         options: RestoreOptions,
         progress: &(dyn Fn(Sentence) + Sync),
-    ) -> Outcome<(Text, Time)> {
+    ) -> DriverResult<(Text, Time)> {
         let recovery = |purpose, target_us| Recovery {
             target_us,
             options,
@@ -283,35 +283,36 @@ impl Subject {
             WorkKind::Flush => self.flush(options.catches_up, progress).await.map(|()| Text::default())?,
             WorkKind::Survey => self.request_survey().await.map(|()| Text::default())?,
             WorkKind::Test { target_us } => match options.stay_s {
-                Some(stay_s) => self.open(&recovery(Purpose::Open, target_us), stay_s).await?,
-                None => summary(&recovery(Purpose::Test, target_us).test().await?),
+                Some(stay_s) => self.open(&recovery(ScratchPurpose::Open, target_us), stay_s).await?,
+                None => summary(&recovery(ScratchPurpose::Test, target_us).test().await?),
             },
             // Its tablespaces are in use.
             WorkKind::Restore { .. } | WorkKind::Release { .. } if self.database.restored() >= number => {
                 return Err("this restore or a later one has replaced the data already".into());
             }
             WorkKind::Restore { target_us } | WorkKind::Release { target_us } => {
-                let restore = Recovery { password: self.user_password()?, ..recovery(Purpose::Restore, target_us) };
-                let _lock = self.program.files.lock_scratch(Purpose::Restore).await?;
+                let restore =
+                    Recovery { password: self.user_password()?, ..recovery(ScratchPurpose::Restore, target_us) };
+                let _lock = self.program.files.lock_scratch(ScratchPurpose::Restore).await?;
                 summary(&match kind {
                     WorkKind::Release { .. } => restore.release().await?,
                     _ => restore.ensure(&restore.archive().await?, options.catches_up).await?,
                 })
             }
-            WorkKind::Discard => return self.discard(number, Purpose::Restore).await,
+            WorkKind::Discard => return self.discard(number, ScratchPurpose::Restore).await,
         };
         Ok((text, now()))
     }
 
-    async fn discard(&self, number: u64, purpose: Purpose) -> Outcome<(Text, Time)> {
+    async fn discard(&self, number: u64, purpose: ScratchPurpose) -> DriverResult<(Text, Time)> {
         let recovery = Recovery::new(&self.program, &self.database, purpose, number);
-        if purpose != Purpose::Restore || (self.database.restored() < number && !recovery.has_other_result()) {
+        if purpose != ScratchPurpose::Restore || (self.database.restored() < number && !recovery.has_other_result()) {
             recovery.remove().await?;
         }
         Ok((Text::default(), now()))
     }
 
-    async fn request_survey(&self) -> Outcome<()> {
+    async fn request_survey(&self) -> DriverResult<()> {
         let (files, begun) = (&self.program.files, Instant::now());
         if self.program.is_configured {
             files.generate(SURVEY_REQUEST, &now().0.to_string())?;
@@ -323,8 +324,8 @@ impl Subject {
     }
 
     /// The administrator waits for a table, so nothing is verified, and this does not count as a test.
-    async fn open(&self, recovery: &Recovery<'_>, stay_s: u64) -> Outcome<Text> {
-        let _lock = self.program.files.lock_scratch(Purpose::Open).await?;
+    async fn open(&self, recovery: &Recovery<'_>, stay_s: u64) -> DriverResult<Text> {
+        let _lock = self.program.files.lock_scratch(ScratchPurpose::Open).await?;
         recovery.remove().await?;
         let recovered = recovery.ensure(&recovery.archive().await?, false).await?;
         let open = self.program.files.open_scratch(stay_s).await?;
@@ -337,7 +338,7 @@ impl Subject {
     }
 
     /// PostgreSQL stops a replay only at a commit after the target, so this makes one.
-    async fn flush(&self, catches_up: bool, progress: &(dyn Fn(Sentence) + Sync)) -> Outcome<()> {
+    async fn flush(&self, catches_up: bool, progress: &(dyn Fn(Sentence) + Sync)) -> DriverResult<()> {
         let files = &self.program.files;
         if catches_up {
             // A paused replay continues at its last checkpoint. A slow one only makes that longer.
