@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use sim::nonsense::{Listener, deliver, listeners};
-use sim::pieces::Pieces;
+use sim::pieces::FragmentPool;
 
 static LISTENERS: LazyLock<Vec<Listener>> = LazyLock::new(listeners);
 
@@ -14,4 +14,4 @@ fuzz_target!(init: LazyLock::force(&LISTENERS), |bytes: &[u8]| {
     deliver(&LISTENERS, bytes);
 });
 
-fuzz::mutator!(Pieces::collect(&parsers::files("fuzz/corpus/message", ""), &[]));
+fuzz::mutator!(FragmentPool::collect(&parsers::files("fuzz/corpus/message", ""), &[]));

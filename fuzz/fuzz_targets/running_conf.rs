@@ -2,11 +2,14 @@
 #![no_main]
 
 use sim::any_conf::{run, samples};
-use sim::pieces::{Pieces, literals};
+use sim::pieces::{FragmentPool, literals};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     // The length selects the faults, so that a small change keeps them.
     run(&String::from_utf8_lossy(bytes), bytes.len() as u64 / 16);
 });
 
-fuzz::mutator!(Pieces::collect(&samples(), &literals(&["shared/src/conf", "shared/src/agents", "shared/tests/it"])));
+fuzz::mutator!(FragmentPool::collect(
+    &samples(),
+    &literals(&["shared/src/conf", "shared/src/agents", "shared/tests/it"])
+));

@@ -1,6 +1,6 @@
 //! What the fuzz targets have in common.
 
-use sim::pieces::Pieces;
+use sim::pieces::FragmentPool;
 use sim::rng::Rng;
 
 /// A target for the parser with this name.
@@ -18,7 +18,7 @@ macro_rules! parser {
 #[macro_export]
 macro_rules! mutator {
     ($pieces:expr) => {
-        static PIECES: std::sync::LazyLock<sim::pieces::Pieces> = std::sync::LazyLock::new(|| $pieces);
+        static PIECES: std::sync::LazyLock<sim::pieces::FragmentPool> = std::sync::LazyLock::new(|| $pieces);
         libfuzzer_sys::fuzz_mutator!(|bytes: &mut [u8], size: usize, size_max: usize, seed: u32| {
             $crate::mutate(&PIECES, bytes, size, size_max, seed)
         });
@@ -26,7 +26,7 @@ macro_rules! mutator {
 }
 
 /// Changes the first `size` bytes and returns their new number. Half of the changes are libFuzzer's own.
-pub fn mutate(pieces: &Pieces, bytes: &mut [u8], size: usize, size_max: usize, seed: u32) -> usize {
+pub fn mutate(pieces: &FragmentPool, bytes: &mut [u8], size: usize, size_max: usize, seed: u32) -> usize {
     let mut rng = Rng::new(seed.into());
     let changed = rng.chance(500).then(|| pieces.change(&mut rng, &String::from_utf8_lossy(&bytes[..size])));
     match changed.filter(|text| text.len() <= size_max) {

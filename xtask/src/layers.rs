@@ -12,7 +12,7 @@ use syn::visit::{self, Visit};
 use crate::tidy;
 
 /// A crate with layers.
-struct Layered {
+struct LayeredCrate {
     name: &'static str,
     /// The modules of each layer, from the one that imports from none to the one that may import from all.
     layers: &'static [&'static [&'static str]],
@@ -20,7 +20,7 @@ struct Layered {
     circles: bool,
 }
 
-const ENGINE: Layered = Layered {
+const ENGINE: LayeredCrate = LayeredCrate {
     name: "engine",
     layers: &[
         &["types", "hash", "database"],
@@ -35,7 +35,7 @@ const ENGINE: Layered = Layered {
     circles: false,
 };
 
-const BACKEND: Layered = Layered {
+const BACKEND: LayeredCrate = LayeredCrate {
     name: "luci/backend",
     layers: &[
         &["clock", "ids", "language", "machine", "proxies", "spawn", "tokens", "url"],
@@ -51,7 +51,7 @@ const BACKEND: Layered = Layered {
     circles: true,
 };
 
-const LUCI: Layered = Layered {
+const LUCI: LayeredCrate = LayeredCrate {
     name: "luci",
     layers: &[
         &["connections", "metrics"],
@@ -116,7 +116,7 @@ fn check_folders(name: &str, sources: &[(PathBuf, String)], complaints: &mut Vec
     let mut imports = Imports::new();
     for (path, text) in sources.iter().filter(|(path, _)| !module_of(path).is_empty() && !path.ends_with("tests.rs")) {
         let file = syn::parse_file(text).with_context(|| format!("{name}/src/{} cannot be read", path.display()))?;
-        let mut found = Found::new(module_of(path), &modules);
+        let mut found = ImportCollector::new(module_of(path), &modules);
         found.visit_file(&file);
         imports.entry(top(&found.module)).or_default().extend(found.imports.iter().map(|import| top(import)));
     }
@@ -138,7 +138,7 @@ fn check_handlers(sources: &[(PathBuf, String)], complaints: &mut Vec<String>) -
     let (mut imports, mut handlers) = (Imports::new(), Imports::new());
     for (path, text) in sources.iter().filter(|(path, _)| path.starts_with("app") || path.starts_with("http")) {
         let file = syn::parse_file(text).with_context(|| format!("luci: {} cannot be read", path.display()))?;
-        let mut found = Found::new(module_of(path), &modules);
+        let mut found = ImportCollector::new(module_of(path), &modules);
         found.visit_file(&file);
         found.imports.extend(found.children);
         found.imports.remove(&found.module);
@@ -172,7 +172,7 @@ fn route<'a>(imports: &'a Imports, from: &'a str, to: &str) -> Option<Vec<&'a st
     None
 }
 
-fn check_crate(layered: &Layered, sources: &[(PathBuf, String)], complaints: &mut Vec<String>) -> Result<()> {
+fn check_crate(layered: &LayeredCrate, sources: &[(PathBuf, String)], complaints: &mut Vec<String>) -> Result<()> {
     let name = layered.name;
     let modules: BTreeSet<String> = sources.iter().map(|(path, _)| module_of(path)).collect();
     let mut imports = Imports::new();
@@ -183,7 +183,7 @@ fn check_crate(layered: &Layered, sources: &[(PathBuf, String)], complaints: &mu
             continue;
         }
         let file = syn::parse_file(text).with_context(|| format!("{name}/src/{} cannot be read", path.display()))?;
-        let mut found = Found::new(module.clone(), &modules);
+        let mut found = ImportCollector::new(module.clone(), &modules);
         found.visit_file(&file);
         let Some(own) = layer_of(layered, &module) else {
             complaints
@@ -207,7 +207,7 @@ fn check_crate(layered: &Layered, sources: &[(PathBuf, String)], complaints: &mu
     Ok(())
 }
 
-fn layer_of(layered: &Layered, module: &str) -> Option<usize> {
+fn layer_of(layered: &LayeredCrate, module: &str) -> Option<usize> {
     let top = module.split("::").next()?;
     layered.layers.iter().position(|layer| layer.contains(&top))
 }
@@ -220,7 +220,7 @@ fn module_of(path: &Path) -> String {
 }
 
 /// The imports of one file, and paths written out in its code.
-struct Found<'a> {
+struct ImportCollector<'a> {
     module: String,
     modules: &'a BTreeSet<String>,
     imports: BTreeSet<String>,
@@ -230,7 +230,7 @@ struct Found<'a> {
     handlers: BTreeSet<String>,
 }
 
-impl<'a> Found<'a> {
+impl<'a> ImportCollector<'a> {
     fn new(module: String, modules: &'a BTreeSet<String>) -> Self {
         Self { module, modules, imports: BTreeSet::new(), children: BTreeSet::new(), handlers: BTreeSet::new() }
     }
@@ -273,7 +273,7 @@ impl<'a> Found<'a> {
     }
 }
 
-impl<'ast> Visit<'ast> for Found<'_> {
+impl<'ast> Visit<'ast> for ImportCollector<'_> {
     fn visit_item_use(&mut self, item: &'ast syn::ItemUse) {
         self.note_tree(&[], &item.tree);
     }

@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 use crate::build::Profile;
 use crate::gate::{Checkout, Gate};
 use crate::image::{self, Suite};
-use crate::programs::{self, Compiler, OnHosts, Targets};
+use crate::programs::{self, Compiler, HostTestScope, Targets};
 use crate::scratch::Scratch;
 use crate::selection::Hosts;
 use crate::tally::Counts;
-use crate::test::{self, Prepared};
+use crate::test::{self, TestArtifacts};
 use crate::{kernel, packages, run};
 
 /// Seeds of the simulator in one piece: about half a minute of processor time.
@@ -87,17 +87,17 @@ struct Search {
 
 pub(crate) fn everything(suite: Suite, profile: Profile, options: &Options) -> Result<()> {
     let checkout = &Checkout::read();
-    let mut prepared = Prepared::default();
+    let mut prepared = TestArtifacts::default();
     if options.has(Part::Chaos) || options.has(Part::Hosts) {
         if let Some(obstacle) = image::obstacle() {
             bail!("{obstacle} `--only simulation` needs no hosts.");
         }
-        let on_hosts = if options.has(Part::Hosts) { OnHosts::All } else { OnHosts::None };
+        let on_hosts = if options.has(Part::Hosts) { HostTestScope::All } else { HostTestScope::None };
         let targets = Targets { compiler: Compiler::Rustc, without_hosts: false, on_hosts };
         prepared = test::prepare(packages::EVERYTHING, Some((suite, profile)), targets)?;
     }
     let checkout = &checkout.after_build();
-    let Prepared { built, archives, image } = &prepared;
+    let TestArtifacts { built, archives, image } = &prepared;
     if options.has(Part::Simulation) {
         programs::build_simulator()?;
     }

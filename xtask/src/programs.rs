@@ -41,7 +41,7 @@ pub(crate) struct Program {
 
 /// The result of a build.
 #[derive(Default)]
-pub(crate) struct Built {
+pub(crate) struct BuildResult {
     pub(crate) programs: Vec<Program>,
     pub(crate) warnings: usize,
 }
@@ -56,11 +56,11 @@ pub(crate) fn build_product(compiler: Compiler) -> Result<()> {
 pub(crate) struct Targets {
     pub(crate) compiler: Compiler,
     pub(crate) without_hosts: bool,
-    pub(crate) on_hosts: OnHosts,
+    pub(crate) on_hosts: HostTestScope,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum OnHosts {
+pub(crate) enum HostTestScope {
     None,
     MainStory,
     All,
@@ -70,15 +70,15 @@ pub(crate) enum OnHosts {
 pub(crate) const ON_HOSTS: [&str; 2] = ["--test=hosts", "--test=kernel"];
 
 /// Always with the features of the whole workspace, so that all commands share their libraries.
-pub(crate) fn build_tests(Targets { compiler, without_hosts, on_hosts }: Targets) -> Result<Built> {
+pub(crate) fn build_tests(Targets { compiler, without_hosts, on_hosts }: Targets) -> Result<BuildResult> {
     let mut others = match on_hosts {
-        OnHosts::None => Vec::new(),
-        OnHosts::MainStory => vec!["--exclude=lab", "--test=hosts"],
-        OnHosts::All => ON_HOSTS.to_vec(),
+        HostTestScope::None => Vec::new(),
+        HostTestScope::MainStory => vec!["--exclude=lab", "--test=hosts"],
+        HostTestScope::All => ON_HOSTS.to_vec(),
     };
     // Examples have no tests, only lints.
     others.extend((compiler == Compiler::Clippy).then_some("--examples"));
-    let mut all = Built::default();
+    let mut all = BuildResult::default();
     for words in [Vec::from_iter(without_hosts.then_some("--tests")), others].iter().filter(|words| !words.is_empty()) {
         let built = compile(cargo_with(compiler).args(["test", "--no-run", "--workspace"]).args(words))?;
         all.programs.extend(built.programs);
@@ -108,8 +108,8 @@ fn cargo_with(compiler: Compiler) -> Command {
 }
 
 /// cargo repeats the warnings of crates that it does not compile again.
-fn compile(cargo: &mut Command) -> Result<Built> {
-    let mut built = Built::default();
+fn compile(cargo: &mut Command) -> Result<BuildResult> {
+    let mut built = BuildResult::default();
     let succeeded = run::heard(cargo.args(["--locked", "--message-format", "json"]), |line| {
         let Ok(told) = serde_json::from_str::<Value>(line) else { return };
         if let Some(text) = told["message"]["rendered"].as_str() {
@@ -190,7 +190,7 @@ impl Program {
 }
 
 /// A program with the arguments that select its tests.
-pub(crate) struct Selected<'a> {
+pub(crate) struct SelectedProgram<'a> {
     pub(crate) program: &'a Program,
     pub(crate) arguments: Vec<&'static str>,
     /// See `tests/sample.rs`.
@@ -198,9 +198,9 @@ pub(crate) struct Selected<'a> {
 }
 
 /// Runs the lanes side by side, and the programs of a lane one after another.
-pub(crate) fn run_lanes(lanes: &[Vec<Selected<'_>>], scratch: Option<&Scratch>) -> Result<Counts> {
+pub(crate) fn run_lanes(lanes: &[Vec<SelectedProgram<'_>>], scratch: Option<&Scratch>) -> Result<Counts> {
     std::thread::scope(|scope| {
-        let work = |lane: &Vec<Selected<'_>>| -> Result<Counts> {
+        let work = |lane: &Vec<SelectedProgram<'_>>| -> Result<Counts> {
             lane.iter().map(|one| one.program.run(&one.arguments, one.takes_sample, scratch)).sum()
         };
         let lanes: Vec<_> = lanes.iter().map(|lane| scope.spawn(move || work(lane))).collect();

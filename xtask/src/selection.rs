@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use clap::{Args, ValueEnum};
 
-use crate::programs::{Compiler, OnHosts, Program, SIMULATOR, Targets};
+use crate::programs::{Compiler, HostTestScope, Program, SIMULATOR, Targets};
 
 /// A group of slow tests.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -98,10 +98,10 @@ impl Selection {
 
     pub(crate) fn targets(&self, has_hosts: bool) -> Targets {
         let on_hosts = match self.hosts() {
-            _ if self.list => OnHosts::All,
-            _ if !has_hosts => OnHosts::None,
-            Hosts::MainStory => OnHosts::MainStory,
-            _ => OnHosts::All,
+            _ if self.list => HostTestScope::All,
+            _ if !has_hosts => HostTestScope::None,
+            Hosts::MainStory => HostTestScope::MainStory,
+            _ => HostTestScope::All,
         };
         Targets { compiler: self.compiler(), without_hosts: self.has_quick() || self.has(Area::Console), on_hosts }
     }
@@ -179,12 +179,12 @@ mod tests {
     fn only_programs_that_will_run_are_built() {
         let quick = Selection::default;
         for (selection, has_hosts, expected) in [
-            (quick(), true, (true, OnHosts::MainStory)),
-            (quick(), false, (true, OnHosts::None)),
-            (Selection { slow: Some(None), ..quick() }, true, (true, OnHosts::All)),
-            (Selection { all: true, ..quick() }, true, (true, OnHosts::All)),
-            (Selection { matching: Some(vec!["split".into()]), ..quick() }, true, (false, OnHosts::All)),
-            (Selection { list: true, ..quick() }, false, (false, OnHosts::All)),
+            (quick(), true, (true, HostTestScope::MainStory)),
+            (quick(), false, (true, HostTestScope::None)),
+            (Selection { slow: Some(None), ..quick() }, true, (true, HostTestScope::All)),
+            (Selection { all: true, ..quick() }, true, (true, HostTestScope::All)),
+            (Selection { matching: Some(vec!["split".into()]), ..quick() }, true, (false, HostTestScope::All)),
+            (Selection { list: true, ..quick() }, false, (false, HostTestScope::All)),
         ] {
             let targets = selection.targets(has_hosts);
             assert_eq!((targets.without_hosts, targets.on_hosts), expected);

@@ -9,7 +9,7 @@ use anyhow::{Result, bail, ensure};
 use crate::build::{Build, Profile};
 use crate::gate::{Checkout, Gate};
 use crate::image::{self, Suite};
-use crate::programs::{self, Built, Program, SIMULATOR, Selected, Targets};
+use crate::programs::{self, BuildResult, Program, SIMULATOR, SelectedProgram, Targets};
 use crate::scratch::Scratch;
 use crate::selection::{Area, Hosts, Selection};
 use crate::tally::{Counts, LEFT_OUT};
@@ -35,7 +35,7 @@ pub(crate) fn everything(suite: Suite, profile: Profile, selection: &Selection) 
     let scratch = Scratch::new()?;
     let scratch = scratch.as_ref();
     let mut counts = Counts::default();
-    let Prepared { built, archives, image } = std::thread::scope(|scope| -> Result<_> {
+    let TestArtifacts { built, archives, image } = std::thread::scope(|scope| -> Result<_> {
         let simulates = selection.has(Area::Simulation);
         let simulator = simulates.then(|| in_idle_time(scope, simulate));
         let prepared = prepare(wanted, has_hosts.then_some((suite, profile)), selection.targets(has_hosts))?;
@@ -72,25 +72,25 @@ pub(crate) fn everything(suite: Suite, profile: Profile, selection: &Selection) 
 
 /// The test programs. With hosts, also our packages and the list of the layers of the hosts' system.
 #[derive(Default)]
-pub(crate) struct Prepared {
-    pub(crate) built: Built,
+pub(crate) struct TestArtifacts {
+    pub(crate) built: BuildResult,
     pub(crate) archives: Vec<PathBuf>,
     pub(crate) image: PathBuf,
 }
 
 /// Builds the programs and tests. As root, also installs the packages `wanted`, and the system for `hosts`.
-pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<(Suite, Profile)>, targets: Targets) -> Result<Prepared> {
+pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<(Suite, Profile)>, targets: Targets) -> Result<TestArtifacts> {
     let compile = || {
         timed("build of the programs", || programs::build_product(targets.compiler))?;
         timed("build of the tests", || programs::build_tests(targets))
     };
     if !rustix::process::geteuid().is_root() {
         libraries::check(tempfile::tempdir()?.path()).map_err(anyhow::Error::msg)?;
-        return Ok(Prepared { built: compile()?, ..Prepared::default() });
+        return Ok(TestArtifacts { built: compile()?, ..TestArtifacts::default() });
     }
     let built = image::while_installing(wanted, hosts.map(|(suite, _)| suite), compile)?;
     axe::fetch()?;
-    let Some((suite, profile)) = hosts else { return Ok(Prepared { built, ..Prepared::default() }) };
+    let Some((suite, profile)) = hosts else { return Ok(TestArtifacts { built, ..TestArtifacts::default() }) };
     let mut build = Build::debug()?;
     if profile != Profile::Dev {
         // Tests that install our packages expect the folder and the revision of the debug packages.
@@ -101,7 +101,7 @@ pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<(Suite, Profile)>, targe
         let image = image::install(suite, &archives)?;
         // Otherwise hosts read their programs while the machine is still writing.
         rustix::fs::sync();
-        Ok(Prepared { built, archives, image })
+        Ok(TestArtifacts { built, archives, image })
     })
 }
 
@@ -123,11 +123,11 @@ fn in_idle_time<'scope>(
     })
 }
 
-fn selected<'a>(programs: &'a [Program], selection: &Selection, of: impl Fn(&str) -> bool) -> Vec<Selected<'a>> {
+fn selected<'a>(programs: &'a [Program], selection: &Selection, of: impl Fn(&str) -> bool) -> Vec<SelectedProgram<'a>> {
     let programs = programs.iter().filter(|program| of(program.package()));
     let takes_sample = selection.takes_sample();
     programs
-        .filter_map(|program| Some(Selected { program, arguments: selection.filter(program)?, takes_sample }))
+        .filter_map(|program| Some(SelectedProgram { program, arguments: selection.filter(program)?, takes_sample }))
         .collect()
 }
 

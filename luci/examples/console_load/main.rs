@@ -34,7 +34,7 @@ const LAST_EVENT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy, Parser)]
 #[command(name = "console_load", about = "Measures luci under the load of a large site")]
-struct Wanted {
+struct LoadOptions {
     #[arg(long, default_value_t = 50)]
     clusters: usize,
     #[arg(long, default_value_t = 16)]
@@ -60,14 +60,14 @@ struct Wanted {
     hanging: bool,
 }
 
-impl Wanted {
+impl LoadOptions {
     fn size(self) -> Size {
         Size { nodes: self.nodes, services: self.services }
     }
 }
 
 fn main() -> Result<()> {
-    let wanted = Wanted::parse();
+    let wanted = LoadOptions::parse();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         if wanted.hanging {
@@ -80,7 +80,7 @@ fn main() -> Result<()> {
     })
 }
 
-async fn measure(wanted: Wanted) -> Result<()> {
+async fn measure(wanted: LoadOptions) -> Result<()> {
     println!(
         "{} clusters of {} nodes and {} services, {} open browsers",
         wanted.clusters, wanted.nodes, wanted.services, wanted.browsers
@@ -105,7 +105,7 @@ async fn measure(wanted: Wanted) -> Result<()> {
 }
 
 /// All browsers have a cluster's page open, spread over the clusters. The first cluster is the one that will hang.
-async fn open_browsers(stage: &Stage, wanted: Wanted, marks: &Marks) -> Result<()> {
+async fn open_browsers(stage: &Stage, wanted: LoadOptions, marks: &Marks) -> Result<()> {
     let (ready, mut begun) = mpsc::channel(wanted.browsers);
     let mut open = 0;
     for place in 0..wanted.browsers {
@@ -136,7 +136,7 @@ async fn open_browsers(stage: &Stage, wanted: Wanted, marks: &Marks) -> Result<(
 }
 
 /// Sends events to all clusters but the first in turn, while reading all pages sequentially.
-async fn round(stage: &Stage, wanted: Wanted, marks: &Marks, first_mark: usize) -> Result<Sample> {
+async fn round(stage: &Stage, wanted: LoadOptions, marks: &Marks, first_mark: usize) -> Result<Sample> {
     let cpu = stage.cpu()?;
     let began = std::time::Instant::now();
     let (pages, ()) = tokio::try_join!(stage.read_pages(wanted.times), send_events(stage, wanted, marks, first_mark))?;
@@ -146,7 +146,7 @@ async fn round(stage: &Stage, wanted: Wanted, marks: &Marks, first_mark: usize) 
     Ok(Sample { pages, events, events_wanted: stage::readers(wanted), share })
 }
 
-async fn send_events(stage: &Stage, wanted: Wanted, marks: &Marks, first: usize) -> Result<()> {
+async fn send_events(stage: &Stage, wanted: LoadOptions, marks: &Marks, first: usize) -> Result<()> {
     let mut beat = tokio::time::interval(EVENT_EVERY);
     for number in first..first + wanted.events {
         beat.tick().await;

@@ -20,7 +20,7 @@ use luci::settings::Store;
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt as _;
 
-use crate::Wanted;
+use crate::LoadOptions;
 use crate::browsers::Browser;
 use crate::cluster::{Cluster, Size, VERSION, node_name, service_name};
 use crate::fake::FakeNode;
@@ -48,7 +48,7 @@ pub(crate) fn cluster_name(place: usize) -> String {
 }
 
 /// How many browsers a round's events should reach.
-pub(crate) fn readers(wanted: Wanted) -> usize {
+pub(crate) fn readers(wanted: LoadOptions) -> usize {
     let of = |place: usize| (0..wanted.browsers).filter(|browser| browser % wanted.clusters == place).count();
     (0..wanted.events).map(|number| of(1 + number % (wanted.clusters - 1))).sum()
 }
@@ -77,7 +77,7 @@ pub(crate) async fn serve_one(size: Size) -> Result<()> {
     Ok(())
 }
 
-fn start_hanging(wanted: Wanted) -> Result<(Child, Vec<FakeNode>)> {
+fn start_hanging(wanted: LoadOptions) -> Result<(Child, Vec<FakeNode>)> {
     let mut child = Command::new(std::env::current_exe()?)
         .args(["--hanging", "--nodes", &wanted.nodes.to_string(), "--services", &wanted.services.to_string()])
         .stdin(Stdio::piped())
@@ -137,7 +137,7 @@ fn program() -> Result<PathBuf> {
 
 impl Stage {
     /// Starts everything.
-    pub(crate) async fn set(wanted: Wanted) -> Result<Self> {
+    pub(crate) async fn set(wanted: LoadOptions) -> Result<Self> {
         if wanted.clusters < 2 {
             bail!("at least two clusters: one of them will hang");
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::fake::{Fake, FakeNode, PASSWORD, World};
 use crate::support::{Browser, PATIENCE, TestApp};
-use crate::window::{Look, Window};
+use crate::window::{Viewport, Window};
 use axum::http::{Method, StatusCode};
 use backend::language::Language;
 use backend::repo::drafts::Draft;
@@ -781,13 +781,13 @@ const POINT: &str = r#"((mark) => {
 
 /// The browser settings of a run.
 #[derive(Debug, Clone, Copy)]
-struct Seat {
+struct BrowserSettings {
     script: bool,
     language: Language,
-    look: Look,
+    look: Viewport,
 }
 
-impl Seat {
+impl BrowserSettings {
     async fn window(self) -> Window {
         let window = Window::open().await;
         window.allow_script(self.script).await;
@@ -798,11 +798,11 @@ impl Seat {
 }
 
 /// A test run: luci, the nodes, the window, and a second session that verifies the results.
-struct Play {
+struct ActionRun {
     luci: TestApp,
     fake: Fake,
     base: String,
-    seat: Seat,
+    seat: BrowserSettings,
     window: Window,
     judge: Browser,
     pressed: BTreeSet<&'static str>,
@@ -812,14 +812,14 @@ struct Play {
     complaints: BTreeSet<String>,
 }
 
-impl Play {
+impl ActionRun {
     /// Starts a run on a fresh luci.
-    fn on(luci: TestApp, fake: Fake, base: String, window: Window, judge: Browser, seat: Seat) -> Self {
+    fn on(luci: TestApp, fake: Fake, base: String, window: Window, judge: Browser, seat: BrowserSettings) -> Self {
         let (pressed, complaints) = (BTreeSet::new(), BTreeSet::new());
         Self { luci, fake, base, seat, window, judge, pressed, failures: Vec::new(), complaints }
     }
 
-    async fn begin(seat: Seat) -> Self {
+    async fn begin(seat: BrowserSettings) -> Self {
         let fake = Fake::new();
         let luci = TestApp::new().await;
         crate::scene::cluster(&luci, &fake).await;
@@ -1140,7 +1140,7 @@ impl Play {
 
     /// Starts a rolling reboot, and stops it while it waits for the first node.
     async fn maintain(&mut self) {
-        let reboot = crate::fake::Hold { call: "POST /v1/reboot", after: true, reached: false };
+        let reboot = crate::fake::HeldCall { call: "POST /v1/reboot", after: true, reached: false };
         self.fake.change(|world| world.hold = Some(reboot));
         let page = alpha!("/maintenance");
         let rebooted = Check::World(|world| world.boots.contains_key("node1"));
@@ -1247,12 +1247,12 @@ async fn new_node(fake: &Fake, name: &str) -> FakeNode {
 }
 
 /// Creates the first administrator on a fresh luci.
-async fn set_up(seat: Seat) {
+async fn set_up(seat: BrowserSettings) {
     let luci = TestApp::new().await;
     let token = backend::app::login::setup_token(&luci.app.repo).await.expect("database").expect("nobody can log in");
     let base = crate::scene::serve(&luci).await;
     let judge = luci.browser();
-    let mut play = Play::on(luci, Fake::new(), base, seat.window().await, judge, seat);
+    let mut play = ActionRun::on(luci, Fake::new(), base, seat.window().await, judge, seat);
     play.window.visit(&format!("{}/setup?token={token}", play.base)).await;
     play.look_around().await;
     let fields = [("name", "eve"), ("password", "a first horse 1"), ("again", "a first horse 1")];
@@ -1322,7 +1322,7 @@ const FACTOR: &[&str] = &[
 ];
 
 /// An administrator enables a second factor, logs in with it, disables it, and removes another user's.
-async fn second_factor(seat: Seat) {
+async fn second_factor(seat: BrowserSettings) {
     let luci = TestApp::new().await;
     luci.login("admin", Role::Administrator).await;
     luci.login("dave", Role::Viewer).await;
@@ -1330,7 +1330,7 @@ async fn second_factor(seat: Seat) {
     let window = seat.window().await;
     crate::scene::log_in(&window, &base).await;
     let judge = luci.browser();
-    let mut play = Play::on(luci, Fake::new(), base, window, judge, seat);
+    let mut play = ActionRun::on(luci, Fake::new(), base, window, judge, seat);
     let codes = crate::scene::switch_factor_on(&play.window, &play.base).await;
     assert!(play.holds(&Check::Factor("admin", true), 0).await);
 
@@ -1363,10 +1363,10 @@ async fn second_factor(seat: Seat) {
     play.end().await;
 }
 
-async fn every_action(seat: Seat) {
+async fn every_action(seat: BrowserSettings) {
     Box::pin(set_up(seat)).await;
     Box::pin(second_factor(seat)).await;
-    let mut play = Box::pin(Play::begin(seat)).await;
+    let mut play = Box::pin(ActionRun::begin(seat)).await;
     play.pressed.insert("/setup");
     play.pressed.extend(FACTOR.iter().chain(ELSEWHERE));
     play.tell_all(accounts()).await;
@@ -1400,24 +1400,24 @@ const NARROW: u32 = 390;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_action_does_what_it_says_with_script_in_english_wide_and_light() {
-    let look = Look { width: WIDE, dark: false };
-    every_action(Seat { script: true, language: Language::English, look }).await;
+    let look = Viewport { width: WIDE, dark: false };
+    every_action(BrowserSettings { script: true, language: Language::English, look }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_action_does_what_it_says_without_script_in_traditional_chinese_narrow_and_light() {
-    let look = Look { width: NARROW, dark: false };
-    every_action(Seat { script: false, language: Language::Traditional, look }).await;
+    let look = Viewport { width: NARROW, dark: false };
+    every_action(BrowserSettings { script: false, language: Language::Traditional, look }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_action_does_what_it_says_with_script_in_simplified_chinese_narrow_and_dark() {
-    let look = Look { width: NARROW, dark: true };
-    every_action(Seat { script: true, language: Language::Simplified, look }).await;
+    let look = Viewport { width: NARROW, dark: true };
+    every_action(BrowserSettings { script: true, language: Language::Simplified, look }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_action_does_what_it_says_without_script_in_english_wide_and_dark() {
-    let look = Look { width: WIDE, dark: true };
-    every_action(Seat { script: false, language: Language::English, look }).await;
+    let look = Viewport { width: WIDE, dark: true };
+    every_action(BrowserSettings { script: false, language: Language::English, look }).await;
 }

@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::fake::Fake;
 use crate::stage::{Stage, stage};
 use crate::support::PATIENCE;
-use crate::window::{LOOK_AGAIN, Look, Window};
+use crate::window::{LOOK_AGAIN, Viewport, Window};
 use thirtyfour::prelude::*;
 
 /// The agents that the service uses, with their real metadata.
@@ -21,7 +21,7 @@ fn told_by(agent: &str) -> String {
 }
 
 /// A user in a browser window.
-struct Person {
+struct BrowserUser {
     window: Window,
     base: String,
     /// The screenshot directory of this run.
@@ -29,7 +29,7 @@ struct Person {
     pictures: usize,
 }
 
-impl Person {
+impl BrowserUser {
     async fn find(&self, css: &str) -> WebElement {
         let found = self.window.driver.query(By::Css(css)).wait(PATIENCE, LOOK_AGAIN).first().await;
         found.unwrap_or_else(|error| panic!("{css}: {error}"))
@@ -79,14 +79,14 @@ impl Person {
 }
 
 /// Opens the form of a type from the page of the service.
-async fn choose_kind(person: &mut Person, open: &str, kind: &str) {
+async fn choose_kind(person: &mut BrowserUser, open: &str, kind: &str) {
     person.go(open).await;
     person.looks("choice").await;
     person.go(&format!("[data-test=kind-{kind}]")).await;
 }
 
 /// Adds an address, a file system and, in it, a web server to a service.
-async fn build(person: &mut Person, service: &str, walk: usize, script: bool) {
+async fn build(person: &mut BrowserUser, service: &str, walk: usize, script: bool) {
     // No two services may have the same address, mount point or names.
     let address = format!("10.0.0.{walk}/24");
     let (data, site) = (format!("data{walk}"), format!("site{walk}"));
@@ -154,7 +154,7 @@ async fn a_service_is_built_of_an_address_a_file_system_and_a_web_server() {
     stage.browser.wait_for("/clusters/alpha/add-resource", "agent-ocf:heartbeat:apache").await;
     let base = crate::scene::serve(&stage.luci).await;
     let window = Window::open().await;
-    let mut person = Person { window, base, album: PathBuf::new(), pictures: 0 };
+    let mut person = BrowserUser { window, base, album: PathBuf::new(), pictures: 0 };
     person.visit("/login").await;
     person.fill("name", "anna").await;
     person.fill("password", "correct horse").await;
@@ -164,7 +164,7 @@ async fn a_service_is_built_of_an_address_a_file_system_and_a_web_server() {
         let walk = format!("{width}-{}", if script { "script" } else { "plain" });
         let service = format!("web-{walk}");
         stage.add_service(&service).await;
-        person.window.look(Look { width, dark: false }).await;
+        person.window.look(Viewport { width, dark: false }).await;
         person.window.allow_script(script).await;
         (person.album, person.pictures) = (screenshots.join(&walk), 0);
         build(&mut person, &service, number + 1, script).await;

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// A luci state directory inside a temporary directory.
-struct Desk {
+struct StateFolder {
     folder: tempfile::TempDir,
 }
 
-impl Desk {
+impl StateFolder {
     fn new() -> Self {
         Self { folder: tempfile::tempdir().unwrap() }
     }
@@ -61,7 +61,7 @@ fn files(folder: &Path) -> Vec<String> {
 
 #[test]
 fn accounts_are_added_listed_reset_and_removed() {
-    let desk = Desk::new();
+    let desk = StateFolder::new();
     // luci has never started, so the directory does not exist yet.
     desk.done("user add alice --role administrator", "quite a secret\n", "account alice added\n");
     desk.done("user add bob", "another secret\nnot this line\n", "account bob added\n");
@@ -76,7 +76,7 @@ fn accounts_are_added_listed_reset_and_removed() {
 
 #[test]
 fn what_cannot_be_done_to_an_account_is_said_in_one_line_and_changes_nothing() {
-    let desk = Desk::new();
+    let desk = StateFolder::new();
     desk.done("user add alice --role operator", "quite a secret\n", "account alice added\n");
     let name = "use letters, digits and . _ - @ (up to 64 characters)";
     for (line, input, sentence) in [
@@ -95,7 +95,7 @@ fn what_cannot_be_done_to_an_account_is_said_in_one_line_and_changes_nothing() {
 
 #[test]
 fn accounts_of_the_system_need_no_password_and_a_second_factor_is_taken_away_where_there_is_one() {
-    let desk = Desk::new();
+    let desk = StateFolder::new();
     desk.done("user add alice --role operator --pam", "", "account alice added\n");
     desk.done("user list", "", "alice\toperator\n");
     desk.refused("user remove-factor bob", "", "luci: account bob does not exist\n");
@@ -104,7 +104,7 @@ fn accounts_of_the_system_need_no_password_and_a_second_factor_is_taken_away_whe
 
 #[test]
 fn a_folder_without_a_database_is_named_and_left_as_it_is() {
-    let desk = Desk::new();
+    let desk = StateFolder::new();
     let sentence = "luci: no database found in (folder)/state; specify the state directory with --state-dir\n";
     for line in ["user list", "user reset alice", "user remove alice", "backup (folder)/saved"] {
         desk.refused(line, "quite a secret\n", sentence);
@@ -117,7 +117,7 @@ fn a_folder_without_a_database_is_named_and_left_as_it_is() {
 
 #[test]
 fn a_backup_is_written_once_and_put_in_place_elsewhere() {
-    let desk = Desk::new();
+    let desk = StateFolder::new();
     desk.done("user add alice --role administrator", "quite a secret\n", "account alice added\n");
     desk.done("backup (folder)/saved", "", "luci.db written to (folder)/saved\n");
     assert_eq!(files(&desk.path("saved")), ["backup.txt", "luci.db"]);
@@ -146,7 +146,7 @@ fn a_backup_is_written_once_and_put_in_place_elsewhere() {
 
 #[test]
 fn mistyped_command_lines_are_explained_with_exit_code_2() {
-    let desk = Desk::new();
+    let desk = StateFolder::new();
     for (line, sentence) in [
         ("user add alice --role king", "error: invalid value 'king' for '--role <ROLE>'\n"),
         ("usr list", "error: unrecognized subcommand 'usr'\n"),

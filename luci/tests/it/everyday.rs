@@ -169,7 +169,7 @@ async fn list_follows_the_filter_the_keyboard_and_the_cluster() {
     user.holds(&format!("document.getElementById('bulk').checkVisibility() && {}", shows("db"))).await;
     assert_complete(&user.window, "everyday-selection").await;
 
-    user.window.look(crate::window::Look { width: 390, dark: false }).await;
+    user.window.look(crate::window::Viewport { width: 390, dark: false }).await;
     user.window.visit(&format!("{}/clusters/alpha/services", user.base)).await;
     user.holds("document.querySelector('[data-test=\"service-service:web\"]').offsetHeight < 70").await;
 

@@ -152,7 +152,7 @@ pub struct FakeService {
 
 /// Calls that get no response, as if the connection had just been cut.
 #[derive(Debug, Clone)]
-pub struct Hold {
+pub struct HeldCall {
     /// Method and path, `POST /v1/pair`.
     pub call: &'static str,
     /// The node executes the request; only the response is lost.
@@ -162,7 +162,7 @@ pub struct Hold {
 }
 
 /// A validation request: node, agent, parameters.
-pub type Judged = (String, String, Vec<(String, String)>);
+pub type ValidationRequest = (String, String, Vec<(String, String)>);
 
 /// Changes every status before a node reports it.
 pub struct StatusEdit(pub Box<dyn Fn(&mut ClusterStatus) + Send>);
@@ -215,10 +215,10 @@ pub struct World {
     /// Exit code and output of `validate-all` per agent. Unlisted agents succeed.
     pub agent_words: BTreeMap<String, (i32, String)>,
     /// The validation requests so far.
-    pub validated: Vec<Judged>,
+    pub validated: Vec<ValidationRequest>,
     /// Nodes with a proven fence method, and the time of the proof.
     pub proven: BTreeMap<String, Time>,
-    pub hold: Option<Hold>,
+    pub hold: Option<HeldCall>,
     /// Steps that changed the storage, by node.
     pub storage_steps: Vec<(String, Step)>,
     /// The fencing progress of failed nodes.

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 pub(crate) fn missing_since(description: &Path, now: &Value) -> Vec<String> {
     let before = std::fs::read(description).expect("fixture");
     let before: Value = serde_json::from_slice(&before).expect("JSON");
-    let mut compared = Compared { before: &before, now, found: Vec::new(), under_way: Vec::new() };
+    let mut compared = ApiComparison { before: &before, now, found: Vec::new(), under_way: Vec::new() };
     compared.missing("", &before["paths"], &now["paths"]);
     compared.missing("", &before["components"]["schemas"], &now["components"]["schemas"]);
     let mut found = compared.found;
@@ -33,7 +33,7 @@ fn bodies(paths: &Value) -> Vec<String> {
     references.filter_map(|reference| Some(format!("/{}/", reference.rsplit_once('/')?.1))).collect()
 }
 
-struct Compared<'d> {
+struct ApiComparison<'d> {
     before: &'d Value,
     now: &'d Value,
     found: Vec<String>,
@@ -41,7 +41,7 @@ struct Compared<'d> {
     under_way: Vec<(Value, Value)>,
 }
 
-impl Compared<'_> {
+impl ApiComparison<'_> {
     fn missing(&mut self, at: &str, before: &Value, now: &Value) {
         // A named schema is compared once, at its definition.
         if before["$ref"].is_string() && before["$ref"] == now["$ref"] {

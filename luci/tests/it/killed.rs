@@ -1,7 +1,7 @@
 //! Kills luci at every step of cluster creation, before and after a node executes the request. The task must resume
 //! automatically or prompt for data that is not stored, and explain how to undo it.
 
-use crate::fake::{Fake, Hold, PASSWORD};
+use crate::fake::{Fake, HeldCall, PASSWORD};
 use crate::sample::sample;
 use crate::support::{Answer, Browser, PATIENCE, TestApp};
 use axum::http::StatusCode;
@@ -102,7 +102,7 @@ async fn killed_at(call: &'static str, after: bool) -> Vec<&'static str> {
     let luci = TestApp::new().await;
     let mut browser = luci.login("admin", Role::Administrator).await;
     let early = call == CALLS[0];
-    let hold = || fake.change(|world| world.hold = Some(Hold { call, after, reached: false }));
+    let hold = || fake.change(|world| world.hold = Some(HeldCall { call, after, reached: false }));
     if early {
         hold();
     }

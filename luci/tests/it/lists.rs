@@ -13,7 +13,7 @@ use crate::api::Script;
 use crate::fake::{Fake, FakeService, StatusEdit, now};
 use crate::pages::file_name;
 use crate::stage::{Stage, stage};
-use crate::window::{Look, Window, save_page};
+use crate::window::{Viewport, Window, save_page};
 
 const HERE: &str = "/clusters/alpha";
 const DOMAIN: &str = "/clusters/alpha/failover-domains/site1";
@@ -92,7 +92,7 @@ async fn show(stage: &mut Stage, state: &str, others: &[&str]) {
     crate::scene::log_in(&window, &base).await;
     for (language, width, dark) in [(Language::English, 1440, false), (Language::Simplified, 390, true)] {
         window.accept_language(language.tag()).await;
-        window.look(Look { width, dark }).await;
+        window.look(Viewport { width, dark }).await;
         for page in &pages {
             window.visit(&format!("{base}{HERE}/{page}")).await;
             let file = album.join(format!("{}-{width}", file_name(page)));

@@ -11,25 +11,25 @@ use crate::support::PATIENCE;
 const HERE: &str = "/clusters/alpha";
 
 /// Opens a cluster page's event stream, both normally and as a reconnecting browser would.
-async fn pushed_to(stage: &mut Stage) -> (String, Pushed) {
+async fn pushed_to(stage: &mut Stage) -> (String, UpdateStream) {
     let page = stage.browser.wait_for(HERE, "data-test=\"service-service:mail\"").await;
     follow(stage, &page.body).await
 }
 
 /// The stream of a page that was loaded.
-pub(crate) async fn follow(stage: &mut Stage, page: &str) -> (String, Pushed) {
+pub(crate) async fn follow(stage: &mut Stage, page: &str) -> (String, UpdateStream) {
     let address = page.split_once("data-live=\"").expect("a stream").1.split('"').next().expect("quoted");
     let address = address.replace("&amp;", "&").replace("&#38;", "&");
     let answer = stage.browser.stream(&address).await;
-    (address, Pushed::new(answer))
+    (address, UpdateStream::new(answer))
 }
 
-pub(crate) struct Pushed {
+pub(crate) struct UpdateStream {
     data: BodyDataStream,
     text: String,
 }
 
-impl Pushed {
+impl UpdateStream {
     fn new(answer: Response) -> Self {
         Self { data: answer.into_body().into_data_stream(), text: String::new() }
     }
@@ -86,7 +86,7 @@ async fn a_browser_that_lost_its_link_is_sent_everything() {
     let mut stage = two_services().await;
     let (address, _) = pushed_to(&mut stage).await;
     let again = stage.browser.stream_after(&address, "1").await;
-    let mut pushed = Pushed::new(again);
+    let mut pushed = UpdateStream::new(again);
     let text = pushed.until("panel-side").await;
     assert!(text.contains("panel-matrix") && text.contains("service-service:mail"), "{text}");
 }

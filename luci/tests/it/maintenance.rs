@@ -6,7 +6,7 @@ use backend::repo::users::Role;
 use serde_json::json;
 
 use crate::api::Script;
-use crate::fake::{Fake, Hold, World};
+use crate::fake::{Fake, HeldCall, World};
 use crate::support::{Browser, PATIENCE, TestApp};
 
 const FORM: &str = "/clusters/alpha/maintenance";
@@ -36,7 +36,7 @@ async fn until(fake: &Fake, wish: impl Fn(&World) -> bool) {
 
 /// Holds the response to the next reboot.
 fn hold_reboot(fake: &Fake) {
-    fake.change(|world| world.hold = Some(Hold { call: "POST /v1/reboot", after: true, reached: false }));
+    fake.change(|world| world.hold = Some(HeldCall { call: "POST /v1/reboot", after: true, reached: false }));
 }
 
 fn done(fake: &Fake) -> Vec<String> {
@@ -176,7 +176,7 @@ async fn task_continues_after_an_error_of_the_database() {
     let task = start(&mut browser, &["node1"], &["reboot"]).await;
     until(&fake, |world| world.boots.contains_key("node1")).await;
     // The claim of the step is predicted again only because its result could not be saved.
-    fake.change(|world| world.hold = Some(Hold { call: "POST /v1/predict", after: true, reached: false }));
+    fake.change(|world| world.hold = Some(HeldCall { call: "POST /v1/predict", after: true, reached: false }));
     until(&fake, |world| world.hold.as_ref().is_some_and(|hold| hold.reached)).await;
     luci.execute("DROP TRIGGER outage").await.expect("trigger");
     fake.change(|world| world.hold = None);

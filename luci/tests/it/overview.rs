@@ -9,7 +9,7 @@ use shared::text::ServiceState;
 use crate::fake::{Fake, FakeService, World, now};
 use crate::pages::assert_complete;
 use crate::stage::{Stage, stage};
-use crate::window::{Look, Window};
+use crate::window::{Viewport, Window};
 
 const HERE: &str = "/clusters/alpha";
 
@@ -97,7 +97,7 @@ pub(crate) fn move_web(world: &mut World, name: &str) {
 async fn open(stage: &Stage, width: u32) -> Window {
     stage.luci.login("admin", backend::repo::users::Role::Administrator).await;
     let (base, window) = (crate::scene::serve(&stage.luci).await, Window::open().await);
-    window.look(Look { width, dark: false }).await;
+    window.look(Viewport { width, dark: false }).await;
     crate::scene::log_in(&window, &base).await;
     window.visit(&format!("{base}{HERE}")).await;
     window
@@ -153,7 +153,7 @@ async fn thirty_services_fit_a_screen_and_their_outage_fits_a_phone() {
     window.driver.refresh().await.expect("the page loads");
     assert_complete(&window, "overview-outage").await;
     assert_transcript_is_faithful(&window, &stage.browser.get(HERE).await.body).await;
-    window.look(Look { width: 390, dark: false }).await;
+    window.look(Viewport { width: 390, dark: false }).await;
     let said = window.ask("document.querySelector('#panel-head').innerText").await.to_string();
     assert!(said.contains("10 services are down") && said.contains("apc at 10.1.0.1 does not answer"), "{said}");
     assert!(
@@ -193,7 +193,7 @@ async fn healthy_overview_with_five_services_and_closed_incidents_fits_one_scree
     stage.browser.wait_for(HERE, "data-test=\"recovery-times\"").await;
     let window = open(&stage, 1440).await;
     assert_complete(&window, "overview-one-screen").await;
-    window.look(Look { width: 1440, dark: false }).await;
+    window.look(Viewport { width: 1440, dark: false }).await;
     assert_eq!(window.ask("document.documentElement.scrollHeight").await, 900, "nothing to scroll");
     for (css, count) in [(".cluster-head.ok", 1), (".matrix tr[id]", 5), (LINES, 3), ("[data-test=last-change]", 1)] {
         assert_eq!(visible(&window, css, 900).await, count, "{css}");

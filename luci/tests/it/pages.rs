@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 use crate::fake::Fake;
 use crate::support::TestApp;
-use crate::window::{Look, Window, said};
+use crate::window::{Viewport, Window, said};
 use axum::http::{Method, StatusCode};
 use backend::language::Language;
 use backend::repo::users::Role;
@@ -207,23 +207,24 @@ const LOOKED_AT: &str =
 
 /// The widths and themes to test on a loaded page, each with its axe-core rules. Translation and overflow are always
 /// checked.
-type Looks = &'static [(Look, Option<&'static str>)];
+type Viewports = &'static [(Viewport, Option<&'static str>)];
 
 /// One pass over all pages, with or without JavaScript, alternating between two languages.
 struct Round {
     script: bool,
     languages: [Language; 2],
-    looks: Looks,
+    looks: Viewports,
 }
 
-pub(crate) const WIDE: Look = Look { width: 1280, dark: false };
-const WIDE_DARK: Look = Look { width: 1280, dark: true };
-const NARROW: Look = Look { width: 390, dark: false };
-const NARROW_DARK: Look = Look { width: 390, dark: true };
+pub(crate) const WIDE: Viewport = Viewport { width: 1280, dark: false };
+const WIDE_DARK: Viewport = Viewport { width: 1280, dark: true };
+const NARROW: Viewport = Viewport { width: 390, dark: false };
+const NARROW_DARK: Viewport = Viewport { width: 390, dark: true };
 
-const IN_ENGLISH: Looks = &[(WIDE, Some(ALL)), (NARROW_DARK, Some(LOOKED_AT))];
-const IN_BOTH_WIDTHS: Looks = &[(WIDE, None), (NARROW, None)];
-const IN_EVERY_WAY: Looks = &[(WIDE, Some(ALL)), (WIDE_DARK, Some(ALL)), (NARROW_DARK, Some(ALL)), (NARROW, Some(ALL))];
+const IN_ENGLISH: Viewports = &[(WIDE, Some(ALL)), (NARROW_DARK, Some(LOOKED_AT))];
+const IN_BOTH_WIDTHS: Viewports = &[(WIDE, None), (NARROW, None)];
+const IN_EVERY_WAY: Viewports =
+    &[(WIDE, Some(ALL)), (WIDE_DARK, Some(ALL)), (NARROW_DARK, Some(ALL)), (NARROW, Some(ALL))];
 
 /// Covers every page in every language, both widths and both themes, with and without JavaScript. Every axe-core rule
 /// runs on every page; rules that depend on width or theme run in both variants.
@@ -261,9 +262,9 @@ pub(crate) fn file_name(page: &str) -> String {
 
 /// The findings, each reported once per page.
 #[derive(Default)]
-struct Complaints(BTreeSet<String>);
+struct PageFindings(BTreeSet<String>);
 
-impl Complaints {
+impl PageFindings {
     fn add(&mut self, page: &str, how: &str, found: Vec<String>) {
         self.0.extend(found.into_iter().map(|text| format!("{page} [{how}]: {text}")));
     }
@@ -275,8 +276,8 @@ async fn inspect(
     window: &Window,
     page: &str,
     (language, script): (Language, bool),
-    looks: Looks,
-    complaints: &mut Complaints,
+    looks: Viewports,
+    complaints: &mut PageFindings,
 ) {
     let pictures = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/pages"));
     if looks.iter().any(|(_, rules)| rules.is_some()) {
@@ -298,15 +299,15 @@ async fn inspect(
 
 /// Checks an open English page that has no URL of its own, and saves screenshots of it.
 pub(crate) async fn assert_complete(window: &Window, name: &str) {
-    let mut complaints = Complaints::default();
+    let mut complaints = PageFindings::default();
     inspect(window, name, (Language::English, true), IN_ENGLISH, &mut complaints).await;
     window.look(WIDE).await;
     assert!(complaints.0.is_empty(), "{:#?}", complaints.0);
 }
 
 /// Checks the pages that `next` hands out, each with its position in the list.
-async fn look_over(base: &str, round: &Round, next: impl Fn() -> Option<(usize, String)>) -> Complaints {
-    let (window, mut complaints) = (Window::open().await, Complaints::default());
+async fn look_over(base: &str, round: &Round, next: impl Fn() -> Option<(usize, String)>) -> PageFindings {
+    let (window, mut complaints) = (Window::open().await, PageFindings::default());
     let mut is_logged_in = false;
     while let Some((place, page)) = next() {
         if page != "/login" && !std::mem::replace(&mut is_logged_in, true) {
@@ -324,7 +325,7 @@ async fn look_over(base: &str, round: &Round, next: impl Fn() -> Option<(usize, 
 }
 
 /// Two windows work from both ends of the list, so neither is idle, and each sees few variants of the menu.
-async fn run_round(base: &str, round: &Round, pages: &[String]) -> [Complaints; 2] {
+async fn run_round(base: &str, round: &Round, pages: &[String]) -> [PageFindings; 2] {
     let all = std::iter::once("/login".to_owned()).chain(pages.iter().cloned()).enumerate();
     let mut all: VecDeque<(usize, String)> = all.collect();
     // The login page is only shown to a window that has not logged in.
@@ -370,7 +371,7 @@ async fn the_pages_of_a_second_factor_are_complete_in_every_language_width_and_t
     luci.login("admin", Role::Administrator).await;
     let base = crate::scene::serve(&luci).await;
     let window = Window::open().await;
-    let mut complaints = Complaints::default();
+    let mut complaints = PageFindings::default();
     crate::scene::log_in(&window, &base).await;
     for language in Language::ALL {
         let looks = if language == Language::English { IN_ENGLISH } else { IN_BOTH_WIDTHS };

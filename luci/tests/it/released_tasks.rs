@@ -12,7 +12,7 @@ use crate::stage::{Stage, stage};
 use crate::support::TestApp;
 
 #[derive(Deserialize)]
-struct Stored {
+struct StoredTask {
     name: String,
     kind: TaskKind,
     input: serde_json::Value,
@@ -40,7 +40,7 @@ impl Stage {
     /// Stores the task with its first stages done, and restarts luci. `before`: what those stages have changed.
     async fn resume(self, name: &str, stages_done: i64, before: fn(&mut World)) -> Self {
         let all = include_str!("../../../tests/fixtures/released/luci-tasks.jsonl").lines();
-        let mut all = all.map(|line| serde_json::from_str::<Stored>(line).expect("a task"));
+        let mut all = all.map(|line| serde_json::from_str::<StoredTask>(line).expect("a task"));
         let (stored, repo) = (all.find(|task| task.name == name).expect(name), &self.luci.app.repo);
         let task = Task {
             id: name.into(),

@@ -10,7 +10,7 @@ use serde_json::json;
 use shared::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
 
 use crate::api::Script;
-use crate::fake::{Fake, Hold};
+use crate::fake::{Fake, HeldCall};
 use crate::stage::{Stage, stage};
 use crate::support::Answer;
 
@@ -146,7 +146,7 @@ async fn copies_and_settings_are_changed_and_other_forms_keep_the_database() {
     let digest = stage.browser.submit(&review, &add, &third).await.hidden("accept").expect("a review");
     // The response does not wait for the node.
     let call = "POST /v1/databases/set-aside";
-    stage.fake.change(|world| world.hold = Some(Hold { call, after: false, reached: false }));
+    stage.fake.change(|world| world.hold = Some(HeldCall { call, after: false, reached: false }));
     let accepted = stage.done(&review, &add, &[&third[..], &[("accept", digest.as_str())]].concat()).await;
     assert_eq!(stage.fake.change(|world| world.databases.set_aside.len()), 0);
     stage.fake.change(|world| world.hold = None);

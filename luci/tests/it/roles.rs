@@ -81,7 +81,7 @@ fn filled(route: &Route, task: &str) -> String {
 
 /// The result of the access check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Said {
+enum AccessResult {
     /// Access granted, regardless of how the handler treated the empty form.
     In,
     /// Login required.
@@ -92,21 +92,21 @@ enum Said {
 
 /// Classifies a response. Handlers also return 403 for a form without its token and 404 for an unknown node or service,
 /// so the message is used to distinguish those cases.
-fn said(answer: &Answer) -> Said {
+fn said(answer: &Answer) -> AccessResult {
     let text = answer.text();
     let to_login = answer.location.as_deref().is_some_and(|to| to == "/login" || to.starts_with("/login?next="));
     if answer.status == StatusCode::UNAUTHORIZED || (answer.status == StatusCode::SEE_OTHER && to_login) {
-        return Said::Login;
+        return AccessResult::Login;
     }
     let refused = answer.status == StatusCode::FORBIDDEN && text.contains("permission denied: this ");
     let no_task = |text: &str| text.split_once(" not found").is_some_and(|(task, _)| !task.contains(' '));
     let unseen = answer.status == StatusCode::NOT_FOUND
         && (text.contains("cluster alpha not found") || text.split("task ").skip(1).any(no_task));
-    if refused || unseen { Said::Refused } else { Said::In }
+    if refused || unseen { AccessResult::Refused } else { AccessResult::In }
 }
 
 /// A user who sends requests.
-struct Person {
+struct TestUser {
     name: &'static str,
     /// The role on the cluster.
     role: Option<Role>,
@@ -116,20 +116,26 @@ struct Person {
     token: Option<String>,
 }
 
-impl Person {
+impl TestUser {
     /// The expected result of the access check.
-    fn expected(&self, needs: &str, api: bool) -> Said {
+    fn expected(&self, needs: &str, api: bool) -> AccessResult {
         let known = !self.browser.is_stranger() || (api && self.token.is_some());
         let least = match needs {
-            "open" => return Said::In,
-            _ if !known => return Said::Login,
-            "account" => return Said::In,
-            "owner" if self.token.is_none() || self.everywhere == Some(Role::Administrator) => return Said::In,
-            "owner" => return Said::Refused,
-            "luci" => return if self.everywhere == Some(Role::Administrator) { Said::In } else { Said::Refused },
+            "open" => return AccessResult::In,
+            _ if !known => return AccessResult::Login,
+            "account" => return AccessResult::In,
+            "owner" if self.token.is_none() || self.everywhere == Some(Role::Administrator) => return AccessResult::In,
+            "owner" => return AccessResult::Refused,
+            "luci" => {
+                return if self.everywhere == Some(Role::Administrator) {
+                    AccessResult::In
+                } else {
+                    AccessResult::Refused
+                };
+            }
             role => Role::parse(role).unwrap_or_else(|| panic!("{needs} is not a role")),
         };
-        if self.role >= Some(least) { Said::In } else { Said::Refused }
+        if self.role >= Some(least) { AccessResult::In } else { AccessResult::Refused }
     }
 
     async fn ask(&mut self, method: &Method, path: &str) -> Answer {
@@ -144,23 +150,23 @@ impl Person {
     }
 }
 
-async fn person(luci: &TestApp, name: &'static str, everywhere: Option<Role>, on_alpha: Option<Role>) -> Person {
+async fn person(luci: &TestApp, name: &'static str, everywhere: Option<Role>, on_alpha: Option<Role>) -> TestUser {
     let browser = luci.login_with(name, everywhere).await;
     let user = luci.app.account(name).await.expect("account");
     let alpha = luci.app.cluster("alpha").await.expect("alpha").id;
     let grants: BTreeMap<ClusterId, Role> = on_alpha.map(|role| (alpha, role)).into_iter().collect();
     luci.app.repo.set_roles(user.id, everywhere, &grants).await.expect("roles");
-    Person { name, role: everywhere.max(on_alpha), everywhere, browser, token: None }
+    TestUser { name, role: everywhere.max(on_alpha), everywhere, browser, token: None }
 }
 
 /// A token of the first administrator, who has full access.
-async fn token(luci: &TestApp, name: &'static str, role: Role, cluster: Option<ClusterId>) -> Person {
+async fn token(luci: &TestApp, name: &'static str, role: Role, cluster: Option<ClusterId>) -> TestUser {
     let founder = luci.app.account("founder").await.expect("founder");
     let alpha = luci.app.cluster("alpha").await.expect("alpha").id;
     let (secret, user) = (tokens::random(), founder.id);
     let new = NewApiToken { token_hash: &tokens::hash(&secret), user, name, role, cluster };
     assert!(luci.app.repo.add_api_token(new).await.expect("token"));
-    Person {
+    TestUser {
         name,
         role: cluster.is_none_or(|cluster| cluster == alpha).then_some(role),
         everywhere: cluster.is_none().then_some(role),
@@ -195,7 +201,7 @@ async fn every_role_enters_what_is_its_own_and_nothing_else() {
     let beta = luci.app.repo.add_cluster("beta", backend::repo::clusters::ClusterState::Managed).await;
     let beta = beta.expect("database").expect("beta");
     let mut people = vec![
-        Person { name: "a stranger", role: None, everywhere: None, browser: luci.browser(), token: None },
+        TestUser { name: "a stranger", role: None, everywhere: None, browser: luci.browser(), token: None },
         person(&luci, "without-a-role", None, None).await,
         person(&luci, "viewer-of-alpha", None, Some(Role::Viewer)).await,
         person(&luci, "operator-of-alpha", None, Some(Role::Operator)).await,

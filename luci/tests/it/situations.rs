@@ -29,7 +29,7 @@ use crate::fake::{Fake, StatusEdit, World, now};
 use crate::first_screen::FirstScreen;
 use crate::simulated_demo::add_fake_cluster;
 use crate::support::{Browser, PATIENCE, TestApp};
-use crate::window::{Look, Window, save_page};
+use crate::window::{Viewport, Window, save_page};
 
 const HERE: &str = "/clusters/alpha";
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -390,7 +390,7 @@ impl Situation {
         crate::scene::log_in(&window, &base).await;
         window.visit(&format!("{base}{HERE}")).await;
         for width in [1440, 390] {
-            window.look(Look { width, dark: false }).await;
+            window.look(Viewport { width, dark: false }).await;
             window.picture(&album.join(format!("{name}-{width}.png"))).await;
         }
         window.driver.quit().await.expect("the window closes");

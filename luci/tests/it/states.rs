@@ -10,7 +10,7 @@ use backend::repo::users::Role;
 use crate::fake::{Fake, PASSWORD};
 use crate::pages::{file_name, furnish, pages};
 use crate::support::TestApp;
-use crate::window::{Look, Window, save_page};
+use crate::window::{Viewport, Window, save_page};
 
 /// The pages that are also opened in Chinese and dark.
 const MAIN: &[&str] = &[
@@ -44,7 +44,7 @@ async fn walk(luci: &TestApp, state: &str, pages: &[String]) {
         window.accept_language(language.tag()).await;
         window.visit(&format!("{base}{page}")).await;
         for width in [1440, 390] {
-            let look = Look { width, dark: language != Language::English };
+            let look = Viewport { width, dark: language != Language::English };
             window.look(look).await;
             found.extend(window.findings(language, true).await.iter().map(|text| format!("{page} [{width}]: {text}")));
             window.picture(&album.join(look.name()).join(format!("{}.png", file_name(page)))).await;

@@ -10,7 +10,7 @@ use shared::ids::ServiceName;
 use shared::status::Command;
 
 use crate::api::Script;
-use crate::fake::{Fake, Hold, World, now};
+use crate::fake::{Fake, HeldCall, World, now};
 use crate::support::{Browser, PATIENCE, TestApp};
 
 const OVERVIEW: &str = "/clusters/alpha";
@@ -99,7 +99,7 @@ async fn overview_does_not_wait_for_weak_points_and_queries_only_after_a_change(
     assert_eq!(fake.change(|world| world.searches), searches);
 
     fake.change(|world| {
-        world.hold = Some(Hold { call: "POST /v1/survival", after: false, reached: false });
+        world.hold = Some(HeldCall { call: "POST /v1/survival", after: false, reached: false });
         world.standby.insert("node2".into());
     });
     assert!(!browser.wait_for(OVERVIEW, "Predicting failures").await.body.contains(FINE));
@@ -246,7 +246,7 @@ async fn drill_that_luci_finds_after_a_restart_causes_no_late_failure() {
 #[tokio::test]
 async fn fence_request_that_luci_could_not_send_expires_while_luci_is_stopped() {
     let (luci, fake, mut browser) = cluster().await;
-    fake.change(|world| world.hold = Some(Hold { call: "POST /v1/requests", after: false, reached: false }));
+    fake.change(|world| world.hold = Some(HeldCall { call: "POST /v1/requests", after: false, reached: false }));
     let report = start(&mut browser, "node", "node1").await;
     until(&fake, |world| world.hold.as_ref().is_some_and(|hold| hold.reached)).await;
     luci.execute("UPDATE requests SET at = at - 3600000").await.expect("requests");

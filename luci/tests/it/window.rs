@@ -22,19 +22,19 @@ const HUNG: Duration = Duration::from_secs(600);
 /// A browser window; closes along with its driver when dropped.
 pub(crate) struct Window {
     pub(crate) driver: WebDriver,
-    last_look: Mutex<Option<Look>>,
+    last_look: Mutex<Option<Viewport>>,
     _chromedriver: Child,
     _profile: TempDir,
 }
 
 /// Window width and theme.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Look {
+pub(crate) struct Viewport {
     pub(crate) width: u32,
     pub(crate) dark: bool,
 }
 
-impl Look {
+impl Viewport {
     pub(crate) fn name(self) -> String {
         format!("{}-{}", self.width, if self.dark { "dark" } else { "light" })
     }
@@ -96,7 +96,7 @@ impl Window {
 
     /// Sets the width and theme. Unchanged values are skipped, because each change triggers
     /// a new layout.
-    pub(crate) async fn look(&self, look: Look) {
+    pub(crate) async fn look(&self, look: Viewport) {
         let last = self.last_look.lock().expect("lock").replace(look);
         if last.is_none_or(|last| last.width != look.width) {
             let size = json!({"width": look.width, "height": 900, "deviceScaleFactor": 1, "mobile": false});

@@ -1,6 +1,6 @@
 //! Agent lists, metadata and fence tests, using test scripts as agents.
 
-use crate::never::Never;
+use crate::never::BlockingPipe;
 use crate::support::{Node, problem};
 use management::wire::api::{ProblemCode, path};
 use reqwest::StatusCode;
@@ -75,7 +75,7 @@ async fn an_agent_that_hangs_delays_neither_the_list_nor_the_others() {
     let manager = node.paired().await;
     resource_agent(&node, "Thing");
     // The agent blocks on a pipe that has no writer.
-    let _never = Never::at(node.path("never"));
+    let _never = BlockingPipe::at(node.path("never"));
     node.script("ocf/resource.d/heartbeat/Hangs", &format!("cat {}", node.path("never").display()));
     let list = manager.json(&node, "/v1/agents/resource").await;
     let names: Vec<&Value> = list.as_array().unwrap().iter().map(|agent| &agent["name"]).collect();

@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// The pipe. On drop, blocked readers get end of file.
-pub(crate) struct Never(PathBuf);
+pub(crate) struct BlockingPipe(PathBuf);
 
-impl Never {
+impl BlockingPipe {
     pub(crate) fn at(path: PathBuf) -> Self {
         assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
         Self(path)
     }
 }
 
-impl Drop for Never {
+impl Drop for BlockingPipe {
     fn drop(&mut self) {
         let nonblock = i32::try_from(rustix::fs::OFlags::NONBLOCK.bits()).unwrap();
         // Fails if there is no reader.

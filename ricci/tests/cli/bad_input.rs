@@ -5,11 +5,11 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::fake::{FakeRgmanager, Ran, Say, run, run_impatiently, three_nodes};
+use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, run, run_impatiently, three_nodes};
 use commands::ALL;
 use shared::socket::SocketRequest;
 
-fn nowhere(program: &str, arguments: &[&str]) -> Ran {
+fn nowhere(program: &str, arguments: &[&str]) -> CommandOutput {
     let folder = tempfile::tempdir().unwrap();
     run(program, arguments, &folder.path().join("rgmanager.sk"), "")
 }
@@ -57,7 +57,7 @@ fn a_file_that_cannot_be_read_is_named_with_the_reason() {
 }
 
 /// Runs a command as a user without access to the socket; `None` if the test is not running as root.
-fn as_nobody(fake: &FakeRgmanager, path: &str, arguments: &[&str]) -> Option<Ran> {
+fn as_nobody(fake: &FakeRgmanager, path: &str, arguments: &[&str]) -> Option<CommandOutput> {
     let output = Command::new(path)
         .args(arguments)
         .env("RGMANAGER_SOCKET", fake.socket())
@@ -68,7 +68,7 @@ fn as_nobody(fake: &FakeRgmanager, path: &str, arguments: &[&str]) -> Option<Ran
         .stdin(Stdio::null())
         .output()
         .ok()?;
-    Some(Ran {
+    Some(CommandOutput {
         out: String::from_utf8(output.stdout).unwrap(),
         err: String::from_utf8(output.stderr).unwrap(),
         code: output.status.code().unwrap(),
@@ -105,7 +105,7 @@ fn socket_permission_error_is_reported_and_no_request_is_sent() {
 
 #[test]
 fn every_command_reports_an_unresponsive_daemon() {
-    let fake = FakeRgmanager::start(|_: &SocketRequest| Say::Nothing);
+    let fake = FakeRgmanager::start(|_: &SocketRequest| FakeResponse::Nothing);
     for (program, arguments) in [
         ("clusvcadm", &["-e", "web"][..]),
         ("clusvcadm", &["-S"]),

@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use crate::fake::{FakeRgmanager, Ran, Say, run};
+use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, run};
 use shared::conf::{digest, load};
 use shared::ids::ConfVersion;
 use shared::socket::{PutConfResult, Reply, SocketRequest};
 
 /// A folder with a file, and no daemon.
-struct Desk {
+struct ConfFolder {
     directory: tempfile::TempDir,
 }
 
-impl Desk {
+impl ConfFolder {
     fn new() -> Self {
         Self { directory: tempfile::tempdir().unwrap() }
     }
@@ -33,7 +33,7 @@ impl Desk {
     }
 
     /// Runs `ccs -f` with the arguments split at spaces.
-    fn ccs(&self, words: &str) -> Ran {
+    fn ccs(&self, words: &str) -> CommandOutput {
         let file = self.file().display().to_string();
         let mut arguments = vec!["-f", file.as_str()];
         arguments.extend(words.split_whitespace());
@@ -56,8 +56,8 @@ impl Desk {
 }
 
 /// The example from the RHEL 6 manual page.
-fn three_nodes() -> Desk {
-    let desk = Desk::new();
+fn three_nodes() -> ConfFolder {
+    let desk = ConfFolder::new();
     desk.silent("--createcluster mycluster");
     for node in ["host1", "host2", "host3"] {
         desk.ccs(&format!("--addnode {node}")).expect(0, &format!("Node {node} added.\n"));
@@ -119,7 +119,7 @@ fn the_example_of_the_manual_makes_a_cluster_that_checks_clean() {
 
 #[test]
 fn versions_are_read_set_and_raised_by_one() {
-    let desk = Desk::new();
+    let desk = ConfFolder::new();
     desk.silent("--createcluster mycluster");
     desk.ccs("--getversion").expect(0, "1\n");
     desk.silent("--setversion 50");
@@ -130,7 +130,7 @@ fn versions_are_read_set_and_raised_by_one() {
 
 #[test]
 fn lowest_free_node_id_is_used_and_two_node_mode_is_set() {
-    let desk = Desk::new();
+    let desk = ConfFolder::new();
     desk.silent("--createcluster mycluster");
     desk.ccs("--addnode node1");
     assert!(!desk.text().contains("two_node"));
@@ -338,7 +338,7 @@ const WITH_COMMENTS: &str = "<!-- ours -->\n<cluster config_version=\"7\" name='
 
 #[test]
 fn comments_and_unknown_content_survive_every_change() {
-    let desk = Desk::with(WITH_COMMENTS);
+    let desk = ConfFolder::with(WITH_COMMENTS);
     desk.silent("--setlogging debug=on");
     desk.silent("--addaction web status interval=30");
     desk.silent("--rmaction web");
@@ -383,8 +383,8 @@ fn ignore_writes_what_the_checks_refuse_and_old_errors_do_not_block_other_change
 #[test]
 fn a_file_keeps_its_mode_and_a_new_one_is_private() {
     use std::os::unix::fs::PermissionsExt as _;
-    let mode = |desk: &Desk| std::fs::metadata(desk.file()).unwrap().permissions().mode() & 0o777;
-    let desk = Desk::new();
+    let mode = |desk: &ConfFolder| std::fs::metadata(desk.file()).unwrap().permissions().mode() & 0o777;
+    let desk = ConfFolder::new();
     desk.silent("--createcluster x");
     assert_eq!(mode(&desk), 0o600);
     std::fs::set_permissions(desk.file(), std::fs::Permissions::from_mode(0o644)).unwrap();
@@ -405,9 +405,9 @@ fn wrong_command_lines_change_nothing_and_say_so() {
         desk.refused(words, 1, sentence);
     }
     desk.refused("--lsfenceopts", 2, "--lsfenceopts lists installed agents and cannot be used with -f");
-    let nothing = Desk::new();
+    let nothing = ConfFolder::new();
     nothing.refused("--lsnodes", 1, "Unable to open file: ");
-    let garbage = Desk::with("<cluster");
+    let garbage = ConfFolder::with("<cluster");
     garbage.refused("--addnode a", 1, "invalid cluster.conf: line 1: ");
     let help = desk.ccs("--help");
     assert!(help.code == 0 && help.out.starts_with("usage: ccs ") && help.err.is_empty());
@@ -416,7 +416,7 @@ fn wrong_command_lines_change_nothing_and_say_so() {
 
 #[test]
 fn the_types_of_resources_and_their_attributes_are_listed() {
-    let desk = Desk::new();
+    let desk = ConfFolder::new();
     let kinds = desk.ccs("--lsresourceopts");
     assert!(kinds.code == 0 && kinds.out.lines().any(|line| line.starts_with("ip - ")), "{}", kinds.out);
     let ip = desk.ccs("--lsresourceopts ip");
@@ -439,15 +439,15 @@ fn running(in_force: &Arc<Mutex<String>>) -> FakeRgmanager {
         let version = |text: &str| load(text).conf.map_or(ConfVersion(0), |conf| conf.version);
         match ask {
             SocketRequest::Conf => {
-                Say::Reply(Reply::Conf { version: version(&text), digest: digest(&text), text: text.clone() })
+                FakeResponse::Reply(Reply::Conf { version: version(&text), digest: digest(&text), text: text.clone() })
             }
             SocketRequest::PutConf { text: new, .. } => {
                 new.clone_into(&mut text);
                 let result =
                     PutConfResult::Accepted { version: version(&text), digest: digest(&text), findings: Vec::new() };
-                Say::Reply(Reply::PutConf { result })
+                FakeResponse::Reply(Reply::PutConf { result })
             }
-            _ => Say::HangUp,
+            _ => FakeResponse::HangUp,
         }
     })
 }
@@ -488,8 +488,12 @@ fn checkconf_of_this_node_names_the_member_that_has_another_version() {
         (behind, 1, "", "ccs: Node: node2 does not match\n"),
     ] {
         let fake = FakeRgmanager::start(move |ask| match ask {
-            SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
-            _ => Say::Reply(Reply::Conf { version: ConfVersion(7), digest: digest(IN_FORCE), text: IN_FORCE.into() }),
+            SocketRequest::Status => FakeResponse::Reply(Reply::Status { status: Box::new(status.clone()) }),
+            _ => FakeResponse::Reply(Reply::Conf {
+                version: ConfVersion(7),
+                digest: digest(IN_FORCE),
+                text: IN_FORCE.into(),
+            }),
         });
         let ran = fake.run("ccs", &["--checkconf"]);
         // Warnings about nodes without fencing come first.
@@ -510,7 +514,7 @@ fn mistyped_value_is_reported_when_written() {
         ("--addresource ip address=127.0.0.1", "clients cannot reach the loopback address"),
         ("--addresource fs name=d device=/dev/d mountpoint=/d fstype=ext5", "unknown file system ext5"),
     ] {
-        let desk = Desk::with(IN_FORCE);
+        let desk = ConfFolder::with(IN_FORCE);
         let ran = desk.ccs(words);
         assert_eq!((ran.code, ran.out.as_str()), (0, ""), "{words}: {}", ran.err);
         assert!(ran.err.contains(text), "{words}: {}", ran.err);
@@ -562,7 +566,7 @@ fn watchdog_is_added_to_every_node_stays_last_and_is_removed() {
 #[test]
 fn examples_that_reboot_every_node_name_a_host() {
     for (command, words) in [("--rollingmaintenance", "update reboot"), ("--runfencetest", "node1,node2 powercycle")] {
-        let help = Desk::new().ccs(&format!("{command} --help")).out;
+        let help = ConfFolder::new().ccs(&format!("{command} --help")).out;
         assert!(help.contains(&format!("ccs -h node1 {command} {words}")), "{help}");
     }
 }

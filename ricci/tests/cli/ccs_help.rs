@@ -7,7 +7,7 @@ use commands::ccs::{TOPICS, Topic, keys_of};
 use commands::definition::OptionDefinition;
 use serde_json::{Value, json};
 
-use crate::fake::Ran;
+use crate::fake::CommandOutput;
 use crate::shells::spellings;
 
 /// Has everything that the examples change or remove.
@@ -34,7 +34,7 @@ const CONF: &str = r#"<cluster name="prod" config_version="7">
 </rm></cluster>"#;
 
 /// Runs a shell line on a node that has `CONF` and no daemons.
-fn typed(line: &str) -> Ran {
+fn typed(line: &str) -> CommandOutput {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("cluster.conf"), CONF).unwrap();
     std::fs::write(folder.path().join("web.xml"), "<service name='web'/>").unwrap();
@@ -44,7 +44,7 @@ fn typed(line: &str) -> Ran {
     shell.env("RICCI_COROSYNC_DIR", ".");
     let done = shell.current_dir(folder.path()).stdin(Stdio::null()).output().unwrap();
     let [out, err] = [done.stdout, done.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-    Ran { out, err, code: done.status.code().unwrap() }
+    CommandOutput { out, err, code: done.status.code().unwrap() }
 }
 
 fn help(words: &str) -> String {

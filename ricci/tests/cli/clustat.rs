@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::fake::{FakeRgmanager, Ran, Say, run, run_impatiently, three_nodes};
+use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, run, run_impatiently, three_nodes};
 use shared::ids::{NodeId, NodeName, RequestId, ResourceName, Time};
 use shared::socket::{Reply, SocketRequest};
 use shared::status::{
@@ -20,7 +20,7 @@ use shared::watch::{Source, Watch};
 
 const TABLE_HEAD: &str = " Member Name                             ID   Status\n";
 
-fn without_daemon(arguments: &[&str]) -> Ran {
+fn without_daemon(arguments: &[&str]) -> CommandOutput {
     run("clustat", arguments, Path::new("/nonexistent/rgmanager.sk"), "")
 }
 
@@ -37,7 +37,7 @@ fn the_plain_call_shows_the_whole_cluster() {
 #[test]
 fn problems_name_commands_and_the_task_that_causes_them() {
     let problems = |status: ClusterStatus| {
-        FakeRgmanager::start(move |_| Say::Reply(Reply::Status { status: Box::new(status.clone()) }))
+        FakeRgmanager::start(move |_| FakeResponse::Reply(Reply::Status { status: Box::new(status.clone()) }))
             .run("clustat", &["--problems"])
     };
     let mut status = three_nodes();
@@ -63,8 +63,10 @@ fn problems_name_commands_and_the_task_that_causes_them() {
 fn unfinished_trials_never_give_no_problems() {
     let unfinished = |status: ClusterStatus| {
         FakeRgmanager::start(move |ask| match ask {
-            SocketRequest::Try => Say::Reply(Reply::Error { text: "some checks have not finished yet".into() }),
-            _ => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
+            SocketRequest::Try => {
+                FakeResponse::Reply(Reply::Error { text: "some checks have not finished yet".into() })
+            }
+            _ => FakeResponse::Reply(Reply::Status { status: Box::new(status.clone()) }),
         })
     };
     let mut healthy = three_nodes();
@@ -367,7 +369,7 @@ fn assert_two_seconds(took: Duration) {
 
 #[test]
 fn hung_daemon_is_reported_after_two_seconds() {
-    let hung = FakeRgmanager::start(|_| Say::Nothing);
+    let hung = FakeRgmanager::start(|_| FakeResponse::Nothing);
     let begun = Instant::now();
     let ran = run_impatiently("clustat", &["-s", "web"], &hung.socket());
     assert_two_seconds(begun.elapsed());
@@ -379,7 +381,7 @@ fn hung_daemon_is_reported_after_two_seconds() {
 fn slow_daemon_is_awaited_with_a_longer_timeout() {
     let slow = FakeRgmanager::start(|_| {
         std::thread::sleep(commands::clustat::LIMIT);
-        Say::Reply(Reply::Status { status: Box::new(three_nodes()) })
+        FakeResponse::Reply(Reply::Status { status: Box::new(three_nodes()) })
     });
     slow.run("clustat", &["-Q"]).expect(0, "");
 }
@@ -412,13 +414,16 @@ fn blocked_connect_has_the_same_timeout() {
 #[test]
 fn unexpected_replies_have_distinct_errors() {
     for (say, expected) in [
-        (Say::Reply(Reply::PermissionDenied), "Permission denied: showing service states requires root\n"),
+        (FakeResponse::Reply(Reply::PermissionDenied), "Permission denied: showing service states requires root\n"),
         (
-            Say::Reply(Reply::Error { text: "corosync is gone".into() }),
+            FakeResponse::Reply(Reply::Error { text: "corosync is gone".into() }),
             "Service states unavailable: corosync is gone\n",
         ),
-        (Say::Raw("{\"reply\":\"nonsense\"}"), "Service states unavailable: invalid response from rgmanager"),
-        (Say::HangUp, "Service states unavailable: lost the connection to rgmanager: unexpected end of file\n"),
+        (FakeResponse::Raw("{\"reply\":\"nonsense\"}"), "Service states unavailable: invalid response from rgmanager"),
+        (
+            FakeResponse::HangUp,
+            "Service states unavailable: lost the connection to rgmanager: unexpected end of file\n",
+        ),
     ] {
         let say = std::sync::Mutex::new(Some(say));
         let rgmanager = FakeRgmanager::start(move |_| say.lock().unwrap().take().unwrap());

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::fake::{FakeRgmanager, Ran, Say, run, three_nodes, with_victim};
+use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, run, three_nodes, with_victim};
 use shared::ids::{NodeName, ResourceName, ServiceName, Time};
 use shared::socket::{Reply, SocketRequest};
 use shared::status::{Answer, ClusterStatus, Command, Outcome, Refusal, Request, StreamItem, StreamPosition};
@@ -19,19 +19,19 @@ fn node(name: &str) -> NodeName {
     NodeName::from(name)
 }
 
-fn outcome(code: ResultCode, owner: Option<&str>, text: &str) -> Say {
-    Say::Reply(Reply::Outcome { outcome: Outcome { code, owner: owner.map(node), text: text.into() } })
+fn outcome(code: ResultCode, owner: Option<&str>, text: &str) -> FakeResponse {
+    FakeResponse::Reply(Reply::Outcome { outcome: Outcome { code, owner: owner.map(node), text: text.into() } })
 }
 
-fn status_reply(status: &ClusterStatus) -> Say {
-    Say::Reply(Reply::Status { status: Box::new(status.clone()) })
+fn status_reply(status: &ClusterStatus) -> FakeResponse {
+    FakeResponse::Reply(Reply::Status { status: Box::new(status.clone()) })
 }
 
 /// Accepts every request and completes it with this result.
 fn accepting(code: ResultCode, owner: Option<&'static str>) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
         SocketRequest::Status => status_reply(&three_nodes()),
-        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
         SocketRequest::Await { .. } => outcome(code, owner, ""),
         other => panic!("{other:?}"),
     })
@@ -41,7 +41,7 @@ fn refusing(code: ResultCode, text: &'static str) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
         SocketRequest::Status => status_reply(&three_nodes()),
         SocketRequest::Request { .. } => {
-            Say::Reply(Reply::Answer { answer: Answer::Refused(Refusal { code, text: text.into() }) })
+            FakeResponse::Reply(Reply::Answer { answer: Answer::Refused(Refusal { code, text: text.into() }) })
         }
         other => panic!("{other:?}"),
     })
@@ -152,7 +152,7 @@ fn failed_start_is_explained_with_the_last_failure_of_the_service() {
     });
     let rgmanager = FakeRgmanager::start(move |ask| match ask {
         SocketRequest::Status => status_reply(&status),
-        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
         SocketRequest::Await { .. } => outcome(ResultCode::Failure, None, ""),
         other => panic!("{other:?}"),
     });
@@ -168,7 +168,7 @@ fn failure_on_the_requested_node_is_explained_although_the_service_runs_elsewher
     const WHY: &str = "start on systemd \"nginx\" returned 1 (generic error) on node2: port 80 is in use by apache2";
     let rgmanager = FakeRgmanager::start(|ask| match ask {
         SocketRequest::Status => status_reply(&three_nodes()),
-        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
         SocketRequest::Await { .. } => outcome(ResultCode::Success, Some("node1"), WHY),
         other => panic!("{other:?}"),
     });
@@ -263,7 +263,7 @@ fn a_node_is_put_in_standby_and_taken_out_of_it() {
 fn standby_warns_that_locked_services_stay_down() {
     let rgmanager = FakeRgmanager::start(|ask| match ask {
         SocketRequest::Status => status_reply(&ClusterStatus { locked: true, ..three_nodes() }),
-        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
         _ => outcome(ResultCode::Success, None, ""),
     });
     let ran = rgmanager.run("clusvcadm", &["--standby", "node2"]);
@@ -288,7 +288,7 @@ fn no_wait_reports_accepted_without_querying_the_outcome() {
 
 #[test]
 fn json_output_is_one_object_with_the_result() {
-    let told = |ran: Ran| -> (i32, serde_json::Value) { (ran.code, serde_json::from_str(&ran.out).unwrap()) };
+    let told = |ran: CommandOutput| -> (i32, serde_json::Value) { (ran.code, serde_json::from_str(&ran.out).unwrap()) };
     let rgmanager = accepting(ResultCode::OriginalOwner, Some("node1"));
     let (code, object) = told(rgmanager.run("clusvcadm", &["-r", "web", "-o", "json"]));
     let request = &requests(&rgmanager)[0].id;
@@ -317,11 +317,11 @@ fn a_terminal_sees_the_step_while_it_waits_and_only_the_result_afterwards() {
     stopping.services[1].state = ServiceState::Stopping;
     let rgmanager = FakeRgmanager::start(move |ask| match ask {
         SocketRequest::Status => status_reply(&three_nodes()),
-        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
         SocketRequest::Watch { .. } => {
             let position = StreamPosition { stream: "s".into(), sequence: 1 };
             let (status, facts) = (Box::new(stopping.clone()), Vec::new());
-            Say::Reply(Reply::Stream { stream: StreamItem::Whole { position, status, facts } })
+            FakeResponse::Reply(Reply::Stream { stream: StreamItem::Whole { position, status, facts } })
         }
         _ => {
             is_drawn.lock().unwrap().recv().unwrap();
@@ -365,7 +365,7 @@ fn quiet_leaves_only_the_exit_code() {
     assert_eq!((ran.code, ran.out.as_str(), ran.err.as_str()), (245, "", "unfreeze it first\n"));
 }
 
-fn without_daemon(arguments: &[&str]) -> Ran {
+fn without_daemon(arguments: &[&str]) -> CommandOutput {
     run("clusvcadm", arguments, Path::new("/nonexistent/rgmanager.sk"), "")
 }
 
@@ -400,7 +400,7 @@ fn missing_cluster_is_reported() {
 fn non_root_user_is_denied() {
     let rgmanager = FakeRgmanager::start(|ask| match ask {
         SocketRequest::Status => status_reply(&three_nodes()),
-        _ => Say::Reply(Reply::PermissionDenied),
+        _ => FakeResponse::Reply(Reply::PermissionDenied),
     });
     let ran = rgmanager.run("clusvcadm", &["-d", "web"]);
     assert_eq!((ran.code, ran.out.as_str()), (238, "Local machine disabling service:web...Permission denied\n"));
@@ -409,7 +409,7 @@ fn non_root_user_is_denied() {
 
 #[test]
 fn invalid_reply_is_reported_as_a_receive_error() {
-    for say in [Say::HangUp, Say::Raw("{}"), Say::Reply(Reply::Done)] {
+    for say in [FakeResponse::HangUp, FakeResponse::Raw("{}"), FakeResponse::Reply(Reply::Done)] {
         let say = Mutex::new(Some(say));
         let rgmanager = FakeRgmanager::start(move |ask| match ask {
             SocketRequest::Status => status_reply(&three_nodes()),
@@ -423,16 +423,17 @@ fn invalid_reply_is_reported_as_a_receive_error() {
 
 #[test]
 fn a_daemon_restarted_meanwhile_is_asked_again_for_the_same_request() {
-    let ends: [fn() -> Say; 2] = [|| Say::HangUp, || Say::Reply(Reply::Error { text: "rgmanager is ending".into() })];
+    let ends: [fn() -> FakeResponse; 2] =
+        [|| FakeResponse::HangUp, || FakeResponse::Reply(Reply::Error { text: "rgmanager is ending".into() })];
     for end in ends {
         // The daemon exits, restarts without the outcome, and returns it on the next query.
         let awaited = AtomicUsize::new(0);
         let rgmanager = FakeRgmanager::start(move |ask| match ask {
             SocketRequest::Status => status_reply(&three_nodes()),
-            SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+            SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
             _ => match awaited.fetch_add(1, Ordering::SeqCst) {
                 0 => end(),
-                1 => Say::Nothing,
+                1 => FakeResponse::Nothing,
                 _ => outcome(ResultCode::Success, Some("node1"), ""),
             },
         });
@@ -448,9 +449,9 @@ fn request_that_is_lost_with_all_daemons_ends_the_wait() {
     let awaited = AtomicUsize::new(0);
     let rgmanager = FakeRgmanager::start(move |ask| match ask {
         SocketRequest::Status => status_reply(&three_nodes()),
-        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
-        _ if awaited.fetch_add(1, Ordering::SeqCst) == 0 => Say::HangUp,
-        _ => Say::Nothing,
+        SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
+        _ if awaited.fetch_add(1, Ordering::SeqCst) == 0 => FakeResponse::HangUp,
+        _ => FakeResponse::Nothing,
     });
     let ran = rgmanager.run("clusvcadm", &["-r", "web"]);
     assert!(ran.code == 1 && ran.err.contains("has no result for the request"), "{ran:?}");
@@ -465,8 +466,8 @@ fn interruption_says_that_the_request_continues_and_ends_by_the_signal() {
     let (waits, is_waiting) = std::sync::mpsc::channel();
     let rgmanager = FakeRgmanager::start(move |ask| match ask {
         SocketRequest::Status => status_reply(&three_nodes()),
-        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
-        _ => waits.send(()).map_or(Say::HangUp, |()| Say::Nothing),
+        SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
+        _ => waits.send(()).map_or(FakeResponse::HangUp, |()| FakeResponse::Nothing),
     });
     // The tests may run as a background job, which ignores the signal.
     let child = Command::new("env")
@@ -487,7 +488,7 @@ fn acknowledging() -> FakeRgmanager {
     let status = with_victim("", "Make sure that node3 is off, then: fence_ack_manual node3");
     FakeRgmanager::start(move |ask| match ask {
         SocketRequest::Status => status_reply(&status),
-        SocketRequest::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
         other => panic!("{other:?}"),
     })
 }

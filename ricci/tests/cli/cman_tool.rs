@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::fake::{FakeRgmanager, Say, run, three_nodes};
+use crate::fake::{FakeResponse, FakeRgmanager, run, three_nodes};
 use commands::cman_tool::layout::{
     Column, Facts, NodeFacts, NodesView, cluster_id_of, render_nodes, render_status, render_version,
 };
@@ -168,7 +168,7 @@ const NEXT: &str = r#"<cluster name="prod" config_version="43">
 fn taking() -> FakeRgmanager {
     let in_force = AtomicU64::new(42);
     FakeRgmanager::start(move |ask| match ask {
-        SocketRequest::Conf => Say::Reply(Reply::Conf {
+        SocketRequest::Conf => FakeResponse::Reply(Reply::Conf {
             version: ConfVersion(in_force.load(Ordering::SeqCst)),
             digest: ConfDigest::from("00"),
             // Differs only in version and trailing newline, so the next version has no new findings.
@@ -181,9 +181,9 @@ fn taking() -> FakeRgmanager {
                 digest: ConfDigest::from("01"),
                 findings: Vec::new(),
             };
-            Say::Reply(Reply::PutConf { result })
+            FakeResponse::Reply(Reply::PutConf { result })
         }
-        _ => Say::HangUp,
+        _ => FakeResponse::HangUp,
     })
 }
 
@@ -225,12 +225,12 @@ fn version_r_rejects_older_or_invalid_files() {
 #[test]
 fn version_r_succeeds_if_the_file_is_already_active() {
     let fake = FakeRgmanager::start(|ask| match ask {
-        SocketRequest::Conf => Say::Reply(Reply::Conf {
+        SocketRequest::Conf => FakeResponse::Reply(Reply::Conf {
             version: ConfVersion(43),
             digest: shared::conf::digest(NEXT),
             text: NEXT.to_owned(),
         }),
-        _ => Say::HangUp,
+        _ => FakeResponse::HangUp,
     });
     write_conf(&fake, NEXT);
     fake.run("cman_tool", &["version", "-r"]).expect(0, "");
@@ -243,10 +243,12 @@ fn version_r_succeeds_if_the_file_is_already_active() {
 #[test]
 fn version_r_reports_rejection_by_the_cluster() {
     let fake = FakeRgmanager::start(|ask| match ask {
-        SocketRequest::Conf => {
-            Say::Reply(Reply::Conf { version: ConfVersion(42), digest: ConfDigest::from("00"), text: String::new() })
-        }
-        _ => Say::Reply(Reply::PutConf {
+        SocketRequest::Conf => FakeResponse::Reply(Reply::Conf {
+            version: ConfVersion(42),
+            digest: ConfDigest::from("00"),
+            text: String::new(),
+        }),
+        _ => FakeResponse::Reply(Reply::PutConf {
             result: PutConfResult::Refused {
                 findings: vec![Finding {
                     rule: "x".into(),

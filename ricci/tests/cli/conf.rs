@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
-use crate::fake::{Ran, run};
+use crate::fake::{CommandOutput, run};
 
 const GOOD: &str = r#"<cluster name="prod" config_version="7">
   <totem token="3000"/><clusternodes>
@@ -29,11 +29,11 @@ const GOOD: &str = r#"<cluster name="prod" config_version="7">
 </cluster>
 "#;
 
-struct Desk {
+struct ConfFolder {
     directory: tempfile::TempDir,
 }
 
-impl Desk {
+impl ConfFolder {
     fn with(text: &str) -> Self {
         let desk = Self { directory: tempfile::tempdir().unwrap() };
         std::fs::write(desk.file(), text).unwrap();
@@ -44,14 +44,14 @@ impl Desk {
         self.directory.path().join("cluster.conf")
     }
 
-    fn run(&self, program: &str, arguments: &[&str]) -> Ran {
+    fn run(&self, program: &str, arguments: &[&str]) -> CommandOutput {
         run(program, arguments, &self.directory.path().join("rgmanager.sk"), "")
     }
 }
 
 #[test]
 fn a_good_file_validates_with_one_line() {
-    let desk = Desk::with(&GOOD.replace(" passwd=\"topsecret\"", ""));
+    let desk = ConfFolder::with(&GOOD.replace(" passwd=\"topsecret\"", ""));
     let file = desk.file();
     let file = file.to_str().unwrap();
     desk.run("ccs_config_validate", &[]).expect(0, "Configuration validates\n");
@@ -68,7 +68,7 @@ fn a_good_file_validates_with_one_line() {
 
 #[test]
 fn every_error_has_a_location_and_a_hint() {
-    let desk = Desk::with(&GOOD.replace("<ip ref=\"10.0.0.10/24\"/>", "<ip ref=\"10.0.0.11\"/>"));
+    let desk = ConfFolder::with(&GOOD.replace("<ip ref=\"10.0.0.10/24\"/>", "<ip ref=\"10.0.0.11\"/>"));
     let ran = desk.run("ccs_config_validate", &[]);
     assert_eq!((ran.code, ran.out.as_str()), (1, "Configuration fails to validate\n"));
     let first = ran.err.lines().next().unwrap();
@@ -80,11 +80,11 @@ fn every_error_has_a_location_and_a_hint() {
 #[test]
 fn file_that_is_not_a_cluster_conf_fails_with_a_message() {
     for text in ["", "garbage", "<cluster", "<html/>"] {
-        let ran = Desk::with(text).run("ccs_config_validate", &[]);
+        let ran = ConfFolder::with(text).run("ccs_config_validate", &[]);
         assert_eq!((ran.code, ran.out.as_str()), (1, "Configuration fails to validate\n"), "{text:?}");
         assert!(ran.err.contains(": error: "), "{text:?}: {}", ran.err);
     }
-    let desk = Desk::with("");
+    let desk = ConfFolder::with("");
     std::fs::write(desk.file(), b"<cluster name='\xff'/>").unwrap();
     let ran = desk.run("ccs_config_validate", &[]);
     assert!(ran.err.contains("byte 0xFF is not valid UTF-8; convert the file with: iconv"), "{}", ran.err);
@@ -102,7 +102,7 @@ fn file_that_is_not_a_cluster_conf_fails_with_a_message() {
 
 #[test]
 fn noop_shows_the_order_of_start_and_stop_and_runs_nothing() {
-    let desk = Desk::with(GOOD);
+    let desk = ConfFolder::with(GOOD);
     let file = desk.file();
     let file = file.to_str().unwrap();
     let noop = |operation, kind, name| desk.run("rg_test", &["noop", file, operation, kind, name]);
@@ -145,7 +145,7 @@ fn test_with_an_action_runs_agents_in_order_and_reports_failures() {
         path("one"),
         path("two")
     );
-    let desk = Desk::with(&conf);
+    let desk = ConfFolder::with(&conf);
     let file = desk.file();
     let file = file.to_str().unwrap();
     let run = |verb, kind, name| desk.run("rg_test", &["test", file, verb, kind, name]);
@@ -171,7 +171,7 @@ fn test_with_an_action_runs_agents_in_order_and_reports_failures() {
 
 #[test]
 fn noop_shows_the_order_and_the_error_of_another_service() {
-    let desk = Desk::with(&GOOD.replace("ref=\"10.0.0.10/24\"", "ref=\"10.0.0.11\""));
+    let desk = ConfFolder::with(&GOOD.replace("ref=\"10.0.0.10/24\"", "ref=\"10.0.0.11\""));
     let file = desk.file();
     let ran = desk.run("rg_test", &["noop", file.to_str().unwrap(), "start", "service", "web"]);
     assert!(ran.code == 0 && ran.out.ends_with("Start of web complete\n"), "{ran:?}");
@@ -180,7 +180,7 @@ fn noop_shows_the_order_and_the_error_of_another_service() {
 
 #[test]
 fn test_shows_the_resolved_configuration() {
-    let desk = Desk::with(GOOD);
+    let desk = ConfFolder::with(GOOD);
     let ran = desk.run("rg_test", &["test", desk.file().to_str().unwrap()]);
     assert_eq!(ran.code, 0);
     let tree = "\
@@ -210,19 +210,19 @@ Flags: Ordered Restricted
 
 #[test]
 fn rules_list_every_type_with_its_agent() {
-    let ran = Desk::with("").run("rg_test", &["rules"]);
+    let ran = ConfFolder::with("").run("rg_test", &["rules"]);
     assert_eq!((ran.code, ran.err.as_str()), (0, ""));
     assert!(ran.out.contains("Resource type: ip\nAgent: ocf:heartbeat:IPaddr2\n"));
     assert!(ran.out.contains("  name [ primary required ]\n"), "{}", ran.out);
     for arguments in [&[][..], &["fly"], &["test"], &["noop", "x"]] {
-        let ran = Desk::with("").run("rg_test", arguments);
+        let ran = ConfFolder::with("").run("rg_test", arguments);
         assert!(ran.code == 1 && ran.err.contains("\nusage: rg_test"), "{ran:?}");
     }
 }
 
 /// The valid file and another version of it.
-fn successor(from: &str, to: &str) -> (Desk, String, String) {
-    let desk = Desk::with(GOOD);
+fn successor(from: &str, to: &str) -> (ConfFolder, String, String) {
+    let desk = ConfFolder::with(GOOD);
     assert!(GOOD.contains(from), "{from}");
     let new = desk.directory.path().join("new.conf");
     std::fs::write(&new, GOOD.replace(from, to).replace("config_version=\"7\"", "config_version=\"8\"")).unwrap();
@@ -267,7 +267,7 @@ fn delta_shows_changes_without_restart_and_supports_json() {
 
 #[test]
 fn rank_shows_placement_with_reasons() {
-    let desk = Desk::with(GOOD);
+    let desk = ConfFolder::with(GOOD);
     let file = desk.file();
     let rank = |options: &[&str]| desk.run("rg_test", &[&["rank", file.to_str().unwrap(), "web"], options].concat());
     rank(&[]).expect(

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::fake::{FakeRgmanager, Say, service, three_nodes};
-use crate::pages::Shown;
+use crate::fake::{FakeResponse, FakeRgmanager, service, three_nodes};
+use crate::pages::DocumentedOption;
 use crate::shells::spellings;
 use clap::CommandFactory as _;
 use commands::ALL;
@@ -122,19 +122,19 @@ fn usage_lists_all_visible_options_and_no_unknown_ones() {
     }
 }
 
-fn shown(option: &OptionDefinition) -> Shown {
+fn shown(option: &OptionDefinition) -> DocumentedOption {
     let value = option.value.map(|value| match value.completes {
         CompletionSource::Words(words) => format!("Cm {}", words.join(" | ")),
         _ => format!("Ar {}", value.name.to_lowercase()),
     });
     let (then, help) = (option.then.to_owned(), option.help.to_owned());
-    Shown { spellings: spellings(option), value, then, help, hidden: option.hidden }
+    DocumentedOption { spellings: spellings(option), value, then, help, hidden: option.hidden }
 }
 
 #[test]
 fn the_lists_of_options_in_manual_pages_are_made_from_the_options() {
     for definition in ALL {
-        let options: Vec<Shown> = definition.options.iter().map(shown).collect();
+        let options: Vec<DocumentedOption> = definition.options.iter().map(shown).collect();
         if definition.program == "ccs" {
             let path = root().join("docs/man/ccs.8");
             let page = crate::ccs_help::with_commands(&std::fs::read_to_string(&path).unwrap());
@@ -149,7 +149,7 @@ fn the_lists_of_options_in_manual_pages_are_made_from_the_options() {
 /// A page and a definition that differ in every possible way.
 #[test]
 fn regenerated_option_list_keeps_its_descriptions() {
-    let option = |spellings: &[&str], value: Option<&str>, then: &str, help: &str| Shown {
+    let option = |spellings: &[&str], value: Option<&str>, then: &str, help: &str| DocumentedOption {
         spellings: spellings.iter().map(|text| (*text).to_owned()).collect(),
         value: value.map(str::to_owned),
         then: then.to_owned(),
@@ -220,11 +220,13 @@ fn status() -> ClusterStatus {
 fn with_conf() -> FakeRgmanager {
     let text = std::fs::read_to_string(root().join("tests/fixtures/conf/three-node-nested.conf")).unwrap();
     FakeRgmanager::start(move |ask| match ask {
-        SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(status()) }),
-        SocketRequest::Conf => {
-            Say::Reply(Reply::Conf { version: ConfVersion(1), digest: ConfDigest::from("00"), text: text.clone() })
-        }
-        _ => Say::HangUp,
+        SocketRequest::Status => FakeResponse::Reply(Reply::Status { status: Box::new(status()) }),
+        SocketRequest::Conf => FakeResponse::Reply(Reply::Conf {
+            version: ConfVersion(1),
+            digest: ConfDigest::from("00"),
+            text: text.clone(),
+        }),
+        _ => FakeResponse::HangUp,
     })
 }
 

@@ -21,7 +21,7 @@ use shared::text::ServiceState;
 pub(crate) const PATIENT: [(&str, &str); 1] = [(commands::client::TIMEOUT_VARIABLE, "120")];
 
 /// How the fake handles a request.
-pub(crate) enum Say {
+pub(crate) enum FakeResponse {
     Reply(Reply),
     Raw(&'static str),
     /// Keeps reading but never responds.
@@ -37,7 +37,7 @@ pub(crate) struct FakeRgmanager {
 }
 
 impl FakeRgmanager {
-    pub(crate) fn start(answer: impl Fn(&SocketRequest) -> Say + Send + Sync + 'static) -> Self {
+    pub(crate) fn start(answer: impl Fn(&SocketRequest) -> FakeResponse + Send + Sync + 'static) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let listener = UnixListener::bind(directory.path().join("rgmanager.sk")).unwrap();
         let (asked, ended) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicBool::new(false)));
@@ -58,8 +58,8 @@ impl FakeRgmanager {
     /// Answers every status request with this status.
     pub(crate) fn with_status(status: ClusterStatus) -> Self {
         Self::start(move |ask| match ask {
-            SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
-            _ => Say::Reply(Reply::Error { text: "not asked for in this test".into() }),
+            SocketRequest::Status => FakeResponse::Reply(Reply::Status { status: Box::new(status.clone()) }),
+            _ => FakeResponse::Reply(Reply::Error { text: "not asked for in this test".into() }),
         })
     }
 
@@ -72,11 +72,11 @@ impl FakeRgmanager {
         self.asked.lock().unwrap().clone()
     }
 
-    pub(crate) fn run(&self, program: &str, arguments: &[&str]) -> Ran {
+    pub(crate) fn run(&self, program: &str, arguments: &[&str]) -> CommandOutput {
         run(program, arguments, &self.socket(), "")
     }
 
-    pub(crate) fn run_typing(&self, program: &str, arguments: &[&str], typed: &str) -> Ran {
+    pub(crate) fn run_typing(&self, program: &str, arguments: &[&str], typed: &str) -> CommandOutput {
         run(program, arguments, &self.socket(), typed)
     }
 }
@@ -91,17 +91,21 @@ impl Drop for FakeRgmanager {
     }
 }
 
-fn serve(stream: &UnixStream, answer: &(impl Fn(&SocketRequest) -> Say + ?Sized), asked: &Mutex<Vec<SocketRequest>>) {
+fn serve(
+    stream: &UnixStream,
+    answer: &(impl Fn(&SocketRequest) -> FakeResponse + ?Sized),
+    asked: &Mutex<Vec<SocketRequest>>,
+) {
     for line in BufReader::new(stream).lines() {
         let Ok(line) = line else { return };
         let ask: SocketRequest = serde_json::from_str(&line).unwrap();
         asked.lock().unwrap().push(ask.clone());
         let mut out = stream;
         let text = match answer(&ask) {
-            Say::Reply(reply) => serde_json::to_string(&reply).unwrap(),
-            Say::Raw(text) => text.to_owned(),
-            Say::Nothing => continue,
-            Say::HangUp => return,
+            FakeResponse::Reply(reply) => serde_json::to_string(&reply).unwrap(),
+            FakeResponse::Raw(text) => text.to_owned(),
+            FakeResponse::Nothing => continue,
+            FakeResponse::HangUp => return,
         };
         if writeln!(out, "{text}").is_err() {
             return;
@@ -111,13 +115,13 @@ fn serve(stream: &UnixStream, answer: &(impl Fn(&SocketRequest) -> Say + ?Sized)
 
 /// The result of a command.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Ran {
+pub(crate) struct CommandOutput {
     pub(crate) out: String,
     pub(crate) err: String,
     pub(crate) code: i32,
 }
 
-impl Ran {
+impl CommandOutput {
     /// Expects this text on stdout and nothing on stderr.
     pub(crate) fn expect(&self, code: i32, out: &str) {
         assert_eq!((self.code, self.err.as_str()), (code, ""), "{self:?}");
@@ -147,16 +151,16 @@ pub(crate) fn path_of(program: &str) -> &'static str {
     }
 }
 
-pub(crate) fn run(program: &str, arguments: &[&str], socket: &std::path::Path, typed: &str) -> Ran {
+pub(crate) fn run(program: &str, arguments: &[&str], socket: &std::path::Path, typed: &str) -> CommandOutput {
     finish(Process::new(path_of(program)).envs(PATIENT), arguments, socket, typed)
 }
 
 /// With the usual time limits, for a daemon that does not respond.
-pub(crate) fn run_impatiently(program: &str, arguments: &[&str], socket: &std::path::Path) -> Ran {
+pub(crate) fn run_impatiently(program: &str, arguments: &[&str], socket: &std::path::Path) -> CommandOutput {
     finish(&mut Process::new(path_of(program)), arguments, socket, "")
 }
 
-fn finish(process: &mut Process, arguments: &[&str], socket: &std::path::Path, typed: &str) -> Ran {
+fn finish(process: &mut Process, arguments: &[&str], socket: &std::path::Path, typed: &str) -> CommandOutput {
     let mut child = process
         .args(arguments)
         .env("RGMANAGER_SOCKET", socket)
@@ -174,7 +178,7 @@ fn finish(process: &mut Process, arguments: &[&str], socket: &std::path::Path, t
     // The command may exit without reading its input.
     let _ = child.stdin.take().unwrap().write_all(typed.as_bytes());
     let output = child.wait_with_output().unwrap();
-    Ran {
+    CommandOutput {
         out: String::from_utf8(output.stdout).unwrap(),
         err: String::from_utf8(output.stderr).unwrap(),
         code: output.status.code().unwrap(),

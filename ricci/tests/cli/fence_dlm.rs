@@ -6,7 +6,7 @@ use shared::status::{
     ClusterStatus, FenceAttempt, FenceConfirmationKind, FenceOutcome, Membership, StreamItem, StreamPosition,
 };
 
-use crate::fake::{FakeRgmanager, Ran, Say, three_nodes, with_victim};
+use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, three_nodes, with_victim};
 
 /// dlm noticed the failure of node3 at this time.
 const FAILED_S: u64 = 1_793_872_800;
@@ -40,9 +40,9 @@ pub(crate) fn cluster(story: Vec<ClusterStatus>) -> FakeRgmanager {
     let text: &'static str = Box::leak(story.iter().map(whole).collect::<Vec<_>>().join("\n").into_boxed_str());
     let first = story[0].clone();
     FakeRgmanager::start(move |ask| match ask {
-        SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(first.clone()) }),
-        SocketRequest::Watch { .. } => Say::Raw(text),
-        _ => Say::Reply(Reply::Fence {
+        SocketRequest::Status => FakeResponse::Reply(Reply::Status { status: Box::new(first.clone()) }),
+        SocketRequest::Watch { .. } => FakeResponse::Raw(text),
+        _ => FakeResponse::Reply(Reply::Fence {
             attempts: vec![FenceAttempt {
                 at: Time(0),
                 by: NodeName::from("node1"),
@@ -55,7 +55,7 @@ pub(crate) fn cluster(story: Vec<ClusterStatus>) -> FakeRgmanager {
     })
 }
 
-fn ask(cluster: &FakeRgmanager) -> Ran {
+fn ask(cluster: &FakeRgmanager) -> CommandOutput {
     let socket = cluster.socket();
     let words = ["--socket", socket.to_str().unwrap(), "fence-dlm"];
     cluster.run_typing("ricci", &words, &format!("node=3\nfail_time={FAILED_S}\n"))

@@ -3,10 +3,10 @@
 
 use std::time::SystemTime;
 
-use crate::fake::{FakeRgmanager, Ran};
+use crate::fake::{CommandOutput, FakeRgmanager};
 use crate::fence_dlm::{cluster, fenced_at, fencings, healthy};
 
-fn ask(cluster: &FakeRgmanager, peer: &str, volume: &str) -> Ran {
+fn ask(cluster: &FakeRgmanager, peer: &str, volume: &str) -> CommandOutput {
     let states = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(
         &states,

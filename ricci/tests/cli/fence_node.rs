@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::fake::{FakeRgmanager, Say, run};
+use crate::fake::{FakeResponse, FakeRgmanager, run};
 use commands::fence_node::{Job, Report, run_agents};
 use rgmanager::fence::FenceAgents;
 use shared::conf::model::Conf;
@@ -61,9 +61,9 @@ fn fencing(attempts: Vec<FenceAttempt>) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
         SocketRequest::Conf => {
             let (version, digest) = (ConfVersion(42), ConfDigest::from("00"));
-            Say::Reply(Reply::Conf { version, digest, text: CONF.into() })
+            FakeResponse::Reply(Reply::Conf { version, digest, text: CONF.into() })
         }
-        SocketRequest::FenceNode { .. } => Say::Reply(Reply::Fence { attempts: attempts.clone() }),
+        SocketRequest::FenceNode { .. } => FakeResponse::Reply(Reply::Fence { attempts: attempts.clone() }),
         other => panic!("{other:?}"),
     })
 }
@@ -166,15 +166,15 @@ fn without_rgmanager_and_without_a_file_nothing_is_run() {
 
 #[test]
 fn non_root_user_is_denied_and_errors_are_forwarded() {
-    let denied = FakeRgmanager::start(|_| Say::Reply(Reply::PermissionDenied));
+    let denied = FakeRgmanager::start(|_| FakeResponse::Reply(Reply::PermissionDenied));
     let ran = denied.run("fence_node", &["node1"]);
     assert_eq!((ran.code, ran.err.as_str()), (1, "fence_node: Permission denied; run this command as root\n"));
     let refusing = FakeRgmanager::start(|ask| match ask {
         SocketRequest::Conf => {
             let (version, digest) = (ConfVersion(42), ConfDigest::from("00"));
-            Say::Reply(Reply::Conf { version, digest, text: CONF.into() })
+            FakeResponse::Reply(Reply::Conf { version, digest, text: CONF.into() })
         }
-        _ => Say::Reply(Reply::Error { text: "node1 is being fenced already by node2".into() }),
+        _ => FakeResponse::Reply(Reply::Error { text: "node1 is being fenced already by node2".into() }),
     });
     let ran = refusing.run("fence_node", &["node1"]);
     assert_eq!((ran.code, ran.err.as_str()), (1, "fence_node: node1 is being fenced already by node2\n"));

@@ -1,6 +1,6 @@
 //! `fence_tool` and `fence_check`: layouts, messages and exit codes.
 
-use crate::fake::{FakeRgmanager, Say, run, three_nodes, with_victim};
+use crate::fake::{FakeResponse, FakeRgmanager, run, three_nodes, with_victim};
 use shared::ids::{ConfDigest, ConfVersion, NodeName, Time};
 use shared::socket::{Reply, SocketRequest};
 use shared::status::{ClusterStatus, FenceConfirmationKind, FenceOutcome, Phase};
@@ -112,8 +112,8 @@ const UNREACHABLE: &str = r#"<cluster name="prod" config_version="7">
 
 fn fake_with_conf(status: ClusterStatus) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
-        SocketRequest::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
-        _ => Say::Reply(Reply::Conf {
+        SocketRequest::Status => FakeResponse::Reply(Reply::Status { status: Box::new(status.clone()) }),
+        _ => FakeResponse::Reply(Reply::Conf {
             version: ConfVersion(7),
             digest: ConfDigest::from("00"),
             text: UNREACHABLE.into(),

@@ -13,7 +13,7 @@ use expect_test::expect_file;
 pub(crate) const MARK: &str = ".\\\" The heads of this list are made from the definitions of the options.";
 
 /// An option as a page shows it.
-pub(crate) struct Shown {
+pub(crate) struct DocumentedOption {
     /// All spellings, such as `-m` or `--host`.
     pub(crate) spellings: Vec<String>,
     /// Its argument, in the macros of mdoc: `Ar member`.
@@ -30,7 +30,7 @@ fn root() -> PathBuf {
 }
 
 /// Asserts that the program's page matches its options.
-pub(crate) fn holds(program: &str, options: &[Shown]) {
+pub(crate) fn holds(program: &str, options: &[DocumentedOption]) {
     let path = root().join(format!("docs/man/{program}.8"));
     let page = std::fs::read_to_string(&path).unwrap();
     expect_file![path].assert_eq(&render(&page, options));
@@ -52,9 +52,9 @@ pub(crate) fn completions_hold(command: &mut clap::Command) {
 }
 
 /// The options of a program that uses clap, including those of its subcommands.
-pub(crate) fn of_clap(mut command: clap::Command) -> Vec<Shown> {
+pub(crate) fn of_clap(mut command: clap::Command) -> Vec<DocumentedOption> {
     command.build();
-    let mut options: Vec<Shown> = Vec::new();
+    let mut options: Vec<DocumentedOption> = Vec::new();
     let mut commands = vec![&command];
     while let Some(command) = commands.pop() {
         for argument in command.get_arguments().filter(|argument| !argument.is_positional()) {
@@ -68,7 +68,7 @@ pub(crate) fn of_clap(mut command: clap::Command) -> Vec<Shown> {
     options
 }
 
-fn of_argument(argument: &clap::Arg) -> Shown {
+fn of_argument(argument: &clap::Arg) -> DocumentedOption {
     let letter = argument.get_short().map(|letter| format!("-{letter}"));
     let words: Vec<String> = argument.get_possible_values().iter().map(|word| word.get_name().to_owned()).collect();
     let name = argument.get_value_names().and_then(|names| names.first()).map(|name| name.to_lowercase());
@@ -77,7 +77,7 @@ fn of_argument(argument: &clap::Arg) -> Shown {
         true if words.is_empty() => name.map(|name| format!("Ar {name}")),
         true => Some(format!("Cm {}", words.join(" | "))),
     };
-    Shown {
+    DocumentedOption {
         spellings: letter.into_iter().chain(argument.get_long().map(|long| format!("--{long}"))).collect(),
         value,
         then: String::new(),
@@ -86,7 +86,7 @@ fn of_argument(argument: &clap::Arg) -> Shown {
     }
 }
 
-impl Shown {
+impl DocumentedOption {
     fn head(&self) -> String {
         let flags: Vec<String> = self.spellings.iter().map(|spelling| format!("Fl {}", &spelling[1..])).collect();
         let mut head = flags.join(" , ");
@@ -121,12 +121,12 @@ fn following(word: &str) -> String {
 }
 
 /// The page with its list headings regenerated from `options`.
-pub(crate) fn render(page: &str, options: &[Shown]) -> String {
+pub(crate) fn render(page: &str, options: &[DocumentedOption]) -> String {
     let lines: Vec<&str> = page.lines().collect();
     let listed = listed(&lines);
-    let missing = |option: &&Shown| !option.spellings.iter().any(|spelling| listed.contains(spelling));
+    let missing = |option: &&DocumentedOption| !option.spellings.iter().any(|spelling| listed.contains(spelling));
     let offered = options.iter().filter(|option| !option.hidden);
-    let mut missing: Vec<&Shown> = offered.filter(missing).collect();
+    let mut missing: Vec<&DocumentedOption> = offered.filter(missing).collect();
     let mut out = String::new();
     let mut at = 0;
     while at < lines.len() {
@@ -186,7 +186,7 @@ fn listed(lines: &[&str]) -> BTreeSet<String> {
     lists.flat_map(|(head, _)| spellings_in(head)).collect()
 }
 
-fn render_items(lines: &[&str], options: &[Shown], out: &mut String) {
+fn render_items(lines: &[&str], options: &[DocumentedOption], out: &mut String) {
     for (head, body) in items(lines) {
         if spellings_in(head).is_empty() {
             // An operand, not an option.
@@ -194,7 +194,7 @@ fn render_items(lines: &[&str], options: &[Shown], out: &mut String) {
             body.iter().for_each(|line| out.push_str(&format!("{line}\n")));
             continue;
         }
-        let mut named: Vec<&Shown> = Vec::new();
+        let mut named: Vec<&DocumentedOption> = Vec::new();
         for spelling in spellings_in(head) {
             let option = options.iter().find(|option| option.spellings.contains(&spelling));
             // `--nodeid` in the heading of `--addnode` is one of its operands.
@@ -211,7 +211,7 @@ fn render_items(lines: &[&str], options: &[Shown], out: &mut String) {
     }
 }
 
-fn render_item(named: &[&Shown], body: &[&str], out: &mut String) {
+fn render_item(named: &[&DocumentedOption], body: &[&str], out: &mut String) {
     let heads: Vec<String> = named.iter().map(|option| option.head()).collect();
     out.push_str(&format!(".It {}\n", heads.join(" , ")));
     if body.is_empty() {

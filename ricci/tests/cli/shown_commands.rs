@@ -12,7 +12,7 @@ use shared::socket::{PutConfResult, Reply, SocketRequest};
 use shared::status::{Answer, Command, Outcome};
 use shared::text::ResultCode;
 
-use crate::fake::{FakeRgmanager, Say, path_of, three_nodes};
+use crate::fake::{FakeResponse, FakeRgmanager, path_of, three_nodes};
 
 const BEFORE: &str = r#"<cluster name="alpha" config_version="1">
 <totem token="3000"/>
@@ -126,7 +126,7 @@ fn cluster(text: &str) -> (FakeRgmanager, Arc<Mutex<Vec<String>>>) {
         }
         let text = versions.last().unwrap().clone();
         let (version, digest) = (load_view(&text).unwrap().version, digest(&text));
-        Say::Reply(match ask {
+        FakeResponse::Reply(match ask {
             SocketRequest::Conf => Reply::Conf { version, digest, text },
             SocketRequest::PutConf { .. } => {
                 Reply::PutConf { result: PutConfResult::Accepted { version, digest, findings: Vec::new() } }
@@ -202,7 +202,7 @@ fn clusvcadm_commands_send_the_same_requests() {
     ];
     for command in commands {
         let rgmanager = FakeRgmanager::start(|ask| {
-            Say::Reply(match ask {
+            FakeResponse::Reply(match ask {
                 SocketRequest::Request { .. } => Reply::Answer { answer: Answer::Accepted },
                 SocketRequest::Await { .. } => {
                     Reply::Outcome { outcome: Outcome { code: ResultCode::Success, owner: None, text: "".into() } }

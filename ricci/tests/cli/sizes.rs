@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 use std::process::{Command, Stdio};
 
-use crate::fake::{FakeRgmanager, Say, cluster, node, path_of, run, service};
+use crate::fake::{FakeResponse, FakeRgmanager, cluster, node, path_of, run, service};
 use commands::cman_tool::layout::{Facts, NodeFacts, NodesView, render_nodes};
 use shared::ids::{NodeId, NodeName, ServiceName};
 use shared::socket::{Reply, SocketRequest};
@@ -56,7 +56,7 @@ fn status() -> ClusterStatus {
 fn rgmanager() -> FakeRgmanager {
     let status = status();
     FakeRgmanager::start(move |ask| {
-        Say::Reply(match ask {
+        FakeResponse::Reply(match ask {
             SocketRequest::Status => Reply::Status { status: Box::new(status.clone()) },
             SocketRequest::Request { .. } => Reply::Answer { answer: Answer::Accepted },
             SocketRequest::Await { .. } => {

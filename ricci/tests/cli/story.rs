@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::fake::{FakeRgmanager, Ran, cluster, node, run, run_impatiently};
+use crate::fake::{CommandOutput, FakeRgmanager, cluster, node, run, run_impatiently};
 use crate::transcript::stage::Stage;
 use crate::transcript::{folder, play, read};
 use expect_test::expect_file;
@@ -136,7 +136,7 @@ fn inside() {
     corosync.wait().unwrap();
 }
 
-fn command(program: &str, arguments: &[&str]) -> Ran {
+fn command(program: &str, arguments: &[&str]) -> CommandOutput {
     run(program, arguments, Path::new(SOCKET), "")
 }
 
@@ -223,7 +223,7 @@ fn the_fence_domain_and_cman_agree() {
 }
 
 /// This machine cannot resolve the hosts of cluster.conf. corosync rejects them, and each change reports this.
-fn took_effect(ran: &Ran) {
+fn took_effect(ran: &CommandOutput) {
     assert_eq!((ran.code, ran.out.as_str()), (0, ""), "{ran:?}");
     assert!(ran.err.is_empty() || ran.err.contains("[corosync-reload]"), "{ran:?}");
 }
@@ -332,7 +332,7 @@ fn a_hung_daemon_is_named_and_the_members_still_shown(daemon: &Child) {
 }
 
 /// Polls `clustat` until its output matches.
-fn until(what: &str, wanted: impl Fn(&Ran) -> bool) -> Ran {
+fn until(what: &str, wanted: impl Fn(&CommandOutput) -> bool) -> CommandOutput {
     let begun = Instant::now();
     loop {
         let ran = command("clustat", &[]);

@@ -19,7 +19,7 @@ enum Step {
 
 /// The events of one process in one ring.
 #[derive(Debug, Default)]
-struct Stay {
+struct RingEvents {
     steps: Vec<Step>,
     /// The members that left and joined in the changes that led to the next ring.
     left: BTreeSet<String>,
@@ -28,9 +28,9 @@ struct Stay {
 }
 
 /// The lifetime of one process: its events grouped by ring, in order.
-struct Life {
+struct ProcessHistory {
     who: String,
-    stays: Vec<(String, Stay)>,
+    stays: Vec<(String, RingEvents)>,
 }
 
 fn stories() -> Vec<PathBuf> {
@@ -91,10 +91,10 @@ fn is_node_change(event: &Value) -> bool {
 }
 
 /// Splits a process's events by ring.
-fn stays(who: &str, events: &[Value]) -> Life {
-    let mut life = Life { who: who.to_owned(), stays: Vec::new() };
+fn stays(who: &str, events: &[Value]) -> ProcessHistory {
+    let mut life = ProcessHistory { who: who.to_owned(), stays: Vec::new() };
     let mut ring = String::from("before the first ring");
-    let mut stay = Stay::default();
+    let mut stay = RingEvents::default();
     for event in events {
         match event["event"].as_str().unwrap() {
             "membership" if is_node_change(event) => {
@@ -206,7 +206,7 @@ fn messages_come_from_members_only_in_the_order_they_were_sent_and_our_own_witho
 fn members_that_stay_together_see_the_same_events_and_others_a_prefix() {
     let (mut together, mut apart, mut longer) = (0, 0, 0);
     for story in stories() {
-        let lives: Vec<Life> = ["h1", "h2", "h3"]
+        let lives: Vec<ProcessHistory> = ["h1", "h2", "h3"]
             .into_iter()
             .flat_map(|node| lives(&story.join(format!("{node}.jsonl"))))
             .map(|(who, events)| stays(&who, &events))

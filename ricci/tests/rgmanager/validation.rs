@@ -8,7 +8,7 @@ use node::secrets::Secrets;
 use rgmanager::validation::validate;
 use shared::conf::{Finding, Severity};
 
-use crate::never::Never;
+use crate::never::BlockingPipe;
 
 /// What an agent with one number, one secret and `validate-all` prints for `meta-data`.
 const METADATA: &str = r#"meta-data) echo '<resource-agent name="x"><parameters><parameter name="port"><content type="integer"/></parameter><parameter name="password"><content type="string"/></parameter></parameters><actions><action name="start"/><action name="stop"/><action name="monitor"/><action name="validate-all"/></actions></resource-agent>'; exit 0;;"#;
@@ -116,7 +116,7 @@ async fn unresponsive_agent_gives_a_warning_and_does_not_delay_others() {
     let _alone = ALONE.lock().await;
     let agents = Agents::new();
     // The agent blocks on a pipe that has no writer.
-    let _never = Never::at(agents.root().join("never"));
+    let _never = BlockingPipe::at(agents.root().join("never"));
     agents.put("HangsAtOnce", "trap '' TERM; cat DIR/never");
     agents.judging("Hangs", "cat DIR/never");
     agents.judging("Forks", "(cat DIR/never) & echo forked; exit 0");
@@ -177,7 +177,7 @@ async fn unchanged_resources_are_not_validated_again() {
 async fn many_hung_agents_time_out_within_the_total_limit() {
     let _alone = ALONE.lock().await;
     let agents = Agents::new();
-    let _never = Never::at(agents.root().join("never"));
+    let _never = BlockingPipe::at(agents.root().join("never"));
     let names: Vec<String> = (0..30).map(|number| format!("Hangs{number:02}")).collect();
     for name in &names {
         agents.put(name, "cat DIR/never");

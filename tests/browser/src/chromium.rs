@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use lab::{Forward, Lab, Place, Running, wait_for};
+use lab::{BackgroundCommand, Endpoint, Forward, Lab, wait_for};
 use tempfile::TempDir;
 use thirtyfour::prelude::*;
 
@@ -23,7 +23,7 @@ pub enum Script {
 /// A Chromium with its driver in the client's namespace; stops when dropped.
 pub struct Chromium {
     pub driver: WebDriver,
-    _chromedriver: Running,
+    _chromedriver: BackgroundCommand,
     _forward: Forward,
     _profile: TempDir,
     screenshots: PathBuf,
@@ -37,9 +37,9 @@ impl Chromium {
         let profile = tempfile::Builder::new().prefix("chromium").tempdir()?;
         let log = profile.path().join("chromedriver.log");
         let port = format!("--port={DRIVER_PORT}");
-        let chromedriver = lab.spawn(Place::Client, &["/usr/bin/chromedriver", &port], &log)?;
+        let chromedriver = lab.spawn(Endpoint::Client, &["/usr/bin/chromedriver", &port], &log)?;
         let target = SocketAddr::from((Ipv4Addr::LOCALHOST, DRIVER_PORT));
-        let forward = lab.forward(0, Place::Client, target)?;
+        let forward = lab.forward(0, Endpoint::Client, target)?;
         wait_for("chromedriver", Duration::from_secs(60), || lab.reaches_driver(DRIVER_PORT).then_some(()))?;
         let mut capabilities = DesiredCapabilities::chrome();
         for argument in [
@@ -104,7 +104,7 @@ trait ReachesDriver {
 
 impl ReachesDriver for Lab {
     fn reaches_driver(&self, port: u16) -> bool {
-        self.sh(Place::Client, &format!("curl -s -o /dev/null http://127.0.0.1:{port}/status"))
+        self.sh(Endpoint::Client, &format!("curl -s -o /dev/null http://127.0.0.1:{port}/status"))
             .is_ok_and(|said| said.ok())
     }
 }

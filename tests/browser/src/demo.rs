@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use lab::{BMC_PASSWORD, BMC_USER, Place, bmc_address, host_name};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, bmc_address, host_name};
 use serde_json::Value;
 
 use crate::console::Console;
@@ -30,7 +30,7 @@ printf 'bind 0.0.0.0\nprotected-mode no\n' >>/etc/redis/redis.conf
 pub async fn create(suite: &Suite, console: &Console, progress: impl Fn(&str)) -> Result<()> {
     let (lab, hosts) = (&suite.lab, suite.lab.hosts());
     for host in 1..=hosts {
-        lab.sh_ok(Place::Host(host), PREPARE_SERVERS)?;
+        lab.sh_ok(Endpoint::Host(host), PREPARE_SERVERS)?;
     }
     progress("creating the cluster through luci");
     let nodes: Vec<String> = (1..=hosts).map(host_name).collect();
@@ -91,7 +91,7 @@ fn all(list: &Value, wish: impl Fn(&Value) -> bool) -> bool {
 }
 
 async fn wait_until(suite: &Suite, what: &str, wish: impl Fn(&Value) -> bool) -> Result<()> {
-    let status = || suite.lab.sh_ok(Place::Host(1), "clustat -o json").ok();
+    let status = || suite.lab.sh_ok(Endpoint::Host(1), "clustat -o json").ok();
     let is_so = async || serde_json::from_str::<Value>(&status()?).ok().filter(|status| wish(status)).map(drop);
     until(what, PATIENCE, is_so).await.with_context(|| status().unwrap_or_default())
 }

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS, built_programs};
-use lab::{BMC_PASSWORD, BMC_USER, BmcMode, HolderWatch, HttpPoller, Lab, LabOptions, Place, bmc_address, host_name};
+use lab::{
+    BMC_PASSWORD, BMC_USER, BmcMode, Endpoint, HolderWatch, HttpPoller, Lab, LabOptions, bmc_address, host_name,
+};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::chromium::{Chromium, Script};
@@ -44,7 +46,7 @@ pub struct Stage {
 
 /// A service's status from `clustat -x`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Told {
+pub struct ClustatService {
     pub state: String,
     pub owner: String,
 }
@@ -91,7 +93,7 @@ impl Stage {
     /// Leaves the agents for IPMI, addresses, Apache, file systems and NFS.
     pub fn remove_unused_agents(&self) -> Result<()> {
         let lab = &self.suite.lab;
-        (1..=lab.hosts()).try_for_each(|host| lab.sh_ok(Place::Host(host), REMOVE_UNUSED_AGENTS).map(drop))
+        (1..=lab.hosts()).try_for_each(|host| lab.sh_ok(Endpoint::Host(host), REMOVE_UNUSED_AGENTS).map(drop))
     }
 
     async fn prepare(&self, change: impl FnOnce(&mut ClusterOptions)) -> Result<()> {
@@ -168,22 +170,26 @@ impl Stage {
     }
 
     /// The service's row in the displayed matrix.
-    pub async fn matrix(&self) -> Option<Told> {
+    pub async fn matrix(&self) -> Option<ClustatService> {
         let row = format!("[data-test=matrix] [data-test=\"service-{SERVICE}\"]");
         let element = self.browser.wait_within(&row, Duration::ZERO).await.ok()?;
         let owner = element.attr("data-owner").await.ok()??;
         let state = self.state_at(&format!("{row} [data-test=state] .badge")).await?;
-        Some(Told { state, owner })
+        Some(ClustatService { state, owner })
     }
 
     /// Waits until the matrix shows a text.
-    pub async fn wait_matrix(&self, what: &str, wanted: impl Fn(&Told) -> bool) -> Result<Told> {
+    pub async fn wait_matrix(&self, what: &str, wanted: impl Fn(&ClustatService) -> bool) -> Result<ClustatService> {
         let what = format!("the matrix to say that {what}");
         until(&what, FAILOVER, async || self.matrix().await.filter(|row| wanted(row))).await
     }
 
     /// Like `wait_matrix`, but keeps reloading a page that has no live updates.
-    pub async fn wait_matrix_anew(&self, what: &str, wanted: impl Fn(&Told) -> bool) -> Result<Told> {
+    pub async fn wait_matrix_anew(
+        &self,
+        what: &str,
+        wanted: impl Fn(&ClustatService) -> bool,
+    ) -> Result<ClustatService> {
         let what = format!("the matrix, loaded anew, to say that {what}");
         until(&what, FAILOVER, async || {
             let row = self.matrix().await.filter(|row| wanted(row));
@@ -224,8 +230,8 @@ impl Stage {
     }
 
     /// `clustat -x` on a host.
-    pub fn clustat_x(&self, host: usize) -> Result<Told> {
-        let said = self.suite.lab.sh_ok(Place::Host(host), "clustat -x")?;
+    pub fn clustat_x(&self, host: usize) -> Result<ClustatService> {
+        let said = self.suite.lab.sh_ok(Endpoint::Host(host), "clustat -x")?;
         let group = said.split("<group ").find(|part| part.contains(&format!("name=\"{SERVICE}\"")));
         let group = group.with_context(|| format!("clustat -x says nothing of {SERVICE}:\n{said}"))?;
         let value = |name: &str| {
@@ -233,14 +239,14 @@ impl Stage {
             rest.split_once('"').map(|(value, _)| value.to_owned())
         };
         match (value("state_str"), value("owner")) {
-            (Some(state), Some(owner)) => Ok(Told { state, owner }),
+            (Some(state), Some(owner)) => Ok(ClustatService { state, owner }),
             _ => bail!("clustat -x cannot be read:\n{said}"),
         }
     }
 
     /// `clustat` on a host, as text.
     pub fn clustat(&self, host: usize) -> String {
-        self.suite.lab.sh(Place::Host(host), "clustat").map_or_else(
+        self.suite.lab.sh(Endpoint::Host(host), "clustat").map_or_else(
             |error| format!("clustat could not be run: {error:#}"),
             |said| format!("{}{}", said.stdout, said.stderr),
         )

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use lab::{Forward, Lab, LabOptions, Place, wait_for};
+use lab::{Endpoint, Forward, Lab, LabOptions, wait_for};
 
 /// The password of the system user `ricci` on every host.
 pub const RICCI_PASSWORD: &str = "ricci-of-the-lab";
@@ -40,17 +40,17 @@ impl Suite {
             // The page of the web server that becomes a service.
             lab.put(host, "/var/www/html/index.html", format!("{}\n", lab::host_name(host)), 0o644)?;
             let password = format!("echo 'ricci:{RICCI_PASSWORD}' | chpasswd");
-            lab.sh_ok(Place::Host(host), &password)?;
+            lab.sh_ok(Endpoint::Host(host), &password)?;
         }
         // Forward through the client, so that luci's machine can lose its power.
-        let target = SocketAddr::from((Place::Luci.address(), LUCI_PORT));
-        let forward = lab.forward(port, Place::Client, target)?;
+        let target = SocketAddr::from((Endpoint::Luci.address(), LUCI_PORT));
+        let forward = lab.forward(port, Endpoint::Client, target)?;
         let setup_link = wait_for("luci's one-time link", Duration::from_secs(60), || {
-            let journal = lab.journal(Place::Luci, "luci").ok()?;
+            let journal = lab.journal(Endpoint::Luci, "luci").ok()?;
             let link = journal
                 .split_whitespace()
                 .find(|word| word.starts_with("https://") && word.contains("/setup?token="))?;
-            Some(link.replace("//localhost:", &format!("//{}:", Place::Luci.address())))
+            Some(link.replace("//localhost:", &format!("//{}:", Endpoint::Luci.address())))
         })?;
         Ok(Self { lab, forward, setup_link })
     }
@@ -62,7 +62,7 @@ impl Suite {
 
     /// luci's URL from inside the lab.
     pub fn inner_url() -> String {
-        format!("https://{}:{LUCI_PORT}", Place::Luci.address())
+        format!("https://{}:{LUCI_PORT}", Endpoint::Luci.address())
     }
 
     /// Token of the one-time link.
@@ -72,9 +72,9 @@ impl Suite {
 
     /// Kills luci at once; its unit starts it again.
     pub fn kill_luci(&self) -> Result<()> {
-        let main = || self.lab.sh_ok(Place::Luci, "systemctl show --property=MainPID --value luci");
+        let main = || self.lab.sh_ok(Endpoint::Luci, "systemctl show --property=MainPID --value luci");
         let before = main()?;
-        self.lab.sh_ok(Place::Luci, "systemctl kill --signal=KILL luci")?;
+        self.lab.sh_ok(Endpoint::Luci, "systemctl kill --signal=KILL luci")?;
         wait_for("luci to be started again", Duration::from_secs(60), || {
             main().ok().filter(|now| *now != before && now.trim() != "0").map(drop)
         })
@@ -82,17 +82,17 @@ impl Suite {
 
     /// The last lines of every daemon's journal, for diagnosing a failed run.
     pub fn logs(&self) -> String {
-        let nodes = (1..=self.lab.hosts()).map(Place::Host).flat_map(|node| [(node, "rgmanager"), (node, "ricci")]);
-        let one = |(place, unit): (Place, &str)| {
+        let nodes = (1..=self.lab.hosts()).map(Endpoint::Host).flat_map(|node| [(node, "rgmanager"), (node, "ricci")]);
+        let one = |(place, unit): (Endpoint, &str)| {
             let journal = self.lab.journal(place, unit).unwrap_or_else(|error| format!("no journal: {error:#}"));
             let lines: Vec<&str> = journal.lines().collect();
             format!("\n── {unit} on {}\n{}\n", place.name(), lines[lines.len().saturating_sub(60)..].join("\n"))
         };
-        [(Place::Luci, "luci")].into_iter().chain(nodes).map(one).collect()
+        [(Endpoint::Luci, "luci")].into_iter().chain(nodes).map(one).collect()
     }
 
     /// luci's state on disk.
     pub fn luci_state(&self) -> PathBuf {
-        self.lab.disk_of(Place::Luci).join("var/lib/luci")
+        self.lab.disk_of(Endpoint::Luci).join("var/lib/luci")
     }
 }

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use browser::chromium::Script;
 use browser::person::test;
 use browser::stage::{CLUSTER, PASSWORD, Stage, USER, host_of, tell, version};
-use lab::{LabOptions, Place, iscsi, wait_for};
+use lab::{Endpoint, LabOptions, iscsi, wait_for};
 
 /// Emulated machines are several times slower.
 const SLOW: Duration = Duration::from_secs(300);
@@ -45,7 +45,7 @@ async fn submit(stage: &Stage, button: &str) -> Result<()> {
 }
 
 fn wait_sh(stage: &Stage, host: usize, script: &str) -> Result<String> {
-    wait_for(script, SLOW, || stage.suite.lab.sh_ok(Place::Host(host), script).ok())
+    wait_for(script, SLOW, || stage.suite.lab.sh_ok(Endpoint::Host(host), script).ok())
 }
 
 async fn log_in_to_target(stage: &Stage) -> Result<()> {

@@ -46,7 +46,7 @@ pub fn files_with(folder: &Path, needle: &str) -> Vec<PathBuf> {
 
 /// Where a process had the secret.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Seen {
+pub enum LeakLocation {
     /// In the arguments of the named program, which all users can read.
     Arguments(String),
     /// In the environment of the named program, which root can read.
@@ -54,7 +54,7 @@ pub enum Seen {
 }
 
 /// A finding, with the control group of the process.
-type Found = BTreeSet<(String, Seen)>;
+type Leaks = BTreeSet<(String, LeakLocation)>;
 
 /// The program that a process runs, taken from its arguments: on exec, they change before the short name does.
 fn program(arguments: &[u8]) -> String {
@@ -68,7 +68,7 @@ fn program(arguments: &[u8]) -> String {
     words.next().filter(|second| interpreted && !second.starts_with('-')).unwrap_or(first)
 }
 
-fn look(needle: &str, found: &mut Found) {
+fn look(needle: &str, found: &mut Leaks) {
     for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let path = process.path();
         let read = |name: &str| fs::read(path.join(name)).unwrap_or_default();
@@ -76,14 +76,14 @@ fn look(needle: &str, found: &mut Found) {
         // arguments.
         let environment = read("environ");
         let arguments = read("cmdline");
-        let mut note = |seen: fn(String) -> Seen| {
+        let mut note = |seen: fn(String) -> LeakLocation| {
             found.insert((String::from_utf8_lossy(&read("cgroup")).into_owned(), seen(program(&arguments))));
         };
         if contains(&arguments, needle) {
-            note(Seen::Arguments);
+            note(LeakLocation::Arguments);
         }
         if contains(&environment, needle) {
-            note(Seen::Environment);
+            note(LeakLocation::Environment);
         }
     }
 }
@@ -91,7 +91,7 @@ fn look(needle: &str, found: &mut Found) {
 /// Scans all processes repeatedly until `finish` is called.
 pub struct ProcessWatch {
     stop: Arc<AtomicBool>,
-    thread: JoinHandle<Found>,
+    thread: JoinHandle<Leaks>,
 }
 
 impl ProcessWatch {
@@ -100,7 +100,7 @@ impl ProcessWatch {
         let stop = Arc::new(AtomicBool::new(false));
         let (needle, stopped) = (needle.to_owned(), Arc::clone(&stop));
         let thread = std::thread::spawn(move || {
-            let mut found = Found::new();
+            let mut found = Leaks::new();
             while !stopped.load(Ordering::Relaxed) {
                 look(&needle, &mut found);
                 std::thread::sleep(LOOK_EVERY);
@@ -111,7 +111,7 @@ impl ProcessWatch {
     }
 
     /// Returns the findings for one lab only, because other labs on the machine use the same passwords.
-    pub fn finish(self, lab: &Lab) -> BTreeSet<Seen> {
+    pub fn finish(self, lab: &Lab) -> BTreeSet<LeakLocation> {
         self.stop.store(true, Ordering::Relaxed);
         let found = self.thread.join().unwrap_or_default();
         let group = lab.group().file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -12,7 +12,7 @@ use shared::socket::{PutConfResult, Reply, SOCKET_PATH, SocketRequest};
 use shared::status::{ClusterStatus, Membership, ReadyState, ServiceStatus};
 use shared::text::ServiceState;
 
-use crate::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Place, before_the_test, bmc_address, host_name, wait_for};
+use crate::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, LabOptions, before_the_test, bmc_address, host_name, wait_for};
 
 /// The address of the service `web` in the samples of this module.
 pub const SERVICE_ADDRESS: &str = "10.77.0.100";
@@ -204,7 +204,7 @@ impl Cluster {
         let cluster = Self::prepare(options, lab_options)?;
         before_the_test(cluster.lab.power_on_all())?;
         if cluster.options.witness {
-            cluster.lab.sh_ok(Place::Luci, START_WITNESS)?;
+            cluster.lab.sh_ok(Endpoint::Luci, START_WITNESS)?;
         }
         Ok(cluster)
     }
@@ -244,7 +244,7 @@ impl Cluster {
     /// Whether the host's daemon is [`OLD_DAEMON`].
     pub fn runs_release(&self, host: usize) -> bool {
         let script = "readlink /proc/$(systemctl show --value -p MainPID rgmanager)/exe";
-        self.lab.sh_ok(Place::Host(host), script).is_ok_and(|path| path.trim() == OLD_DAEMON)
+        self.lab.sh_ok(Endpoint::Host(host), script).is_ok_and(|path| path.trim() == OLD_DAEMON)
     }
 
     /// Sends a request to a host's daemon over its control socket, as root.
@@ -315,7 +315,8 @@ impl Cluster {
     pub fn wait_witness(&self) -> Result<()> {
         let script = "corosync-qdevice-tool -s | grep -q 'State:.*Connected' && corosync-quorumtool -s | grep -q 'A,V'";
         (1..=self.options.hosts).try_for_each(|host| {
-            let votes = wait_for("the vote of the witness", FORMING, || self.lab.sh_ok(Place::Host(host), script).ok());
+            let votes =
+                wait_for("the vote of the witness", FORMING, || self.lab.sh_ok(Endpoint::Host(host), script).ok());
             votes.map(drop).with_context(|| self.log(host))
         })
     }
@@ -327,7 +328,7 @@ impl Cluster {
 
     /// The parsed `clustat` output of a host; `None` if it does not respond.
     pub fn status(&self, host: usize) -> Option<ClusterStatus> {
-        let said = self.lab.exec(Place::Host(host), &["clustat", "-o", "json"]).ok()?;
+        let said = self.lab.exec(Endpoint::Host(host), &["clustat", "-o", "json"]).ok()?;
         serde_json::from_str(&said.stdout).ok()
     }
 
@@ -386,7 +387,7 @@ impl Cluster {
 
     /// `clustat` as text, for messages.
     pub fn clustat(&self, host: usize) -> String {
-        match self.lab.exec(Place::Host(host), &["clustat"]) {
+        match self.lab.exec(Endpoint::Host(host), &["clustat"]) {
             Ok(said) => format!("{}{}", said.stdout, said.stderr),
             Err(error) => format!("clustat could not be run: {error:#}"),
         }
@@ -394,7 +395,7 @@ impl Cluster {
 
     /// The rgmanager journal of a host.
     pub fn log(&self, host: usize) -> String {
-        self.lab.journal(Place::Host(host), "rgmanager").unwrap_or_else(|error| format!("no log: {error:#}"))
+        self.lab.journal(Endpoint::Host(host), "rgmanager").unwrap_or_else(|error| format!("no log: {error:#}"))
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::{Lab, Place, host_name, netns, plan};
+use crate::{Endpoint, Lab, host_name, netns, plan};
 
 const PORT: u16 = 53;
 const HEADER: usize = 12;
@@ -26,7 +26,7 @@ impl Lab {
     /// Removes the names of the lab from a host's /etc/hosts and points its resolver at [`Lab::serve_dns`].
     pub fn use_dns(&self, host: usize) -> Result<()> {
         self.put(host, "/etc/hosts", "127.0.0.1 localhost\n::1 localhost ip6-localhost\n", 0o644)?;
-        self.put(host, "/etc/resolv.conf", format!("nameserver {}\n", Place::Client.address()), 0o644)?;
+        self.put(host, "/etc/resolv.conf", format!("nameserver {}\n", Endpoint::Client.address()), 0o644)?;
         self.note(&format!("{} resolves names by DNS only", host_name(host))).map(drop)
     }
 
@@ -42,8 +42,8 @@ impl Lab {
     }
 
     fn start_dns(&self, reply: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -> Result<DnsServer> {
-        let bind = || Ok(UdpSocket::bind((Place::Client.address(), PORT))?);
-        let socket = netns::inside(&self.namespace(Place::Client)?, bind)?;
+        let bind = || Ok(UdpSocket::bind((Endpoint::Client.address(), PORT))?);
+        let socket = netns::inside(&self.namespace(Endpoint::Client)?, bind)?;
         socket.set_read_timeout(Some(POLL))?;
         let stopping = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&stopping);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use crate::cluster::Cluster;
-use crate::{Place, host_name, wait_for};
+use crate::{Endpoint, host_name, wait_for};
 
 impl Cluster {
     /// Waits until a power cut of this host would be detected early. All hosts must be members.
@@ -15,7 +15,7 @@ impl Cluster {
             "journalctl -b -r -o cat -u corosync -u rgmanager | sed '/A new membership/q' | grep 'is ready for {}'",
             host_name(host)
         );
-        let ready = wait_for("fast failure detection", limit, || self.lab.sh_ok(Place::Host(watcher), &script).ok());
+        let ready = wait_for("fast failure detection", limit, || self.lab.sh_ok(Endpoint::Host(watcher), &script).ok());
         ready.map(drop).with_context(|| self.log(watcher))
     }
 

@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 
 use crate::handle::Lab;
 use crate::netns;
-use crate::plan::Place;
+use crate::plan::Endpoint;
 
 /// Connection timeout; both ends are on this machine.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -47,7 +47,7 @@ impl Drop for Forward {
 
 impl Lab {
     /// Makes `target`, as seen from `place`, reachable at 127.0.0.1:`port` of the machine; port 0 picks a free one.
-    pub fn forward(&self, port: u16, place: Place, target: SocketAddr) -> Result<Forward> {
+    pub fn forward(&self, port: u16, place: Endpoint, target: SocketAddr) -> Result<Forward> {
         let namespace = Arc::new(self.namespace(place)?);
         let listener =
             TcpListener::bind((Ipv4Addr::LOCALHOST, port)).with_context(|| format!("cannot listen on port {port}"))?;

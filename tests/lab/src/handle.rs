@@ -17,8 +17,8 @@ use anyhow::{Context, Result, bail};
 
 use crate::disk::Disk;
 use crate::options::{DiskOptions, LabOptions};
-use crate::plan::{CONSOLE, MAX_HOSTS, Nic, Place};
-use crate::protocol::{BmcMode, Cut, LabState, Reply, Request, ask, fingerprint};
+use crate::plan::{CONSOLE, Endpoint, MAX_HOSTS, Nic};
+use crate::protocol::{BmcMode, CableFault, LabState, Reply, Request, ask, fingerprint};
 use crate::run::ended_within;
 use crate::{before_the_test, disk, image, inside, netns, plan, process, sweep};
 
@@ -150,7 +150,7 @@ impl Lab {
     }
 
     /// The network namespace of a place, to be entered by threads.
-    pub(crate) fn namespace(&self, place: Place) -> Result<File> {
+    pub(crate) fn namespace(&self, place: Endpoint) -> Result<File> {
         let path = match self.machine(place) {
             Some(host) => {
                 let init = self.init(host).with_context(|| format!("{} has no power", place.name()))?;
@@ -169,11 +169,11 @@ impl Lab {
     }
 
     /// The machine behind a place, if it is one.
-    pub(crate) fn machine(&self, place: Place) -> Option<usize> {
+    pub(crate) fn machine(&self, place: Endpoint) -> Option<usize> {
         match place {
-            Place::Host(host) => Some(host),
-            Place::Luci if self.console => Some(CONSOLE),
-            Place::Luci | Place::Client => None,
+            Endpoint::Host(host) => Some(host),
+            Endpoint::Luci if self.console => Some(CONSOLE),
+            Endpoint::Luci | Endpoint::Client => None,
         }
     }
 
@@ -236,7 +236,7 @@ impl Lab {
     }
 
     /// Cuts cables of a host; they stay cut across power cycles.
-    pub fn cut(&self, host: usize, nics: &[Nic], how: Cut) -> Result<SystemTime> {
+    pub fn cut(&self, host: usize, nics: &[Nic], how: CableFault) -> Result<SystemTime> {
         self.act(&Request::Cut { host, nics: nics.to_vec(), how: Some(how) })
     }
 
@@ -286,7 +286,7 @@ impl Lab {
     }
 
     /// Whether the kernel at an address answers a place within `limit`: accepts or refuses a TCP connection.
-    pub fn reaches(&self, from: Place, address: IpAddr, limit: Duration) -> Result<bool> {
+    pub fn reaches(&self, from: Endpoint, address: IpAddr, limit: Duration) -> Result<bool> {
         let target = SocketAddr::new(address, UNUSED_PORT);
         let start = Instant::now();
         netns::inside(&self.namespace(from)?, || {
@@ -329,7 +329,7 @@ impl Lab {
     pub fn get(&self, host: usize, path: impl AsRef<Path>) -> Result<String> {
         let content = match self.init(host) {
             Some(_) if self.is_emulated(host) => {
-                return self.sh_ok(Place::Host(host), &format!("cat '{}'", path.as_ref().display()));
+                return self.sh_ok(Endpoint::Host(host), &format!("cat '{}'", path.as_ref().display()));
             }
             Some(init) => disk::get_on(init, path.as_ref()),
             None => self.disk(host).get(path.as_ref()),
@@ -342,7 +342,7 @@ impl Lab {
         let (path, content) = (path.display(), str::from_utf8(content).context("only text can be written in a guest")?);
         let script =
             format!("mkdir -p \"$(dirname '{path}')\" && printf %s \"$1\" >'{path}' && chmod {mode:o} '{path}'");
-        let done = self.exec(Place::Host(host), &["sh", "-c", &script, "sh", content])?;
+        let done = self.exec(Endpoint::Host(host), &["sh", "-c", &script, "sh", content])?;
         if !done.ok() {
             bail!("cannot write {path} in {}: {}", plan::host_name(host), done.stderr);
         }
@@ -359,12 +359,12 @@ impl Lab {
     }
 
     /// The folder on the machine with everything that a host has written to its disk.
-    pub fn disk_of(&self, place: Place) -> PathBuf {
+    pub fn disk_of(&self, place: Endpoint) -> PathBuf {
         self.folder.join("hosts").join(place.name()).join("disk")
     }
 
     /// The journal of a unit across all boots, whether the host is on or off.
-    pub fn journal(&self, place: Place, unit: &str) -> Result<String> {
+    pub fn journal(&self, place: Endpoint, unit: &str) -> Result<String> {
         let host = self.machine(place).with_context(|| format!("{} has no journal", place.name()))?;
         let words = ["journalctl", "--no-pager", "--output=short-precise", "--unit", unit];
         if self.is_up(host) {

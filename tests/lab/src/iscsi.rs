@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::{Lab, Place, Running, wait_for};
+use crate::{BackgroundCommand, Endpoint, Lab, wait_for};
 
 pub const PORTAL: &str = "10.77.0.200";
 pub const TARGET: &str = "iqn.2026-01.com.example:disk";
@@ -21,15 +21,15 @@ tgtadm --lld iscsi --op bind --mode target --tid 1 -I ALL
 "#;
 
 /// The server runs until the result is dropped.
-pub fn serve(lab: &Lab, size_mb: u64) -> Result<Running> {
+pub fn serve(lab: &Lab, size_mb: u64) -> Result<BackgroundCommand> {
     let disk = lab.folder().join("iscsi-disk");
     File::create(&disk)?.set_len(size_mb << 20)?;
     let words = ["tgtd", "-f", "--iscsi", &format!("portal={PORTAL}:3260")];
-    let server = lab.spawn(Place::Client, &words, &lab.folder().join("tgtd.log"))?;
-    let responds = || lab.sh_ok(Place::Client, "tgtadm --op show --mode sys").ok();
+    let server = lab.spawn(Endpoint::Client, &words, &lab.folder().join("tgtd.log"))?;
+    let responds = || lab.sh_ok(Endpoint::Client, "tgtadm --op show --mode sys").ok();
     wait_for("the iSCSI server", Duration::from_secs(60), responds)?;
     let offered =
-        lab.exec(Place::Client, &["sh", "-euc", OFFER, "sh", TARGET, &disk.to_string_lossy(), USER, PASSWORD])?;
+        lab.exec(Endpoint::Client, &["sh", "-euc", OFFER, "sh", TARGET, &disk.to_string_lossy(), USER, PASSWORD])?;
     ensure!(offered.ok(), "{offered:?}");
     Ok(server)
 }

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
-use lab::{Cut, Lab, LabOptions, Nic, Place};
+use lab::{CableFault, Endpoint, Lab, LabOptions, Nic};
 
 /// Several cluster hosts on one machine, made of namespaces. Needs root.
 #[derive(Parser)]
@@ -145,7 +145,7 @@ fn run(arguments: Arguments) -> Result<i32> {
         Verb::Cut { host, nics, silent } => {
             let nics = nics.iter().map(|nic| nic_of(nic)).collect::<Result<Vec<_>>>()?;
             let nics = if nics.is_empty() { Nic::ALL.to_vec() } else { nics };
-            let how = if silent { Cut::Silent } else { Cut::Carrier };
+            let how = if silent { CableFault::Silent } else { CableFault::Carrier };
             attach()?.cut(host_of(&host)?, &nics, how)?;
         }
         Verb::Part { groups } => {
@@ -191,7 +191,7 @@ fn print_status(lab: &Lab) -> Result<()> {
     print(&text)
 }
 
-fn exec(lab: &Lab, place: Place, command: &[String]) -> Result<i32> {
+fn exec(lab: &Lab, place: Endpoint, command: &[String]) -> Result<i32> {
     let (program, args) = command.split_first().context("no command given")?;
     let status = lab.command(place, program)?.args(args).stdin(std::process::Stdio::inherit()).status()?;
     Ok(status.code().unwrap_or(1))
@@ -201,11 +201,11 @@ fn host_of(text: &str) -> Result<usize> {
     text.strip_prefix("node").unwrap_or(text).parse().with_context(|| format!("not a host: {text} (node1, node2, …)"))
 }
 
-fn place_of(text: &str) -> Result<Place> {
+fn place_of(text: &str) -> Result<Endpoint> {
     Ok(match text {
-        "client" => Place::Client,
-        "luci" => Place::Luci,
-        host => Place::Host(host_of(host)?),
+        "client" => Endpoint::Client,
+        "luci" => Endpoint::Luci,
+        host => Endpoint::Host(host_of(host)?),
     })
 }
 

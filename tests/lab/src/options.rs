@@ -22,7 +22,7 @@ pub struct LabOptions {
     pub powered: bool,
     /// Start a BMC per host.
     pub bmcs: bool,
-    /// Add a machine for luci: [`crate::Place::Luci`] is then a booted host and not only a place in the network.
+    /// Add a machine for luci: [`crate::Endpoint::Luci`] is then a booted host and not only a place in the network.
     pub console: bool,
     /// Layers of the Debian system that the hosts boot, the uppermost first; detected automatically if empty.
     pub image: Vec<PathBuf>,

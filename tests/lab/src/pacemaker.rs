@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use crate::cluster::SERVICE_ADDRESS;
-use crate::{BMC_PASSWORD, BMC_USER, Lab, Place, bmc_address, wait_for};
+use crate::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, bmc_address, wait_for};
 
 const SOON: Duration = Duration::from_secs(240);
 
@@ -17,7 +17,7 @@ pub fn device(host: usize) -> String {
 /// Sets up the cluster `shop`: a group with a web server on node2, a clone, a promotable resource, and fencing.
 pub fn set_up(lab: &Lab) -> Result<()> {
     let run = |host, script: &str| {
-        let done = lab.exec_within(SOON, Place::Host(host), &["sh", "-ec", &format!("cd /root; {script}")])?;
+        let done = lab.exec_within(SOON, Endpoint::Host(host), &["sh", "-ec", &format!("cd /root; {script}")])?;
         ensure!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
         Ok(())
     };

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The highest host number; higher ones would collide with the BMC addresses.
 pub const MAX_HOSTS: usize = 64;
 
-/// Number of luci's machine in a lab that has one; its addresses are those of [`Place::Luci`]. It has no BMC.
+/// Number of luci's machine in a lab that has one; its addresses are those of [`Endpoint::Luci`]. It has no BMC.
 pub(crate) const CONSOLE: usize = 191;
 
 /// User of every BMC.
@@ -86,7 +86,7 @@ impl Nic {
 
 /// Where something runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Place {
+pub enum Endpoint {
     /// Inside host N: its network, files, processes, name.
     Host(usize),
     /// A client on the service network (10.77.0.200): own network and host name, the machine's files.
@@ -96,22 +96,22 @@ pub enum Place {
     Luci,
 }
 
-impl Place {
+impl Endpoint {
     /// Name of the place, as in the hosts' /etc/hosts.
     pub fn name(self) -> String {
         match self {
-            Place::Host(host) => host_name(host),
-            Place::Client => "client".into(),
-            Place::Luci => "luci".into(),
+            Endpoint::Host(host) => host_name(host),
+            Endpoint::Client => "client".into(),
+            Endpoint::Luci => "luci".into(),
         }
     }
 
     /// Address of the place on the service network.
     pub fn address(self) -> Ipv4Addr {
         match self {
-            Place::Host(host) => Nic::Ring0.address(host),
-            Place::Client => Nic::Ring0.at(200),
-            Place::Luci => Nic::Ring0.at(201),
+            Endpoint::Host(host) => Nic::Ring0.address(host),
+            Endpoint::Client => Nic::Ring0.at(200),
+            Endpoint::Luci => Nic::Ring0.at(201),
         }
     }
 }
@@ -154,7 +154,7 @@ pub(crate) fn hosts_file(hosts: usize) -> String {
             bmc_address(host),
         );
     }
-    for place in [Place::Client, Place::Luci] {
+    for place in [Endpoint::Client, Endpoint::Luci] {
         text += &format!("{} {}\n", place.address(), place.name());
     }
     text
@@ -174,7 +174,10 @@ mod tests {
 
     #[test]
     fn the_machine_of_luci_has_the_address_of_its_place() {
-        assert_eq!((Nic::Ring0.address(CONSOLE), host_name(CONSOLE)), (Place::Luci.address(), Place::Luci.name()));
+        assert_eq!(
+            (Nic::Ring0.address(CONSOLE), host_name(CONSOLE)),
+            (Endpoint::Luci.address(), Endpoint::Luci.name())
+        );
     }
 
     #[test]

@@ -46,7 +46,7 @@ const REPLY_LIMIT: Duration = Duration::from_secs(450);
 
 /// How a host's cable is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Cut {
+pub enum CableFault {
     /// The cable is pulled: the host loses its carrier.
     Carrier,
     /// Frames are dropped in both directions; the link stays up.
@@ -75,7 +75,7 @@ pub(crate) enum Request {
     Hang { host: usize },
     Pause { host: usize },
     Unhang { host: usize },
-    Cut { host: usize, nics: Vec<Nic>, how: Option<Cut> },
+    Cut { host: usize, nics: Vec<Nic>, how: Option<CableFault> },
     Partition { groups: Vec<Vec<usize>>, nics: Vec<Nic> },
     Loss { host: usize, nic: Nic, percent: u8 },
     Heal,
@@ -113,7 +113,7 @@ pub struct HostState {
     /// Frozen or hung.
     pub frozen: bool,
     /// Cut interfaces.
-    pub cuts: Vec<(Nic, Cut)>,
+    pub cuts: Vec<(Nic, CableFault)>,
     /// Number of boots.
     pub boots: u32,
     /// How its BMC behaves.

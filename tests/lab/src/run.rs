@@ -16,7 +16,7 @@ use rustix::process::{Pid, PidfdFlags};
 
 use crate::handle::Lab;
 use crate::inside::TIMED_OUT;
-use crate::plan::Place;
+use crate::plan::Endpoint;
 
 /// PATH of the machine's own tools, and of a host.
 pub(crate) const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -28,7 +28,7 @@ const FROZEN_GRACE: Duration = Duration::from_secs(1);
 
 /// A finished command.
 #[derive(Clone, Debug)]
-pub struct Finished {
+pub struct CommandOutput {
     /// Exit code; 128 + signal when a signal ended it, 124 on timeout, 127 when it could not be started.
     pub code: i32,
     /// Standard output up to the exit.
@@ -39,7 +39,7 @@ pub struct Finished {
     pub took: Duration,
 }
 
-impl Finished {
+impl CommandOutput {
     /// Exit code 0.
     pub fn ok(&self) -> bool {
         self.code == 0
@@ -53,11 +53,11 @@ impl Finished {
 
 /// A long-running command; killed when dropped.
 #[derive(Debug)]
-pub struct Running {
+pub struct BackgroundCommand {
     child: Child,
 }
 
-impl Running {
+impl BackgroundCommand {
     /// Process id on the machine. In a host this is the process outside that the command dies with.
     pub fn pid(&self) -> u32 {
         self.child.id()
@@ -84,7 +84,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for BackgroundCommand {
     fn drop(&mut self) {
         let _ = self.kill();
     }
@@ -94,7 +94,7 @@ impl Lab {
     /// A command prepared to run in a host or place; the caller adds arguments, environment and files.
     ///
     /// In a host the environment is the host's plus what the caller sets; elsewhere it is the caller's own.
-    pub fn command(&self, place: Place, program: impl AsRef<OsStr>) -> Result<Command> {
+    pub fn command(&self, place: Endpoint, program: impl AsRef<OsStr>) -> Result<Command> {
         self.limited_command(place, program, Duration::ZERO)
     }
 
@@ -102,12 +102,15 @@ impl Lab {
     pub fn crash_kernel(&self, host: usize) -> Result<()> {
         anyhow::ensure!(self.is_emulated(host), "this host shares the kernel of the machine");
         // The command never returns.
-        let _ =
-            self.exec_within(Duration::from_secs(2), Place::Host(host), &["sh", "-c", "echo c >/proc/sysrq-trigger"]);
+        let _ = self.exec_within(
+            Duration::from_secs(2),
+            Endpoint::Host(host),
+            &["sh", "-c", "echo c >/proc/sysrq-trigger"],
+        );
         Ok(())
     }
 
-    fn limited_command(&self, place: Place, program: impl AsRef<OsStr>, limit: Duration) -> Result<Command> {
+    fn limited_command(&self, place: Endpoint, program: impl AsRef<OsStr>, limit: Duration) -> Result<Command> {
         let mut command = Command::new(self.program());
         command.arg("__enter");
         let group = self.group().join(place.name());
@@ -132,17 +135,17 @@ impl Lab {
     }
 
     /// Runs a command with a one-minute timeout.
-    pub fn exec<S: AsRef<OsStr>>(&self, place: Place, words: &[S]) -> Result<Finished> {
+    pub fn exec<S: AsRef<OsStr>>(&self, place: Endpoint, words: &[S]) -> Result<CommandOutput> {
         self.exec_within(RUN_LIMIT, place, words)
     }
 
     /// Runs a shell script with a one-minute timeout.
-    pub fn sh(&self, place: Place, script: &str) -> Result<Finished> {
+    pub fn sh(&self, place: Endpoint, script: &str) -> Result<CommandOutput> {
         self.exec(place, &["sh", "-c", script])
     }
 
     /// Runs a shell script; on failure the error contains its output.
-    pub fn sh_ok(&self, place: Place, script: &str) -> Result<String> {
+    pub fn sh_ok(&self, place: Endpoint, script: &str) -> Result<String> {
         let done = self.sh(place, script)?;
         if !done.ok() {
             bail!("{}: `{script}` ended with {}: {}{}", place.name(), done.code, done.stdout, done.stderr);
@@ -151,7 +154,7 @@ impl Lab {
     }
 
     /// Runs a command for at most `limit`; then it is killed with all of its process group.
-    pub fn exec_within<S: AsRef<OsStr>>(&self, limit: Duration, place: Place, words: &[S]) -> Result<Finished> {
+    pub fn exec_within<S: AsRef<OsStr>>(&self, limit: Duration, place: Endpoint, words: &[S]) -> Result<CommandOutput> {
         let (program, args) = words.split_first().context("no command given")?;
         let (mut stdout, mut stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
         let start = Instant::now();
@@ -169,11 +172,11 @@ impl Lab {
             child.wait()?;
             TIMED_OUT
         };
-        Ok(Finished { code, stdout: text(&mut stdout)?, stderr: text(&mut stderr)?, took: start.elapsed() })
+        Ok(CommandOutput { code, stdout: text(&mut stdout)?, stderr: text(&mut stderr)?, took: start.elapsed() })
     }
 
     /// Starts a background command, its output appended to `log`.
-    pub fn spawn<S: AsRef<OsStr>>(&self, place: Place, words: &[S], log: &Path) -> Result<Running> {
+    pub fn spawn<S: AsRef<OsStr>>(&self, place: Endpoint, words: &[S], log: &Path) -> Result<BackgroundCommand> {
         let (program, args) = words.split_first().context("no command given")?;
         let log = File::options().create(true).append(true).open(log)?;
         let child = self
@@ -183,7 +186,7 @@ impl Lab {
             .stderr(log)
             .spawn()
             .context("cannot start it")?;
-        Ok(Running { child })
+        Ok(BackgroundCommand { child })
     }
 }
 

@@ -23,7 +23,7 @@ mod witness;
 use std::path::Path;
 
 use sim::nonsense::spoil;
-use sim::pieces::{Pieces, literals};
+use sim::pieces::{FragmentPool, literals};
 use sim::rng::Rng;
 
 /// A parser and the texts to try it with.
@@ -235,13 +235,13 @@ impl Parser {
     }
 
     /// The pieces of the samples. A seeded test uses only these, so that other changes of the code keep its texts.
-    pub fn pieces(&self) -> Pieces {
-        Pieces::collect(&(self.samples)(), &[])
+    pub fn pieces(&self) -> FragmentPool {
+        FragmentPool::collect(&(self.samples)(), &[])
     }
 
     /// The pieces of the samples and of the string literals in the sources.
-    pub fn all_pieces(&self) -> Pieces {
-        Pieces::collect(&(self.samples)(), &literals(self.sources))
+    pub fn all_pieces(&self) -> FragmentPool {
+        FragmentPool::collect(&(self.samples)(), &literals(self.sources))
     }
 
     /// The valid samples, which must exist.
@@ -251,7 +251,7 @@ impl Parser {
 }
 
 /// A sample with random damage to its bytes or its pieces.
-pub fn damage(rng: &mut Rng, samples: &[Vec<u8>], pieces: &Pieces) -> String {
+pub fn damage(rng: &mut Rng, samples: &[Vec<u8>], pieces: &FragmentPool) -> String {
     if rng.chance(500) {
         let sample = String::from_utf8_lossy(&samples[rng.index(samples.len())]).into_owned();
         return (0..=rng.below(4)).fold(sample, |text, _| pieces.change(rng, &text));

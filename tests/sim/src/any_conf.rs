@@ -6,7 +6,7 @@ use shared::conf::model::Conf;
 use shared::ids::NodeId;
 
 use crate::conf::{Spec, from_text};
-use crate::faults::Blow;
+use crate::faults::NodeFaultKind;
 use crate::params::Params;
 use crate::rng::Rng;
 use crate::sim::Sim;
@@ -58,7 +58,7 @@ pub fn run(text: &str, seed: u64) -> bool {
     (1..=count).for_each(|id| sim.boot(NodeId(id)));
     let lose_a_node: fn(&mut Sim) = |sim| {
         if let Some(node) = sim.some_daemon() {
-            sim.strike(node, Blow::Power);
+            sim.strike(node, NodeFaultKind::Power);
         }
     };
     pause(&mut sim);

@@ -581,7 +581,7 @@ pub fn of_size(nodes: u32, services: u32) -> ConfText {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::swarm::{How, Restriction};
+    use crate::swarm::{Restriction, RowEffect};
 
     #[test]
     fn generated_configurations_and_their_changes_are_valid() {
@@ -589,7 +589,7 @@ mod tests {
             let mut rng = Rng::new(seed);
             let mut spec = Spec::draw(&mut rng);
             for row in Restriction::default().draw(seed) {
-                if let How::Feature(add, _) = row.how {
+                if let RowEffect::Feature(add, _) = row.how {
                     add(&mut spec, &mut rng);
                 }
             }

@@ -45,7 +45,7 @@ impl<M> Item<M> {
 
 /// An event delivered to a process in the group.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Told<M = Message> {
+pub enum CpgEvent<M = Message> {
     Membership { members: Vec<GroupMember>, left: Vec<(GroupMember, LeftReason)>, joined: Vec<GroupMember> },
     Ring { seq: u64, members: Vec<NodeId> },
     Message { from: NodeId, message: Arc<M> },
@@ -72,7 +72,7 @@ pub struct Corosync<M = Message> {
     /// The process is leaving; it receives all events up to its own leave.
     leaving: bool,
     /// Events that the process has not read yet.
-    inbox: VecDeque<(Position, Told<M>)>,
+    inbox: VecDeque<(Position, CpgEvent<M>)>,
     /// The number of the last ring, kept on disk.
     seq: u64,
 }
@@ -233,7 +233,7 @@ impl<M: Clone> Cpg<M> {
     }
 
     /// The events that the process would get if the node received this item next.
-    pub fn would_tell(&self, node: NodeId, item: &Item<M>) -> Vec<Told<M>> {
+    pub fn would_tell(&self, node: NodeId, item: &Item<M>) -> Vec<CpgEvent<M>> {
         let Some(corosync) = self.up.get(&node) else { return Vec::new() };
         let ring = self.ring(node).map(|(id, members)| (id.seq, members));
         corosync.take_in(ring, item).map(|(_, told)| told).unwrap_or_default()
@@ -387,15 +387,15 @@ impl<M: Clone> Cpg<M> {
         if !gone.is_empty() {
             let members = corosync.group.clone();
             let left = gone.into_iter().map(|member| (member, LeftReason::NodeDown)).collect();
-            corosync.tell(at(0), Told::Membership { members, left, joined: Vec::new() });
+            corosync.tell(at(0), CpgEvent::Membership { members, left, joined: Vec::new() });
         }
         if !came.is_empty() {
             corosync.group.extend(came.iter().copied());
             corosync.group.sort();
             let members = corosync.group.clone();
-            corosync.tell(at(1), Told::Membership { members, left: Vec::new(), joined: came });
+            corosync.tell(at(1), CpgEvent::Membership { members, left: Vec::new(), joined: came });
         }
-        corosync.tell(at(2), Told::Ring { seq: id.seq, members: members.to_vec() });
+        corosync.tell(at(2), CpgEvent::Ring { seq: id.seq, members: members.to_vec() });
         corosync.ring = Some(id);
         corosync.received = 0;
         corosync.seq = id.seq;
@@ -412,7 +412,7 @@ impl<M: Clone> Cpg<M> {
     }
 
     /// The process takes the next event.
-    pub fn take_told(&mut self, node: NodeId) -> Option<(Position, Told<M>)> {
+    pub fn take_told(&mut self, node: NodeId) -> Option<(Position, CpgEvent<M>)> {
         self.up.get_mut(&node)?.inbox.pop_front()
     }
 
@@ -423,16 +423,16 @@ impl<M: Clone> Cpg<M> {
 }
 
 /// The group after an item, if it changes, and the resulting events for the process.
-type Taken<M> = (Option<Vec<GroupMember>>, Vec<Told<M>>);
+type DeliveryResult<M> = (Option<Vec<GroupMember>>, Vec<CpgEvent<M>>);
 
 impl<M: Clone> Corosync<M> {
     /// The effect of this item on this node, if any. `ring`: number and members of the node's ring.
-    fn take_in(&self, ring: Option<(u64, &[NodeId])>, item: &Item<M>) -> Option<Taken<M>> {
+    fn take_in(&self, ring: Option<(u64, &[NodeId])>, item: &Item<M>) -> Option<DeliveryResult<M>> {
         // Only a process in the group receives events, including its own join and leave.
         let in_group = self.process.is_some_and(|process| self.group.contains(&process));
         match item {
             Item::Message { from, message } => {
-                let told = Told::Message { from: from.node, message: Arc::clone(message) };
+                let told = CpgEvent::Message { from: from.node, message: Arc::clone(message) };
                 (in_group && self.group.contains(from)).then(|| (None, vec![told]))
             }
             Item::Join(member) => {
@@ -445,10 +445,10 @@ impl<M: Clone> Corosync<M> {
                 let mut told = Vec::new();
                 let own = self.process == Some(*member);
                 if in_group || own {
-                    told.push(Told::Membership { members: group.clone(), left: Vec::new(), joined: vec![*member] });
+                    told.push(CpgEvent::Membership { members: group.clone(), left: Vec::new(), joined: vec![*member] });
                 }
                 if let Some((seq, members)) = ring.filter(|_| own) {
-                    told.push(Told::Ring { seq, members: members.to_vec() });
+                    told.push(CpgEvent::Ring { seq, members: members.to_vec() });
                 }
                 Some((Some(group), told))
             }
@@ -458,13 +458,13 @@ impl<M: Clone> Corosync<M> {
                 }
                 let group: Vec<GroupMember> = self.group.iter().copied().filter(|other| other != member).collect();
                 let left = vec![(*member, *reason)];
-                let told = Told::Membership { members: group.clone(), left, joined: Vec::new() };
+                let told = CpgEvent::Membership { members: group.clone(), left, joined: Vec::new() };
                 Some((Some(group), if in_group { vec![told] } else { Vec::new() }))
             }
         }
     }
 
-    fn tell(&mut self, at: Position, told: Told<M>) {
+    fn tell(&mut self, at: Position, told: CpgEvent<M>) {
         if self.process.is_some_and(|process| self.group.contains(&process)) {
             self.inbox.push_back((at, told));
         }

@@ -108,7 +108,7 @@ pub struct Situation {
 
 /// The result of a search.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct SearchResult {
     pub cases: u64,
     /// One scenario for each different violation, which is its first line.
     pub failures: Vec<String>,
@@ -127,7 +127,7 @@ struct Case<'a> {
 
 impl Situation {
     /// Only one in `every` requests gets the third events.
-    pub fn search(self, confs: &Path, every: usize) -> Result<Found> {
+    pub fn search(self, confs: &Path, every: usize) -> Result<SearchResult> {
         let ((conf, ..), (preparation, motion)) = (self.kind, self.state);
         let empty = Case { situation: self, stage: Stage::new(confs, false), commands: String::new() };
         let mut base = empty.then(&format!("cluster {conf}; boot n1 n2 n3"))?;
@@ -136,7 +136,7 @@ impl Situation {
         let base = base.then(&format!("wait 15; command n2 relocate SERVICE n2; wait 9; {preparation}; wait 9"))?;
         // The first kinds are cheap, and all others build on them.
         let every = if KINDS[..3].contains(&self.kind) && self.state == STATES[0] { 1 } else { every };
-        let (mut found, mut turns) = (Found::default(), (0..every.max(1)).cycle());
+        let (mut found, mut turns) = (SearchResult::default(), (0..every.max(1)).cycle());
         for (hold, blows) in [("", BLOWS), (HOLD, NEW_COORDINATORS)] {
             for moment in base.then(hold)?.then(motion)?.at_each_message()? {
                 for request in REQUESTS {
@@ -185,7 +185,7 @@ impl Case<'_> {
         Ok(moments)
     }
 
-    fn judge(mut self, found: &mut Found) -> Result<()> {
+    fn judge(mut self, found: &mut SearchResult) -> Result<()> {
         let sim = self.stage.sim()?;
         sim.come_to_rest();
         found.cases += 1;
@@ -214,7 +214,7 @@ impl Sim {
     /// All requests must end by themselves. After a repair, the cluster must be healthy.
     pub(crate) fn come_to_rest(&mut self) {
         self.wait_out(|sim| {
-            let is_open = |it: &&crate::sim::Asked| it.accepted != Some(false) && !it.finished;
+            let is_open = |it: &&crate::sim::TrackedRequest| it.accepted != Some(false) && !it.finished;
             let open = sim.asked.values().filter(is_open).find(|it| sim.lives(it.node, it.pid));
             open.map(|it| format!("\"{}\" does not end", crate::operator::describe(&it.command)))
         });

@@ -11,7 +11,7 @@ use shared::ids::{NodeId, NodeName, Time};
 use shared::status::{AlarmKind, Answer, Command, Fact, FactKind, FenceDeviceRun};
 
 use crate::meter::processor_time;
-use crate::sim::{Held, Node, Sim, Task, summary};
+use crate::sim::{MessageDelay, Node, Sim, Task, summary};
 
 /// How long a slow agent takes: longer than a ring takes to form.
 const SLOW_MS: u64 = 5000;
@@ -179,8 +179,10 @@ impl Sim {
     /// A multicast by the daemon of a node, or one forged in its name.
     pub fn multicast(&mut self, id: NodeId, message: Message) {
         match self.held.get_mut(&id) {
-            Some(Held::Messages(held)) => return held.push(message),
-            Some(held) if matches!(message, Message::Ready { .. }) => return *held = Held::Messages(vec![message]),
+            Some(MessageDelay::Messages(held)) => return held.push(message),
+            Some(held) if matches!(message, Message::Ready { .. }) => {
+                return *held = MessageDelay::Messages(vec![message]);
+            }
             _ => {}
         }
         if !matches!(message, Message::Beat { .. } | Message::Progress { .. }) {
@@ -204,7 +206,7 @@ impl Sim {
     }
 
     pub(crate) fn resume(&mut self, id: NodeId) {
-        if let Some(Held::Messages(held)) = self.held.remove(&id) {
+        if let Some(MessageDelay::Messages(held)) = self.held.remove(&id) {
             held.into_iter().for_each(|message| self.multicast(id, message));
         }
     }

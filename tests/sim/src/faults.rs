@@ -14,7 +14,7 @@ use crate::sim::{Sim, Task};
 
 /// A fault that hits a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Blow {
+pub enum NodeFaultKind {
     Power,
     Isolate,
     Kill,
@@ -28,17 +28,17 @@ pub enum Blow {
 
 /// A fault that is triggered when a message of a given kind is ordered, to hit a critical moment.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Ambush {
-    pub moment: Moment,
+pub struct TriggeredFault {
+    pub moment: TriggerMessage,
     /// How many matching messages to skip.
     pub skip: u64,
-    pub blow: Blow,
-    pub at: Struck,
+    pub blow: NodeFaultKind,
+    pub at: FaultTarget,
 }
 
 /// The node that a triggered fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Struck {
+pub enum FaultTarget {
     /// The node the message is about, else its sender.
     Subject,
     Sender,
@@ -47,7 +47,7 @@ pub enum Struck {
 
 /// Kinds of messages to wait for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Moment {
+pub enum TriggerMessage {
     Hello,
     Found,
     Snapshot,
@@ -70,67 +70,76 @@ pub enum Moment {
     Copy,
 }
 
-const MOMENTS: [Moment; 20] = [
-    Moment::Hello,
-    Moment::Found,
-    Moment::Snapshot,
-    Moment::Ready,
-    Moment::Start,
-    Moment::Start,
-    Moment::Start,
-    Moment::Stop,
-    Moment::Migrate,
-    Moment::Migrate,
-    Moment::Fence,
-    Moment::Fence,
-    Moment::Switch,
-    Moment::Report,
-    Moment::Report,
-    Moment::FenceReport,
-    Moment::Request,
-    Moment::Offer,
-    Moment::Stored,
-    Moment::Goodbye,
+const MOMENTS: [TriggerMessage; 20] = [
+    TriggerMessage::Hello,
+    TriggerMessage::Found,
+    TriggerMessage::Snapshot,
+    TriggerMessage::Ready,
+    TriggerMessage::Start,
+    TriggerMessage::Start,
+    TriggerMessage::Start,
+    TriggerMessage::Stop,
+    TriggerMessage::Migrate,
+    TriggerMessage::Migrate,
+    TriggerMessage::Fence,
+    TriggerMessage::Fence,
+    TriggerMessage::Switch,
+    TriggerMessage::Report,
+    TriggerMessage::Report,
+    TriggerMessage::FenceReport,
+    TriggerMessage::Request,
+    TriggerMessage::Offer,
+    TriggerMessage::Stored,
+    TriggerMessage::Goodbye,
 ];
 
-const BLOWS: [Blow; 7] =
-    [Blow::Power, Blow::Power, Blow::Isolate, Blow::Isolate, Blow::Kill, Blow::Corosync, Blow::Freeze];
+const BLOWS: [NodeFaultKind; 7] = [
+    NodeFaultKind::Power,
+    NodeFaultKind::Power,
+    NodeFaultKind::Isolate,
+    NodeFaultKind::Isolate,
+    NodeFaultKind::Kill,
+    NodeFaultKind::Corosync,
+    NodeFaultKind::Freeze,
+];
 
-impl Ambush {
+impl TriggeredFault {
     pub(crate) fn draw(rng: &mut Rng) -> Self {
         Self {
             moment: MOMENTS[rng.index(MOMENTS.len())],
             skip: rng.below(4),
             blow: BLOWS[rng.index(BLOWS.len())],
-            at: if rng.chance(500) { Struck::Subject } else { Struck::Sender },
+            at: if rng.chance(500) { FaultTarget::Subject } else { FaultTarget::Sender },
         }
     }
 }
 
 /// The kind of a message and the node it is about.
-fn moment_of(message: &Message) -> Option<(Moment, Option<NodeId>)> {
+fn moment_of(message: &Message) -> Option<(TriggerMessage, Option<NodeId>)> {
     Some(match message {
-        Message::Hello(_) => (Moment::Hello, None),
-        Message::Found { .. } => (Moment::Found, None),
-        Message::Snapshot { to, .. } | Message::SnapshotPiece { to, .. } => (Moment::Snapshot, Some(*to)),
-        Message::Ready { .. } => (Moment::Ready, None),
+        Message::Hello(_) => (TriggerMessage::Hello, None),
+        Message::Found { .. } => (TriggerMessage::Found, None),
+        Message::Snapshot { to, .. } | Message::SnapshotPiece { to, .. } => (TriggerMessage::Snapshot, Some(*to)),
+        Message::Ready { .. } => (TriggerMessage::Ready, None),
         Message::Decide(decide) => match &decide.decision {
-            Decision::Start { on, .. } => (Moment::Start, Some(*on)),
-            Decision::Stop { .. } => (Moment::Stop, None),
-            Decision::Roster { .. } => (Moment::Roster, None),
-            Decision::Migrate { to, .. } | Decision::Prepare { on: Some(to), .. } => (Moment::Migrate, Some(*to)),
-            Decision::Fence { by, .. } => (Moment::Fence, Some(*by)),
-            Decision::Switch { .. } => (Moment::Switch, None),
+            Decision::Start { on, .. } => (TriggerMessage::Start, Some(*on)),
+            Decision::Stop { .. } => (TriggerMessage::Stop, None),
+            Decision::Roster { .. } => (TriggerMessage::Roster, None),
+            Decision::Migrate { to, .. } | Decision::Prepare { on: Some(to), .. } => {
+                (TriggerMessage::Migrate, Some(*to))
+            }
+            Decision::Fence { by, .. } => (TriggerMessage::Fence, Some(*by)),
+            Decision::Switch { .. } => (TriggerMessage::Switch, None),
             _ => return None,
         },
-        Message::Database { news, .. } if matches!(**news, DatabaseMessage::Copy(_)) => (Moment::Copy, None),
-        Message::Database { .. } => (Moment::RosterSaved, None),
-        Message::Report(_) => (Moment::Report, None),
-        Message::FenceReport(_) => (Moment::FenceReport, None),
-        Message::Request { .. } => (Moment::Request, None),
-        Message::ConfOffer { .. } => (Moment::Offer, None),
-        Message::ConfStored { .. } => (Moment::Stored, None),
-        Message::Goodbye { .. } => (Moment::Goodbye, None),
+        Message::Database { news, .. } if matches!(**news, DatabaseMessage::Copy(_)) => (TriggerMessage::Copy, None),
+        Message::Database { .. } => (TriggerMessage::RosterSaved, None),
+        Message::Report(_) => (TriggerMessage::Report, None),
+        Message::FenceReport(_) => (TriggerMessage::FenceReport, None),
+        Message::Request { .. } => (TriggerMessage::Request, None),
+        Message::ConfOffer { .. } => (TriggerMessage::Offer, None),
+        Message::ConfStored { .. } => (TriggerMessage::Stored, None),
+        Message::Goodbye { .. } => (TriggerMessage::Goodbye, None),
         _ => return None,
     })
 }
@@ -148,9 +157,9 @@ impl Sim {
             }
             let Some(ambush) = self.ambush.take() else { continue };
             let node = match ambush.at {
-                Struck::Subject => subject.unwrap_or(sender),
-                Struck::Sender => sender,
-                Struck::Node(node) => node,
+                FaultTarget::Subject => subject.unwrap_or(sender),
+                FaultTarget::Sender => sender,
+                FaultTarget::Node(node) => node,
             };
             self.tell(|| format!("world: at this moment ({moment:?}):"));
             self.effects.insert("ambush");
@@ -159,16 +168,16 @@ impl Sim {
     }
 
     /// Injects a fault and schedules its consequences.
-    pub fn strike(&mut self, node: NodeId, blow: Blow) {
+    pub fn strike(&mut self, node: NodeId, blow: NodeFaultKind) {
         match blow {
-            Blow::Power => {
+            NodeFaultKind::Power => {
                 self.power_off(node);
                 if self.rng.chance(600) {
                     let delay = self.rng.between((500, 40_000));
                     self.later(delay, Task::Boot(node));
                 }
             }
-            Blow::Isolate => {
+            NodeFaultKind::Isolate => {
                 // The node alone, or together with some others.
                 let mut sides: BTreeMap<NodeId, u32> = self.nodes.keys().map(|&id| (id, 0)).collect();
                 let company = self.rng.chance(300);
@@ -182,12 +191,12 @@ impl Sim {
                 self.tell(|| format!("world: network splits: {}", sides_text(&sides)));
                 self.split(sides);
             }
-            Blow::Kill => {
+            NodeFaultKind::Kill => {
                 self.kill_daemon(node);
                 let delay = self.rng.between((100, 15_000));
                 self.later(delay, Task::StartDaemon(node));
             }
-            Blow::Corosync => {
+            NodeFaultKind::Corosync => {
                 if self.rng.chance(400) {
                     self.shut_down_corosync(node);
                 } else {
@@ -198,9 +207,9 @@ impl Sim {
                     self.later(delay, Task::StartCorosync(node));
                 }
             }
-            Blow::Server => self.crash_database(node),
-            Blow::Outage => self.total_outage(),
-            Blow::Freeze => {
+            NodeFaultKind::Server => self.crash_database(node),
+            NodeFaultKind::Outage => self.total_outage(),
+            NodeFaultKind::Freeze => {
                 let for_ms = self.rng.between((500, 30_000));
                 self.freeze(node, for_ms);
             }
@@ -237,14 +246,14 @@ impl Sim {
 
     /// A daemon is killed, and a second fault follows at once.
     pub(crate) fn strike_twice(&mut self, node: NodeId) {
-        self.strike(node, Blow::Kill);
+        self.strike(node, NodeFaultKind::Kill);
         let (other, blow) = (self.some_node(), BLOWS[self.rng.index(BLOWS.len())]);
         self.strike(other, blow);
     }
 
     /// A node loses power, and the others learn that corosync is about to drop it without its timeouts.
     pub(crate) fn power_off_and_announce(&mut self, node: NodeId) {
-        self.strike(node, Blow::Power);
+        self.strike(node, NodeFaultKind::Power);
         let others = self.nodes.iter().filter(|(_, other)| !other.frozen).map(|(&id, _)| id);
         others.collect::<Vec<_>>().into_iter().for_each(|id| self.happen(id, Event::FailureAnnounced { node }));
     }

@@ -10,7 +10,7 @@ use shared::status::Reason;
 use shared::text::{ResultCode, ServiceState};
 
 use crate::goal::keeps_ready;
-use crate::sim::{Disabled, Disk, History, Sim};
+use crate::sim::{DisabledService, Disk, History, Sim};
 
 /// The violations that a decision would cause if applied, and the number of decisions applied before it.
 pub(crate) struct Doubts {
@@ -217,7 +217,7 @@ impl Sim {
     fn check_intents(&mut self, id: NodeId, service: &ServiceName) {
         let Some(history) = self.history_of(id) else { return };
         // A node that has not received the disable yet may briefly start the service just before it is cut off.
-        let knows = |disabled: &Disabled| disabled.known.get(&history).is_some_and(|known| known.contains(&id));
+        let knows = |disabled: &DisabledService| disabled.known.get(&history).is_some_and(|known| known.contains(&id));
         if self.disabled.get(service).is_some_and(knows) {
             self.violate(|| format!("n{id} starts {service}, which was disabled by an operator"));
         }

@@ -22,7 +22,7 @@ mod verify;
 
 pub use listeners::{Listener, Situation, listeners};
 
-use fitting::{Fitting, STRANGER};
+use fitting::{MessageAdapter, STRANGER};
 
 /// Longer than the cluster.conf that a member accepts.
 const CONF_TOO_LONG: usize = 600_001;
@@ -34,7 +34,7 @@ pub fn deliver(listeners: &[Listener], bytes: &[u8]) -> bool {
     let seed = bytes.iter().fold(0, |seed: u64, byte| seed.rotate_left(7) ^ u64::from(*byte));
     for listener in listeners {
         let mut rng = Rng::new(seed);
-        let mut talk = Talk::with(listener);
+        let mut talk = MessageHarness::with(listener);
         talk.tell(STRANGER, &message);
         talk.tell_fitting(&mut rng, message.clone());
         talk.look(&mut rng);
@@ -45,7 +45,7 @@ pub fn deliver(listeners: &[Listener], bytes: &[u8]) -> bool {
 /// Sends a member a series of messages, mixed with unexpected events. Returns how many messages were sent and how many
 /// could be decoded.
 pub fn talk(listener: &Listener, rng: &mut Rng, kept: &[Vec<u8>]) -> (u64, u64) {
-    let mut talk = Talk::with(listener);
+    let mut talk = MessageHarness::with(listener);
     let (count, mut understood) = (1 + rng.below(5), 0);
     if let Some(state) = talk.state_for_it().filter(|_| talk.engine.replicated().is_none() && rng.chance(500)) {
         // The next message reaches a member that has just received the state.
@@ -79,7 +79,7 @@ fn read(bytes: &[u8]) -> Option<Message> {
 }
 
 /// The member under test, and a twin with the same state that receives the same messages.
-pub struct Talk<'a> {
+pub struct MessageHarness<'a> {
     listener: &'a Listener,
     pub engine: Engine,
     twin: Option<Engine>,
@@ -92,7 +92,7 @@ pub struct Talk<'a> {
     pub hello: Option<Message>,
 }
 
-impl<'a> Talk<'a> {
+impl<'a> MessageHarness<'a> {
     pub fn with(listener: &'a Listener) -> Self {
         Self {
             listener,
@@ -118,7 +118,7 @@ impl<'a> Talk<'a> {
             return self.tell(NodeId(1), &message);
         };
         let Listener { me, incarnation, .. } = *self.listener;
-        let mut fitting = Fitting { rng, me, incarnation, nonce: self.nonce, view: self.view, state: &state };
+        let mut fitting = MessageAdapter { rng, me, incarnation, nonce: self.nonce, view: self.view, state: &state };
         for (from, message) in fitting.fit(message) {
             // It must survive encoding like any other message.
             assert!(read(&message.encode()).is_some(), "a message that fits cannot be read: {message:?}");

@@ -8,7 +8,7 @@ use shared::status::{Command, Request};
 
 use crate::conf::{Spec, domain_name};
 use crate::rng::Rng;
-use crate::sim::{Asked, Disabled, Sim, Task};
+use crate::sim::{DisabledService, Sim, Task, TrackedRequest};
 
 impl Sim {
     /// Submits a request on a node.
@@ -25,14 +25,14 @@ impl Sim {
                 self.disabled.remove(&self.instance_of(node, service));
             }
             Command::Disable { service } => {
-                let disabled = Disabled { request: id.clone(), known: BTreeMap::new() };
+                let disabled = DisabledService { request: id.clone(), known: BTreeMap::new() };
                 self.disabled.insert(self.instance_of(node, service), disabled);
             }
             _ => {}
         }
         self.tell(|| format!("operator on n{node}: {id}: {}", describe(&command)));
         let instance = command.service().map(|service| self.instance_of(node, service));
-        let asked = Asked {
+        let asked = TrackedRequest {
             node,
             pid,
             command: command.clone(),

@@ -8,7 +8,7 @@ use shared::status::{Command, FactKind, Subject};
 use shared::text::{ResultCode, ServiceState};
 use shared::why::NodeEligibility;
 
-use crate::sim::{Asked, Sim};
+use crate::sim::{Sim, TrackedRequest};
 
 /// A node that only reloads its daemon is no reason for a fallback within this time.
 const RELOAD_MS: u64 = 10_000;
@@ -82,7 +82,7 @@ impl Sim {
     }
 }
 
-fn wanted_node(engine: &Engine, asked: &Asked, before: Option<NodeId>) -> Option<NodeId> {
+fn wanted_node(engine: &Engine, asked: &TrackedRequest, before: Option<NodeId>) -> Option<NodeId> {
     let conf = engine.conf()?;
     match &asked.command {
         Command::Enable { on: Some(node), .. }
@@ -118,7 +118,7 @@ fn could_run(engine: &Engine, now: Time, name: &ServiceName, node: NodeId, follo
 }
 
 /// `None`: the service was removed, or its name has passed to another one.
-fn service_goal(engine: &Engine, asked: &Asked, before: Option<NodeId>) -> Option<bool> {
+fn service_goal(engine: &Engine, asked: &TrackedRequest, before: Option<NodeId>) -> Option<bool> {
     let conf = engine.conf()?;
     let service = conf.service_by_instance(asked.instance.as_ref()?)?;
     if conf.service(asked.command.service()?).is_some_and(|named| named.name != service.name) {

@@ -12,7 +12,7 @@ use crate::params::Params;
 use crate::rng::Rng;
 use crate::rogue::Rogue;
 use crate::sim::{EPOCH_MS, Sim, Task, Trace};
-use crate::swarm::{self, How, Restriction, Row};
+use crate::swarm::{self, Restriction, Row, RowEffect};
 use crate::watchdogs::DRIFT_PERMILLE_MAX;
 
 /// Simulated time that healing may take: some reboots, fencing rounds and check intervals one after another.
@@ -23,7 +23,7 @@ const STEPS_MAX: u64 = 120_000;
 
 /// The result of a seed.
 #[derive(Debug, Clone, Default)]
-pub struct Verdict {
+pub struct SeedResult {
     pub seed: u64,
     pub steps: u64,
     pub simulated_ms: u64,
@@ -83,7 +83,7 @@ impl Options {
 }
 
 /// Runs a seed to its end or to the first violation.
-pub fn run_seed(seed: u64, options: &Options) -> Verdict {
+pub fn run_seed(seed: u64, options: &Options) -> SeedResult {
     let rows = options.restriction.draw(seed);
     let (mut sim, spec) = set_up(seed, &rows, options);
     live(&mut sim, spec, &rows);
@@ -92,7 +92,7 @@ pub fn run_seed(seed: u64, options: &Options) -> Verdict {
     }
     let drawn: Vec<&str> = rows.iter().map(|row| row.name).collect();
     let trace = sim.trace.take().map(|trace| trace.lines).unwrap_or_default();
-    Verdict {
+    SeedResult {
         seed,
         steps: sim.steps,
         simulated_ms: sim.now - EPOCH_MS,
@@ -126,7 +126,7 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
         spec.shortcut = Some(shortcut);
     }
     for row in rows {
-        if let How::Feature(add, _) = row.how {
+        if let RowEffect::Feature(add, _) = row.how {
             add(&mut spec, &mut rng);
         }
     }
@@ -197,8 +197,8 @@ fn trouble(sim: &mut Sim, spec: &mut Spec, rows: &[&Row]) {
     let mut next_at = EPOCH_MS + pause(sim) + pause(sim);
     let until = EPOCH_MS + 20_000 + sim.rng.below(60_000) + if spec.database.is_some() { 40_000 } else { 0 };
     let first_due = |row: &&Row| match row.how {
-        How::Every(..) | How::Series(_) => Some(EPOCH_MS + 5_000 + sim.rng.below(5_000)),
-        How::Steps(..) => Some(sim.rng.below(600)),
+        RowEffect::Every(..) | RowEffect::Series(_) => Some(EPOCH_MS + 5_000 + sim.rng.below(5_000)),
+        RowEffect::Steps(..) => Some(sim.rng.below(600)),
         _ => None,
     };
     let mut dues: Vec<Option<u64>> = rows.iter().map(first_due).collect();
@@ -206,7 +206,7 @@ fn trouble(sim: &mut Sim, spec: &mut Spec, rows: &[&Row]) {
         sim.step();
         for (row, due) in rows.iter().zip(&mut dues) {
             let Some(due) = due else { continue };
-            let clock = if matches!(row.how, How::Steps(..)) { sim.steps } else { sim.now };
+            let clock = if matches!(row.how, RowEffect::Steps(..)) { sim.steps } else { sim.now };
             if clock >= *due {
                 *due = clock + row.cause(sim, spec);
             }

@@ -114,12 +114,12 @@ fn draw_lists(services: &[&ServiceSpec], rng: &mut Rng) -> String {
 }
 
 /// The rules of a configuration, applied to the owners in a state.
-struct Judge<'a> {
+struct RuleChecker<'a> {
     state: &'a ReplicatedState,
     conf: &'a Conf,
 }
 
-impl Judge<'_> {
+impl RuleChecker<'_> {
     fn owner(&self, service: &ServiceName) -> Option<NodeId> {
         self.state.services.get(service)?.owner
     }
@@ -223,7 +223,7 @@ pub(crate) fn broken_by(state: &ReplicatedState, conf: &Conf, decision: &Decisio
     let (Decision::Start { service, on, .. } | Decision::Migrate { service, to: on, .. }) = decision else {
         return None;
     };
-    let (judge, service) = (Judge { state, conf }, conf.service(service).filter(|it| conf.has_rules(&it.name))?);
+    let (judge, service) = (RuleChecker { state, conf }, conf.service(service).filter(|it| conf.has_rules(&it.name))?);
     // Guests that are kept together migrate one after the other.
     let split = || judge.split(service, *on).filter(|_| matches!(decision, Decision::Start { .. }));
     let why = judge.unfit(service, *on).or_else(|| judge.shared(service, *on)).or_else(split)?;
@@ -232,7 +232,7 @@ pub(crate) fn broken_by(state: &ReplicatedState, conf: &Conf, decision: &Decisio
 
 /// What is wrong with a service that has rules, if the cluster is at rest.
 pub(crate) fn wrong_at_rest(state: &ReplicatedState, conf: &Conf, service: &Service) -> Option<String> {
-    Judge { state, conf }.wrong_at_rest(service)
+    RuleChecker { state, conf }.wrong_at_rest(service)
 }
 
 impl Sim {

@@ -23,11 +23,11 @@ use shared::ids::{NodeId, NodeName, ResourceName, ServiceName};
 use shared::status::Command;
 use shared::why::Assumption;
 
-use crate::faults::{Ambush, Blow, Moment, Struck};
+use crate::faults::{FaultTarget, NodeFaultKind, TriggerMessage, TriggeredFault};
 use crate::params::Params;
 use crate::random::seconds;
 use crate::rng::Rng;
-use crate::sim::{Behaviour, Held, Sim, Task, Trace};
+use crate::sim::{Behaviour, MessageDelay, Sim, Task, Trace};
 
 /// `settle` ends after this long without a new transcript line.
 const QUIET_MS: u64 = 30_000;
@@ -450,12 +450,12 @@ impl<'a> Stage<'a> {
             ["messages", count] => {
                 ensure!((0..count.parse::<u32>()?).all(|_| sim.await_message()), "no message follows")
             }
-            ["hold", node] => drop(sim.held.insert(parse_node(node)?, Held::FromReady)),
+            ["hold", node] => drop(sim.held.insert(parse_node(node)?, MessageDelay::FromReady)),
             ["resume", node] => sim.resume(parse_node(node)?),
             ["resume", node, "slowly"] => {
                 let id = parse_node(node)?;
                 sim.resume(id);
-                sim.held.insert(id, Held::Messages(Vec::new()));
+                sim.held.insert(id, MessageDelay::Messages(Vec::new()));
                 sim.later(1000, Task::Resume(id));
             }
             ["rest"] => sim.come_to_rest(),
@@ -528,36 +528,36 @@ fn settle(sim: &mut Sim) {
 
 /// `at start power`: when the next start is ordered but not yet executed, its target node loses power. If a node is
 /// given, that node does instead.
-fn parse_ambush(moment: &str, blow: &str, node: Option<NodeId>) -> Result<Ambush> {
+fn parse_ambush(moment: &str, blow: &str, node: Option<NodeId>) -> Result<TriggeredFault> {
     let moment = match moment {
-        "hello" => Moment::Hello,
-        "found" => Moment::Found,
-        "snapshot" => Moment::Snapshot,
-        "ready" => Moment::Ready,
-        "start" => Moment::Start,
-        "stop" => Moment::Stop,
-        "fence" => Moment::Fence,
-        "switch" => Moment::Switch,
-        "report" => Moment::Report,
-        "migrate" => Moment::Migrate,
-        "fence-report" => Moment::FenceReport,
-        "request" => Moment::Request,
-        "offer" => Moment::Offer,
-        "stored" => Moment::Stored,
-        "goodbye" => Moment::Goodbye,
-        "roster" => Moment::Roster,
-        "roster-saved" => Moment::RosterSaved,
+        "hello" => TriggerMessage::Hello,
+        "found" => TriggerMessage::Found,
+        "snapshot" => TriggerMessage::Snapshot,
+        "ready" => TriggerMessage::Ready,
+        "start" => TriggerMessage::Start,
+        "stop" => TriggerMessage::Stop,
+        "fence" => TriggerMessage::Fence,
+        "switch" => TriggerMessage::Switch,
+        "report" => TriggerMessage::Report,
+        "migrate" => TriggerMessage::Migrate,
+        "fence-report" => TriggerMessage::FenceReport,
+        "request" => TriggerMessage::Request,
+        "offer" => TriggerMessage::Offer,
+        "stored" => TriggerMessage::Stored,
+        "goodbye" => TriggerMessage::Goodbye,
+        "roster" => TriggerMessage::Roster,
+        "roster-saved" => TriggerMessage::RosterSaved,
         _ => bail!("unknown moment"),
     };
     let blow = match blow {
-        "power" => Blow::Power,
-        "cut" => Blow::Isolate,
-        "kill" => Blow::Kill,
-        "corosync" => Blow::Corosync,
-        "hang" => Blow::Freeze,
+        "power" => NodeFaultKind::Power,
+        "cut" => NodeFaultKind::Isolate,
+        "kill" => NodeFaultKind::Kill,
+        "corosync" => NodeFaultKind::Corosync,
+        "hang" => NodeFaultKind::Freeze,
         _ => bail!("a blow is power, cut, kill, corosync or hang"),
     };
-    Ok(Ambush { moment, skip: 0, blow, at: node.map_or(Struck::Subject, Struck::Node) })
+    Ok(TriggeredFault { moment, skip: 0, blow, at: node.map_or(FaultTarget::Subject, FaultTarget::Node) })
 }
 
 pub(crate) fn parse_node(word: &str) -> Result<NodeId> {

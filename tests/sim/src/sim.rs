@@ -11,14 +11,14 @@ use shared::conf::model::{Conf, Service};
 use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ResourceName, ServiceName, Time};
 use shared::status::Command;
 
-use crate::cpg::{Cpg, Position, RingId, Told};
+use crate::cpg::{Cpg, CpgEvent, Position, RingId};
 use crate::databases::Databases;
 use crate::meter::Meter;
 use crate::params::Params;
 use crate::quorum::is_quorate;
 use crate::rng::Rng;
 use crate::rogue::Rogue;
-use crate::swarm::Sign;
+use crate::swarm::FeatureDetector;
 use crate::targets::{TargetMoves, View};
 use crate::watchdogs::Watchdog;
 
@@ -171,7 +171,7 @@ pub type History = (u64, Time);
 
 /// A service that an operator has disabled.
 #[derive(Debug, Clone)]
-pub struct Disabled {
+pub struct DisabledService {
     pub request: RequestId,
     /// Members that have received the disable, by history. A disable accepted by only one half is lost if that half is
     /// fenced (decisions.md#intents-of-a-fenced-half).
@@ -211,7 +211,7 @@ pub struct AgentRun {
 
 /// A request and its progress.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Asked {
+pub struct TrackedRequest {
     pub node: NodeId,
     pub pid: u32,
     pub command: Command,
@@ -228,7 +228,7 @@ pub struct Asked {
 
 /// Why the messages of a node are late.
 #[derive(Debug, Clone)]
-pub(crate) enum Held {
+pub(crate) enum MessageDelay {
     /// They will be held from its next `Message::Ready` on.
     FromReady,
     Messages(Vec<Message>),
@@ -268,7 +268,7 @@ pub struct Sim {
     pub steps: u64,
     next_key: u64,
     next_pid: u32,
-    pub asked: BTreeMap<RequestId, Asked>,
+    pub asked: BTreeMap<RequestId, TrackedRequest>,
     pub offers: BTreeMap<u64, bool>,
     /// Overrides of agent behaviour, by node (or all), resource and operation.
     pub behaviours: BTreeMap<(Option<NodeId>, ResourceName, Operation), Behaviour>,
@@ -290,7 +290,7 @@ pub struct Sim {
     pub states: BTreeMap<(u64, Position), u64>,
     pub versions: BTreeMap<ConfVersion, ConfDigest>,
     /// Services that operators have disabled, by instance.
-    pub disabled: BTreeMap<ServiceName, Disabled>,
+    pub disabled: BTreeMap<ServiceName, DisabledService>,
     /// Histories that have begun.
     pub(crate) founded: BTreeSet<History>,
     /// The cluster was founded by fewer daemons than would be quorate: newer intents and configurations of the others
@@ -316,7 +316,7 @@ pub struct Sim {
     pub(crate) messages_sent: u64,
     pub(crate) last_message_at: u64,
     /// The messages that a node has not passed to corosync yet.
-    pub(crate) held: BTreeMap<NodeId, Held>,
+    pub(crate) held: BTreeMap<NodeId, MessageDelay>,
     /// More messages than this within one second are a violation.
     pub messages_max: u64,
     /// After every event, compare the engine with one that does a full evaluation.
@@ -330,7 +330,7 @@ pub struct Sim {
     pub violation: Option<String>,
     pub trace: Option<Trace>,
     /// A fault that waits for a certain moment.
-    pub ambush: Option<crate::faults::Ambush>,
+    pub ambush: Option<crate::faults::TriggeredFault>,
     pub databases: Databases,
     pub(crate) rogue: Rogue,
     /// The faults that occur at random, in so many of 1,000 cases.
@@ -338,7 +338,7 @@ pub struct Sim {
     /// The features and faults that have taken effect.
     pub(crate) effects: BTreeSet<&'static str>,
     /// The features that have not.
-    pub(crate) awaited: Vec<(&'static str, Sign)>,
+    pub(crate) awaited: Vec<(&'static str, FeatureDetector)>,
     /// The number of calls of `tell`.
     pub(crate) lines: u64,
 }
@@ -702,15 +702,15 @@ impl Sim {
         }
         self.note(|| format!("  n{node} takes {}", describe(&told)));
         let doubts = match &told {
-            Told::Message { from, message } => self.doubts(node, *from, message),
+            CpgEvent::Message { from, message } => self.doubts(node, *from, message),
             _ => None,
         };
         // Differences between states persist, so most beats need no check.
-        let is_beat = matches!(&told, Told::Message { message, .. } if matches!(**message, Message::Beat { .. }));
+        let is_beat = matches!(&told, CpgEvent::Message { message, .. } if matches!(**message, Message::Beat { .. }));
         let event = match told {
-            Told::Membership { members, left, joined } => Event::MembershipChanged { members, left, joined },
-            Told::Ring { seq, members } => Event::RingChanged { ring_seq: seq, members },
-            Told::Message { from, message } => self.deliver(from, &message),
+            CpgEvent::Membership { members, left, joined } => Event::MembershipChanged { members, left, joined },
+            CpgEvent::Ring { seq, members } => Event::RingChanged { ring_seq: seq, members },
+            CpgEvent::Message { from, message } => self.deliver(from, &message),
         };
         self.happen(node, event);
         self.check_decision(node, doubts);
@@ -1033,9 +1033,9 @@ impl Task {
     }
 }
 
-fn describe(told: &Told) -> String {
+fn describe(told: &CpgEvent) -> String {
     match told {
-        Told::Membership { members, left, joined } => {
+        CpgEvent::Membership { members, left, joined } => {
             let names = |list: Vec<NodeId>| list.iter().map(|node| format!("n{node}")).collect::<Vec<_>>().join(" ");
             format!(
                 "membership {}, left {:?}, joined {}",
@@ -1044,8 +1044,8 @@ fn describe(told: &Told) -> String {
                 names(joined.iter().map(|member| member.node).collect())
             )
         }
-        Told::Ring { seq, members } => format!("ring {seq} of {members:?}"),
-        Told::Message { from, message } => format!("from n{from}: {}", summary(message)),
+        CpgEvent::Ring { seq, members } => format!("ring {seq} of {members:?}"),
+        CpgEvent::Message { from, message } => format!("from n{from}: {}", summary(message)),
     }
 }
 

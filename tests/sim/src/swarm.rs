@@ -13,13 +13,13 @@ use shared::ids::NodeId;
 use shared::status::Reason;
 
 use crate::conf::{BASE, STORE, Spec};
-use crate::faults::{Ambush, Blow};
+use crate::faults::{NodeFaultKind, TriggeredFault};
 use crate::params::Range;
 use crate::rng::Rng;
 use crate::sim::Sim;
 
 /// Whether an action of a node's engine shows that a feature is in use.
-pub(crate) type Sign = fn(&Sim, NodeId, &Action) -> bool;
+pub(crate) type FeatureDetector = fn(&Sim, NodeId, &Action) -> bool;
 
 /// A feature or a fault.
 #[derive(Debug)]
@@ -29,14 +29,14 @@ pub struct Row {
     permille: u64,
     /// Earlier rows.
     needs: &'static [&'static str],
-    pub(crate) how: How,
+    pub(crate) how: RowEffect,
 }
 
 /// What a row does in a run. A `NodeId` is a random node.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum How {
+pub(crate) enum RowEffect {
     /// Changes the cluster before it boots.
-    Feature(fn(&mut Spec, &mut Rng), Sign),
+    Feature(fn(&mut Spec, &mut Rng), FeatureDetector),
     /// Occurs in so many of 1,000 calls of `Sim::suffers` with its name.
     Rate(u64),
     /// A run has only a few of these, chosen by weight.
@@ -51,9 +51,9 @@ pub(crate) enum How {
     Series(fn(&mut Sim, &mut Spec) -> u64),
 }
 
-use How::{Every, Feature, Major, Minor, Rate, Series, Steps};
+use RowEffect::{Every, Feature, Major, Minor, Rate, Series, Steps};
 
-const fn row(name: &'static str, permille: u64, needs: &'static [&'static str], how: How) -> Row {
+const fn row(name: &'static str, permille: u64, needs: &'static [&'static str], how: RowEffect) -> Row {
     Row { name, permille, needs, how }
 }
 
@@ -79,16 +79,16 @@ pub const FEATURES: &[Row] = &[
 #[rustfmt::skip]
 pub const FAULTS: &[Row] = &[
     // Machines and the network.
-    row("power-loss", 700, &[], Major(5, |sim, node| sim.strike(node, Blow::Power))),
-    row("split", 700, &[], Major(4, |sim, node| sim.strike(node, Blow::Isolate))),
-    row("killed-daemon", 600, &[], Major(2, |sim, node| sim.strike(node, Blow::Kill))),
-    row("killed-corosync", 600, &[], Major(2, |sim, node| sim.strike(node, Blow::Corosync))),
-    row("frozen-node", 600, &[], Major(2, |sim, node| sim.strike(node, Blow::Freeze))),
+    row("power-loss", 700, &[], Major(5, |sim, node| sim.strike(node, NodeFaultKind::Power))),
+    row("split", 700, &[], Major(4, |sim, node| sim.strike(node, NodeFaultKind::Isolate))),
+    row("killed-daemon", 600, &[], Major(2, |sim, node| sim.strike(node, NodeFaultKind::Kill))),
+    row("killed-corosync", 600, &[], Major(2, |sim, node| sim.strike(node, NodeFaultKind::Corosync))),
+    row("frozen-node", 600, &[], Major(2, |sim, node| sim.strike(node, NodeFaultKind::Freeze))),
     row("pulled-cable", 400, &[], Major(2, Sim::unplug)),
     row("fast-detection", 400, &[], Major(2, Sim::power_off_and_announce)),
-    row("outage", 500, &[], Major(2, |sim, node| sim.strike(node, Blow::Outage))),
+    row("outage", 500, &[], Major(2, |sim, node| sim.strike(node, NodeFaultKind::Outage))),
     row("double-fault", 600, &[], Major(2, Sim::strike_twice)),
-    row("ambush", 800, &[], Major(10, |sim, _| sim.ambush = Some(Ambush::draw(&mut sim.rng)))),
+    row("ambush", 800, &[], Major(10, |sim, _| sim.ambush = Some(TriggeredFault::draw(&mut sim.rng)))),
     row("full-disk", 300, &[], Major(2, Sim::fill_or_free_disk)),
     row("failed-saves", 400, &[], Rate(200)),
     row("stalled-daemon", 400, &[], Rate(4)),
@@ -201,7 +201,7 @@ pub(crate) fn pick<'a>(rows: &[&'a Row], is_major: bool, rng: &mut Rng) -> Optio
 }
 
 impl Sim {
-    /// Whether the fault of a `How::Rate` occurs this time.
+    /// Whether the fault of a `RowEffect::Rate` occurs this time.
     pub(crate) fn suffers(&mut self, name: &'static str) -> bool {
         let occurs = self.rates.get(name).is_some_and(|permille| self.rng.chance(*permille));
         if occurs {

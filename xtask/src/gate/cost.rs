@@ -21,7 +21,7 @@ const LIMIT_MIN: Duration = Duration::from_mins(20);
 
 /// What is made once, when the first test needs it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Need {
+pub(super) enum SharedSetup {
     System(Suite),
     Pacemaker,
     Libvirt,
@@ -33,7 +33,7 @@ pub(super) enum Need {
     Release(&'static str),
 }
 
-impl Need {
+impl SharedSetup {
     /// On two processors, with nothing cached.
     pub(super) fn expected(self) -> Duration {
         Duration::from_mins(match self {
@@ -45,19 +45,20 @@ impl Need {
 }
 
 impl HostTest {
-    pub(super) fn needs(&self, table: &Table) -> Vec<Need> {
+    pub(super) fn needs(&self, table: &Table) -> Vec<SharedSetup> {
         let with_pacemaker = self.is_in(&table.with_pacemaker);
         let with_docker = self.is_in(&table.with_docker);
         let needs = [
-            (true, Need::System(self.suite)),
-            (with_pacemaker, Need::Pacemaker),
-            (self.is_in(&table.with_libvirt), Need::Libvirt),
-            (with_docker, Need::Docker),
-            (self.is_emulated, Need::Kernel),
-            (self.is_emulated && with_docker, Need::DockerDisks),
-            (self.is_emulated && with_pacemaker, Need::PacemakerDisks),
+            (true, SharedSetup::System(self.suite)),
+            (with_pacemaker, SharedSetup::Pacemaker),
+            (self.is_in(&table.with_libvirt), SharedSetup::Libvirt),
+            (with_docker, SharedSetup::Docker),
+            (self.is_emulated, SharedSetup::Kernel),
+            (self.is_emulated && with_docker, SharedSetup::DockerDisks),
+            (self.is_emulated && with_pacemaker, SharedSetup::PacemakerDisks),
         ];
-        let releases = releases::needed_by(&self.name).map(|it| (self.is_in(&table.with_releases), Need::Release(it)));
+        let releases =
+            releases::needed_by(&self.name).map(|it| (self.is_in(&table.with_releases), SharedSetup::Release(it)));
         needs.into_iter().chain(releases).filter_map(|(is_needed, need)| is_needed.then_some(need)).collect()
     }
 
@@ -88,7 +89,7 @@ impl HostTest {
 
     /// Its share of the gate's time, in which two tests run side by side.
     pub(super) fn cost(&self, table: &Table, record: &Record) -> Duration {
-        let preparation: Duration = self.needs(table).into_iter().map(Need::expected).sum();
+        let preparation: Duration = self.needs(table).into_iter().map(SharedSetup::expected).sum();
         preparation + self.expected(table, record) / if self.runs_alone(table) { 1 } else { 2 }
     }
 }
@@ -119,8 +120,8 @@ mod tests {
     fn only_the_named_release_is_built() {
         let table = Table { with_releases: vec!["release".into()], ..Table::default() };
         let needs = |name| HostTest::named(name).needs(&table).split_off(1);
-        assert_eq!(needs("release_0_4_0"), [Need::Release("535cb9a9")]);
-        assert_eq!(needs("release_d291225a"), [Need::Release("d291225a")]);
+        assert_eq!(needs("release_0_4_0"), [SharedSetup::Release("535cb9a9")]);
+        assert_eq!(needs("release_d291225a"), [SharedSetup::Release("d291225a")]);
         assert_eq!(needs("releases"), []);
         assert_eq!(needs("split"), []);
     }

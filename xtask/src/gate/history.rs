@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
-use super::passes::{self, Passes};
+use super::passes::{self, PassLog};
 use crate::run;
 
 /// Commits that are examined at most.
@@ -73,7 +73,7 @@ impl Record {
     pub(super) fn read() -> Self {
         let own = fs::read(Self::path()).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let mut record = Self(own.unwrap_or_default());
-        Passes::read().add_to(&mut record);
+        PassLog::read().add_to(&mut record);
         record
     }
 

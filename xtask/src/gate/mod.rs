@@ -22,7 +22,7 @@ use self::capabilities::Table;
 pub(crate) use self::history::Checkout;
 use self::history::{History, Record};
 use self::order::Reason;
-use self::passes::Passes;
+use self::passes::PassLog;
 use self::schedule::{Deadline, Schedule};
 use crate::image::Suite;
 use crate::programs::Program;
@@ -125,12 +125,12 @@ impl Gate<'_> {
             ran.push(test);
             record.save()?;
             if writes_passes {
-                Passes::read().updated(&ids, &record).save()?;
+                PassLog::read().updated(&ids, &record).save()?;
             }
             if knows_all { report::write(self.checkout, &ids, &record) } else { Ok(()) }
         })?);
         if writes_passes {
-            println!("{}", Passes::read().summary());
+            println!("{}", PassLog::read().summary());
         }
         if matches!(hosts, Hosts::Budget(_)) {
             let untested = order::untested(&table, &tests, &history).into_iter();

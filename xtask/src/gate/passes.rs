@@ -29,9 +29,9 @@ struct Pass {
 
 /// By the ID of the test.
 #[derive(Default)]
-pub(super) struct Passes(BTreeMap<String, Option<Pass>>);
+pub(super) struct PassLog(BTreeMap<String, Option<Pass>>);
 
-impl Passes {
+impl PassLog {
     pub(super) fn read() -> Self {
         Self::from_text(&fs::read_to_string(FILE).unwrap_or_default())
     }
@@ -117,7 +117,7 @@ mod tests {
         ];
         let record = Record(runs.map(|(id, run)| (id.to_owned(), run)).into());
         let kept = ["earlier", "edited", "failed", "failed (Debian 13)"].map(|test| line(test, 5)).concat();
-        let before = Passes::from_text(&(kept.clone() + &line("later", 5) + &line("deleted", 5)));
+        let before = PassLog::from_text(&(kept.clone() + &line("later", 5) + &line("deleted", 5)));
         let after = before.updated(&Vec::from_iter(record.0.keys().cloned()), &record);
         assert_eq!(after.text().unwrap(), kept + &line("later", 9) + "{\"test\":\"without git\"}\n");
         assert!(after.summary().ends_with("5 of 6 tests have a pass; they take 5 min together"));
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn line_without_a_pass_stays_only_for_a_planned_test() {
-        let before = Passes::from_text("{\"test\":\"a\"}\n{\"test\":\"a (Debian 13)\"}\n");
+        let before = PassLog::from_text("{\"test\":\"a\"}\n{\"test\":\"a (Debian 13)\"}\n");
         assert_eq!(before.updated(&["a".into()], &Record::default()).text().unwrap(), "{\"test\":\"a\"}\n");
     }
 
@@ -134,7 +134,7 @@ mod tests {
         let text =
             [("deleted", 5), ("failed", 7), ("good", 7), ("old", 5)].map(|(test, at_s)| line(test, at_s)).concat();
         let record = Record([("failed".to_owned(), LastRun { has_failed: true, ..run(9) })].into());
-        let passes = Passes::from_text(&(text + "{\"test\":\"never\"}\n"));
+        let passes = PassLog::from_text(&(text + "{\"test\":\"never\"}\n"));
         let ids = ["added", "failed", "good", "never", "old"].map(String::from).into();
         assert_eq!(passes.lacking(ids, &["c9", "c7"], &record), ["added", "failed", "never", "old"]);
     }
@@ -144,7 +144,7 @@ mod tests {
         let text = [("a", 7), ("a", 5), ("b", 5), ("c", 5)].map(|(test, at_s)| line(test, at_s)).concat();
         let failed = |(id, at_s): (&str, u64)| (id.to_owned(), LastRun { has_failed: true, ..run(at_s) });
         let mut record = Record([("b", 9), ("c", 1)].map(failed).into());
-        Passes::from_text(&(text + "=======\n{\"test\":\"a\"}\n{\"test\":\"never\"}\n")).add_to(&mut record);
+        PassLog::from_text(&(text + "=======\n{\"test\":\"a\"}\n{\"test\":\"never\"}\n")).add_to(&mut record);
         let found = Vec::from_iter(record.0.iter().map(|(id, last)| (&**id, &*last.commit, last.has_failed)));
         assert_eq!(found, [("a", "c7", false), ("b", "c9", true), ("c", "c5", false)]);
     }

@@ -8,9 +8,9 @@ use anyhow::Result;
 use super::HostTest;
 use super::capabilities::Table;
 use super::history::{Checkout, Record};
-use super::passes::Passes;
+use super::passes::PassLog;
 use crate::image::Suite;
-use crate::programs::{self, Compiler, OnHosts, Targets};
+use crate::programs::{self, Compiler, HostTestScope, Targets};
 use crate::{packages, run};
 
 fn folder() -> PathBuf {
@@ -38,10 +38,10 @@ pub(crate) fn read() -> String {
 pub(crate) fn untested_since(release: &str) -> Result<Vec<String>> {
     let commits = run::output("git", &["rev-list", &format!("{release}..HEAD")])?;
     packages::install(packages::BUILD)?;
-    let targets = Targets { compiler: Compiler::Rustc, without_hosts: false, on_hosts: OnHosts::All };
+    let targets = Targets { compiler: Compiler::Rustc, without_hosts: false, on_hosts: HostTestScope::All };
     let tests = super::host_tests(&programs::build_tests(targets)?.programs, Suite::default(), &Table::read()?)?;
     let ids = tests.iter().map(HostTest::id).collect();
-    Ok(Passes::read().lacking(ids, &commits.lines().collect::<Vec<_>>(), &Record::read()))
+    Ok(PassLog::read().lacking(ids, &commits.lines().collect::<Vec<_>>(), &Record::read()))
 }
 
 fn text(commit: &str, ids: &[String], record: &Record) -> String {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 use super::capabilities::Table;
-use super::cost::Need;
+use super::cost::SharedSetup;
 use super::history::Record;
 use super::order::Reason;
 use super::{Gate, HostTest};
@@ -64,7 +64,7 @@ enum Outcome {
     Failed(String),
 }
 
-struct Ended {
+struct TestRunResult {
     outcome: Outcome,
     took: Duration,
     /// Its hosts or its browser did not start the first time.
@@ -77,7 +77,7 @@ pub(super) struct Schedule<'a> {
     record: &'a Record,
     deadline: Option<Deadline>,
     /// With the list of its layers, if it is a system.
-    prepared: BTreeMap<Need, Option<PathBuf>>,
+    prepared: BTreeMap<SharedSetup, Option<PathBuf>>,
     counts: Counts,
     left: Vec<String>,
 }
@@ -153,33 +153,35 @@ impl<'a> Schedule<'a> {
         Ok(self.counts)
     }
 
-    fn missing(&self, test: &HostTest) -> Vec<Need> {
-        let is_ready = |need: &Need| match *need {
-            Need::Release(commit) => releases::is_built(commit),
-            Need::System(suite) if suite == self.gate.suite => true,
+    fn missing(&self, test: &HostTest) -> Vec<SharedSetup> {
+        let is_ready = |need: &SharedSetup| match *need {
+            SharedSetup::Release(commit) => releases::is_built(commit),
+            SharedSetup::System(suite) if suite == self.gate.suite => true,
             _ => self.prepared.contains_key(need),
         };
         test.needs(self.table).into_iter().filter(|need| !is_ready(need)).collect()
     }
 
     fn fits(&self, test: &HostTest, reason: &Reason) -> bool {
-        let preparation: Duration = self.missing(test).into_iter().map(Need::expected).sum();
+        let preparation: Duration = self.missing(test).into_iter().map(SharedSetup::expected).sum();
         let end = Instant::now() + preparation + test.expected(self.table, self.record);
         self.deadline.is_none_or(|deadline| deadline.allows(reason, end))
     }
 
-    fn prepare(&mut self, need: Need) -> Result<()> {
+    fn prepare(&mut self, need: SharedSetup) -> Result<()> {
         let Gate { suite, archives, .. } = *self.gate;
         let began = Instant::now();
         let list = match need {
-            Need::System(other) => Some(image::install_beside(other, archives)?),
-            Need::Pacemaker => Some(image::install_with_rivals(suite, archives)?),
-            Need::Libvirt => Some(image::install_with_libvirt(suite, archives)?),
-            Need::Docker => Some(image::install_with_docker(archives)?),
-            Need::DockerDisks => kernel::make_disks(&image::install_with_docker(archives)?).map(|()| None)?,
-            Need::Kernel => kernel::build().map(|()| None)?,
-            Need::PacemakerDisks => kernel::make_disks(&image::install_with_rivals(suite, archives)?).map(|()| None)?,
-            Need::Release(commit) => releases::build_release(commit).map(|()| None)?,
+            SharedSetup::System(other) => Some(image::install_beside(other, archives)?),
+            SharedSetup::Pacemaker => Some(image::install_with_rivals(suite, archives)?),
+            SharedSetup::Libvirt => Some(image::install_with_libvirt(suite, archives)?),
+            SharedSetup::Docker => Some(image::install_with_docker(archives)?),
+            SharedSetup::DockerDisks => kernel::make_disks(&image::install_with_docker(archives)?).map(|()| None)?,
+            SharedSetup::Kernel => kernel::build().map(|()| None)?,
+            SharedSetup::PacemakerDisks => {
+                kernel::make_disks(&image::install_with_rivals(suite, archives)?).map(|()| None)?
+            }
+            SharedSetup::Release(commit) => releases::build_release(commit).map(|()| None)?,
         };
         // Otherwise hosts read their programs while the machine is still writing.
         rustix::fs::sync();
@@ -194,7 +196,7 @@ impl<'a> Schedule<'a> {
         command
             .args(["--exact", "--include-ignored", "--nocapture", &test.name])
             .envs(self.gate.scratch.map(Scratch::environment));
-        let list = self.prepared.get(&Need::System(test.suite)).and_then(Option::as_deref);
+        let list = self.prepared.get(&SharedSetup::System(test.suite)).and_then(Option::as_deref);
         command.env("LAB_IMAGE", list.unwrap_or(self.gate.image));
         command
     }
@@ -202,10 +204,10 @@ impl<'a> Schedule<'a> {
     /// Returns the slots that the test frees.
     fn count(
         &mut self,
-        (test, reason, weight, ended): (HostTest, Reason, usize, Result<Ended>),
+        (test, reason, weight, ended): (HostTest, Reason, usize, Result<TestRunResult>),
         note: &mut impl FnMut(HostTest, Option<Duration>) -> Result<()>,
     ) -> Result<usize> {
-        let Ended { outcome, took, was_repeated } = ended?;
+        let TestRunResult { outcome, took, was_repeated } = ended?;
         let line = format!("{:4} s  {} ({reason})", took.as_secs(), test.id());
         if was_repeated {
             self.counts.messages.push(format!("repeated, because it had not begun: {}", test.id()));
@@ -230,24 +232,24 @@ impl<'a> Schedule<'a> {
 
 /// Repeats the test once if it had not begun. Every other failure stands, because it may be a lost commit or a second
 /// owner that the next attempt would not show.
-fn run_test(mut command: Command, limit: Duration) -> Result<Ended> {
+fn run_test(mut command: Command, limit: Duration) -> Result<TestRunResult> {
     let first = attempt(&mut command, limit)?;
     match &first.outcome {
         Outcome::Failed(output) if output.contains(NOT_BEGUN) => {
             println!("{output}");
-            Ok(Ended { was_repeated: true, ..attempt(&mut command, limit)? })
+            Ok(TestRunResult { was_repeated: true, ..attempt(&mut command, limit)? })
         }
         _ => Ok(first),
     }
 }
 
 /// A lab ends with the test that made it, also when the test is killed.
-fn attempt(command: &mut Command, limit: Duration) -> Result<Ended> {
+fn attempt(command: &mut Command, limit: Duration) -> Result<TestRunResult> {
     let began = Instant::now();
     let (succeeded, output) = run::limited(command, limit)?;
     let has_passed = succeeded && output.contains("test result: ok. 1 passed");
     let outcome = if has_passed { Outcome::Passed } else { Outcome::Failed(output) };
-    Ok(Ended { outcome, took: began.elapsed(), was_repeated: false })
+    Ok(TestRunResult { outcome, took: began.elapsed(), was_repeated: false })
 }
 
 #[cfg(test)]
@@ -258,7 +260,7 @@ mod tests {
     const LIMIT: Duration = Duration::from_mins(5);
 
     /// A test that fails with this message, and passes if it runs again.
-    fn failing_once(message: &str) -> Ended {
+    fn failing_once(message: &str) -> TestRunResult {
         let folder = tempfile::tempdir().unwrap();
         let script = r#"if mkdir ran; then echo "$0"; exit 101; fi; echo 'test result: ok. 1 passed; 0 failed'"#;
         let mut command = Command::new("sh");

@@ -26,7 +26,7 @@ pub(crate) mod stage;
 
 use std::path::{Path, PathBuf};
 
-use crate::fake::Ran;
+use crate::fake::CommandOutput;
 
 /// The kinds of bad input that every command must have a test case for.
 pub(crate) const KINDS: [&str; 7] = [
@@ -187,7 +187,7 @@ pub(crate) fn play<S>(
 }
 
 /// What a command did, as lines of a transcript.
-pub(crate) fn render(ran: &Ran, asked: &[String], changed: &str) -> String {
+pub(crate) fn render(ran: &CommandOutput, asked: &[String], changed: &str) -> String {
     let lines = |mark: &str, text: &str| -> String {
         text.split_inclusive('\n')
             .map(|line| {

@@ -24,7 +24,7 @@ use shared::text::{ResultCode, ServiceState};
 use shared::why::{Explanation, NodeEligibility, NodeExplanation, PredictedChange, Prediction, Test};
 
 use super::{Command, difference, render};
-use crate::fake::{FakeRgmanager, PATIENT, Ran, Say, path_of, three_nodes, with_victim};
+use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, PATIENT, path_of, three_nodes, with_victim};
 
 /// Files whose changes appear in the transcript.
 const WATCHED: [&str; 2] = ["cluster.conf", "in_force.conf"];
@@ -91,9 +91,9 @@ impl Stage {
             "refused by agents" => Self::with(|in_force| judging(part(three_nodes(), in_force))),
             "hung" => Self {
                 environment: vec![(PATIENT[0].0.to_owned(), "0".to_owned())],
-                ..Self::with(|_| Box::new(|_| Say::Nothing))
+                ..Self::with(|_| Box::new(|_| FakeResponse::Nothing))
             },
-            "refusing root" => Self::with(|_| Box::new(|_| Say::Reply(Reply::PermissionDenied))),
+            "refusing root" => Self::with(|_| Box::new(|_| FakeResponse::Reply(Reply::PermissionDenied))),
             "denied" => Self { is_denied: true, ..playing(three_nodes()) },
             other => panic!("there is no stage '{other}'"),
         }
@@ -156,7 +156,7 @@ impl Stage {
             .iter()
             .map(|(name, text)| difference::lines(name, before.get(name).map_or("", String::as_str), text))
             .collect();
-        let ran = Ran { out: self.say(&ran.out), err: self.say(&ran.err), code: ran.code };
+        let ran = CommandOutput { out: self.say(&ran.out), err: self.say(&ran.err), code: ran.code };
         render(&ran, &asked, &changed)
     }
 
@@ -165,7 +165,7 @@ impl Stage {
         WATCHED.iter().map(|name| ((*name).to_owned(), read(name))).collect()
     }
 
-    fn spawn(&mut self, command: &Command) -> Ran {
+    fn spawn(&mut self, command: &Command) -> CommandOutput {
         let words = command.words();
         let folder = self.folder.display().to_string();
         let typed = |word: &String| {
@@ -190,7 +190,7 @@ impl Stage {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let closed = self.is_denied.then(|| Closed::shut(&self.folder, &mut process));
+        let closed = self.is_denied.then(|| DeniedAccess::shut(&self.folder, &mut process));
         let mut child = process.spawn().unwrap();
         let typed = command.typed.as_deref().unwrap_or_default();
         // The command may exit without reading its input.
@@ -302,9 +302,9 @@ fn without_time_joined(line: &str) -> String {
 }
 
 /// Denies the command's user access to the folder until dropped.
-struct Closed<'a>(&'a Path);
+struct DeniedAccess<'a>(&'a Path);
 
-impl<'a> Closed<'a> {
+impl<'a> DeniedAccess<'a> {
     /// Root can read everything, so the command runs as another user. Otherwise, removes the folder's permissions.
     fn shut(folder: &'a Path, process: &mut Process) -> Self {
         let mode = if rustix::process::geteuid().is_root() {
@@ -322,16 +322,16 @@ impl<'a> Closed<'a> {
     }
 }
 
-impl Drop for Closed<'_> {
+impl Drop for DeniedAccess<'_> {
     fn drop(&mut self) {
         std::fs::set_permissions(self.0, std::fs::Permissions::from_mode(0o700)).unwrap();
     }
 }
 
-fn finish(child: Child, before: String) -> Ran {
+fn finish(child: Child, before: String) -> CommandOutput {
     let output = child.wait_with_output().unwrap();
     let status = output.status;
-    Ran {
+    CommandOutput {
         out: before + &String::from_utf8(output.stdout).unwrap(),
         err: String::from_utf8(output.stderr).unwrap(),
         code: status.code().unwrap_or_else(|| panic!("ended by signal {:?}", status.signal())),
@@ -339,7 +339,7 @@ fn finish(child: Child, before: String) -> Ran {
 }
 
 /// Presses Ctrl-C when the text has been printed.
-fn interrupt(mut child: Child, text: &str) -> Ran {
+fn interrupt(mut child: Child, text: &str) -> CommandOutput {
     let mut seen = String::new();
     let mut block = [0; 4096];
     while !seen.contains(text) {
@@ -382,7 +382,7 @@ fn told(ask: &SocketRequest) -> Option<String> {
     }
 }
 
-pub(crate) type Part = Box<dyn Fn(&SocketRequest) -> Say + Send + Sync>;
+pub(crate) type Part = Box<dyn Fn(&SocketRequest) -> FakeResponse + Send + Sync>;
 
 fn run(device: &str, agent: &str, code: Option<i32>, output: &str) -> FenceDeviceRun {
     FenceDeviceRun { device: device.into(), agent: agent.into(), code, output: output.into(), duration_ms: 5 }
@@ -393,7 +393,7 @@ fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
     let last = Mutex::new(None::<Request>);
     Box::new(move |ask| {
         let path = in_force.lock().unwrap().clone();
-        Say::Reply(match ask {
+        FakeResponse::Reply(match ask {
             SocketRequest::Status => Reply::Status { status: Box::new(status.clone()) },
             SocketRequest::Watch { .. } => Reply::Stream {
                 stream: StreamItem::Whole {
@@ -465,8 +465,8 @@ fn remembering(part: Part) -> Part {
         fact(8, FactSeverity::Info, started, Some(Reason::OwnerFenced { node })),
     ];
     Box::new(move |ask| match part(ask) {
-        Say::Reply(Reply::Stream { stream: StreamItem::Whole { position, status, .. } }) => {
-            Say::Reply(Reply::Stream { stream: StreamItem::Whole { position, status, facts: told.clone() } })
+        FakeResponse::Reply(Reply::Stream { stream: StreamItem::Whole { position, status, .. } }) => {
+            FakeResponse::Reply(Reply::Stream { stream: StreamItem::Whole { position, status, facts: told.clone() } })
         }
         other => other,
     })
@@ -477,15 +477,15 @@ fn judging(part: Part) -> Part {
     Box::new(move |ask| {
         if matches!(ask, SocketRequest::PutConf { despite_agents: false, .. }) {
             let findings = vec![refusal(Severity::Error)];
-            return Say::Reply(Reply::PutConf { result: PutConfResult::Refused { findings } });
+            return FakeResponse::Reply(Reply::PutConf { result: PutConfResult::Refused { findings } });
         }
         match part(ask) {
-            Say::Reply(Reply::Findings { .. }) => {
-                Say::Reply(Reply::Findings { findings: vec![refusal(Severity::Error)] })
+            FakeResponse::Reply(Reply::Findings { .. }) => {
+                FakeResponse::Reply(Reply::Findings { findings: vec![refusal(Severity::Error)] })
             }
-            Say::Reply(Reply::PutConf { result: PutConfResult::Accepted { version, digest, .. } }) => {
+            FakeResponse::Reply(Reply::PutConf { result: PutConfResult::Accepted { version, digest, .. } }) => {
                 let findings = vec![refusal(Severity::Warning)];
-                Say::Reply(Reply::PutConf { result: PutConfResult::Accepted { version, digest, findings } })
+                FakeResponse::Reply(Reply::PutConf { result: PutConfResult::Accepted { version, digest, findings } })
             }
             other => other,
         }

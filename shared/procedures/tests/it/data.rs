@@ -15,7 +15,7 @@ pub(crate) const DIRECTORY: &str = "/srv/shop";
 type Files = BTreeSet<usize>;
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Data {
+pub(crate) struct ServiceData {
     /// The nodes have release 0.4.0.
     pub(crate) is_old: bool,
     /// `shop` runs on `n1` without the cluster.
@@ -37,7 +37,7 @@ pub(crate) struct Data {
     ran_on_older_files: bool,
 }
 
-impl Data {
+impl ServiceData {
     /// The one invariant.
     pub(crate) fn violation(&self) -> Option<&'static str> {
         let mut places = self.plain.values().chain(&self.beside).chain([&self.folder]);

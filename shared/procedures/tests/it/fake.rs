@@ -192,7 +192,7 @@ impl Cluster for Fake {
 }
 
 #[derive(Default)]
-pub(crate) struct Saved {
+pub(crate) struct SavedState {
     pub(crate) steps: Vec<StepRecord>,
     /// Everything that its steps have said while they waited.
     pub(crate) said: Vec<String>,
@@ -208,18 +208,18 @@ pub(crate) struct Job<'a> {
     id: &'static str,
     started: Time,
     pub(crate) plan: Plan,
-    saved: Mutex<Saved>,
+    saved: Mutex<SavedState>,
 }
 
 impl<'a> Job<'a> {
     pub(crate) fn new(fake: &'a Fake, id: &'static str, plan: impl Into<Plan>) -> Self {
         // As luci and `ccs` store it.
         let plan: Plan = serde_json::from_value(serde_json::to_value(plan.into()).expect("JSON")).expect("a plan");
-        let saved = Saved { steps: plan.procedure().steps(), ..Saved::default() };
+        let saved = SavedState { steps: plan.procedure().steps(), ..SavedState::default() };
         Self { fake, id, started: fake.now(), plan, saved: Mutex::new(saved) }
     }
 
-    pub(crate) fn saved(&self) -> MutexGuard<'_, Saved> {
+    pub(crate) fn saved(&self) -> MutexGuard<'_, SavedState> {
         self.saved.lock().expect("lock")
     }
 

@@ -29,7 +29,7 @@ use shared::why::{Assumption, PredictedChange, Prediction};
 
 use crate::administrator::shop;
 use crate::applications;
-use crate::data::Data;
+use crate::data::ServiceData;
 
 const BOOT_MS: u64 = 8_000;
 pub(crate) const PORTAL: &str = "192.0.2.9:3260";
@@ -100,7 +100,7 @@ pub(crate) struct Backups {
 #[derive(Debug, Clone)]
 pub(crate) struct World {
     pub(crate) backups: Backups,
-    pub(crate) data: Data,
+    pub(crate) data: ServiceData,
     /// The version before the present one.
     pub(crate) earlier: String,
     pub(crate) storage_steps: Vec<Value>,
@@ -160,7 +160,7 @@ impl World {
         let node = || Node { manager: Manager::Rgmanager, has_conf: true, ..Node::default() };
         let mut world = Self {
             backups: Backups::default(),
-            data: Data::default(),
+            data: ServiceData::default(),
             earlier: String::new(),
             storage_steps: Vec::new(),
             more_storage: |_, _| {},

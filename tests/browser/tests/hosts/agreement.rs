@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result, ensure};
 use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, FAILOVER, Stage, host_of, others, tell};
-use lab::{BMC_PASSWORD, BmcMode, Place, host_name};
+use lab::{BMC_PASSWORD, BmcMode, Endpoint, host_name};
 
 use crate::observers::{Observers, nginx, text};
 
@@ -17,7 +17,7 @@ use crate::observers::{Observers, nginx, text};
 const AGREEMENT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Trouble {
+enum InjectedFault {
     HangingServer,
     ClosedFirewall,
     ErrorAnswer,
@@ -67,7 +67,7 @@ impl Drop for Disk {
 /// One trouble in a cluster.
 struct Case<'a> {
     all: &'a Observers<'a>,
-    trouble: Trouble,
+    trouble: InjectedFault,
     owner: usize,
     /// A node without services. A third one runs `clustat`.
     spare: usize,
@@ -76,7 +76,7 @@ struct Case<'a> {
 
 impl Case<'_> {
     fn on(&self, host: usize, script: &str) -> Result<()> {
-        self.all.stage.suite.lab.sh_ok(Place::Host(host), script).map(drop)
+        self.all.stage.suite.lab.sh_ok(Endpoint::Host(host), script).map(drop)
     }
 
     fn everywhere(&self, script: &str) -> Result<()> {
@@ -105,23 +105,23 @@ impl Case<'_> {
     async fn prepare(&self) -> Result<()> {
         let lab = &self.all.stage.suite.lab;
         let wait = async |what: &str, script: &str| {
-            until(what, SOON, async || lab.sh_ok(Place::Host(self.owner), script).ok()).await.map(drop)
+            until(what, SOON, async || lab.sh_ok(Endpoint::Host(self.owner), script).ok()).await.map(drop)
         };
         match self.trouble {
-            Trouble::LostDisk => {
+            InjectedFault::LostDisk => {
                 self.everywhere(&format!("mkdir -p /srv/data; {}", self.disk.context("a disk")?.plug()))?;
                 let fs = "<fs name=\"data\" device=\"/dev/data\" mountpoint=\"/srv/data\" fstype=\"ext4\"/>";
                 self.insert("<clientcheck", fs).await?;
                 wait("the disk to be mounted", "mountpoint /srv/data").await
             }
-            Trouble::LostGateway => {
-                let target = format!("<target name=\"gateway\" address=\"{}\"/>", Place::Client.address());
+            InjectedFault::LostGateway => {
+                let target = format!("<target name=\"gateway\" address=\"{}\"/>", Endpoint::Client.address());
                 self.insert("<service ", &format!("<connectivity lost_after=\"4\">{target}</connectivity>")).await?;
                 wait("the target to be known", "grep gateway /etc/cluster/cluster.conf").await
             }
-            Trouble::DeadWitness => {
-                lab.sh_ok(Place::Luci, WITNESS)?;
-                self.insert("<clusternodes", &format!("<qdevice host=\"{}\"/>", Place::Luci.address())).await?;
+            InjectedFault::DeadWitness => {
+                lab.sh_ok(Endpoint::Luci, WITNESS)?;
+                self.insert("<clusternodes", &format!("<qdevice host=\"{}\"/>", Endpoint::Luci.address())).await?;
                 // corosync counts the votes of a device only after a restart.
                 self.everywhere(
                     "timeout 30 sh -c 'until grep -q device /etc/corosync/corosync.conf; do sleep 0.1; done'",
@@ -143,25 +143,31 @@ impl Case<'_> {
     async fn strike(&self) -> Result<()> {
         let (lab, owner, spare) = (&self.all.stage.suite.lab, self.owner, self.spare);
         match self.trouble {
-            Trouble::HangingServer => self.on(owner, "systemctl kill --signal=STOP nginx"),
-            Trouble::ClosedFirewall => self.firewall(owner, "input", "iifname != lo tcp dport 80"),
-            Trouble::ErrorAnswer => self.on(owner, "chmod 0 /var/www/html/index.html"),
-            Trouble::LostDisk => self.everywhere("rm /dev/data").and_then(|()| self.on(owner, "umount /srv/data")),
-            Trouble::DuplicateUnit => self.on(spare, "systemctl start nginx"),
-            Trouble::FullStateDisk => {
+            InjectedFault::HangingServer => self.on(owner, "systemctl kill --signal=STOP nginx"),
+            InjectedFault::ClosedFirewall => self.firewall(owner, "input", "iifname != lo tcp dport 80"),
+            InjectedFault::ErrorAnswer => self.on(owner, "chmod 0 /var/www/html/index.html"),
+            InjectedFault::LostDisk => {
+                self.everywhere("rm /dev/data").and_then(|()| self.on(owner, "umount /srv/data"))
+            }
+            InjectedFault::DuplicateUnit => self.on(spare, "systemctl start nginx"),
+            InjectedFault::FullStateDisk => {
                 let full =
                     "mount -t tmpfs -o size=4k full /var/lib/cluster; head -c 4096 /dev/zero > /var/lib/cluster/big";
                 self.on(spare, full)
             }
-            Trouble::WrongFencePassword => {
+            InjectedFault::WrongFencePassword => {
                 self.set_fence_password("not the password").await?;
                 check_now(self.all).await
             }
-            Trouble::StoppedRicci => self.on(spare, "systemctl stop ricci"),
-            Trouble::StoppedRgmanager => self.on(spare, "systemctl stop rgmanager"),
-            Trouble::LostGateway => self.firewall(spare, "output", &format!("ip daddr {}", Place::Client.address())),
-            Trouble::UnfencedOwner => lab.set_bmc(owner, BmcMode::Silent).and_then(|_| lab.power_off(owner)).map(drop),
-            Trouble::DeadWitness => lab.sh_ok(Place::Luci, "systemctl stop corosync-qnetd").map(drop),
+            InjectedFault::StoppedRicci => self.on(spare, "systemctl stop ricci"),
+            InjectedFault::StoppedRgmanager => self.on(spare, "systemctl stop rgmanager"),
+            InjectedFault::LostGateway => {
+                self.firewall(spare, "output", &format!("ip daddr {}", Endpoint::Client.address()))
+            }
+            InjectedFault::UnfencedOwner => {
+                lab.set_bmc(owner, BmcMode::Silent).and_then(|_| lab.power_off(owner)).map(drop)
+            }
+            InjectedFault::DeadWitness => lab.sh_ok(Endpoint::Luci, "systemctl stop corosync-qnetd").map(drop),
         }
     }
 
@@ -169,17 +175,17 @@ impl Case<'_> {
     fn expected(&self) -> (String, bool) {
         let (owner, spare) = (host_name(self.owner), host_name(self.spare));
         match self.trouble {
-            Trouble::HangingServer | Trouble::ClosedFirewall => ("web".into(), false),
-            Trouble::ErrorAnswer => ("403".into(), false),
-            Trouble::LostDisk => ("/dev/data".into(), false),
-            Trouble::DuplicateUnit => ("nginx.service is running".into(), true),
-            Trouble::FullStateDisk => ("No space left on device".into(), true),
-            Trouble::WrongFencePassword => (format!("bmc-{spare}"), true),
-            Trouble::StoppedRicci => (format!("ricci on {spare} is not responding"), true),
-            Trouble::StoppedRgmanager => (format!("is not running on {spare}"), true),
-            Trouble::LostGateway => (format!("{spare} does not reach gateway"), true),
-            Trouble::UnfencedOwner => (owner, false),
-            Trouble::DeadWitness => ("Only 3 of 4 votes".into(), true),
+            InjectedFault::HangingServer | InjectedFault::ClosedFirewall => ("web".into(), false),
+            InjectedFault::ErrorAnswer => ("403".into(), false),
+            InjectedFault::LostDisk => ("/dev/data".into(), false),
+            InjectedFault::DuplicateUnit => ("nginx.service is running".into(), true),
+            InjectedFault::FullStateDisk => ("No space left on device".into(), true),
+            InjectedFault::WrongFencePassword => (format!("bmc-{spare}"), true),
+            InjectedFault::StoppedRicci => (format!("ricci on {spare} is not responding"), true),
+            InjectedFault::StoppedRgmanager => (format!("is not running on {spare}"), true),
+            InjectedFault::LostGateway => (format!("{spare} does not reach gateway"), true),
+            InjectedFault::UnfencedOwner => (owner, false),
+            InjectedFault::DeadWitness => ("Only 3 of 4 votes".into(), true),
         }
     }
 
@@ -187,21 +193,21 @@ impl Case<'_> {
         let (lab, owner, spare) = (&self.all.stage.suite.lab, self.owner, self.spare);
         match self.trouble {
             // The cluster restarts it.
-            Trouble::HangingServer => Ok(()),
-            Trouble::ClosedFirewall => self.on(owner, "nft delete table inet trouble"),
-            Trouble::ErrorAnswer => self.on(owner, "chmod 644 /var/www/html/index.html"),
-            Trouble::LostDisk => {
+            InjectedFault::HangingServer => Ok(()),
+            InjectedFault::ClosedFirewall => self.on(owner, "nft delete table inet trouble"),
+            InjectedFault::ErrorAnswer => self.on(owner, "chmod 644 /var/www/html/index.html"),
+            InjectedFault::LostDisk => {
                 self.everywhere(&self.disk.context("a disk")?.plug())?;
                 self.on(owner, "clusvcadm -d web; clusvcadm -e web")
             }
-            Trouble::DuplicateUnit => self.on(spare, "systemctl stop nginx"),
-            Trouble::FullStateDisk => self.on(spare, "umount /var/lib/cluster"),
-            Trouble::WrongFencePassword => self.set_fence_password(BMC_PASSWORD).await,
-            Trouble::StoppedRicci => self.on(spare, "systemctl start ricci"),
-            Trouble::StoppedRgmanager => self.on(spare, "systemctl start rgmanager"),
-            Trouble::LostGateway => self.on(spare, "nft delete table inet trouble"),
-            Trouble::UnfencedOwner => lab.set_bmc(owner, BmcMode::Works).map(drop),
-            Trouble::DeadWitness => lab.sh_ok(Place::Luci, WITNESS).map(drop),
+            InjectedFault::DuplicateUnit => self.on(spare, "systemctl stop nginx"),
+            InjectedFault::FullStateDisk => self.on(spare, "umount /var/lib/cluster"),
+            InjectedFault::WrongFencePassword => self.set_fence_password(BMC_PASSWORD).await,
+            InjectedFault::StoppedRicci => self.on(spare, "systemctl start ricci"),
+            InjectedFault::StoppedRgmanager => self.on(spare, "systemctl start rgmanager"),
+            InjectedFault::LostGateway => self.on(spare, "nft delete table inet trouble"),
+            InjectedFault::UnfencedOwner => lab.set_bmc(owner, BmcMode::Works).map(drop),
+            InjectedFault::DeadWitness => lab.sh_ok(Endpoint::Luci, WITNESS).map(drop),
         }
     }
 }
@@ -219,7 +225,7 @@ async fn owner(stage: &Stage) -> Result<usize> {
 }
 
 /// Causes and repairs one trouble. The result says whether all agreed in time; an error ends the test.
-async fn go_through(all: &Observers<'_>, trouble: Trouble, disk: Option<&Disk>) -> Result<Result<()>> {
+async fn go_through(all: &Observers<'_>, trouble: InjectedFault, disk: Option<&Disk>) -> Result<Result<()>> {
     let owner = owner(all.stage).await?;
     let [third, spare] = others(owner);
     let case = Case { all, trouble, owner, spare, disk };
@@ -245,8 +251,8 @@ async fn go_through(all: &Observers<'_>, trouble: Trouble, disk: Option<&Disk>) 
     Ok(agreed)
 }
 
-async fn go_through_all(troubles: &[Trouble]) -> Result<()> {
-    let disk = troubles.contains(&Trouble::LostDisk).then(Disk::new).transpose()?;
+async fn go_through_all(troubles: &[InjectedFault]) -> Result<()> {
+    let disk = troubles.contains(&InjectedFault::LostDisk).then(Disk::new).transpose()?;
     tell(Stage::with_service(nginx), async |stage| {
         let all = Observers::new(stage).await?;
         // What the checks find in the lab itself, such as a small disk, is not a trouble of this test.
@@ -268,13 +274,13 @@ async fn go_through_all(troubles: &[Trouble]) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_agree_on_six_troubles_of_a_service() -> Result<()> {
-    use Trouble::{ClosedFirewall, DuplicateUnit, ErrorAnswer, FullStateDisk, HangingServer, LostDisk};
+    use InjectedFault::{ClosedFirewall, DuplicateUnit, ErrorAnswer, FullStateDisk, HangingServer, LostDisk};
     go_through_all(&[HangingServer, ClosedFirewall, ErrorAnswer, DuplicateUnit, FullStateDisk, LostDisk]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_agree_on_six_troubles_of_the_cluster() -> Result<()> {
-    use Trouble::{DeadWitness, LostGateway, StoppedRgmanager, StoppedRicci, UnfencedOwner, WrongFencePassword};
+    use InjectedFault::{DeadWitness, LostGateway, StoppedRgmanager, StoppedRicci, UnfencedOwner, WrongFencePassword};
     go_through_all(&[WrongFencePassword, StoppedRicci, StoppedRgmanager, LostGateway, UnfencedOwner, DeadWitness]).await
 }
 
@@ -299,7 +305,7 @@ async fn move_to_a_node_whose_port_is_taken_is_one_incident_with_its_cause_every
         let target = host_name(taken);
         window.go(&format!("[data-test=relocate-on-{target}]")).await?;
         // The matrix no longer offers the move once a check has found this.
-        lab.sh_ok(Place::Host(taken), "systemctl start apache2")?;
+        lab.sh_ok(Endpoint::Host(taken), "systemctl start apache2")?;
         window.go("[data-test=confirm]").await?;
         let result = window.wait_within("#panel-flash.bad", FAILOVER).await?.text().await?;
         ensure!(result.contains(&format!("Failed to start on {target}")) && result.contains(CAUSE), "{result}");
@@ -333,19 +339,19 @@ async fn move_to_a_node_whose_port_is_taken_is_one_incident_with_its_cause_every
         let events = all.console.page(&format!("/clusters/{CLUSTER}/events/file?format=json")).await?.html;
         ensure!(events.contains(&format!("returned 1 (generic error): {CAUSE}")), "{events}");
 
-        let moved = lab.sh(Place::Host(first), &format!("clusvcadm -r web -m {target}"))?;
+        let moved = lab.sh(Endpoint::Host(first), &format!("clusvcadm -r web -m {target}"))?;
         ensure!(moved.stderr.contains(&format!("on {target}: {CAUSE}")), "{moved:?}");
 
-        lab.sh_ok(Place::Host(taken), "systemctl stop apache2")?;
+        lab.sh_ok(Endpoint::Host(taken), "systemctl stop apache2")?;
         // Only a start on that node ends the problem of the failed one.
         for node in [taken, free] {
-            lab.sh_ok(Place::Host(first), &format!("clusvcadm -r web -m {}", host_name(node)))?;
+            lab.sh_ok(Endpoint::Host(first), &format!("clusvcadm -r web -m {}", host_name(node)))?;
         }
 
         // The short form of the troubles: without the wait for a notification.
         let owner = owner(stage).await?;
         all.green(taken, SOON).await?;
-        let case = Case { all: &all, trouble: Trouble::ClosedFirewall, owner, spare: taken, disk: None };
+        let case = Case { all: &all, trouble: InjectedFault::ClosedFirewall, owner, spare: taken, disk: None };
         case.strike().await?;
         all.agree(taken, Some("web"), false, AGREEMENT).await?;
         case.repair().await?;

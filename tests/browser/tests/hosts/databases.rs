@@ -8,7 +8,7 @@ use browser::chromium::Script;
 use browser::person::{test, until};
 use browser::stage::{Stage, tell};
 use lab::cluster::SERVICE_ADDRESS;
-use lab::{LabOptions, Place, wait_for};
+use lab::{Endpoint, LabOptions, wait_for};
 
 const ADDRESS: &str = "10.77.0.83";
 const SOON: Duration = Duration::from_secs(90);
@@ -23,7 +23,7 @@ struct Client<'a> {
 impl Client<'_> {
     /// Repeats the statement until it succeeds and prints `expected`.
     fn expect(&self, statement: &str, expected: &str) -> Result<()> {
-        let run = || self.stage.suite.lab.sh(Place::Luci, &format!("{} \"{statement}\"", self.command));
+        let run = || self.stage.suite.lab.sh(Endpoint::Luci, &format!("{} \"{statement}\"", self.command));
         let is_right = || run().ok().filter(|said| said.ok() && said.stdout.trim() == expected);
         wait_for(statement, SOON, is_right).map(drop).with_context(|| format!("{:?}", run()))
     }
@@ -58,7 +58,7 @@ async fn create(stage: &Stage) -> Result<Client<'_>> {
     let (window, lab) = (&stage.browser, &stage.suite.lab);
     // The lab has disabled what the package starts.
     for host in 1..=lab.hosts() {
-        lab.sh_ok(Place::Host(host), "systemctl enable --now --no-block postgresql 2>&1")?;
+        lab.sh_ok(Endpoint::Host(host), "systemctl enable --now --no-block postgresql 2>&1")?;
     }
     window.visit(&stage.cluster_url("/add-service")).await?;
     window.go(&test("database-postgresql")).await?;
@@ -81,7 +81,7 @@ async fn create(stage: &Stage) -> Result<Client<'_>> {
     let client = Client { stage, command };
     client.expect("create table if not exists t (v int primary key)", "")?;
     client.add_row(1)?;
-    let stranger = lab.sh(Place::Luci, &format!("psql -w -h {ADDRESS} -U {user} -c 'select 1' 2>&1"))?;
+    let stranger = lab.sh(Endpoint::Luci, &format!("psql -w -h {ADDRESS} -U {user} -c 'select 1' 2>&1"))?;
     ensure!(stranger.stdout.contains("no password supplied"), "a client without the password got {stranger:?}");
     open(stage).await?;
     see(stage, "protection", "Every commit is on two nodes").await?;
@@ -100,7 +100,7 @@ async fn switch_to(stage: &Stage, node: &str) -> Result<()> {
 
 fn journals(stage: &Stage) -> String {
     let lab = &stage.suite.lab;
-    let of = |host| lab.sh(Place::Host(host), "journalctl -n 25 -u '*postgresql*' -u 'rgmanager-*'");
+    let of = |host| lab.sh(Endpoint::Host(host), "journalctl -n 25 -u '*postgresql*' -u 'rgmanager-*'");
     (1..=lab.hosts()).filter_map(|host| Some(of(host).ok()?.stdout)).collect()
 }
 
@@ -163,10 +163,10 @@ async fn look_after(stage: &Stage) -> Result<()> {
     window.wait_within(&test("task-done"), SOON).await?;
     window.visit(&page).await?;
     see(stage, "copy-node3", UP_TO_DATE).await?;
-    lab.sh_ok(Place::Host(3), "test -f /var/lib/postgresql/*/main.other/PG_VERSION")?;
+    lab.sh_ok(Endpoint::Host(3), "test -f /var/lib/postgresql/*/main.other/PG_VERSION")?;
 
     let folders =
-        || Ok::<_, anyhow::Error>(lab.sh_ok(Place::Host(2), "ls -d /var/lib/postgresql/*/main.*")?.lines().count());
+        || Ok::<_, anyhow::Error>(lab.sh_ok(Endpoint::Host(2), "ls -d /var/lib/postgresql/*/main.*")?.lines().count());
     let before = folders()?;
     choose_for_copy(stage, "node2", "rebuild-copy").await?;
     window.go_well(&test("confirm")).await?;
@@ -181,7 +181,7 @@ async fn look_after(stage: &Stage) -> Result<()> {
     client.expect("show max_connections", "123")?;
     client.add_row(3)?;
     for host in 1..=3 {
-        let shown = || lab.sh_ok(Place::Host(host), "runuser -u postgres -- psql -Atc 'show max_connections'").ok();
+        let shown = || lab.sh_ok(Endpoint::Host(host), "runuser -u postgres -- psql -Atc 'show max_connections'").ok();
         wait_for("the setting on every copy", SOON, || shown().filter(|value| value.trim() == "123"))?;
     }
     see(stage, "protection", "Every commit is on two nodes").await?;
@@ -193,7 +193,7 @@ async fn look_after(stage: &Stage) -> Result<()> {
     let plain = "systemctl is-active -q postgresql@*-main.service && runuser -u postgres -- psql db_app -qAtc \
         'insert into t values (4) on conflict do nothing; select count(*) from t'";
     wait_for("a plain server with the data", SOON, || {
-        lab.sh_ok(Place::Host(primary), plain).ok().filter(|rows| rows.trim() == "4")
+        lab.sh_ok(Endpoint::Host(primary), plain).ok().filter(|rows| rows.trim() == "4")
     })?;
     Ok(())
 }

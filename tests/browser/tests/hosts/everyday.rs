@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, USER, host_of, others, tell};
 use browser::suite::RICCI_PASSWORD;
-use lab::Place;
+use lab::Endpoint;
 
 /// Succeeds on a host that belongs to no cluster.
 const IS_FREE: &str = "! systemctl is-active -q corosync && ! systemctl is-active -q rgmanager && \
@@ -26,7 +26,7 @@ async fn create(stage: &Stage) -> Result<()> {
     console.log_in(USER, PASSWORD).await?;
     console.see_task_through(&console.submit("/create-cluster", "/create-cluster", &fields).await?.path).await?;
     let both = "corosync-cfgtool -s | grep 'LINK ID 1' && corosync-cmapctl -g totem.token | grep '= 4000'";
-    stage.suite.lab.sh_ok(Place::Host(1), both).map(drop)
+    stage.suite.lab.sh_ok(Endpoint::Host(1), both).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,17 +39,17 @@ async fn cluster_is_created_with_two_links_renames_a_service_and_is_destroyed() 
         let owner = host_of(&stage.wait_matrix("the service runs", |row| row.state == "started").await?.owner)?;
         let (watch, client) = (stage.watch_address(), stage.poll_service()?);
         client.wait_page(SystemTime::now(), SOON, |_| true)?;
-        let server = || lab.sh(Place::Host(owner), "pgrep -o apache2").map(|done| done.stdout);
+        let server = || lab.sh(Endpoint::Host(owner), "pgrep -o apache2").map(|done| done.stdout);
         let (before, [absent, _]) = (server()?, others(owner));
 
-        lab.sh_ok(Place::Host(absent), "systemctl stop rgmanager corosync")?;
+        lab.sh_ok(Endpoint::Host(absent), "systemctl stop rgmanager corosync")?;
         lab.power_off(absent)?;
         browser.visit(&stage.cluster_url("/services/service:web/rename")).await?;
         browser.fill("#name", "www").await?;
         browser.go_well("[data-test=submit]").await?;
         lab.power_on(absent)?;
         until("the node that was off to know the new name", FAILOVER, async || {
-            lab.sh_ok(Place::Host(absent), "clustat -s www | grep started").ok()
+            lab.sh_ok(Endpoint::Host(absent), "clustat -s www | grep started").ok()
         })
         .await?;
         let events = format!("/api/v1/clusters/{CLUSTER}/events?about=service:service:www");
@@ -67,15 +67,15 @@ async fn cluster_is_created_with_two_links_renames_a_service_and_is_destroyed() 
         browser.fill("#type-name", CLUSTER).await?;
         browser.go("[data-test=confirm]").await?;
         browser.wait_within("[data-test=task-done]", FAILOVER).await?;
-        (1..=3).try_for_each(|host| lab.sh_ok(Place::Host(host), IS_FREE).map(drop))?;
+        (1..=3).try_for_each(|host| lab.sh_ok(Endpoint::Host(host), IS_FREE).map(drop))?;
         ensure!(watch.holders().is_empty(), "a host still has the address");
 
         // The nodes can form a cluster again, and the command that luci showed has the same effect.
         create(stage).await?;
         let command = format!("{command} -p {RICCI_PASSWORD}");
-        ensure!(lab.sh_ok(Place::Host(2), &command.replace(CLUSTER, "other")).is_err());
-        lab.sh_ok(Place::Host(2), &command)?;
-        (1..=3).try_for_each(|host| lab.sh_ok(Place::Host(host), IS_FREE).map(drop))
+        ensure!(lab.sh_ok(Endpoint::Host(2), &command.replace(CLUSTER, "other")).is_err());
+        lab.sh_ok(Endpoint::Host(2), &command)?;
+        (1..=3).try_for_each(|host| lab.sh_ok(Endpoint::Host(host), IS_FREE).map(drop))
     })
     .await
 }

@@ -11,9 +11,9 @@ use anyhow::{Context, Result, ensure};
 use browser::console::{Console, text_of};
 use browser::person::until;
 use browser::suite::{RICCI_PASSWORD, Suite};
-use lab::canary::{ProcessWatch, Seen, files_with};
+use lab::canary::{LeakLocation, ProcessWatch, files_with};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
-use lab::{BMC_PASSWORD, BMC_USER, Place, bmc_address, host_name, wait_for};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, bmc_address, host_name, wait_for};
 use tokio::sync::Mutex;
 
 /// Each test needs most of the machine.
@@ -105,7 +105,7 @@ async fn climb_to_the_top(suite: &Suite, console: &Console) -> Result<()> {
     let elsewhere = watch.history().iter().any(|span| span.host != owner);
     ensure!(elsewhere, "the service was not moved away: {:?}", watch.history());
     ensure!(watch.overlaps().is_empty(), "two nodes had its address: {:?}", watch.overlaps());
-    let told = suite.lab.sh_ok(Place::Host(other_than(3, owner)), "clustat -o json")?;
+    let told = suite.lab.sh_ok(Endpoint::Host(other_than(3, owner)), "clustat -o json")?;
     ensure!(!told.contains("\"standby\":true"), "{name} was left in standby: {told}");
     let events = suite.lab.events()?;
     ensure!(events.contains("bmc: set power"), "no device switched anything:\n{events}");
@@ -115,7 +115,7 @@ async fn climb_to_the_top(suite: &Suite, console: &Console) -> Result<()> {
 /// The host that all members report as the owner of the web service.
 fn owner_of_web(suite: &Suite) -> Result<usize> {
     wait_for("web to run", SOON, || {
-        let said = suite.lab.sh(Place::Host(1), "clustat -o json").ok()?;
+        let said = suite.lab.sh(Endpoint::Host(1), "clustat -o json").ok()?;
         let status: shared::status::ClusterStatus = serde_json::from_str(&said.stdout).ok()?;
         let web = status.services.iter().find(|service| service.name.to_string() == "service:web")?;
         let started = web.state == shared::text::ServiceState::Started;
@@ -163,10 +163,10 @@ async fn secrets_that_went_through_luci_are_found_only_on_the_nodes() -> Result<
     for (canary, seen) in CANARIES.into_iter().zip(watches.map(|watch| watch.finish(&suite.lab))) {
         let ours = ["rgmanager", "ricci", "luci", "clustat", "fence_node", "fence_check", "ccs"];
         for seen in &seen {
-            let (Seen::Arguments(program) | Seen::Environment(program)) = seen;
+            let (LeakLocation::Arguments(program) | LeakLocation::Environment(program)) = seen;
             ensure!(!ours.contains(&program.as_str()), "{canary}: a program of ours, {seen:?}");
         }
-        ensure!(!seen.iter().any(|seen| matches!(seen, Seen::Arguments(_))), "{canary} in arguments: {seen:?}");
+        ensure!(!seen.iter().any(|seen| matches!(seen, LeakLocation::Arguments(_))), "{canary} in arguments: {seen:?}");
     }
     ensure!(told > 60, "only {told} pages, answers and outputs were looked at");
     println!(
@@ -229,7 +229,7 @@ async fn look_at_everything(suite: &Suite, console: &Console) -> Result<usize> {
     let mut told = seen.len();
     for host in 1..=suite.lab.hosts() {
         for command in COMMANDS {
-            let said = suite.lab.sh(Place::Host(host), command)?;
+            let said = suite.lab.sh(Endpoint::Host(host), command)?;
             for canary in CANARIES {
                 let shows = said.stdout.contains(canary) || said.stderr.contains(canary);
                 ensure!(!shows, "{command} on {} shows {canary}", host_name(host));

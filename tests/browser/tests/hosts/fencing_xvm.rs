@@ -13,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 use browser::console::{Console, text_of, unescape};
 use browser::person::until;
 use browser::suite::{RICCI_PASSWORD, Suite};
-use lab::{Lab, Place, Running, host_name, wait_for};
+use lab::{BackgroundCommand, Endpoint, Lab, host_name, wait_for};
 use shared::status::{ClusterStatus, FenceConfirmationKind};
 
 const CLUSTER: &str = "virtual";
@@ -41,15 +41,15 @@ async fn a_node_is_fenced_with_the_key_that_luci_sent_and_the_host_that_luci_des
 
 async fn from_key_to_fencing(suite: &Suite, console: &Console, host: &VirtualHost) -> Result<()> {
     for node in [1, 2] {
-        suite.lab.sh_ok(Place::Host(node), "ip route replace 224.0.0.0/4 dev eth0")?;
+        suite.lab.sh_ok(Endpoint::Host(node), "ip route replace 224.0.0.0/4 dev eth0")?;
     }
     configure(console).await?;
     console.submit(DEVICE, &format!("{ROOT}/fence-key"), &[("device", "xvm")]).await?;
     let first = key_of_all(suite, console).await?;
     let text = host_text(console).await?;
     let daemon = host.start(&suite.lab, &first, &text)?;
-    let ask = |command: &str| suite.lab.sh(Place::Host(1), command);
-    wait_for("fence_virtd to answer", SOON, || ask("fence_xvm -o list -t 2").ok().filter(lab::Finished::ok))?;
+    let ask = |command: &str| suite.lab.sh(Endpoint::Host(1), command);
+    wait_for("fence_virtd to answer", SOON, || ask("fence_xvm -o list -t 2").ok().filter(lab::CommandOutput::ok))?;
     let rungs = climb(console).await?;
     // fence_virtd reports an unknown machine as "off", so luci marks this check as inconclusive.
     ensure!(rungs.contains("passed") && rungs.contains("inconclusive") && rungs.contains("vm2"), "{rungs}");
@@ -63,7 +63,9 @@ async fn from_key_to_fencing(suite: &Suite, console: &Console, host: &VirtualHos
     ensure!(!ask("fence_xvm -o list -t 2")?.ok(), "the host answered a strange key");
     drop(daemon);
     let _daemon = host.start(&suite.lab, &second, &text)?;
-    wait_for("the host to take the new key", SOON, || ask("fence_xvm -o list -t 2").ok().filter(lab::Finished::ok))?;
+    wait_for("the host to take the new key", SOON, || {
+        ask("fence_xvm -o list -t 2").ok().filter(lab::CommandOutput::ok)
+    })?;
     ensure!(ask("fence_xvm -o status -H vm2")?.code == 0, "vm2 does not run");
 
     suite.lab.power_off(2)?;
@@ -102,10 +104,10 @@ async fn key_of_all(suite: &Suite, console: &Console) -> Result<Vec<u8>> {
     let mut prints = Vec::new();
     for node in [1, 2] {
         let path = "/etc/cluster/fence_xvm.key";
-        let said = suite.lab.sh_ok(Place::Host(node), &format!("stat -c %a {path}; sha256sum <{path}"))?;
+        let said = suite.lab.sh_ok(Endpoint::Host(node), &format!("stat -c %a {path}; sha256sum <{path}"))?;
         let (mode, print) = said.split_once('\n').context("two lines")?;
         ensure!(mode == "600", "everybody may read the key of node{node}: {mode}");
-        let stored = suite.lab.sh_ok(Place::Host(node), &format!("od -An -v -tx1 {path} | tr -d ' \\n'"))?;
+        let stored = suite.lab.sh_ok(Endpoint::Host(node), &format!("od -An -v -tx1 {path} | tr -d ' \\n'"))?;
         let handed: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
         ensure!(stored == handed, "node{node} has another key than luci hands out");
         prints.extend(print.split(' ').next().map(str::to_owned));
@@ -135,7 +137,7 @@ async fn climb(console: &Console) -> Result<String> {
 }
 
 fn fenced_with(suite: &Suite, wanted: &str) -> bool {
-    let said = suite.lab.sh(Place::Host(1), "clustat -o json").ok();
+    let said = suite.lab.sh(Endpoint::Host(1), "clustat -o json").ok();
     let status: Option<ClusterStatus> = said.and_then(|said| serde_json::from_str(&said.stdout).ok());
     let fenced = status.and_then(|status| status.node(&host_name(2).as_str().into())?.last_fenced.clone());
     fenced.is_some_and(|fenced| matches!(fenced.how, FenceConfirmationKind::Agent { method, .. } if method == wanted))
@@ -149,7 +151,7 @@ struct VirtualHost {
 impl VirtualHost {
     /// Starts the packaged daemon with the configuration from luci's page. Only the libvirt URI is changed, because
     /// this machine has only the test driver. A private /etc holds the key and the file at their standard paths.
-    fn start(&self, lab: &Lab, key: &[u8], text: &str) -> Result<Running> {
+    fn start(&self, lab: &Lab, key: &[u8], text: &str) -> Result<BackgroundCommand> {
         let place = self.folder.path();
         let (commands, conf) =
             text.split_once("# /etc/fence_virt.conf\n").context("the text has no fence_virt.conf")?;
@@ -164,12 +166,12 @@ impl VirtualHost {
             fs::set_permissions(place.join(name), fs::Permissions::from_mode(0o600))?;
         }
         lab.sh_ok(
-            Place::Client,
+            Endpoint::Client,
             "ip route replace 224.0.0.0/4 dev eth0; ip link property add dev eth0 altname virbr0 || true",
         )?;
         let own_etc = format!("mount -t overlay -o ro,lowerdir={}/etc:/etc overlay /etc", place.display());
         let words = ["unshare", "--mount", "sh", "-c", &format!("{own_etc} && exec fence_virtd -F")].map(str::to_owned);
-        lab.spawn(Place::Client, &words, &place.join("log"))
+        lab.spawn(Endpoint::Client, &words, &place.join("log"))
     }
 
     fn log(&self) -> String {

@@ -10,18 +10,18 @@ use browser::person::test;
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, host_of, tell};
 use browser::suite::RICCI_PASSWORD;
 use lab::cluster::SERVICE_ADDRESS;
-use lab::{BMC_PASSWORD, BMC_USER, Place, bmc_address, host_name};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, bmc_address, host_name};
 
 const CLICKS_MAX: u32 = 15;
 const FIELDS_MAX: u32 = 14;
 
-struct Counted<'a> {
+struct CountingUser<'a> {
     window: &'a Chromium,
     clicks: u32,
     fields: u32,
 }
 
-impl Counted<'_> {
+impl CountingUser<'_> {
     async fn go(&mut self, name: &str) -> Result<()> {
         self.window.wait_within(&test(name), FAILOVER).await?;
         self.clicks += 1;
@@ -56,7 +56,7 @@ fn connect_board(stage: &Stage, host: usize) -> Result<()> {
     );
     stage.suite.lab.put(host, "/root/ipmitool", script, 0o755)?;
     let install = "mv /usr/bin/ipmitool /usr/bin/ipmitool.real && cp /root/ipmitool /usr/bin && touch /dev/ipmi0";
-    stage.suite.lab.sh_ok(Place::Host(host), install).map(drop)
+    stage.suite.lab.sh_ok(Endpoint::Host(host), install).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -65,7 +65,7 @@ async fn protected_service_takes_at_most_15_clicks_and_14_fields() -> Result<()>
         stage.remove_unused_agents()?;
         (1..=3).try_for_each(|host| connect_board(stage, host))?;
         let (window, lab) = (&stage.browser, &stage.suite.lab);
-        let mut user = Counted { window, clicks: 0, fields: 0 };
+        let mut user = CountingUser { window, clicks: 0, fields: 0 };
         window.visit(&stage.suite.setup_link).await?;
         user.fill(&[("#name", USER), ("#password", PASSWORD), ("#again", PASSWORD)]).await?;
         user.go("setup").await?;
@@ -95,7 +95,7 @@ async fn protected_service_takes_at_most_15_clicks_and_14_fields() -> Result<()>
         user.go("submit-service").await?;
         user.go("accept-review").await?;
         window.wait_within(&test("task-done"), FAILOVER).await?;
-        let Counted { clicks, fields, .. } = user;
+        let CountingUser { clicks, fields, .. } = user;
         println!("{clicks} clicks, {fields} fields");
         ensure!(clicks <= CLICKS_MAX && fields <= FIELDS_MAX, "{clicks} clicks, {fields} fields");
 

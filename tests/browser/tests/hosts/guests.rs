@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use browser::person::{SOON, test};
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, USER, tell};
 use browser::suite::RICCI_PASSWORD;
-use lab::{BMC_PASSWORD, BMC_USER, Lab, Place, host_name, wait_for};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, host_name, wait_for};
 
 const ADDRESS: &str = "10.78.0.13";
 const SECRET: &str = "a&b=c %d+<é>";
@@ -16,15 +16,15 @@ fn start_mock(lab: &Lab) -> Result<()> {
         "cd /srv && openssl req -x509 -newkey rsa -nodes -subj /CN=mock -keyout key.pem -out cert.pem && \
          systemd-run -d python3 mock.py {ADDRESS} 2 {BMC_USER} {BMC_PASSWORD}"
     );
-    lab.sh_ok(Place::Host(3), &start)?;
-    wait_for("the mock", SOON, || lab.sh_ok(Place::Host(3), "ss -ltn | grep :8006").ok().map(drop))
+    lab.sh_ok(Endpoint::Host(3), &start)?;
+    wait_for("the mock", SOON, || lab.sh_ok(Endpoint::Host(3), "ss -ltn | grep :8006").ok().map(drop))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn guests_are_chosen_from_a_list_with_one_entry_of_the_password() -> Result<()> {
     tell(Stage::empty(3), async |stage| {
         let (window, lab, console) = (&stage.browser, &stage.suite.lab, stage.console()?);
-        let on_nodes = |line| (1..=2).try_for_each(|host| lab.sh_ok(Place::Host(host), line).map(drop));
+        let on_nodes = |line| (1..=2).try_for_each(|host| lab.sh_ok(Endpoint::Host(host), line).map(drop));
         on_nodes("cp /usr/sbin/fence_pve /root")?;
         stage.remove_unused_agents()?;
         on_nodes("cp /root/fence_pve /usr/sbin")?;

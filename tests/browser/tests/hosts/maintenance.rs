@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use browser::person::until;
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, USER, tell};
 use browser::suite::RICCI_PASSWORD;
-use lab::{Place, host_name, longest_gap};
+use lab::{Endpoint, host_name, longest_gap};
 
 use crate::observers::{Observers, nginx};
 
@@ -109,7 +109,7 @@ async fn three_nodes_reboot_in_turn_without_fencing_while_a_client_is_served() -
 async fn apt_updates_each_node_although_the_update_restarts_ricci() -> Result<()> {
     tell(Stage::with_service(|_| ()), async |stage| {
         let (lab, window) = (&stage.suite.lab, &stage.browser);
-        let on = |host: usize, script: &str| lab.sh_ok(Place::Host(host), script).map(|said| said.trim().to_owned());
+        let on = |host: usize, script: &str| lab.sh_ok(Endpoint::Host(host), script).map(|said| said.trim().to_owned());
         let version = |host| on(host, "dpkg-query --show --showformat='${Version} ${db:Status-Status}' probe");
         for host in 1..=3 {
             on(host, OFFER_UPDATE)?;
@@ -159,17 +159,17 @@ async fn tasks_of_luci_and_ccs_that_start_together_take_one_node_at_a_time() -> 
     tell(Stage::with_service(|_| ()), async |stage| {
         let (lab, console) = (&stage.suite.lab, stage.console()?);
         let on_third = |script: &str| {
-            let done = lab.exec_within(WHOLE, Place::Host(3), &["sh", "-ec", script])?;
+            let done = lab.exec_within(WHOLE, Endpoint::Host(3), &["sh", "-ec", script])?;
             ensure!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
             Ok(done.stdout)
         };
         console.log_in(USER, PASSWORD).await?;
         on_third(&format!("ccs -h node3 -p {RICCI_PASSWORD} --runfencetest node1; ccs -h node3 --rehearse web"))?;
-        lab.sh_ok(Place::Host(2), "mv /usr/sbin/fence_ipmilan /root")?;
+        lab.sh_ok(Endpoint::Host(2), "mv /usr/sbin/fence_ipmilan /root")?;
         let form = format!("/clusters/{CLUSTER}/nodes/node1/fence-test");
         let test = console.submit(&form, &form, &[("power", "1"), ("type-name", "node1")]).await?.path;
         ensure!(console.see_task_through(&test).await.is_err(), "the missing agent was not noticed");
-        lab.sh_ok(Place::Host(2), "mv /root/fence_ipmilan /usr/sbin")?;
+        lab.sh_ok(Endpoint::Host(2), "mv /root/fence_ipmilan /usr/sbin")?;
 
         let alone = || on_third("journalctl -u corosync | grep -c ' Members.1.:' || true");
         let (watch, client, alone_before) = (stage.watch_address(), stage.poll_service()?, alone()?);
@@ -210,7 +210,7 @@ async fn planned_work_notifies_nobody_and_a_task_of_ccs_continues_on_another_nod
         let (all, lab, window) = (Observers::new(stage).await?, &stage.suite.lab, &stage.browser);
         let ccs = format!("ccs -h node3 -p {RICCI_PASSWORD}");
         let on = |host: usize, script: &str| {
-            let done = lab.exec_within(WHOLE, Place::Host(host), &["sh", "-ec", script])?;
+            let done = lab.exec_within(WHOLE, Endpoint::Host(host), &["sh", "-ec", script])?;
             ensure!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
             Ok(done.stdout.trim().to_owned())
         };

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use browser::person::{SOON, until};
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, host_of, tell};
 use browser::suite::LUCI_PORT;
-use lab::{BmcMode, Place, Running, host_name};
+use lab::{BackgroundCommand, BmcMode, Endpoint, host_name};
 use serde_json::Value;
 
 const CONFIGURATION: &str = "
@@ -28,7 +28,7 @@ const CERTIFICATE: &str = "openssl req -x509 -newkey rsa:2048 -nodes -days 3650 
     -keyout FOLDER/ricci.key -out FOLDER/ricci.crt 2>&1";
 
 /// Starts Prometheus in the client's namespace with its own token and certificate.
-async fn start(stage: &Stage, folder: &Path) -> Result<Running> {
+async fn start(stage: &Stage, folder: &Path) -> Result<BackgroundCommand> {
     let lab = &stage.suite.lab;
     let place = folder.to_str().context("a folder with a plain name")?;
     let here = |text: &str| text.replace("FOLDER", place).replace("LUCI_PORT", &LUCI_PORT.to_string());
@@ -36,14 +36,14 @@ async fn start(stage: &Stage, folder: &Path) -> Result<Running> {
     for file in ["alerts.yml", "alerts.test.yml"] {
         fs::copy(rules.join(file), folder.join(file))?;
     }
-    lab.sh_ok(Place::Client, &here("promtool test rules FOLDER/alerts.test.yml 2>&1"))?;
+    lab.sh_ok(Endpoint::Client, &here("promtool test rules FOLDER/alerts.test.yml 2>&1"))?;
 
     let console = stage.console()?;
     console.log_in(USER, PASSWORD).await?;
     fs::write(folder.join("luci-token"), console.create_token("prometheus", "viewer").await?)?;
     fs::copy(stage.suite.luci_state().join("server.crt"), folder.join("luci.crt"))?;
 
-    lab.sh_ok(Place::Client, &here(CERTIFICATE))?;
+    lab.sh_ok(Endpoint::Client, &here(CERTIFICATE))?;
     let certificate = fs::read(folder.join("ricci.crt"))?;
     for host in 1..=lab.hosts() {
         lab.put(host, "/etc/cluster/monitoring.pem", &certificate, 0o644)?;
@@ -55,13 +55,13 @@ async fn start(stage: &Stage, folder: &Path) -> Result<Running> {
         here("--storage.tsdb.path=FOLDER/data"),
         "--web.listen-address=127.0.0.1:9090".to_owned(),
     ];
-    lab.spawn(Place::Client, &words, &folder.join("prometheus.log"))
+    lab.spawn(Endpoint::Client, &words, &folder.join("prometheus.log"))
 }
 
 /// The series that this query finds now.
 fn found(stage: &Stage, query: &str) -> Option<Vec<Value>> {
     let call = format!("curl -sG http://127.0.0.1:9090/api/v1/query --data-urlencode 'query={query}'");
-    let said = stage.suite.lab.sh_ok(Place::Client, &call).ok()?;
+    let said = stage.suite.lab.sh_ok(Endpoint::Client, &call).ok()?;
     let answer: Value = serde_json::from_str(&said).ok()?;
     answer["data"]["result"].as_array().cloned()
 }
@@ -98,7 +98,7 @@ async fn an_alert_fires_on_a_power_cut_and_ends_on_recovery() -> Result<()> {
         stage.suite.lab.power_off(owner)?;
         until("an alert", FAILOVER, async || failures.iter().find(|alert| fires(alert) == Some(true))).await?;
         stage.suite.lab.set_bmc(owner, BmcMode::Works)?;
-        let moved = |row: &browser::stage::Told| row.state == "started" && row.owner != host_name(owner);
+        let moved = |row: &browser::stage::ClustatService| row.state == "started" && row.owner != host_name(owner);
         stage.wait_matrix("web runs elsewhere", moved).await?;
         stage.wait_badge(owner, "Cluster member").await?;
         until("the alerts to end", SOON, async || {

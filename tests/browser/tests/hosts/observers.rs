@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use browser::console::{Console, text_of, unescape};
 use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, PASSWORD, SERVICE, Stage, USER};
-use lab::Place;
+use lab::Endpoint;
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
 use serde_json::Value;
 
@@ -51,7 +51,7 @@ impl<'a> Observers<'a> {
     pub(crate) async fn new(stage: &'a Stage) -> Result<Self> {
         let console = stage.console()?;
         console.log_in(USER, PASSWORD).await?;
-        stage.suite.lab.sh_ok(Place::Luci, WEBHOOK)?;
+        stage.suite.lab.sh_ok(Endpoint::Luci, WEBHOOK)?;
         let hook = [("kind", "webhook"), ("name", "ops"), ("url", "http://127.0.0.1:9099/"), ("severity", "warning")];
         console.submit("/add-notification", "/add-notification", &hook).await?;
         let all = Self { stage, console };
@@ -69,7 +69,7 @@ impl<'a> Observers<'a> {
 
     /// The notifications so far.
     pub(crate) fn messages(&self) -> Vec<Value> {
-        let lines = self.stage.suite.lab.sh_ok(Place::Luci, "cat /run/messages").unwrap_or_default();
+        let lines = self.stage.suite.lab.sh_ok(Endpoint::Luci, "cat /run/messages").unwrap_or_default();
         lines.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
 
@@ -87,7 +87,7 @@ impl<'a> Observers<'a> {
 
     /// Accepts the present risks of these kinds, as an administrator would.
     pub(crate) async fn accept(&self, kinds: &[&str]) -> Result<()> {
-        let day = self.stage.suite.lab.sh_ok(Place::Luci, "date --date='2 days' +%F")?;
+        let day = self.stage.suite.lab.sh_ok(Endpoint::Luci, "date --date='2 days' +%F")?;
         let (body, page) = (self.api("").await?, format!("/clusters/{CLUSTER}/risks"));
         for problem in body["problems"].as_array().into_iter().flatten() {
             if kinds.iter().any(|kind| problem["kind"] == *kind) {
@@ -132,7 +132,8 @@ impl<'a> Observers<'a> {
 
         let is_down = first["severity"] == "error" && first["services"][0] == SERVICE;
         ensure!(is_down != served, "clients should be served: {served}; {told}");
-        let client = lab.sh(Place::Client, &format!("curl --silent --fail --max-time 1 http://{SERVICE_ADDRESS}/"))?;
+        let client =
+            lab.sh(Endpoint::Client, &format!("curl --silent --fail --max-time 1 http://{SERVICE_ADDRESS}/"))?;
         ensure!(client.ok() == served, "the client: {client:?}; {told}");
 
         let headline = body["sentence"].as_str().context("a headline")?;
@@ -156,7 +157,7 @@ impl<'a> Observers<'a> {
 
         ensure!((sum("ha_service_down{") < 1.0) == served, "ha_service_down; {told}\n{metrics}");
 
-        let clustat = lab.sh(Place::Host(host), "clustat --problems")?;
+        let clustat = lab.sh(Endpoint::Host(host), "clustat --problems")?;
         let is_of_nodes = words.is_some() && OF_LUCI.iter().all(|kind| first["kind"] != *kind);
         let (code, line) = if is_of_nodes { (i32::from(level), summary) } else { (0, "No problems.") };
         // The members query fence devices at their own times.

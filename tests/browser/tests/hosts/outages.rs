@@ -10,7 +10,7 @@ use browser::console::Console;
 use browser::person::until;
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, SERVICE, Stage, USER, host_of, tell};
 use lab::cluster::{ClusterOptions, web_service};
-use lab::{Cut, LabOptions, Nic, Place};
+use lab::{CableFault, Endpoint, LabOptions, Nic};
 use serde_json::Value;
 
 /// Tolerance between the durations on an idle machine.
@@ -34,9 +34,9 @@ fn strike(stage: &Stage, fault: Fault, owner: usize) -> Result<()> {
     let lab = &stage.suite.lab;
     match fault {
         Fault::Power => lab.power_off(owner).map(drop),
-        Fault::Cables => lab.cut(owner, &Nic::ALL, Cut::Silent).map(drop),
+        Fault::Cables => lab.cut(owner, &Nic::ALL, CableFault::Silent).map(drop),
         Fault::Hang => lab.hang(owner).map(drop),
-        Fault::Program => lab.sh_ok(Place::Host(owner), "pkill -9 apache2").map(drop),
+        Fault::Program => lab.sh_ok(Endpoint::Host(owner), "pkill -9 apache2").map(drop),
     }
 }
 
@@ -175,7 +175,7 @@ async fn ten_outages_keep_their_durations_when_the_token_and_the_number_of_nodes
         console.see_task_through(&task.path).await?;
         console.change_conf(CLUSTER, "a longer token", |text| text.replace("token=\"2000\"", "token=\"9000\"")).await?;
         let changed = "grep -q 'token: 9000' /etc/corosync/corosync.conf && ! grep node4 /etc/corosync/corosync.conf";
-        until("the new token", FAILOVER, async || stage.suite.lab.sh_ok(Place::Host(1), changed).ok()).await?;
+        until("the new token", FAILOVER, async || stage.suite.lab.sh_ok(Endpoint::Host(1), changed).ok()).await?;
         stage.suite.kill_luci()?;
         until("luci to follow the cluster again", FAILOVER, is_checked).await?;
         let after = recorded(&console).await.context("no outages")?;

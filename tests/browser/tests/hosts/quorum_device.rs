@@ -8,7 +8,7 @@ use browser::chromium::Script;
 use browser::person::{SOON, test};
 use browser::stage::{CLUSTER, FAILOVER, Stage, tell};
 use browser::suite::RICCI_PASSWORD;
-use lab::{Finished, LabOptions, Place, wait_for};
+use lab::{CommandOutput, Endpoint, LabOptions, wait_for};
 
 const WITH_WITNESS: &str = "3 3 2 Quorate";
 const WITNESS_DOWN: &str = "3 2 2 Quorate";
@@ -20,14 +20,14 @@ fn wait_votes(stage: &Stage, expected: &str) -> Result<()> {
     let script = "corosync-quorumtool -s | sed -En 's/^(Expected votes|Total votes|Quorum|Flags)://p' | \
         sed s/Qdevice// | xargs";
     for host in [1, 2] {
-        let votes = || stage.suite.lab.sh_ok(Place::Host(host), script).unwrap_or_default();
+        let votes = || stage.suite.lab.sh_ok(Endpoint::Host(host), script).unwrap_or_default();
         let found = wait_for(expected, SOON, || (votes().trim() == expected).then_some(()));
         ensure!(found.is_ok(), "node{host} has {:?}, not {expected:?}", votes());
     }
     Ok(())
 }
 
-fn ccs(stage: &Stage, place: Place, words: &str) -> Result<Finished> {
+fn ccs(stage: &Stage, place: Endpoint, words: &str) -> Result<CommandOutput> {
     stage.suite.lab.sh(place, &format!("HOME=/root ccs -h node1 -p {RICCI_PASSWORD} {words}"))
 }
 
@@ -43,8 +43,8 @@ async fn submit(stage: &Stage, button: &str) -> Result<()> {
 
 async fn set_up_in_luci(stage: &Stage) -> Result<()> {
     let (lab, window) = (&stage.suite.lab, &stage.browser);
-    lab.sh_ok(Place::Luci, "cluster-witness setup")?;
-    ensure!(!lab.sh(Place::Luci, "runuser -u luci -- cat /etc/corosync/qnetd/nssdb/key4.db")?.ok());
+    lab.sh_ok(Endpoint::Luci, "cluster-witness setup")?;
+    ensure!(!lab.sh(Endpoint::Luci, "runuser -u luci -- cat /etc/corosync/qnetd/nssdb/key4.db")?.ok());
     window.visit(&stage.cluster_url("/set-up")).await?;
     window.wait(&test("guide-devices")).await?.scroll_into_view().await?;
     window.click("[data-test=guide-devices] summary").await?;
@@ -60,7 +60,8 @@ async fn set_up_in_luci(stage: &Stage) -> Result<()> {
     submit(stage, &test("set-witness")).await?;
     window.pictures("witness-done").await?;
     wait_votes(stage, WITH_WITNESS)?;
-    lab.sh_ok(Place::Host(2), "corosync-qdevice-tool -sv | grep 'TLS active.*Yes (client certificate sent)'").map(drop)
+    lab.sh_ok(Endpoint::Host(2), "corosync-qdevice-tool -sv | grep 'TLS active.*Yes (client certificate sent)'")
+        .map(drop)
 }
 
 async fn remove_in_luci(stage: &Stage) -> Result<()> {
@@ -70,19 +71,19 @@ async fn remove_in_luci(stage: &Stage) -> Result<()> {
     wait_votes(stage, TWO_NODE)?;
     let is_gone = "test ! -e /etc/corosync/qdevice/net/nssdb && ! systemctl is-enabled corosync-qdevice && \
         systemctl is-active corosync-qdevice | grep -x inactive";
-    wait_for(is_gone, SOON, || stage.suite.lab.sh_ok(Place::Host(2), is_gone).ok()).map(drop)
+    wait_for(is_gone, SOON, || stage.suite.lab.sh_ok(Endpoint::Host(2), is_gone).ok()).map(drop)
 }
 
 /// The witness is reinstalled, so its old certificate is refused and a new one replaces it.
 fn replace_with_ccs(stage: &Stage) -> Result<()> {
     let lab = &stage.suite.lab;
-    let old = lab.sh_ok(Place::Luci, &format!("cluster-witness certificate {CLUSTER}"))?;
+    let old = lab.sh_ok(Endpoint::Luci, &format!("cluster-witness certificate {CLUSTER}"))?;
     lab.put(2, "/root/old", old, 0o600)?;
-    lab.sh_ok(Place::Luci, "rm -r /etc/corosync/qnetd/nssdb && cluster-witness setup")?;
+    lab.sh_ok(Endpoint::Luci, "rm -r /etc/corosync/qnetd/nssdb && cluster-witness setup")?;
     wait_votes(stage, WITNESS_DOWN)?;
-    let refused = ccs(stage, Place::Host(2), "--setwitness luci certificate=/root/old")?;
+    let refused = ccs(stage, Endpoint::Host(2), "--setwitness luci certificate=/root/old")?;
     ensure!(!refused.ok() && refused.stderr.contains("the certificate is not from luci"), "{}", refused.stderr);
-    let done = ccs(stage, Place::Luci, "--setwitness luci")?;
+    let done = ccs(stage, Endpoint::Luci, "--setwitness luci")?;
     ensure!(
         done.ok() && done.stdout.contains("node2 has the vote of the witness.\n"),
         "{}{}",
@@ -91,10 +92,10 @@ fn replace_with_ccs(stage: &Stage) -> Result<()> {
     );
     wait_votes(stage, WITH_WITNESS)?;
     // As after a reinstallation of the node.
-    lab.sh_ok(Place::Host(2), "rm -r /etc/corosync/qdevice/net/nssdb")?;
-    let synced = ccs(stage, Place::Luci, "--sync")?;
+    lab.sh_ok(Endpoint::Host(2), "rm -r /etc/corosync/qdevice/net/nssdb")?;
+    let synced = ccs(stage, Endpoint::Luci, "--sync")?;
     ensure!(synced.ok(), "{}", synced.stderr);
-    lab.sh_ok(Place::Host(2), "test -e /etc/corosync/qdevice/net/nssdb/key4.db")?;
+    lab.sh_ok(Endpoint::Host(2), "test -e /etc/corosync/qdevice/net/nssdb/key4.db")?;
     wait_votes(stage, WITH_WITNESS)
 }
 
@@ -106,7 +107,7 @@ async fn witness_is_set_up_replaced_and_removed_while_a_client_is_served() -> Re
         let (watch, client) = (stage.watch_address(), stage.poll_service()?);
         client.wait_page(SystemTime::UNIX_EPOCH, FAILOVER, |page| page == owner)?;
         let daemons =
-            || [1, 2].map(|host| lab.sh_ok(Place::Host(host), "pidof corosync && pgrep -o -x rgmanager").ok());
+            || [1, 2].map(|host| lab.sh_ok(Endpoint::Host(host), "pidof corosync && pgrep -o -x rgmanager").ok());
         let before = daemons();
         wait_votes(stage, TWO_NODE)?;
         set_up_in_luci(stage).await?;

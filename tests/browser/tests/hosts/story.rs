@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use browser::person::{SOON, until};
-use browser::stage::{CLUSTER, FAILOVER, PASSWORD, SERVICE, Stage, Told, USER, tell};
+use browser::stage::{CLUSTER, ClustatService, FAILOVER, PASSWORD, SERVICE, Stage, USER, tell};
 use browser::suite::RICCI_PASSWORD;
 use lab::cluster::SERVICE_ADDRESS;
-use lab::{Place, host_name};
+use lab::{Endpoint, host_name};
 
 /// How long to verify that a service does not move.
 const STAYS: Duration = Duration::from_secs(3);
@@ -64,7 +64,7 @@ pub(crate) async fn create_the_cluster(stage: &Stage) -> Result<()> {
         let name = host_name(host);
         let css = format!("[data-test=fingerprint-{name}]");
         let shown = window.read(&css).await?;
-        let true_one = stage.suite.lab.sh_ok(Place::Host(host), "ricci fingerprint")?;
+        let true_one = stage.suite.lab.sh_ok(Endpoint::Host(host), "ricci fingerprint")?;
         ensure!(!shown.is_empty() && true_one.contains(&shown), "{name}: page {shown}, host {true_one}");
     }
     window.pictures("04-fingerprints").await?;
@@ -256,7 +256,7 @@ async fn back_again(stage: &Stage) -> Result<()> {
 
 /// The page agrees with `clustat -x` on every host.
 async fn agree(stage: &Stage, owner: &str) -> Result<()> {
-    let wanted = Told { state: "started".to_owned(), owner: owner.to_owned() };
+    let wanted = ClustatService { state: "started".to_owned(), owner: owner.to_owned() };
     for host in 1..=3 {
         let told = stage.clustat_x(host)?;
         ensure!(told == wanted, "node{host}: {told:?}");

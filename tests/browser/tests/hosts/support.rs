@@ -5,7 +5,7 @@ use browser::chromium::Script;
 use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, PASSWORD, Stage, USER, host_of, tell};
 use browser::suite::RICCI_PASSWORD;
-use lab::{BMC_PASSWORD, Lab, LabOptions, Place};
+use lab::{BMC_PASSWORD, Endpoint, Lab, LabOptions};
 use serde_json::Value;
 
 /// In the folder of secrets. `BMC_PASSWORD` is in cluster.conf.
@@ -19,7 +19,7 @@ const UNIT: &str =
 
 /// The names and the contents of all files of an archive on a host, which must be free of passwords.
 fn unpack(lab: &Lab, host: usize, archive: &str) -> Result<String> {
-    let text = lab.sh_ok(Place::Host(host), &format!("tar -tzf {archive} && tar -xzOf {archive}"))?;
+    let text = lab.sh_ok(Endpoint::Host(host), &format!("tar -tzf {archive} && tar -xzOf {archive}"))?;
     for password in [BMC_PASSWORD, STORED, LABELLED, RICCI_PASSWORD, PASSWORD] {
         let leak = text.lines().find(|line| line.contains(password));
         ensure!(leak.is_none(), "{archive} has a password: {leak:?}");
@@ -56,10 +56,10 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
         window.go("[data-test=open-logs]").await?;
         window.wait_text("connects with (secret) today").await?;
         lab.put(owner, "/etc/cluster/secrets/talker.1", format!("{STORED}\n"), 0o600)?;
-        lab.sh_ok(Place::Host(owner), &format!("echo 'later {STORED} password={LABELLED}' >> /srv/lines.txt"))?;
+        lab.sh_ok(Endpoint::Host(owner), &format!("echo 'later {STORED} password={LABELLED}' >> /srv/lines.txt"))?;
         window.wait_text("later (secret) password=(secret)").await?;
         window.pictures("logs").await?;
-        let journal = lab.sh_ok(Place::Host(owner), "journalctl -u talker")?;
+        let journal = lab.sh_ok(Endpoint::Host(owner), "journalctl -u talker")?;
         expect_all(&journal, &[BMC_PASSWORD, STORED, LABELLED])?;
 
         let log = api("logs?service=web&lines=2000").await.context("no log")?;
@@ -83,10 +83,10 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
             (usage["links"][0]["latency_us"].is_u64() && usage["links"][1]["latency_us"].is_u64()).then_some(usage)
         });
         let usage = usage.await?;
-        let memory = lab.sh_ok(Place::Host(1), "awk '/^MemTotal/ { print $2 }' /proc/meminfo")?;
+        let memory = lab.sh_ok(Endpoint::Host(1), "awk '/^MemTotal/ { print $2 }' /proc/meminfo")?;
         ensure!(usage["memory_bytes"] == memory.trim().parse::<u64>()? * 1024, "{usage}");
         let disk =
-            lab.sh_ok(Place::Host(1), &format!("df -B1 --output=size {} | tail -1", usage["disk"]["paths"][0]))?;
+            lab.sh_ok(Endpoint::Host(1), &format!("df -B1 --output=size {} | tail -1", usage["disk"]["paths"][0]))?;
         ensure!(usage["disk"]["size_bytes"] == disk.trim().parse::<u64>()?, "{usage}");
         ensure!(usage["links"][0]["node_id"] == 2 && usage["load"]["receive_rate"].as_u64() > Some(0), "{usage}");
         window.visit(&stage.cluster_url("/nodes")).await?;
@@ -109,21 +109,21 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
         let csrf = console.page(&form).await?.hidden("csrf").context("no form")?;
         lab.put(1, "/root/luci.tar.gz", console.bytes(&form, &[("csrf", &csrf)]).await?, 0o600)?;
         expect_all(&unpack(lab, 1, "/root/luci.tar.gz")?, &everything)?;
-        let saved = lab.sh_ok(Place::Host(2), "cd /root && clustat --bundle --since 1h")?;
+        let saved = lab.sh_ok(Endpoint::Host(2), "cd /root && clustat --bundle --since 1h")?;
         expect_all(&unpack(lab, 2, &format!("/root/{}", saved.trim()))?, &everything)?;
 
         // Without the cluster, and without one ricci. The unit has logged more than a bundle holds.
         let flood =
             "head -c 4000000 /dev/urandom | base64 -w 4000 >> /srv/lines.txt; echo 'last word' >> /srv/lines.txt";
-        lab.sh_ok(Place::Host(owner), flood)?;
-        let logged = async || lab.sh_ok(Place::Host(owner), "journalctl -u talker -n 1 | grep 'last word'").ok();
+        lab.sh_ok(Endpoint::Host(owner), flood)?;
+        let logged = async || lab.sh_ok(Endpoint::Host(owner), "journalctl -u talker -n 1 | grep 'last word'").ok();
         until("the last line in the journal", SOON, logged).await?;
         let (asker, silent) = (owner % 3 + 1, (owner + 1) % 3 + 1);
         for host in [asker, silent, owner] {
-            lab.sh_ok(Place::Host(host), "systemctl stop rgmanager corosync")?;
+            lab.sh_ok(Endpoint::Host(host), "systemctl stop rgmanager corosync")?;
         }
-        lab.sh_ok(Place::Host(silent), "systemctl stop ricci")?;
-        let ended = lab.sh(Place::Host(asker), "cd /root && clustat --bundle down.tar.gz")?;
+        lab.sh_ok(Endpoint::Host(silent), "systemctl stop ricci")?;
+        let ended = lab.sh(Endpoint::Host(asker), "cd /root && clustat --bundle down.tar.gz")?;
         ensure!(ended.code == 1 && ended.stderr.contains(&format!("node{silent}: cannot reach ricci")), "{ended:?}");
         let conf = format!("nodes/{name}/cluster.conf");
         let early = format!("{name} corosync: ");

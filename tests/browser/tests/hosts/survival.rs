@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use browser::person::until;
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, USER, tell};
 use lab::cluster::{ClusterOptions, web_service};
-use lab::{Place, host_name};
+use lab::{Endpoint, host_name};
 use serde_json::Value;
 
 const DOMAIN: &str = r#"<failoverdomains><failoverdomain name="east" restricted="1">
@@ -47,11 +47,11 @@ async fn remove_weak_points(stage: &Stage) -> Result<()> {
     window.go("[data-test=open-survival]").await?;
     window.wait_text("If the plug of node1 is pulled").await?;
     window.pictures("weak-points").await?;
-    let told = stage.suite.lab.sh_ok(Place::Host(2), "clustat --survival; echo exit $?")?;
+    let told = stage.suite.lab.sh_ok(Endpoint::Host(2), "clustat --survival; echo exit $?")?;
     ensure!(told.contains("Add a node to failover domain east") && told.contains("exit 1"), "{told}");
 
     for host in 1..=3 {
-        stage.suite.lab.sh_ok(Place::Host(host), "ln -s fence_ipmilan /usr/sbin/fence_spare")?;
+        stage.suite.lab.sh_ok(Endpoint::Host(host), "ln -s fence_ipmilan /usr/sbin/fence_spare")?;
     }
     let console = stage.console()?;
     console.log_in(USER, PASSWORD).await?;
@@ -66,7 +66,7 @@ async fn remove_weak_points(stage: &Stage) -> Result<()> {
     window.go("[data-test=apply-draft]").await?;
     window.visit(&stage.cluster_url("")).await?;
     window.wait_text(FINE).await?;
-    ensure!(stage.suite.lab.sh_ok(Place::Host(3), "clustat --survival")?.starts_with(FINE));
+    ensure!(stage.suite.lab.sh_ok(Endpoint::Host(3), "clustat --survival")?.starts_with(FINE));
     Ok(())
 }
 

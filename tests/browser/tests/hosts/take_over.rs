@@ -7,7 +7,7 @@ use browser::chromium::Script;
 use browser::person::{test, until};
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, tell};
 use browser::suite::{RICCI_PASSWORD, Suite};
-use lab::{LabOptions, Place};
+use lab::{Endpoint, LabOptions};
 use serde_json::{Value, json};
 
 /// Waits until the task needs the user, and expects this marker.
@@ -61,7 +61,7 @@ async fn hand_back(stage: &Stage) -> Result<()> {
 
 fn expect_pacemaker(stage: &Stage) -> Result<()> {
     let is_back = "! pidof rgmanager && ! crm_attribute -n maintenance-mode -G -q | grep true && pidof pacemakerd";
-    (1..=3).try_for_each(|host| stage.suite.lab.sh_ok(Place::Host(host), is_back).map(drop))
+    (1..=3).try_for_each(|host| stage.suite.lab.sh_ok(Endpoint::Host(host), is_back).map(drop))
 }
 
 /// Takes the cluster over and hands it back. The browser only watches the tasks.
@@ -81,13 +81,13 @@ async fn repeat_through_the_api(stage: &Stage) -> Result<()> {
         reach(stage, "task-done").await.map(|()| task)
     };
     let files = json!({
-        "cib_xml": lab.sh_ok(Place::Host(1), "crm_resource --wait && cibadmin --query")?,
-        "corosync_conf": lab.sh_ok(Place::Host(1), "cat /etc/corosync/corosync.conf")?,
+        "cib_xml": lab.sh_ok(Endpoint::Host(1), "crm_resource --wait && cibadmin --query")?,
+        "corosync_conf": lab.sh_ok(Endpoint::Host(1), "cat /etc/corosync/corosync.conf")?,
     });
     let nodes = ["node1", "node2", "node3"].map(|name| json!({ "name": name, "password": RICCI_PASSWORD }));
     let body = json!({ "files": files, "nodes": nodes });
     let task = run("import-pacemaker/take-over", body, &["confirm-fingerprints", "confirm-switch"]).await?;
-    lab.sh_ok(Place::Host(3), "! pidof pacemakerd && pidof rgmanager")?;
+    lab.sh_ok(Endpoint::Host(3), "! pidof pacemakerd && pidof rgmanager")?;
     run(&format!("{task}/hand-back"), json!({}), &["confirm-switch"]).await?;
     expect_pacemaker(stage)
 }
@@ -101,7 +101,7 @@ async fn failed_take_over_is_undone_and_a_complete_one_is_handed_back() -> Resul
         stage.log_in().await?;
         let (watch, client) = (stage.watch_address(), stage.poll_service()?);
         client.wait_page(SystemTime::UNIX_EPOCH, FAILOVER, |page| page == "node2")?;
-        let servers = || lab.sh_ok(Place::Host(2), "cat /run/apache2/apache2.pid; pidof redis-server corosync").ok();
+        let servers = || lab.sh_ok(Endpoint::Host(2), "cat /run/apache2/apache2.pid; pidof redis-server corosync").ok();
         let before = servers();
 
         fill_form(stage).await?;
@@ -111,21 +111,24 @@ async fn failed_take_over_is_undone_and_a_complete_one_is_handed_back() -> Resul
 
         fill_form(stage).await?;
         begin(stage).await?;
-        lab.sh_ok(Place::Host(1), "pcs resource create late ocf:heartbeat:Dummy --disabled")?;
+        lab.sh_ok(Endpoint::Host(1), "pcs resource create late ocf:heartbeat:Dummy --disabled")?;
         expect_refusal(stage, "continue-task", "differs from the preview").await?;
         ensure!(!window.has(&test("hand-back")).await, "a hand-back is offered, but nothing has changed");
-        lab.sh_ok(Place::Host(1), "test ! -e /etc/cluster/cluster.conf && pcs resource delete late")?;
-        lab.sh_ok(Place::Host(1), "crm_resource --wait && mkdir -p /etc/cluster && touch /etc/cluster/cluster.conf")?;
+        lab.sh_ok(Endpoint::Host(1), "test ! -e /etc/cluster/cluster.conf && pcs resource delete late")?;
+        lab.sh_ok(
+            Endpoint::Host(1),
+            "crm_resource --wait && mkdir -p /etc/cluster && touch /etc/cluster/cluster.conf",
+        )?;
         expect_refusal(stage, "retry", "already exists").await?;
         hand_back(stage).await?;
-        lab.sh_ok(Place::Host(1), "rm /etc/cluster/cluster.conf")?;
+        lab.sh_ok(Endpoint::Host(1), "rm /etc/cluster/cluster.conf")?;
 
-        lab.sh_ok(Place::Host(3), "systemctl mask --runtime rgmanager")?;
+        lab.sh_ok(Endpoint::Host(3), "systemctl mask --runtime rgmanager")?;
         fill_form(stage).await?;
         begin(stage).await?;
         expect_refusal(stage, "continue-task", "masked").await?;
         window.pictures("take-over-failed").await?;
-        lab.sh_ok(Place::Host(3), "systemctl unmask --runtime rgmanager")?;
+        lab.sh_ok(Endpoint::Host(3), "systemctl unmask --runtime rgmanager")?;
         hand_back(stage).await?;
 
         fill_form(stage).await?;
@@ -140,8 +143,8 @@ async fn failed_take_over_is_undone_and_a_complete_one_is_handed_back() -> Resul
         window.pictures("service-replicated").await?;
         window.visit(&format!("{}/clusters/shop/add-resource?kind=replicated", Suite::inner_url())).await?;
         window.pictures("resource-replicated").await?;
-        lab.sh_ok(Place::Host(3), "! pidof pacemakerd && fence_check")?;
-        lab.sh_ok(Place::Host(3), "grep -c 'password=\"secret:' /etc/cluster/cluster.conf | grep -qx 3")?;
+        lab.sh_ok(Endpoint::Host(3), "! pidof pacemakerd && fence_check")?;
+        lab.sh_ok(Endpoint::Host(3), "grep -c 'password=\"secret:' /etc/cluster/cluster.conf | grep -qx 3")?;
         window.visit(&format!("{}{task}", Suite::inner_url())).await?;
         hand_back(stage).await?;
         repeat_through_the_api(stage).await?;

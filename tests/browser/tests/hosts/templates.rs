@@ -10,11 +10,11 @@ use browser::chromium::Script;
 use browser::person::test;
 use browser::stage::{Stage, host_of, tell};
 use lab::cluster::SERVICE_ADDRESS;
-use lab::{LabOptions, Place, wait_for};
+use lab::{Endpoint, LabOptions, wait_for};
 
 const ADDRESS: &str = "10.77.0.120";
 const DISK: &str = "/dev/disk/by-id/virtio-data";
-const CLIENT: Place = Place::Luci;
+const CLIENT: Endpoint = Endpoint::Luci;
 const SOON: Duration = Duration::from_secs(180);
 
 /// A template and its client. In the commands, `$A` is the address, `$U` and `$P` are the login, and `$V` is a value.
@@ -164,7 +164,7 @@ impl Drop for Disk {
 
 fn owner(stage: &Stage, asked: usize) -> Result<usize> {
     // On a busy emulated host, clustat can reach its time limit.
-    let status = wait_for("clustat", SOON, || stage.suite.lab.sh_ok(Place::Host(asked), "clustat -x -s shop").ok())?;
+    let status = wait_for("clustat", SOON, || stage.suite.lab.sh_ok(Endpoint::Host(asked), "clustat -x -s shop").ok())?;
     let group = status.split_once("name=\"service:shop\"").context("no service")?.1;
     host_of(group.split_once(" owner=\"").and_then(|(_, rest)| rest.split('"').next()).context("no owner")?)
 }
@@ -222,26 +222,26 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
     for host in 1..=lab.hosts() {
         if PACKAGES.contains(&server.unit) {
             let line = format!("{ANSWERS} && {} && {HOLD_MAIL}", lab::archives::install_line(&PACKAGES));
-            let installed = lab.exec_within(SOON * 4, Place::Host(host), &["sh", "-c", &line])?;
+            let installed = lab.exec_within(SOON * 4, Endpoint::Host(host), &["sh", "-c", &line])?;
             ensure!(installed.ok(), "{installed:?}");
         }
-        lab.sh_ok(Place::Host(host), &format!("systemctl enable {0} 2>&1 && systemctl start {0}", server.unit))?;
+        lab.sh_ok(Endpoint::Host(host), &format!("systemctl enable {0} 2>&1 && systemctl start {0}", server.unit))?;
     }
-    lab.sh_ok(Place::Host(2), server.existing)?;
+    lab.sh_ok(Endpoint::Host(2), server.existing)?;
     let login = create(stage, server).await?;
-    let standby = Place::Host(owner(stage, 1)? % lab.hosts() + 1);
+    let standby = Endpoint::Host(owner(stage, 1)? % lab.hosts() + 1);
     let running = lab.sh_ok(standby, "ps -eo comm")?;
     let servers =
         ["apache2", "mariadbd", "master", "slapd", "nfsd", "nfsdcld", "nginx", "postgres", "redis-server", "smbd"];
     ensure!(!running.lines().any(|name| servers.contains(&name)), "a server is left on the standby:\n{running}");
     // This machine's kernel may lack NFS, so that client is libnfs, which is not part of the hosts' system.
-    let client = if lab.has_kernels { Place::Client } else { CLIENT };
+    let client = if lab.has_kernels { Endpoint::Client } else { CLIENT };
     if PACKAGES.contains(&server.unit) {
         let installed = lab.exec_within(SOON, client, &["sh", "-c", &lab::archives::install_line(&["ldap-utils"])])?;
         ensure!(installed.ok(), "{installed:?}");
     }
     let write = |value: &str| {
-        let place = if server.write.contains("$A") { client } else { Place::Host(owner(stage, 1)?) };
+        let place = if server.write.contains("$A") { client } else { Endpoint::Host(owner(stage, 1)?) };
         lab.sh_ok(place, &format!("{login} V={value}; {}", server.write))
     };
     write("first")?;
@@ -253,14 +253,14 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
     let (first, next) = (owner(stage, 1)?, owner(stage, 1)? % lab.hosts() + 1);
     let moved = lab.exec_within(
         patience(stage),
-        Place::Host(first),
+        Endpoint::Host(first),
         &["clusvcadm", "-r", "shop", "-m", &format!("node{next}")],
     )?;
     ensure!(moved.ok(), "{moved:?}");
     write("second")?;
     lab.power_off(next)?;
     let read = format!("{login}; {}", server.read);
-    let client = if server.read.contains("$A") { client } else { Place::Host(first) };
+    let client = if server.read.contains("$A") { client } else { Endpoint::Host(first) };
     let rows = wait_for("the client to read", patience(stage), || lab.sh_ok(client, &read).ok())?;
     let expected = if server.existing.is_empty() { "first\nsecond\n" } else { "old\nfirst\nsecond\n" };
     ensure!(rows == expected, "the client read {rows:?}");
@@ -272,7 +272,7 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
     // Only postfix.service wants the instance of Postfix, and it must be disabled itself.
     let wanted = "find /etc/systemd/system /run/systemd/generator -path '*.wants/*' \
         ! -path '*/postfix.service.wants/*' -printf '%f\\n' | grep -E";
-    let enabled = lab.sh(Place::Host(first), &format!("{wanted} '^{}(@.*)?.service'", server.unit))?.stdout;
+    let enabled = lab.sh(Endpoint::Host(first), &format!("{wanted} '^{}(@.*)?.service'", server.unit))?.stdout;
     // On Debian, this unit only starts the instances.
     ensure!(enabled.replace("postgresql.service", "").trim().is_empty(), "still enabled at boot: {enabled}");
     Ok(())
@@ -289,10 +289,10 @@ async fn show(server: Server, hosts: LabOptions) -> Result<()> {
         let lab = &stage.suite.lab;
         for (host, disk) in (1..=lab.hosts()).filter_map(|host| Some((host, disk.as_ref()?))) {
             let number = disk.device.trim_start_matches("/dev/loop");
-            lab.sh_ok(Place::Host(host), &format!("mkdir -p /dev/disk/by-id && mknod {DISK} b 7 {number}"))?;
+            lab.sh_ok(Endpoint::Host(host), &format!("mkdir -p /dev/disk/by-id && mknod {DISK} b 7 {number}"))?;
         }
         let journals = || {
-            let of = |host| lab.sh(Place::Host(host), &format!("journalctl -n 30 -u '{}*'", server.unit));
+            let of = |host| lab.sh(Endpoint::Host(host), &format!("journalctl -n 30 -u '{}*'", server.unit));
             (1..=lab.hosts()).filter_map(|host| Some(of(host).ok()?.stdout)).collect::<String>()
         };
         Box::pin(story(stage, &server)).await.with_context(journals)

@@ -5,7 +5,7 @@ use browser::person::until;
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, host_of, tell};
 use browser::suite::Suite;
 use browser::{demo, illustrations};
-use lab::{BmcMode, Place, host_name};
+use lab::{BmcMode, Endpoint, host_name};
 
 const HEALTHY: &str = "[data-test=cluster-head][data-kind=ok]";
 
@@ -46,7 +46,7 @@ async fn demo_is_healthy_and_survives_a_maintenance_and_a_pulled_plug() -> Resul
             wait_for_idle_processors(stage).await?;
         }
         window.illustrate_both("overview", 720, async || open(stage, "", HEALTHY).await).await?;
-        let answer = lab.sh_ok(Place::Client, "curl -sf http://10.77.0.101:8080/health")?;
+        let answer = lab.sh_ok(Endpoint::Client, "curl -sf http://10.77.0.101:8080/health")?;
         ensure!(answer.starts_with("ok from node"), "{answer}");
         open(stage, "/services/service:web", "main").await?;
         window.illustrate("service", 720).await?;

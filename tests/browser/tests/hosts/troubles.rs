@@ -7,9 +7,9 @@ use anyhow::{Context, Result, ensure};
 use browser::chromium::Script;
 use browser::console::text_of;
 use browser::person::{SOON, until};
-use browser::stage::{CLUSTER, FAILOVER, PASSWORD, SERVICE, Stage, Told, USER, host_of, others, tell};
+use browser::stage::{CLUSTER, ClustatService, FAILOVER, PASSWORD, SERVICE, Stage, USER, host_of, others, tell};
 use browser::suite::RICCI_PASSWORD;
-use lab::{BMC_PASSWORD, Cut, Nic, Place, host_name};
+use lab::{BMC_PASSWORD, CableFault, Endpoint, Nic, host_name};
 
 /// How long to verify that nothing starts while a lost node is not fenced: several attempts of the fence agent.
 const NOTHING_STARTS: Duration = Duration::from_secs(6);
@@ -24,7 +24,7 @@ async fn an_owner_cut_from_every_network_is_fenced_before_its_service_answers_el
         let client = stage.poll_service()?;
         let booted = stage.suite.lab.boot_id(owner)?;
 
-        let cut = stage.fail_visibly(owner, |lab| lab.cut(owner, &Nic::ALL, Cut::Silent)).await?;
+        let cut = stage.fail_visibly(owner, |lab| lab.cut(owner, &Nic::ALL, CableFault::Silent)).await?;
         stage.browser.pictures("30-network-cut").await?;
         let row =
             stage.wait_matrix("web runs elsewhere", |row| row.state == "started" && row.owner != host_name(owner));
@@ -32,7 +32,10 @@ async fn an_owner_cut_from_every_network_is_fenced_before_its_service_answers_el
         client.wait_page(cut, FAILOVER, |page| page == host_name(new_owner))?;
         for host in others(owner) {
             let told = stage.clustat_x(host)?;
-            ensure!(told == Told { state: "started".into(), owner: host_name(new_owner) }, "node{host}: {told:?}");
+            ensure!(
+                told == ClustatService { state: "started".into(), owner: host_name(new_owner) },
+                "node{host}: {told:?}"
+            );
         }
         until("the cut host to boot anew", FAILOVER, async || {
             stage.suite.lab.boot_id(owner).ok().filter(|boot| *boot != booted)
@@ -125,7 +128,7 @@ async fn killing_luci_and_ricci_loses_nothing_that_was_accepted() -> Result<()> 
             let [to, _] = others(host_of(&row.owner)?).map(host_name);
             let followed = window.read("[data-test=age]").await?;
             let followed = host_of(followed.rsplit(' ').next().unwrap_or_default())?;
-            stage.suite.lab.sh_ok(Place::Host(followed), "kill -9 $(pidof ricci)")?;
+            stage.suite.lab.sh_ok(Endpoint::Host(followed), "kill -9 $(pidof ricci)")?;
             window.go(&format!("[data-test=relocate-on-{to}]")).await?;
             window.go("[data-test=confirm]").await?;
             if round == 1 {

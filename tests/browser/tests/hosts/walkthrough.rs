@@ -4,10 +4,10 @@
 
 use anyhow::{Result, ensure};
 use browser::person::{SOON, until};
-use browser::stage::{FAILOVER, PASSWORD, Stage, Told, USER, tell};
+use browser::stage::{ClustatService, FAILOVER, PASSWORD, Stage, USER, tell};
 use browser::suite::RICCI_PASSWORD;
 use lab::cluster::SERVICE_ADDRESS;
-use lab::{BMC_PASSWORD, BMC_USER, Place, bmc_address, host_name};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, bmc_address, host_name};
 
 const CLUSTER: &str = "shop";
 
@@ -97,7 +97,7 @@ async fn each_node_fences_the_other(stage: &Stage) -> Result<()> {
         let before = cuts()?;
         // The cluster may fence the node again for its absence, so its power can be off briefly.
         let said = until(&format!("node{by} to have power"), FAILOVER, async || {
-            stage.suite.lab.sh(Place::Host(by), &format!("fence_node {name}")).ok()
+            stage.suite.lab.sh(Endpoint::Host(by), &format!("fence_node {name}")).ok()
         })
         .await?;
         let text = format!("{}{}", said.stdout, said.stderr);
@@ -108,7 +108,7 @@ async fn each_node_fences_the_other(stage: &Stage) -> Result<()> {
         .await?;
         // Query the victim itself: the other nodes' status may be stale.
         until(&format!("{name} to be back among the members"), FAILOVER, async || {
-            let said = stage.suite.lab.sh(Place::Host(victim), "clustat -x").ok()?.stdout;
+            let said = stage.suite.lab.sh(Endpoint::Host(victim), "clustat -x").ok()?.stdout;
             (said.contains("groupmember=\"1\"") && said.matches(" rgmanager=\"1\"").count() == 2).then_some(())
         })
         .await?;
@@ -174,7 +174,7 @@ async fn an_address_and_apache_are_one_service(stage: &Stage) -> Result<()> {
 /// "clusvcadm -r apache …: the host takes the service over; the page shows another content."
 async fn the_service_is_moved_by_command_and_the_page_changes(stage: &Stage) -> Result<()> {
     let client = stage.poll_service()?;
-    stage.suite.lab.sh_ok(Place::Host(1), "clusvcadm -r web -m node2")?;
+    stage.suite.lab.sh_ok(Endpoint::Host(1), "clusvcadm -r web -m node2")?;
     client.wait_page(std::time::UNIX_EPOCH, FAILOVER, |page| page == "node2")?;
     agree(stage, "node2").await
 }
@@ -222,7 +222,7 @@ async fn everything_is_green(stage: &Stage) -> Result<()> {
 
 /// `clustat` agrees on both nodes.
 async fn agree(stage: &Stage, owner: &str) -> Result<()> {
-    let wanted = Told { state: "started".to_owned(), owner: owner.to_owned() };
+    let wanted = ClustatService { state: "started".to_owned(), owner: owner.to_owned() };
     for host in 1..=2 {
         until(&format!("clustat on node{host} to say {wanted:?}"), FAILOVER, async || {
             stage.clustat_x(host).ok().filter(|told| *told == wanted)

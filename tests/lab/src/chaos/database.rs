@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use shared::status::{CopyRole, CopyStatus};
 
-use super::{Chance, FORMING, HOSTS, Report};
+use super::{FORMING, HOSTS, Report, SeededRng};
 use crate::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use crate::database::{Dialect, NAME, POSTGRESQL, Replicated};
-use crate::{Nic, Place, Running, host_name, wait_for};
+use crate::database::{DatabaseCluster, Dialect, NAME, POSTGRESQL};
+use crate::{BackgroundCommand, Endpoint, Nic, host_name, wait_for};
 
 /// A round can end with a new copy of the data.
 const RECOVERED: Duration = Duration::from_secs(180);
@@ -22,11 +22,11 @@ pub fn run(dialect: Dialect, seed: u64, time: Duration, mut say: impl FnMut(&str
     let logical = if dialect.kind == POSTGRESQL.kind { "<setting name=\"wal_level\" value=\"logical\"/>" } else { "" };
     let rm = dialect.service(logical);
     let cluster = Cluster::boot(ClusterOptions { two_links: true, rm, ..dialect.options(HOSTS) })?;
-    let db = Replicated { cluster, dialect, limit: RECOVERED };
+    let db = DatabaseCluster { cluster, dialect, limit: RECOVERED };
     let (lab, mut primary) = (&db.cluster.lab, db.healthy()?);
     let watch = lab.watch_address(SERVICE_ADDRESS.parse()?);
     let (first, second) = (db.writer()?, db.writer()?);
-    let (began, mut chance, mut report) = (Instant::now(), Chance { seed, drawn: 0 }, Report::default());
+    let (began, mut chance, mut report) = (Instant::now(), SeededRng { seed, drawn: 0 }, Report::default());
     while began.elapsed() < time {
         report.rounds += 1;
         let (mut story, mut clients, mut commands) = (Vec::new(), Vec::new(), Vec::new());
@@ -94,15 +94,16 @@ pub fn run(dialect: Dialect, seed: u64, time: Duration, mut say: impl FnMut(&str
 }
 
 /// Waits until all faults have taken effect. A command on a hanging host runs only after the repair.
-fn wait_struck(db: &Replicated, commands: &mut [Running]) -> Result<()> {
+fn wait_struck(db: &DatabaseCluster, commands: &mut [BackgroundCommand]) -> Result<()> {
     commands.iter_mut().try_for_each(|command| db.explained(command.wait(RECOVERED)).map(drop))?;
-    let stays_up = |host| db.cluster.lab.sh_ok(Place::Host(host), "! systemctl list-jobs | grep reboot.target").is_ok();
+    let stays_up =
+        |host| db.cluster.lab.sh_ok(Endpoint::Host(host), "! systemctl list-jobs | grep reboot.target").is_ok();
     db.explained(wait_for("the end of reboots", RECOVERED, || (1..=HOSTS).all(stays_up).then_some(())))
 }
 
 /// A server that starts or stops while its folder is emptied leaves files there. The cluster deletes no unknown files,
 /// and asks for a command. Returns whether it did.
-fn discard_if_asked(db: &Replicated) -> Result<bool> {
+fn discard_if_asked(db: &DatabaseCluster) -> Result<bool> {
     let asking = db.wait(1, "copies that stream or ask for a command", |status| {
         let works = |copy: &&CopyStatus| matches!(copy.role, CopyRole::Primary | CopyRole::Streaming);
         match status.copies.iter().find(|copy| !works(copy)) {
@@ -138,7 +139,12 @@ const HABITS: [&str; 6] =
     ["promotion by hand", DELETED_FOLDER, "full disk", "setting by hand", LONG_TRANSACTION, "logical client"];
 
 /// Begins with a healthy database. One random fault follows.
-fn indulge(db: &Replicated, habit: &str, (primary, standby): (usize, usize), clients: &mut Vec<Running>) -> Result<()> {
+fn indulge(
+    db: &DatabaseCluster,
+    habit: &str,
+    (primary, standby): (usize, usize),
+    clients: &mut Vec<BackgroundCommand>,
+) -> Result<()> {
     let is_postgresql = db.dialect.kind == POSTGRESQL.kind;
     let is_noticed = || db.wait(primary, "one guarantor", |it| (!it.copies[standby - 1].is_guarantor).then_some(()));
     match habit {
@@ -177,11 +183,16 @@ fn indulge(db: &Replicated, habit: &str, (primary, standby): (usize, usize), cli
 }
 
 /// `commands` keeps those that were started, because the host may hang.
-fn strike(db: &Replicated, host: usize, fault: usize, commands: &mut Vec<Running>) -> Result<&'static str> {
+fn strike(
+    db: &DatabaseCluster,
+    host: usize,
+    fault: usize,
+    commands: &mut Vec<BackgroundCommand>,
+) -> Result<&'static str> {
     let (lab, other) = (&db.cluster.lab, 1 + host % HOSTS);
     ensure!(lab.is_up(host), "node{host} has no power");
     let mut run = |script: &str| -> Result<()> {
-        commands.push(lab.spawn(Place::Host(host), &["sh", "-c", script], &lab.folder().join("chaos.out"))?);
+        commands.push(lab.spawn(Endpoint::Host(host), &["sh", "-c", script], &lab.folder().join("chaos.out"))?);
         Ok(())
     };
     let off = |hosts: &[usize]| hosts.iter().try_for_each(|host| lab.power_off(*host).map(drop));

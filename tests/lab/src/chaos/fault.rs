@@ -3,13 +3,13 @@
 use anyhow::{Context, Result, ensure};
 use shared::socket::SocketRequest;
 
-use super::Chance;
-use super::surroundings::{FILL, MAKE_READ_ONLY, Surroundings};
+use super::SeededRng;
+use super::surroundings::{FILL, Infrastructure, MAKE_READ_ONLY};
 use crate::cluster::{Cluster, Fencing};
-use crate::{BmcMode, Cut, Nic, Place, Running, host_name};
+use crate::{BackgroundCommand, BmcMode, CableFault, Endpoint, Nic, host_name};
 
 /// An injected fault.
-pub(super) struct Struck {
+pub(super) struct InjectedFault {
     pub kind: &'static str,
     pub told: String,
 }
@@ -78,7 +78,7 @@ const SERVICES: [&str; 3] = ["web", "data", "queue"];
 #[derive(Default)]
 pub(super) struct Damage {
     /// Commands that were started in hosts.
-    commands: Vec<Running>,
+    commands: Vec<BackgroundCommand>,
     /// Hosts with a fault of their own. No other host may be fenced.
     pub faulty: Vec<usize>,
     /// A host that has failed together with its BMC.
@@ -88,10 +88,10 @@ pub(super) struct Damage {
 /// Injects one fault.
 pub(super) fn strike(
     cluster: &Cluster,
-    surroundings: &mut Surroundings<'_>,
-    chance: &mut Chance,
+    surroundings: &mut Infrastructure<'_>,
+    chance: &mut SeededRng,
     damage: &mut Damage,
-) -> Result<Struck> {
+) -> Result<InjectedFault> {
     let lab = &cluster.lab;
     let is_without_bmc = cluster.options.fencing != Fencing::Device && chance.below(3) == 0;
     let faults: &[Fault] = if is_without_bmc { &WITHOUT_BMC } else { &FAULTS };
@@ -110,7 +110,7 @@ pub(super) fn strike(
     }
     // Do not wait for the command, because the host may hang.
     let mut run = |words: &[&str]| -> Result<()> {
-        damage.commands.push(lab.spawn(Place::Host(host), words, &lab.folder().join("chaos.out"))?);
+        damage.commands.push(lab.spawn(Endpoint::Host(host), words, &lab.folder().join("chaos.out"))?);
         Ok(())
     };
     let (kind, told) = match fault {
@@ -145,7 +145,7 @@ pub(super) fn strike(
         }
         Fault::Cable => {
             let nic = Nic::ALL[choice % Nic::ALL.len()];
-            lab.cut(host, &[nic], if choice / 4 % 2 == 0 { Cut::Carrier } else { Cut::Silent })?;
+            lab.cut(host, &[nic], if choice / 4 % 2 == 0 { CableFault::Carrier } else { CableFault::Silent })?;
             ("cable cut", format!("{name} loses {}", nic.device()))
         }
         Fault::Apart => {
@@ -189,7 +189,7 @@ pub(super) fn strike(
             ("DNS silent", "DNS is silent".to_owned())
         }
         Fault::SwitchReboot => {
-            (1..=lab.hosts()).try_for_each(|host| lab.cut(host, &[Nic::Ring0], Cut::Carrier).map(drop))?;
+            (1..=lab.hosts()).try_for_each(|host| lab.cut(host, &[Nic::Ring0], CableFault::Carrier).map(drop))?;
             ("switch reboot", "the service switch reboots".to_owned())
         }
         Fault::FullDisk => {
@@ -206,7 +206,7 @@ pub(super) fn strike(
         }
         Fault::Change => ("configuration change", format!("version {} is sent to {name}", change(cluster, host)?)),
     };
-    Ok(Struck { kind, told })
+    Ok(InjectedFault { kind, told })
 }
 
 /// Sends the next version, which adds or removes a service. The cluster may refuse it.

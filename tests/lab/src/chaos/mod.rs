@@ -16,9 +16,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, bail};
 
 use self::fault::Damage;
-use self::surroundings::Surroundings;
+use self::surroundings::Infrastructure;
 use crate::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS, web_service};
-use crate::{HolderWatch, Holding, LabOptions, host_name, wait_for};
+use crate::{ExclusiveResource, HolderWatch, LabOptions, host_name, wait_for};
 
 const HOSTS: usize = 3;
 const FORMING: Duration = Duration::from_secs(120);
@@ -38,12 +38,12 @@ const DATA: &str = "/srv/data";
 const SOURCE: &str = "/srv/source";
 
 /// A deterministic random number generator.
-struct Chance {
+struct SeededRng {
     seed: u64,
     drawn: u64,
 }
 
-impl Chance {
+impl SeededRng {
     fn below(&mut self, bound: usize) -> usize {
         self.drawn += 1;
         let mut hasher = DefaultHasher::new();
@@ -84,7 +84,7 @@ impl Report {
 }
 
 /// The services, and what the owner of each holds.
-fn services() -> (String, Vec<(&'static str, Holding)>) {
+fn services() -> (String, Vec<(&'static str, ExclusiveResource)>) {
     let rm = format!(
         "{}    <service name=\"data\"><ip address=\"{DATA_ADDRESS}/24\"/>\
          <bind-mount name=\"data\" source=\"{SOURCE}\" mountpoint=\"{DATA}\"/></service>\n    \
@@ -92,11 +92,11 @@ fn services() -> (String, Vec<(&'static str, Holding)>) {
         web_service("")
     );
     let held = vec![
-        ("web", Holding::Address(SERVICE_ADDRESS.parse().expect("an address"))),
-        ("web", Holding::Process("apache2".into())),
-        ("data", Holding::Address(DATA_ADDRESS.parse().expect("an address"))),
-        ("data", Holding::Mount(DATA.into())),
-        ("queue", Holding::Process("redis-server".into())),
+        ("web", ExclusiveResource::Address(SERVICE_ADDRESS.parse().expect("an address"))),
+        ("web", ExclusiveResource::Process("apache2".into())),
+        ("data", ExclusiveResource::Address(DATA_ADDRESS.parse().expect("an address"))),
+        ("data", ExclusiveResource::Mount(DATA.into())),
+        ("queue", ExclusiveResource::Process("redis-server".into())),
     ];
     (rm, held)
 }
@@ -113,8 +113,8 @@ pub fn run(seed: u64, time: Duration, fencing: Fencing, mut say: impl FnMut(&str
     cluster.lab.power_on_all()?;
     let watches: Vec<_> = held.into_iter().map(|(service, held)| (service, cluster.lab.watch(held))).collect();
     running(&cluster, &watches, FORMING)?;
-    let mut surroundings = Surroundings::new(&cluster.lab, dns)?;
-    let mut chance = Chance { seed, drawn: 0 };
+    let mut surroundings = Infrastructure::new(&cluster.lab, dns)?;
+    let mut chance = SeededRng { seed, drawn: 0 };
     let mut report = Report::default();
     let mut suspect_until: BTreeMap<usize, SystemTime> = BTreeMap::new();
     while began.elapsed() < time {
@@ -165,8 +165,8 @@ fn time_of(line: &str) -> Option<SystemTime> {
 /// One to three faults, then everything is repaired. Returns what happened, and the hosts that had a fault.
 fn round(
     cluster: &Cluster,
-    surroundings: &mut Surroundings<'_>,
-    chance: &mut Chance,
+    surroundings: &mut Infrastructure<'_>,
+    chance: &mut SeededRng,
     report: &mut Report,
 ) -> Result<(String, Vec<usize>)> {
     let mut story = Vec::new();

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::{DnsServer, Lab, Place, host_name};
+use crate::{DnsServer, Endpoint, Lab, host_name};
 
 /// What a node stores about its cluster, relative to its root.
 const STATE: [&str; 4] = ["etc/cluster", "etc/corosync", "var/lib/cluster", "var/lib/corosync"];
@@ -25,18 +25,18 @@ done
 ! mountpoint -q /var/lib || umount -l /var/lib";
 
 /// The DNS server and the copies of the hosts' disks.
-pub(super) struct Surroundings<'a> {
+pub(super) struct Infrastructure<'a> {
     lab: &'a Lab,
     dns: Option<DnsServer>,
 }
 
-impl<'a> Surroundings<'a> {
+impl<'a> Infrastructure<'a> {
     /// Copies the state of every host of a cluster that has formed.
     pub(super) fn new(lab: &'a Lab, dns: DnsServer) -> Result<Self> {
         let made = Self { lab, dns: Some(dns) };
         for host in 1..=lab.hosts() {
             fs::create_dir(made.copy_of(host))?;
-            copy_state(lab.disk_of(Place::Host(host)), made.copy_of(host))?;
+            copy_state(lab.disk_of(Endpoint::Host(host)), made.copy_of(host))?;
         }
         Ok(made)
     }
@@ -58,7 +58,7 @@ impl<'a> Surroundings<'a> {
     /// Boots a host with the state that it had when the cluster first formed.
     pub(super) fn restore_old_disk(&self, host: usize) -> Result<()> {
         self.lab.power_off(host)?;
-        let disk = self.lab.disk_of(Place::Host(host));
+        let disk = self.lab.disk_of(Endpoint::Host(host));
         STATE.iter().try_for_each(|folder| fs::remove_dir_all(disk.join(folder)))?;
         copy_state(self.copy_of(host), disk)?;
         self.lab.power_on(host).map(drop)
@@ -68,7 +68,7 @@ impl<'a> Surroundings<'a> {
     pub(super) fn repair(&mut self) -> Result<()> {
         self.stop_dns();
         self.dns = Some(self.lab.serve_dns()?);
-        (1..=self.lab.hosts()).try_for_each(|host| self.lab.sh_ok(Place::Host(host), REPAIR_DISKS).map(drop))
+        (1..=self.lab.hosts()).try_for_each(|host| self.lab.sh_ok(Endpoint::Host(host), REPAIR_DISKS).map(drop))
     }
 }
 

@@ -2,12 +2,12 @@
 
 use anyhow::Result;
 
-use super::Replicated;
-use crate::{Place, Running, wait_for};
+use super::DatabaseCluster;
+use crate::{BackgroundCommand, Endpoint, wait_for};
 
 const SMALL_DISK: &str = "/srv/small";
 
-impl Replicated {
+impl DatabaseCluster {
     /// Waits until a query on a host has this result.
     pub fn wait_answer(&self, host: usize, statement: &str, expected: &str) -> Result<()> {
         let answers = || self.local(host, statement).ok().filter(|it| it == expected).map(drop);
@@ -15,9 +15,9 @@ impl Replicated {
     }
 
     /// Starts a shell command on a host. It ends with the result.
-    pub fn begin(&self, host: usize, script: &str) -> Result<Running> {
+    pub fn begin(&self, host: usize, script: &str) -> Result<BackgroundCommand> {
         let lab = &self.cluster.lab;
-        lab.spawn(Place::Host(host), &["sh", "-c", script], &lab.folder().join("habits.out"))
+        lab.spawn(Endpoint::Host(host), &["sh", "-c", script], &lab.folder().join("habits.out"))
     }
 
     /// Runs a script in which `$data` is the data folder, while the node is out of the cluster.
@@ -62,7 +62,7 @@ impl Replicated {
     }
 
     /// PostgreSQL: opens a transaction with 100 subtransactions on the primary, and makes every copy start from there.
-    pub fn begin_batch(&self, primary: usize) -> Result<Running> {
+    pub fn begin_batch(&self, primary: usize) -> Result<BackgroundCommand> {
         self.local(primary, "create table if not exists batch (n int);")?;
         let block = "begin for i in 1..100 loop begin insert into batch values (i); exception when others then end; \
             end loop; perform pg_sleep(600); end";
@@ -77,7 +77,7 @@ impl Replicated {
     }
 
     /// PostgreSQL with `wal_level=logical`: a client of a logical slot that stops confirming.
-    pub fn begin_logical_client(&self, primary: usize) -> Result<Running> {
+    pub fn begin_logical_client(&self, primary: usize) -> Result<BackgroundCommand> {
         self.local(
             primary,
             "select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = 'reader';",

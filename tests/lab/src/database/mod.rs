@@ -15,7 +15,7 @@ use shared::text::ServiceState;
 pub use self::dialect::{DIALECTS, Dialect, MARIADB, POSTGRESQL, postgresql_login, postgresql_program};
 pub use self::writer::Writer;
 use crate::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use crate::{Lab, Place, host_name, wait_for};
+use crate::{Endpoint, Lab, host_name, wait_for};
 
 /// The name of the service and of its database.
 pub const NAME: &str = "db";
@@ -30,7 +30,7 @@ const LOG_LINES: usize = 60;
 pub fn query(lab: &Lab, dialect: &Dialect, statements: &str) -> Result<String> {
     let mut words = ["sh", "-c", "printf '%s\\n' \"$0\" | \"$@\"", statements].map(str::to_owned).to_vec();
     words.extend((dialect.client)());
-    let done = lab.exec(Place::Client, &words)?;
+    let done = lab.exec(Endpoint::Client, &words)?;
     ensure!(done.ok(), "{statements}: {}{}", done.stdout, done.stderr);
     Ok(done.stdout)
 }
@@ -63,14 +63,14 @@ impl Dialect {
 }
 
 /// A cluster with the database.
-pub struct Replicated {
+pub struct DatabaseCluster {
     pub cluster: Cluster,
     pub dialect: Dialect,
     /// The limit of every wait.
     pub limit: Duration,
 }
 
-impl Replicated {
+impl DatabaseCluster {
     pub fn new(cluster: Cluster, dialect: Dialect) -> Self {
         Self { cluster, dialect, limit: Duration::from_secs(90) }
     }
@@ -118,13 +118,13 @@ impl Replicated {
 
     /// Runs a script on a host.
     pub fn sh(&self, host: usize, script: &str) -> Result<String> {
-        self.explained(self.cluster.lab.sh_ok(Place::Host(host), script))
+        self.explained(self.cluster.lab.sh_ok(Endpoint::Host(host), script))
     }
 
     /// Runs statements on the copy of a host, as its administrator.
     pub fn local(&self, host: usize, statements: &str) -> Result<String> {
         let script = format!("cd /; printf '%s\\n' \"$0\" | {}", self.dialect.local_client);
-        let done = self.cluster.lab.exec(Place::Host(host), &["sh", "-c", &script, statements])?;
+        let done = self.cluster.lab.exec(Endpoint::Host(host), &["sh", "-c", &script, statements])?;
         ensure!(done.ok(), "{statements} on node{host}: {}{}", done.stdout, done.stderr);
         Ok(done.stdout.trim().to_owned())
     }
@@ -162,7 +162,7 @@ impl Replicated {
                 lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
             };
             let of_host = |host: usize| {
-                let server = self.cluster.lab.journal(Place::Host(host), &format!("cluster-database-{NAME}"));
+                let server = self.cluster.lab.journal(Endpoint::Host(host), &format!("cluster-database-{NAME}"));
                 let (status, log) =
                     (serde_json::to_string(&self.status(host)).unwrap_or_default(), self.cluster.log(host));
                 format!("=== node{host}: {status}\n{}\n{}\n", tail(log), tail(server.unwrap_or_default()))

@@ -16,7 +16,7 @@ use anyhow::{Context, Result};
 
 use super::Dialect;
 use crate::cluster::SERVICE_ADDRESS;
-use crate::{Lab, Place, netns, wait_for};
+use crate::{Endpoint, Lab, netns, wait_for};
 
 const WRITE_EVERY: Duration = Duration::from_millis(10);
 /// Without an acknowledgement for this long, the writer looks whether the address responds.
@@ -40,7 +40,7 @@ struct Commit {
 }
 
 #[derive(Default)]
-struct Shared {
+struct WriterState {
     commits: Mutex<Vec<Commit>>,
     /// The newest session that has committed. Older ones end.
     working: AtomicU64,
@@ -49,7 +49,7 @@ struct Shared {
     rest: Duration,
 }
 
-impl Shared {
+impl WriterState {
     fn commits(&self) -> MutexGuard<'_, Vec<Commit>> {
         self.commits.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -57,7 +57,7 @@ impl Shared {
 
 /// A running writer; stops when dropped.
 pub struct Writer {
-    shared: Arc<Shared>,
+    shared: Arc<WriterState>,
     thread: Option<JoinHandle<Result<()>>>,
 }
 
@@ -75,9 +75,9 @@ impl Writer {
             last.is_ok().then_some(())
         });
         created.with_context(|| format!("{last:?}"))?;
-        let namespace = lab.namespace(Place::Client)?;
+        let namespace = lab.namespace(Endpoint::Client)?;
         let target = SocketAddr::new(address.parse()?, dialect.port);
-        let shared = Arc::new(Shared { rest, ..Shared::default() });
+        let shared = Arc::new(WriterState { rest, ..WriterState::default() });
         let theirs = Arc::clone(&shared);
         let least = if lab.has_kernels { RETRY_EMULATED } else { Duration::ZERO };
         let thread = std::thread::spawn(move || {
@@ -156,7 +156,7 @@ impl Drop for Session {
 }
 
 /// `least`: how long a session may try before another one is opened.
-fn supervise(shared: &Arc<Shared>, dialect: Dialect, target: SocketAddr, least: Duration) -> Result<()> {
+fn supervise(shared: &Arc<WriterState>, dialect: Dialect, target: SocketAddr, least: Duration) -> Result<()> {
     let words = (dialect.client)();
     let mut sessions: VecDeque<Session> = VecDeque::new();
     let (mut opened, mut retry, mut count) = (Instant::now(), RETRY_FIRST, 0);
@@ -191,7 +191,7 @@ fn supervise(shared: &Arc<Shared>, dialect: Dialect, target: SocketAddr, least: 
     Ok(())
 }
 
-fn write(shared: &Shared, dialect: Dialect, session: u64, (mut input, output): (ChildStdin, ChildStdout)) {
+fn write(shared: &WriterState, dialect: Dialect, session: u64, (mut input, output): (ChildStdin, ChildStdout)) {
     let mut lines = BufReader::new(output).lines();
     while shared.working.load(Ordering::Relaxed) <= session {
         let (number, sent) = (NEXT_NUMBER.fetch_add(1, Ordering::Relaxed), SystemTime::now());

@@ -19,7 +19,7 @@ use super::power::Power;
 use super::switch::{Switch, path_of};
 use crate::options::LabOptions;
 use crate::plan::CONSOLE;
-use crate::protocol::{self, BmcMode, Cut, HostState, LabState, Reply, Request};
+use crate::protocol::{self, BmcMode, CableFault, HostState, LabState, Reply, Request};
 use crate::wait::epoch_s;
 use crate::{cgroup, image, plan, process, sweep};
 
@@ -27,14 +27,14 @@ use crate::{cgroup, image, plan, process, sweep};
 const EMULATION_DELAY: Duration = Duration::from_secs(240);
 
 /// State shared by the keeper's threads.
-pub(super) struct Shared {
+pub(super) struct KeeperState {
     pub(super) folder: PathBuf,
     pub(super) group: PathBuf,
     pub(super) switch: Switch,
     events: Mutex<File>,
 }
 
-impl Shared {
+impl KeeperState {
     /// Appends a line to events.log.
     pub(super) fn event(&self, what: &str) {
         let mut events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
@@ -47,7 +47,7 @@ struct Keeper {
     boot_delay: Duration,
     /// Kept open for the lifetime of the lab.
     _image: Vec<File>,
-    shared: Arc<Shared>,
+    shared: Arc<KeeperState>,
     hosts: Vec<Arc<Power>>,
     bmcs: Mutex<Vec<BmcMode>>,
     /// Locked at shutdown and never released, so that shutdown runs only once.
@@ -101,7 +101,7 @@ fn set_up(folder: &Path) -> Result<(Arc<Keeper>, UnixListener, Vec<std::process:
         fs::create_dir(group.join(place))?;
     }
     let locked = image::lock(&options.image)?;
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(KeeperState {
         folder: folder.to_owned(),
         group,
         switch: Switch::create(options.hosts, options.console)?,
@@ -136,7 +136,7 @@ fn set_up(folder: &Path) -> Result<(Arc<Keeper>, UnixListener, Vec<std::process:
 }
 
 /// The namespaces of switch and places as links that `nsenter --net=` can open while the keeper lives.
-fn publish_namespaces(shared: &Shared) -> Result<()> {
+fn publish_namespaces(shared: &KeeperState) -> Result<()> {
     let net = shared.folder.join("net");
     fs::create_dir(&net)?;
     let switch = &shared.switch;
@@ -358,10 +358,12 @@ fn describe(request: &Request) -> String {
         Request::Hang { host } => format!("{} hung", name(host)),
         Request::Pause { host } => format!("{} paused", name(host)),
         Request::Unhang { host } => format!("{} no longer hung", name(host)),
-        Request::Cut { host, nics, how: Some(Cut::Carrier) } => {
+        Request::Cut { host, nics, how: Some(CableFault::Carrier) } => {
             format!("{} cable pulled: {}", name(host), devices(nics))
         }
-        Request::Cut { host, nics, how: Some(Cut::Silent) } => format!("{} silenced: {}", name(host), devices(nics)),
+        Request::Cut { host, nics, how: Some(CableFault::Silent) } => {
+            format!("{} silenced: {}", name(host), devices(nics))
+        }
         Request::Cut { host, nics, how: None } => format!("{} cable mended: {}", name(host), devices(nics)),
         Request::Partition { groups, nics } => format!("partition {groups:?} on {}", devices(nics)),
         Request::Loss { host, nic, percent } => format!("{} loses {percent} % on {}", name(host), nic.device()),

@@ -18,7 +18,7 @@ use rustix::event::{PollFd, PollFlags};
 
 use super::SELF;
 use super::init::NOTIFY_OUTSIDE;
-use super::keeper::Shared;
+use super::keeper::KeeperState;
 use super::stage::{BOOTED, NAMESPACES_MADE, PLUGGED};
 use crate::wait::epoch_s;
 use crate::{cgroup, plan};
@@ -65,7 +65,7 @@ struct State {
 }
 
 impl Power {
-    pub(super) fn new(host: usize, lab: &Shared) -> Result<Power> {
+    pub(super) fn new(host: usize, lab: &KeeperState) -> Result<Power> {
         let name = plan::host_name(host);
         let group = lab.group.join(&name);
         fs::create_dir(&group).with_context(|| format!("cannot make the control group {}", group.display()))?;
@@ -95,7 +95,7 @@ impl Power {
     }
 
     /// Powers the host on without waiting. Does nothing if it is already on.
-    pub(super) fn on(self: &Arc<Self>, lab: &Arc<Shared>) -> Result<()> {
+    pub(super) fn on(self: &Arc<Self>, lab: &Arc<KeeperState>) -> Result<()> {
         let _switching = self.switching.lock().unwrap_or_else(PoisonError::into_inner);
         {
             let mut state = self.state();
@@ -130,7 +130,7 @@ impl Power {
     }
 
     /// Cuts the power and waits until the host is gone. Returns the last time at which it could send a frame.
-    pub(super) fn off(&self, lab: &Shared) -> Result<f64> {
+    pub(super) fn off(&self, lab: &KeeperState) -> Result<f64> {
         let _switching = self.switching.lock().unwrap_or_else(PoisonError::into_inner);
         {
             let mut state = self.state();
@@ -178,7 +178,7 @@ impl Power {
     }
 
     /// The host's thread: boots, waits, cleans up, and boots again if the host asked for it.
-    fn live(&self, lab: &Shared) {
+    fn live(&self, lab: &KeeperState) {
         let name = plan::host_name(self.host);
         loop {
             let outcome = self.boot(lab).map(|(maker, output, notices)| {
@@ -209,7 +209,7 @@ impl Power {
     }
 
     /// Starts the host; returns its maker with its output, and the socket to which its systemd reports.
-    fn boot(&self, lab: &Shared) -> Result<(Child, BufReader<ChildStdout>, UnixDatagram)> {
+    fn boot(&self, lab: &KeeperState) -> Result<(Child, BufReader<ChildStdout>, UnixDatagram)> {
         let name = plan::host_name(self.host);
         let notify = self.place.join(NOTIFY_OUTSIDE);
         let _ = fs::remove_file(&notify);
@@ -245,7 +245,7 @@ impl Power {
     }
 
     /// Performs the boot handshake with a new host; returns the process id of its pid 1.
-    fn bring_up(&self, lab: &Shared, maker: &mut Child, output: &mut impl BufRead) -> Result<u32> {
+    fn bring_up(&self, lab: &KeeperState, maker: &mut Child, output: &mut impl BufRead) -> Result<u32> {
         expect(output, NAMESPACES_MADE)?;
         lab.switch.plug(self.host, maker.id())?;
         // The power may have been cut while the cables were being connected, so the kill in `off` may have come too
@@ -271,7 +271,7 @@ impl Power {
     }
 
     /// Removes what is left of a dead host: processes entered from outside, groups it made, cables.
-    fn clean(&self, lab: &Shared) {
+    fn clean(&self, lab: &KeeperState) {
         let mut state = self.state();
         let _ = fs::remove_file(self.place.join("init"));
         (state.init, state.booted, state.frozen) = (None, false, false);

@@ -11,8 +11,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use anyhow::{Result, bail};
 
 use crate::netns;
-use crate::plan::{self, Nic, Place};
-use crate::protocol::Cut;
+use crate::plan::{self, Endpoint, Nic};
+use crate::protocol::CableFault;
 
 /// The namespaces of a lab's network, and its active faults.
 pub(super) struct Switch {
@@ -28,7 +28,7 @@ pub(super) struct Switch {
 struct Faults {
     /// The hosts whose cables exist. One that is switched on gets them a moment later.
     plugged: BTreeSet<usize>,
-    cuts: BTreeMap<(usize, Nic), Cut>,
+    cuts: BTreeMap<(usize, Nic), CableFault>,
     hung: Vec<usize>,
     groups: Vec<Vec<usize>>,
     parted: Vec<Nic>,
@@ -66,13 +66,13 @@ impl Switch {
             lines.push(format!("link set {port} master {} up", nic.bridge()));
         }
         netns::ip(&made.switch, &lines)?;
-        let client = Place::Client.address();
+        let client = Endpoint::Client.address();
         netns::ip(&made.client, &[format!("addr add {client}/24 dev eth0"), "link set eth0 up".into()])?;
         if !console {
             netns::ip(
                 &made.luci,
                 &[
-                    format!("addr add {}/24 dev eth0", Place::Luci.address()),
+                    format!("addr add {}/24 dev eth0", Endpoint::Luci.address()),
                     format!("addr add {}/24 dev eth2", Nic::Management.at(201)),
                     "link set eth0 up".into(),
                     "link set eth2 up".into(),
@@ -92,7 +92,7 @@ impl Switch {
         let mut lines = Vec::new();
         for nic in Nic::ALL {
             let (port, device, mac) = (plan::port(host, nic), nic.device(), plan::hardware_address(host, nic));
-            let state = if faults.cuts.get(&(host, nic)) == Some(&Cut::Carrier) { "down" } else { "up" };
+            let state = if faults.cuts.get(&(host, nic)) == Some(&CableFault::Carrier) { "down" } else { "up" };
             lines.push(format!("link add {port} type veth peer name {device} address {mac} netns {pid}"));
             lines.push(format!("link set {port} master {} {state}", nic.bridge()));
         }
@@ -114,7 +114,7 @@ impl Switch {
     }
 
     /// Cuts cables, or reconnects them with `None`.
-    pub(super) fn cut(&self, host: usize, nics: &[Nic], how: Option<Cut>) -> Result<()> {
+    pub(super) fn cut(&self, host: usize, nics: &[Nic], how: Option<CableFault>) -> Result<()> {
         let mut faults = self.faults();
         for nic in nics {
             match how {
@@ -126,7 +126,7 @@ impl Switch {
         if !faults.plugged.contains(&host) {
             return Ok(());
         }
-        let state = |nic| if faults.cuts.get(&(host, nic)) == Some(&Cut::Carrier) { "down" } else { "up" };
+        let state = |nic| if faults.cuts.get(&(host, nic)) == Some(&CableFault::Carrier) { "down" } else { "up" };
         let lines: Vec<_> =
             nics.iter().map(|nic| format!("link set {} {}", plan::port(host, *nic), state(*nic))).collect();
         match netns::ip(&self.switch, &lines) {
@@ -187,7 +187,7 @@ impl Switch {
     }
 
     /// Cut cables of a host.
-    pub(super) fn cuts_of(&self, host: usize) -> Vec<(Nic, Cut)> {
+    pub(super) fn cuts_of(&self, host: usize) -> Vec<(Nic, CableFault)> {
         self.faults().cuts.iter().filter(|((h, _), _)| *h == host).map(|((_, nic), how)| (*nic, *how)).collect()
     }
 
@@ -213,7 +213,7 @@ fn ruleset(faults: &Faults) -> String {
         rules.push(format!("oifname \"{port}\" {condition}drop"));
     };
     for ((host, nic), how) in &faults.cuts {
-        if *how == Cut::Silent {
+        if *how == CableFault::Silent {
             drop_port(plan::port(*host, *nic), "");
         }
     }

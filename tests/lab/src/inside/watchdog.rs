@@ -15,7 +15,7 @@ use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::fs::{CWD, FileType, Mode, OFlags};
 use rustix::mount::MountFlags;
 
-use super::keeper::Shared;
+use super::keeper::KeeperState;
 use super::power::Power;
 use crate::plan;
 
@@ -26,7 +26,7 @@ const FIFO: &str = "watchdog";
 const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
 /// Creates the watchdog of a host, which lives as long as the keeper.
-pub(super) fn start(power: &Arc<Power>, lab: &Arc<Shared>) -> Result<()> {
+pub(super) fn start(power: &Arc<Power>, lab: &Arc<KeeperState>) -> Result<()> {
     let path = lab.folder.join("hosts").join(plan::host_name(power.host)).join(FIFO);
     rustix::fs::mknodat(CWD, &path, FileType::Fifo, Mode::from_raw_mode(0o600), 0)
         .with_context(|| format!("cannot make {}", path.display()))?;
@@ -43,7 +43,7 @@ fn open(path: &Path) -> Result<File> {
     Ok(rustix::fs::open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?.into())
 }
 
-fn run(mut fifo: File, path: &Path, power: &Arc<Power>, lab: &Arc<Shared>) -> Result<()> {
+fn run(mut fifo: File, path: &Path, power: &Arc<Power>, lab: &Arc<KeeperState>) -> Result<()> {
     // The last keepalive and its boot; `None` while the watchdog is stopped.
     let mut fed: Option<(Instant, u32)> = None;
     let mut may_stop = false;

@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Result, bail};
 
 use crate::handle::Lab;
-use crate::probe::holding::Holding;
+use crate::probe::holding::ExclusiveResource;
 use crate::wait::wait_for;
 
 /// A period in which one host held the resource continuously.
@@ -50,7 +50,7 @@ struct Record {
 /// Monitors one resource until it is dropped. It then panics if it saw two holders and nobody asked.
 #[derive(Debug)]
 pub struct HolderWatch {
-    holding: Holding,
+    holding: ExclusiveResource,
     record: Arc<Mutex<Record>>,
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -65,11 +65,11 @@ impl std::fmt::Debug for Record {
 impl Lab {
     /// Starts monitoring which host holds an address.
     pub fn watch_address(&self, address: IpAddr) -> HolderWatch {
-        self.watch(Holding::Address(address))
+        self.watch(ExclusiveResource::Address(address))
     }
 
     /// Starts monitoring which host holds a resource.
-    pub fn watch(&self, holding: Holding) -> HolderWatch {
+    pub fn watch(&self, holding: ExclusiveResource) -> HolderWatch {
         let record = Arc::new(Mutex::new(Record::default()));
         let (stop, stopped) = mpsc::channel();
         let places: Vec<PathBuf> = (1..=self.hosts())
@@ -91,7 +91,7 @@ impl Lab {
 
     /// Hosts that hold an address now.
     pub fn holders(&self, address: IpAddr) -> Vec<usize> {
-        let holding = Holding::Address(address);
+        let holding = ExclusiveResource::Address(address);
         (1..=self.hosts()).filter(|host| self.init(*host).is_some_and(|init| holding.is_held_by(init))).collect()
     }
 }
@@ -103,7 +103,7 @@ impl HolderWatch {
     }
 
     /// The monitored resource.
-    pub fn holding(&self) -> &Holding {
+    pub fn holding(&self) -> &ExclusiveResource {
         &self.holding
     }
 
@@ -173,7 +173,7 @@ fn lock(record: &Mutex<Record>) -> MutexGuard<'_, Record> {
     record.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn round(places: &[PathBuf], holding: &Holding, record: &mut Record, last: &mut SystemTime) {
+fn round(places: &[PathBuf], holding: &ExclusiveResource, record: &mut Record, last: &mut SystemTime) {
     let ask = |host: usize| init_of(&places[host - 1]).is_some_and(|init| holding.is_held_by(init));
     let mut holders: Vec<usize> = (1..=places.len()).filter(|host| ask(*host)).collect();
     if holders.len() > 1 {

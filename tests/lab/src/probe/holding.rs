@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// A resource that at most one host may hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Holding {
+pub enum ExclusiveResource {
     /// A local address.
     Address(IpAddr),
     /// Something mounted at this path.
@@ -17,7 +17,7 @@ pub enum Holding {
     Process(String),
 }
 
-impl fmt::Display for Holding {
+impl fmt::Display for ExclusiveResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Address(address) => write!(f, "the address {address}"),
@@ -27,7 +27,7 @@ impl fmt::Display for Holding {
     }
 }
 
-impl Holding {
+impl ExclusiveResource {
     /// Polling interval. Querying an address takes microseconds, querying processes a millisecond.
     pub(crate) fn ask_every(&self) -> Duration {
         Duration::from_millis(if matches!(self, Self::Process(_)) { 100 } else { 10 })

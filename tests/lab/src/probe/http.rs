@@ -18,7 +18,7 @@ use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
 
 use crate::handle::Lab;
 use crate::netns;
-use crate::plan::Place;
+use crate::plan::Endpoint;
 
 /// Time from one request to the next.
 const ASK_EVERY: Duration = Duration::from_millis(10);
@@ -79,12 +79,12 @@ pub fn longest_wait(answers: &[Answer]) -> Duration {
 /// A running poller; stops when dropped.
 #[derive(Debug)]
 pub struct HttpPoller {
-    shared: Arc<Shared>,
+    shared: Arc<PollerState>,
     thread: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct PollerState {
     /// Request timeout.
     patience: Duration,
     /// Only one request is in flight at a time.
@@ -105,16 +105,16 @@ impl Lab {
 
     /// Like `poll_http`, with this timeout. Linux retransmits a lost SYN after one second.
     pub fn poll_http_patiently(&self, target: SocketAddrV4, path: &str, patience: Duration) -> Result<HttpPoller> {
-        self.start_poller(target, path, Shared { patience, ..Shared::default() })
+        self.start_poller(target, path, PollerState { patience, ..PollerState::default() })
     }
 
     /// Like `poll_http`, but waits for each response before it sends the next request.
     pub fn poll_http_one_by_one(&self, target: SocketAddrV4, path: &str, patience: Duration) -> Result<HttpPoller> {
-        self.start_poller(target, path, Shared { patience, one_by_one: true, ..Shared::default() })
+        self.start_poller(target, path, PollerState { patience, one_by_one: true, ..PollerState::default() })
     }
 
-    fn start_poller(&self, target: SocketAddrV4, path: &str, shared: Shared) -> Result<HttpPoller> {
-        let namespace = self.namespace(Place::Client)?;
+    fn start_poller(&self, target: SocketAddrV4, path: &str, shared: PollerState) -> Result<HttpPoller> {
+        let namespace = self.namespace(Endpoint::Client)?;
         let shared = Arc::new(shared);
         let request = format!("GET {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", target.ip());
         let every = if self.has_kernels { ASK_EMULATED_EVERY } else { ASK_EVERY };
@@ -182,7 +182,7 @@ impl Drop for HttpPoller {
     }
 }
 
-impl Shared {
+impl PollerState {
     fn answers(&self) -> MutexGuard<'_, Vec<Answer>> {
         self.answers.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -226,7 +226,7 @@ struct Request {
     received: Vec<u8>,
 }
 
-fn poll(shared: &Shared, target: SocketAddrV4, request: &[u8], every: Duration) {
+fn poll(shared: &PollerState, target: SocketAddrV4, request: &[u8], every: Duration) {
     let mut under_way: BTreeMap<u64, Request> = BTreeMap::new();
     let mut next = Instant::now();
     let mut number = 0;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::{DiskOptions, Lab, LabOptions, Place, Running, wait_for};
+use crate::{BackgroundCommand, DiskOptions, Endpoint, Lab, LabOptions, wait_for};
 
 pub const DIRECTORY: &str = "/srv/shop";
 /// Has the volumes and the notes of the cluster.
@@ -79,7 +79,7 @@ pub struct Shop<'a> {
 impl<'a> Shop<'a> {
     /// Runs a script in which every command must succeed.
     pub fn sh(&self, host: usize, script: &str) -> Result<String> {
-        let done = self.lab.exec_within(self.limit, Place::Host(host), &["bash", "-ec", script])?;
+        let done = self.lab.exec_within(self.limit, Endpoint::Host(host), &["bash", "-ec", script])?;
         ensure!(done.ok(), "{script} on node{host}: {}{}", done.stdout, done.stderr);
         Ok(done.stdout)
     }
@@ -88,7 +88,7 @@ impl<'a> Shop<'a> {
     pub fn shows(&self, host: usize, script: &str, text: &str) -> Result<()> {
         let mut last = String::new();
         let found = wait_for(text, self.limit, || {
-            last = self.lab.sh(Place::Host(host), script).map(|done| done.stdout + &done.stderr).unwrap_or_default();
+            last = self.lab.sh(Endpoint::Host(host), script).map(|done| done.stdout + &done.stderr).unwrap_or_default();
             last.contains(text).then_some(())
         });
         found.with_context(|| format!("{script} on node{host} said: {last}"))
@@ -97,7 +97,7 @@ impl<'a> Shop<'a> {
     /// Makes the image with `docker` or `podman`. `page`: the text of its front page.
     pub fn build(&self, host: usize, program: &str, page: &str) -> Result<()> {
         let words = ["sh", "-c", include_str!("image.sh"), "image.sh", program, page];
-        let done = self.lab.exec_within(self.limit, Place::Host(host), &words)?;
+        let done = self.lab.exec_within(self.limit, Endpoint::Host(host), &words)?;
         ensure!(done.ok(), "no image: {}", done.stderr);
         Ok(())
     }
@@ -113,7 +113,7 @@ impl<'a> Shop<'a> {
 
     /// What a client gets from the address of the service.
     pub fn get(&self, path: &str) -> Option<String> {
-        self.lab.sh_ok(Place::Client, &format!("curl -sf --max-time 20 'http://{ADDRESS}:8080{path}'")).ok()
+        self.lab.sh_ok(Endpoint::Client, &format!("curl -sf --max-time 20 'http://{ADDRESS}:8080{path}'")).ok()
     }
 
     pub fn wait_page(&self, text: &str) -> Result<()> {
@@ -122,8 +122,9 @@ impl<'a> Shop<'a> {
 
     /// The host that has the address.
     pub fn owner(&self) -> Result<usize> {
-        let has =
-            |host: &usize| self.lab.sh_ok(Place::Host(*host), &format!("ip -o addr | grep -F ' {ADDRESS}/'")).is_ok();
+        let has = |host: &usize| {
+            self.lab.sh_ok(Endpoint::Host(*host), &format!("ip -o addr | grep -F ' {ADDRESS}/'")).is_ok()
+        };
         wait_for("a host with the address", self.limit, || {
             [1, 2].into_iter().filter(|host| self.lab.is_up(*host)).find(has)
         })
@@ -131,8 +132,8 @@ impl<'a> Shop<'a> {
 
     pub fn customer(self) -> Result<Customer<'a>> {
         let (log, [one, other]) =
-            (self.lab.folder().join("orders"), [1, 2].map(|it| Place::Host(it).address().to_string()));
-        let _process = self.lab.spawn(Place::Client, &["python3", "-c", CUSTOMER, ADDRESS, &one, &other], &log)?;
+            (self.lab.folder().join("orders"), [1, 2].map(|it| Endpoint::Host(it).address().to_string()));
+        let _process = self.lab.spawn(Endpoint::Client, &["python3", "-c", CUSTOMER, ADDRESS, &one, &other], &log)?;
         Ok(Customer { shop: self, log, _process })
     }
 
@@ -140,7 +141,7 @@ impl<'a> Shop<'a> {
     pub fn explained<T>(&self, result: Result<T>) -> Result<T> {
         let script =
             "cat /proc/drbd; docker ps -a; clustat; journalctl -q -o short-precise -n 70 -u rgmanager -u ricci";
-        let told = |host| self.lab.sh(Place::Host(host), script).map_or(String::new(), |done| done.stdout);
+        let told = |host| self.lab.sh(Endpoint::Host(host), script).map_or(String::new(), |done| done.stdout);
         result.map_err(|error| anyhow::anyhow!("{error:#}\nnode1:\n{}\nnode2:\n{}", told(1), told(2)))
     }
 }
@@ -149,7 +150,7 @@ impl<'a> Shop<'a> {
 pub struct Customer<'a> {
     shop: Shop<'a>,
     log: PathBuf,
-    _process: Running,
+    _process: BackgroundCommand,
 }
 
 impl Customer<'_> {

@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{Lab, LabOptions, Place, wait_for};
+use lab::{Endpoint, Lab, LabOptions, wait_for};
 use shared::status::{Alarm, AlarmKind};
 
 use crate::support::SOON;
@@ -13,7 +13,7 @@ const START: &str = "systemctl enable --now rgmanager";
 
 /// Starts rgmanager, and returns why it refused.
 fn refusal(cluster: &Cluster, host: usize) -> Alarm {
-    let sh = |script: &str| cluster.lab.sh(Place::Host(host), script).unwrap();
+    let sh = |script: &str| cluster.lab.sh(Endpoint::Host(host), script).unwrap();
     assert!(sh(START).ok());
     let failed = wait_for("the refusal", SOON, || sh("systemctl is-failed rgmanager").ok().then_some(()));
     assert!(failed.is_ok(), "{}", cluster.log(host));
@@ -22,7 +22,7 @@ fn refusal(cluster: &Cluster, host: usize) -> Alarm {
 
 /// Runs the command at the end of a remedy.
 pub(crate) fn repair(cluster: &Cluster, host: usize, alarm: &Alarm) {
-    cluster.lab.sh_ok(Place::Host(host), alarm.remedy.text().rsplit_once(": ").unwrap().1).unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(host), alarm.remedy.text().rsplit_once(": ").unwrap().1).unwrap();
 }
 
 /// A unit and a process with the names that Pacemaker has.
@@ -36,7 +36,7 @@ fn copied_files_form_a_cluster_that_survives_a_power_cut_without_dns() {
     let lab = Lab::create(LabOptions::hosts(3).file("/etc/cluster/cluster.conf", options.conf(1), 0o600)).unwrap();
     let mut cluster = Cluster { lab, options };
     let (lab, key) = (&cluster.lab, "0123456789abcdef".repeat(16));
-    let sh = |host, script: &str| lab.sh_ok(Place::Host(host), script).unwrap();
+    let sh = |host, script: &str| lab.sh_ok(Endpoint::Host(host), script).unwrap();
     (1..=3).for_each(|host| lab.use_dns(host).unwrap());
     let dns = lab.serve_dns().unwrap();
 
@@ -62,7 +62,7 @@ fn copied_files_form_a_cluster_that_survives_a_power_cut_without_dns() {
     // The first start needs DNS, and is repeated until it is back.
     drop(dns);
     sh(1, START);
-    let has_failed = || lab.sh(Place::Host(1), "systemctl is-failed corosync").unwrap().ok().then_some(());
+    let has_failed = || lab.sh(Endpoint::Host(1), "systemctl is-failed corosync").unwrap().ok().then_some(());
     wait_for("corosync to fail", SOON, has_failed).unwrap();
     let dns = lab.serve_dns().unwrap();
     repair(&cluster, 2, &foreign);
@@ -81,7 +81,7 @@ fn copied_files_form_a_cluster_that_survives_a_power_cut_without_dns() {
     cluster.put_conf(1, 2).unwrap();
     let lab = &cluster.lab;
     for host in 1..=3 {
-        let token = || lab.sh(Place::Host(host), "corosync-cmapctl -g runtime.config.totem.token").unwrap().stdout;
+        let token = || lab.sh(Endpoint::Host(host), "corosync-cmapctl -g runtime.config.totem.token").unwrap().stdout;
         wait_for("the new token timeout", SOON, || token().contains("= 2500").then_some(())).unwrap();
     }
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());

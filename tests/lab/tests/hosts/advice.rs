@@ -5,14 +5,14 @@
 use std::time::Duration;
 
 use lab::cluster::Cluster;
-use lab::{Place, host_name, wait_for};
+use lab::{Endpoint, host_name, wait_for};
 use serde_json::Value;
 
 pub(crate) const SOON: Duration = Duration::from_secs(90);
 
 /// Runs a line that must succeed, and returns its output.
 pub(crate) fn sh(cluster: &Cluster, host: usize, line: &str) -> String {
-    let done = cluster.lab.sh(Place::Host(host), line).unwrap();
+    let done = cluster.lab.sh(Endpoint::Host(host), line).unwrap();
     assert!(done.ok(), "{line} on node{host}: {}{}\n{}", done.stdout, done.stderr, cluster.log(host));
     done.stdout
 }
@@ -21,7 +21,7 @@ pub(crate) fn sh(cluster: &Cluster, host: usize, line: &str) -> String {
 fn output<T>(cluster: &Cluster, host: usize, (line, what): (&str, &str), test: impl Fn(&str) -> Option<T>) -> T {
     let mut last = String::new();
     let found = wait_for(&format!("{line} on node{host} to show {what:?}"), SOON, || {
-        let done = cluster.lab.sh(Place::Host(host), line).ok()?;
+        let done = cluster.lab.sh(Endpoint::Host(host), line).ok()?;
         last = done.stdout + &done.stderr;
         test(&last).or_else(|| {
             // The commands would otherwise take the processor from the cluster.

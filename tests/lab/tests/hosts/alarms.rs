@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Place, wait_for};
+use lab::{Endpoint, wait_for};
 use shared::status::{Alarm, AlarmKind};
 
 use crate::admission::{START_PACEMAKER, repair};
@@ -33,7 +33,7 @@ fn hidden_faults_raise_alarms_and_a_failing_node_gives_its_service_away() {
     let cluster = Cluster::boot(options).unwrap();
     let owner = cluster.formed().unwrap();
     let other = 3 - owner;
-    let sh = |host, script: &str| cluster.lab.sh_ok(Place::Host(host), script).unwrap();
+    let sh = |host, script: &str| cluster.lab.sh_ok(Endpoint::Host(host), script).unwrap();
     let raised = |host, words: &str| wait_alarm(&cluster, host, words, true).unwrap();
     let cleared = |host, words: &str| wait_alarm(&cluster, host, words, false);
 
@@ -65,8 +65,9 @@ fn hidden_faults_raise_alarms_and_a_failing_node_gives_its_service_away() {
     assert_eq!(raised(owner, "does not count votes").kind, AlarmKind::CorosyncDiffers);
     // The successor of a member is not refused.
     let daemon = sh(owner, "pgrep -o -x rgmanager; systemctl reload rgmanager");
-    let is_replaced =
-        || cluster.lab.sh(Place::Host(owner), "pgrep -o -x rgmanager").is_ok_and(|it| it.ok() && it.stdout != daemon);
+    let is_replaced = || {
+        cluster.lab.sh(Endpoint::Host(owner), "pgrep -o -x rgmanager").is_ok_and(|it| it.ok() && it.stdout != daemon)
+    };
     wait_for("the next daemon", SOON, || is_replaced().then_some(())).unwrap();
     assert_eq!(cluster.formed().unwrap(), owner);
     assert!(raised(owner, "Pacemaker is running").since > manager.since);

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS, built_programs};
-use lab::{Lab, LabOptions, Place, host_name};
+use lab::{Endpoint, Lab, LabOptions, host_name};
 
 const SOON: Duration = Duration::from_secs(300);
 
@@ -55,7 +55,7 @@ impl Site {
             site.lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644).unwrap();
             site.lab
                 .sh_ok(
-                    Place::Host(host),
+                    Endpoint::Host(host),
                     "dpkg --purge heartbeat-compat pacemaker-compat cluster-witness ricci; rm -rf /etc/cluster",
                 )
                 .unwrap();
@@ -88,7 +88,7 @@ impl Site {
              -o StrictHostKeyChecking=no -o UserKnownHostsFile=known'; ({script}) 2>&1 </dev/null | cat",
             self.folder.path().display()
         );
-        let done = self.lab.exec_within(SOON, Place::Client, &["bash", "-eo", "pipefail", "-c", &script]).unwrap();
+        let done = self.lab.exec_within(SOON, Endpoint::Client, &["bash", "-eo", "pipefail", "-c", &script]).unwrap();
         assert!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
         done.stdout
     }
@@ -109,7 +109,7 @@ impl Site {
     }
 
     fn version(&self) -> String {
-        self.lab.sh_ok(Place::Host(1), "ccs --getversion").unwrap()
+        self.lab.sh_ok(Endpoint::Host(1), "ccs --getversion").unwrap()
     }
 }
 
@@ -119,7 +119,7 @@ fn playbook_creates_a_cluster_and_changes_it_only_when_needed() {
     let mut options = ClusterOptions::web(2);
     site.declare(&options);
     assert!(site.play("create.yml --check").0);
-    assert!(!site.lab.sh(Place::Host(1), "test -e /usr/sbin/ccs").unwrap().ok());
+    assert!(!site.lab.sh(Endpoint::Host(1), "test -e /usr/sbin/ccs").unwrap().ok());
     site.play_twice("create.yml");
     let watch = site.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     let client = site.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();

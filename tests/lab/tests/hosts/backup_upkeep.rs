@@ -4,8 +4,8 @@ use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
-use lab::database::{PASSWORD, POSTGRESQL, Replicated};
-use lab::{LabOptions, Place, wait_for};
+use lab::database::{DatabaseCluster, PASSWORD, POSTGRESQL};
+use lab::{Endpoint, LabOptions, wait_for};
 
 use crate::advice::commands_of;
 use crate::backups::{
@@ -15,14 +15,14 @@ use crate::backups::{
 
 const SET_UP: &str = "--setbackup db schedule='weekly monday 03:00' test=off keep=60d";
 
-fn age_backups(db: &Replicated, place: Place) -> Result<()> {
+fn age_backups(db: &DatabaseCluster, place: Endpoint) -> Result<()> {
     let words = ["python3", "-c", include_str!("age_backups.py"), &format!("{FOLDER}/backup/db/backup.info")];
     let done = db.cluster.lab.exec(place, &words)?;
     ensure!(done.ok(), "{done:?}");
     Ok(())
 }
 
-fn labels(db: &Replicated, place: Place) -> Result<Vec<String>> {
+fn labels(db: &DatabaseCluster, place: Endpoint) -> Result<Vec<String>> {
     let listed = db.cluster.lab.sh_ok(place, &format!("cd {FOLDER}/backup/db; ls -d 2*"))?;
     Ok(listed.lines().map(str::to_owned).collect())
 }
@@ -39,7 +39,7 @@ fn restore_keeps_the_password_that_was_in_force() -> Result<()> {
         let login = |it: &str| {
             db.cluster
                 .lab
-                .sh_ok(Place::Client, &format!("PGPASSWORD='{it}' psql -h {SERVICE_ADDRESS} -U app -c select"))
+                .sh_ok(Endpoint::Client, &format!("PGPASSWORD='{it}' psql -h {SERVICE_ADDRESS} -U app -c select"))
                 .ok()
         };
         let valid = wait_for("a login", db.limit, || {
@@ -76,19 +76,19 @@ fn backup_with_a_damaged_page_is_reported_and_the_sound_one_is_kept_and_restored
     db.sh(1, "clusvcadm -d db")?;
     for host in [1, 2] {
         let enable = format!("runuser -u postgres -- /usr/lib/postgresql/*/bin/pg_checksums -e -N -D {DATA}");
-        wait_for("checksums", db.limit, || db.cluster.lab.sh_ok(Place::Host(host), &enable).ok())?;
+        wait_for("checksums", db.limit, || db.cluster.lab.sh_ok(Endpoint::Host(host), &enable).ok())?;
     }
     db.sh(1, "clusvcadm -e db")?;
     db.healthy()?;
     client(&db, "create table rows as select generate_series(1, 1000) n; vacuum freeze analyze rows;")?;
     ccs(&db, 1, &format!("{SET_UP} repository={FOLDER}"))?;
-    let (sound, primary) = (labels(&db, Place::Host(1))?.remove(0), db.healthy()?);
+    let (sound, primary) = (labels(&db, Endpoint::Host(1))?.remove(0), db.healthy()?);
 
     let file = db.local(primary, "select pg_relation_filepath('rows');")?;
     db.sh(primary, &format!("cd {DATA}; printf damaged | dd of={file} bs=1 seek=5000 conv=notrunc"))?;
     ensure!(ccs(&db, 1, "--runbackup db")?.contains("damaged pages"));
     wait_problem(&db, 1, "The last backup of db has found damaged pages", true)?;
-    age_backups(&db, Place::Host(1))?;
+    age_backups(&db, Endpoint::Host(1))?;
     ccs(&db, 1, "--setbackup db keep=1d")?;
     ccs(&db, 1, "--runbackup db")?;
     ensure!(ccs(&db, 1, "--restoredatabase db time=latest")?.contains(&format!("from the backup {sound}")));
@@ -100,17 +100,17 @@ fn backup_with_a_damaged_page_is_reported_and_the_sound_one_is_kept_and_restored
 fn full_repository_is_freed_by_a_lower_keep_and_replaced_during_a_backup() -> Result<()> {
     let db = boot(2, LabOptions::with_console)?;
     let (on_host, repository) =
-        (|script: &str| db.cluster.lab.sh_ok(Place::Luci, script), "repository=ssh://postgres@10.77.0.201");
+        (|script: &str| db.cluster.lab.sh_ok(Endpoint::Luci, script), "repository=ssh://postgres@10.77.0.201");
     trust_by_ssh(&db)?;
     on_host(&format!("mount -t tmpfs -o size=60m full {FOLDER}; install -d -o postgres {FOLDER} /srv/larger"))?;
     ccs(&db, 1, &format!("{SET_UP} {repository}{FOLDER}"))?;
     (0..2).try_for_each(|_| ccs(&db, 1, "--runbackup db").map(drop))?;
-    age_backups(&db, Place::Luci)?;
-    let before = labels(&db, Place::Luci)?;
+    age_backups(&db, Endpoint::Luci)?;
+    let before = labels(&db, Endpoint::Luci)?;
     on_host(&format!("! cat /dev/zero >{FOLDER}/filler"))?;
     ccs(&db, 1, "--setbackup db keep=7d")?;
     ccs(&db, 1, "--runbackup db")?;
-    ensure!(labels(&db, Place::Luci)?[0] == before[2], "not the backups that 7 days need");
+    ensure!(labels(&db, Endpoint::Luci)?[0] == before[2], "not the backups that 7 days need");
     on_host(&format!("rm {FOLDER}/filler"))?;
     ccs(&db, 1, "--testrestore db")?;
 
@@ -132,8 +132,8 @@ fn old_backup_that_stays_in_the_repository_is_a_problem() -> Result<()> {
     let (_folder, db) = boot_with_folder(2)?;
     ccs(&db, 1, &format!("{SET_UP} repository={FOLDER}"))?;
     ccs(&db, 1, "--runbackup db")?;
-    age_backups(&db, Place::Host(1))?;
-    let (before, primary) = (labels(&db, Place::Host(1))?, db.healthy()?);
+    age_backups(&db, Endpoint::Host(1))?;
+    let (before, primary) = (labels(&db, Endpoint::Host(1))?, db.healthy()?);
     let bundles = format!("{FOLDER}/backup/db/{}/bundle", before[0]);
     db.sh(1, &format!("chmod a-w {bundles}"))?;
     ccs(&db, 1, "--setbackup db keep=7d")?;
@@ -154,7 +154,7 @@ fn old_backup_that_stays_in_the_repository_is_a_problem() -> Result<()> {
     db.sh(primary, &format!("rm /usr/local/bin/pgbackrest; chmod u+w {bundles}"))?;
     ccs(&db, 1, "--runbackup db")?;
     wait_problem(&db, 1, "No problems", true)?;
-    ensure!(labels(&db, Place::Host(1))?[0] == before[1], "not the backups that 7 days need");
+    ensure!(labels(&db, Endpoint::Host(1))?[0] == before[1], "not the backups that 7 days need");
     Ok(())
 }
 

@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use lab::cluster::{Cluster, ClusterOptions, built_programs};
-use lab::database::{POSTGRESQL, Replicated, numbers, query};
-use lab::{LabOptions, Place, wait_for};
+use lab::database::{DatabaseCluster, POSTGRESQL, numbers, query};
+use lab::{Endpoint, LabOptions, wait_for};
 use shared::status::{BackupStatus, CopyRole};
 
 pub(crate) const DATA: &str = POSTGRESQL.folder;
@@ -29,15 +29,18 @@ systemd-run --quiet --unit=s3 --working-directory="$PWD" /opt/weed server -dir=.
     -s3 -s3.config=login -s3.ip.bind=10.77.0.201 -s3.port.https=9443 -s3.cert.file=cert -s3.key.file=key
 cat cert"#;
 
-pub(crate) fn boot(hosts: usize, lab: impl FnOnce(LabOptions) -> LabOptions) -> Result<Replicated> {
+pub(crate) fn boot(hosts: usize, lab: impl FnOnce(LabOptions) -> LabOptions) -> Result<DatabaseCluster> {
     boot_with(POSTGRESQL.options(hosts), lab)
 }
 
-pub(crate) fn boot_with(options: ClusterOptions, lab: impl FnOnce(LabOptions) -> LabOptions) -> Result<Replicated> {
+pub(crate) fn boot_with(
+    options: ClusterOptions,
+    lab: impl FnOnce(LabOptions) -> LabOptions,
+) -> Result<DatabaseCluster> {
     // Backups and restores keep a small machine busy.
     let (hosts, options) = (options.hosts, ClusterOptions { token_ms: 10_000, ..options });
     let cluster = Cluster::boot_named(options, |hosts| lab(LabOptions::hosts(hosts)))?;
-    let db = Replicated { limit: Duration::from_secs(240), ..Replicated::new(cluster, POSTGRESQL) };
+    let db = DatabaseCluster { limit: Duration::from_secs(240), ..DatabaseCluster::new(cluster, POSTGRESQL) };
     for host in 1..=hosts {
         db.sh(host, "echo ricci:westos | chpasswd")?;
     }
@@ -45,7 +48,7 @@ pub(crate) fn boot_with(options: ClusterOptions, lab: impl FnOnce(LabOptions) ->
     Ok(db)
 }
 
-pub(crate) fn boot_with_folder(hosts: usize) -> Result<(tempfile::TempDir, Replicated)> {
+pub(crate) fn boot_with_folder(hosts: usize) -> Result<(tempfile::TempDir, DatabaseCluster)> {
     let folder = tempfile::tempdir()?;
     let db = boot(hosts, |lab| lab.share(folder.path(), FOLDER))?;
     db.sh(1, &format!("chown postgres: {FOLDER}"))?;
@@ -57,8 +60,8 @@ pub(crate) fn command(host: usize, words: &str) -> String {
 }
 
 /// Returns the output of a script that may take minutes.
-pub(crate) fn run_long(db: &Replicated, host: usize, script: &str, succeeds: bool) -> Result<String> {
-    let said = db.cluster.lab.exec_within(Duration::from_secs(400), Place::Host(host), &["sh", "-c", script])?;
+pub(crate) fn run_long(db: &DatabaseCluster, host: usize, script: &str, succeeds: bool) -> Result<String> {
+    let said = db.cluster.lab.exec_within(Duration::from_secs(400), Endpoint::Host(host), &["sh", "-c", script])?;
     println!("$ {script}\n{}", said.stdout);
     db.explained(if said.ok() == succeeds {
         Ok(said.stdout)
@@ -67,19 +70,19 @@ pub(crate) fn run_long(db: &Replicated, host: usize, script: &str, succeeds: boo
     })
 }
 
-pub(crate) fn ccs(db: &Replicated, host: usize, words: &str) -> Result<String> {
+pub(crate) fn ccs(db: &DatabaseCluster, host: usize, words: &str) -> Result<String> {
     run_long(db, host, &command(host, words), true)
 }
 
 /// The command must fail with this text.
-pub(crate) fn refused(db: &Replicated, host: usize, words: &str, text: &str) -> Result<()> {
+pub(crate) fn refused(db: &DatabaseCluster, host: usize, words: &str, text: &str) -> Result<()> {
     let said = run_long(db, host, &command(host, words), false)?;
     ensure!(said.contains(text), "{words}: {said}");
     Ok(())
 }
 
 pub(crate) fn wait_backup(
-    db: &Replicated,
+    db: &DatabaseCluster,
     host: usize,
     what: &str,
     test: impl Fn(&BackupStatus) -> bool,
@@ -87,8 +90,8 @@ pub(crate) fn wait_backup(
     db.wait(host, what, |status| status.backup().filter(|backup| backup.checked.is_some() && test(backup)).map(drop))
 }
 
-pub(crate) fn wait_problem(db: &Replicated, host: usize, text: &str, is_shown: bool) -> Result<()> {
-    let problems = || db.cluster.lab.sh(Place::Host(host), "clustat --problems").map(|said| said.stdout);
+pub(crate) fn wait_problem(db: &DatabaseCluster, host: usize, text: &str, is_shown: bool) -> Result<()> {
+    let problems = || db.cluster.lab.sh(Endpoint::Host(host), "clustat --problems").map(|said| said.stdout);
     let seen = wait_for(text, db.limit, || problems().ok().filter(|said| said.contains(text) == is_shown).map(drop));
     db.explained(seen.with_context(|| format!("{:?}", problems())))
 }
@@ -98,13 +101,13 @@ pub(crate) fn time(at: SystemTime) -> Result<String> {
     Ok(format!("time={}", at.duration_since(UNIX_EPOCH)?.as_millis()))
 }
 
-pub(crate) fn client(db: &Replicated, statements: &str) -> Result<String> {
+pub(crate) fn client(db: &DatabaseCluster, statements: &str) -> Result<String> {
     db.explained(wait_for(statements, db.limit, || query(&db.cluster.lab, &db.dialect, statements).ok()))
 }
 
 /// A backup, two switchovers, a power cut, `DROP TABLE`, and a restore to the second before it. The node that lost its
 /// power is away during the restore, and returns with the former history.
-fn story(db: &Replicated, repository: &str) -> Result<()> {
+fn story(db: &DatabaseCluster, repository: &str) -> Result<()> {
     let lab = &db.cluster.lab;
     (1..=3).try_for_each(|host| lab.put(host, "/usr/local/bin/pgbackrest", SLOW_ARCHIVE, 0o755))?;
     let writer = db.writer()?;
@@ -147,7 +150,7 @@ fn story(db: &Replicated, repository: &str) -> Result<()> {
     db.sh(away, "systemctl enable --quiet --now rgmanager")?;
     let has_no_copy = |role| matches!(role, CopyRole::Empty | CopyRole::Copying | CopyRole::Failed);
     db.wait(others[0], "no copy on the node that was away", |it| has_no_copy(it.copies[away - 1].role).then_some(()))?;
-    lab.sh(Place::Host(away), &format!("clusvcadm -r db -m node{away}"))?;
+    lab.sh(Endpoint::Host(away), &format!("clusvcadm -r db -m node{away}"))?;
     db.sh(db.wait_copies(&others)?, POSTGRESQL.kill)?;
     ensure!(numbers(&client(db, POSTGRESQL.list)?) == restored, "the former history is back");
     db.sh(away, &format!("ip rule del {rule}"))?;
@@ -188,10 +191,10 @@ fn dropped_table_is_restored_from_s3_after_switchovers_and_a_power_cut() -> Resu
     let server = seaweedfs()?;
     let db = boot(3, |lab| lab.with_console().bind(server, "/opt/weed"))?;
     let lab = &db.cluster.lab;
-    let certificate = lab.sh_ok(Place::Luci, S3_SERVER)?;
+    let certificate = lab.sh_ok(Endpoint::Luci, S3_SERVER)?;
     let create = "echo s3.bucket.create -name backups | timeout 20 /opt/weed shell -master=127.0.0.1:9333 2>&1 | \
         grep -q 'created bucket\\|already exists' && curl -sk -o /dev/null https://10.77.0.201:9443";
-    wait_for("the bucket", db.limit, || lab.sh_ok(Place::Luci, create).ok())?;
+    wait_for("the bucket", db.limit, || lab.sh_ok(Endpoint::Luci, create).ok())?;
     for host in 1..=3 {
         lab.put(host, "/etc/ssl/s3.crt", format!("{certificate}\n"), 0o644)?;
         db.sh(host, "echo 10.77.0.201 s3.test >> /etc/hosts")?;
@@ -207,16 +210,18 @@ fn dropped_table_is_restored_from_s3_after_switchovers_and_a_power_cut() -> Resu
 }
 
 /// The nodes and the console's machine log in to each other as postgres.
-pub(crate) fn trust_by_ssh(db: &Replicated) -> Result<()> {
+pub(crate) fn trust_by_ssh(db: &DatabaseCluster) -> Result<()> {
     let lab = &db.cluster.lab;
-    let key = lab.sh_ok(Place::Luci, "ssh-keygen -q -t ed25519 -N '' -f /tmp/key && cat /tmp/key")?;
+    let key = lab.sh_ok(Endpoint::Luci, "ssh-keygen -q -t ed25519 -N '' -f /tmp/key && cat /tmp/key")?;
     let script = format!(
         "set -e; mkdir -p -m 700 ~postgres/.ssh; cd ~postgres/.ssh; umask 077; echo '{key}' > id_ed25519; \
         ssh-keygen -y -f id_ed25519 > authorized_keys; echo 'StrictHostKeyChecking accept-new' > config; \
         chown -R postgres: .; ssh-keygen -A; systemctl start ssh"
     );
-    [Place::Luci, Place::Host(1), Place::Host(2)].into_iter().try_for_each(|it| lab.sh_ok(it, &script).map(drop))?;
-    lab.sh_ok(Place::Luci, &format!("install -d -o postgres {FOLDER}")).map(drop)
+    [Endpoint::Luci, Endpoint::Host(1), Endpoint::Host(2)]
+        .into_iter()
+        .try_for_each(|it| lab.sh_ok(it, &script).map(drop))?;
+    lab.sh_ok(Endpoint::Luci, &format!("install -d -o postgres {FOLDER}")).map(drop)
 }
 
 #[test]
@@ -228,7 +233,7 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
     refused(&db, 1, &format!("--setbackup db {repository}"), "already has an archive_command")?;
     let repository = format!("{repository} passphrase='canary $x #;= \\n 密'");
     ccs(&db, 1, &format!("--setbackup db {repository} replace_archive_command=yes"))?;
-    let readable = lab.sh(Place::Luci, &format!("grep -rLa ^Salted__ {FOLDER}"))?.stdout;
+    let readable = lab.sh(Endpoint::Luci, &format!("grep -rLa ^Salted__ {FOLDER}"))?.stdout;
     ensure!(
         readable.lines().all(|file| file.contains("/bundle/") || file.ends_with(".tmp")),
         "not encrypted: {readable}"
@@ -237,12 +242,12 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
     let primary = db.healthy()?;
     client(&db, "create table if not exists numbers (n bigint); insert into numbers values (1);")?;
 
-    lab.sh_ok(Place::Luci, "systemctl stop ssh")?;
+    lab.sh_ok(Endpoint::Luci, "systemctl stop ssh")?;
     db.local(primary, "select pg_switch_wal();")?;
     refused(&db, 1, "--runbackup db", "Connection refused")?;
     wait_problem(&db, 1, "The last backup of db failed", true)?;
     wait_problem(&db, 1, "The log of db is not being archived", true)?;
-    lab.sh_ok(Place::Luci, "systemctl start ssh")?;
+    lab.sh_ok(Endpoint::Luci, "systemctl start ssh")?;
     client(&db, "insert into numbers values (2);")?;
     db.local(primary, "select pg_switch_wal();")?;
     ccs(&db, 1, "--runbackup db")?;
@@ -262,12 +267,12 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
 
     ccs(&db, 1, "--rmdatabase db")?;
     let plain = "systemctl is-active --quiet postgresql@$(ls /etc/postgresql)-main";
-    db.explained(wait_for("the plain server", db.limit, || lab.sh_ok(Place::Host(primary), plain).ok()))?;
+    db.explained(wait_for("the plain server", db.limit, || lab.sh_ok(Endpoint::Host(primary), plain).ok()))?;
     for host in [1, 2] {
         let wipe = format!(
             "test ! -e {DATA}/rgmanager.mark && systemctl stop postgresql@$(ls /etc/postgresql)-main && rm -r {DATA} /srv/space/*"
         );
-        db.explained(wait_for("the release", db.limit, || lab.sh_ok(Place::Host(host), &wipe).ok()))?;
+        db.explained(wait_for("the release", db.limit, || lab.sh_ok(Endpoint::Host(host), &wipe).ok()))?;
     }
     ccs(&db, 1, "--adddatabase db type=postgresql address=10.77.0.83/24")?;
     let restore = format!("--restoredatabase db time=latest repository=ssh://postgres@10.77.0.201{FOLDER}");
@@ -301,8 +306,8 @@ fn archive_keeps_histories_apart_after_an_accepted_loss_and_a_restore() -> Resul
     let between = SystemTime::now() + Duration::from_millis(1);
     client(&db, "select pg_sleep(0.01); insert into numbers values (3);")?;
     db.sh(lost, "clusvcadm -d db; systemctl stop rgmanager")?;
-    db.cluster.lab.sh(Place::Host(survivor), &format!("clusvcadm --unstandby node{survivor}; clusvcadm -e db"))?;
-    let accepted = || db.cluster.lab.sh_ok(Place::Host(survivor), "clusvcadm --accept-loss db").ok();
+    db.cluster.lab.sh(Endpoint::Host(survivor), &format!("clusvcadm --unstandby node{survivor}; clusvcadm -e db"))?;
+    let accepted = || db.cluster.lab.sh_ok(Endpoint::Host(survivor), "clusvcadm --accept-loss db").ok();
     db.explained(wait_for("the loss to be accepted", db.limit, accepted))?;
     insert(4)?;
     let rows = || Ok::<_, anyhow::Error>(Vec::from_iter(numbers(&client(&db, POSTGRESQL.list)?)));
@@ -345,7 +350,7 @@ fn hole_in_the_archive_is_followed_by_a_backup_and_closed_by_the_old_primary() -
     wait_problem(&db, old, &format!("node{old} could not continue the backups of db"), true)?;
 
     db.sh(old, "rm /usr/local/bin/pgbackrest")?;
-    let is_closed = || lab.sh_ok(Place::Host(old), &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst")).ok();
+    let is_closed = || lab.sh_ok(Endpoint::Host(old), &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst")).ok();
     db.explained(wait_for("the missing file", db.limit, is_closed))?;
     ccs(&db, 1, &format!("--testrestore db {}", time(during)?))?;
     ensure!(ccs(&db, 1, "--lsbackups db")?.contains(&first.label));

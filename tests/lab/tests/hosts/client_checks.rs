@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Place, wait_for};
+use lab::{Endpoint, wait_for};
 use shared::status::{ClientCheckState, ClientCheckStatus, Reaction, ServiceEvidence};
 
 use crate::support::SOON;
@@ -35,7 +35,7 @@ fn wait_check(cluster: &Cluster, state: ClientCheckState) -> ClientCheckStatus {
 }
 
 fn is_served(cluster: &Cluster) -> bool {
-    let said = cluster.lab.exec(Place::Client, &["curl", "-sm1", &format!("http://{SERVICE_ADDRESS}/")]);
+    let said = cluster.lab.exec(Endpoint::Client, &["curl", "-sm1", &format!("http://{SERVICE_ADDRESS}/")]);
     said.unwrap().stdout == "hello"
 }
 
@@ -43,7 +43,7 @@ fn is_served(cluster: &Cluster) -> bool {
 fn hang(cluster: &Cluster, owner: usize) -> Duration {
     wait_check(cluster, ClientCheckState::Passed);
     assert!(is_served(cluster));
-    cluster.lab.sh_ok(Place::Host(owner), "systemctl kill -s STOP www").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(owner), "systemctl kill -s STOP www").unwrap();
     let begun = Instant::now();
     assert!(!is_served(cluster));
     let repaired = wait_for("the repair", Duration::from_secs(60), || is_served(cluster).then(|| begun.elapsed()));
@@ -55,8 +55,8 @@ fn hang(cluster: &Cluster, owner: usize) -> Duration {
 fn hanging_server_is_repaired_and_unreachable_one_is_only_reported() {
     let cluster = Cluster::boot(options("interval=\"1\" timeout=\"2\" recover_after=\"3\"")).unwrap();
     let owner = cluster.formed().unwrap();
-    let sh = |script: &str| cluster.lab.sh_ok(Place::Host(owner), script).unwrap();
-    let problems = || cluster.lab.sh(Place::Host(3 - owner), "clustat --problems").unwrap().stdout;
+    let sh = |script: &str| cluster.lab.sh_ok(Endpoint::Host(owner), script).unwrap();
+    let problems = || cluster.lab.sh(Endpoint::Host(3 - owner), "clustat --problems").unwrap().stdout;
     let server = || sh("systemctl show -p MainPID www");
 
     hang(&cluster, owner);
@@ -92,16 +92,16 @@ fn node_without_the_program_of_a_check_is_a_warning_and_no_outage() {
     options.files.push(("/opt/ask".to_owned(), script.to_owned(), 0o755));
     let cluster = Cluster::boot(options).unwrap();
     let owner = cluster.formed().unwrap();
-    let problems = || cluster.lab.sh(Place::Host(owner), "clustat --problems").unwrap().stdout;
+    let problems = || cluster.lab.sh(Endpoint::Host(owner), "clustat --problems").unwrap().stdout;
     let warning = "A node cannot run a client check of web";
     wait_check(&cluster, ClientCheckState::Passed);
 
     for host in [owner, 3 - owner] {
-        cluster.lab.sh_ok(Place::Host(host), "mv /opt/ask /opt/away").unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(host), "mv /opt/ask /opt/away").unwrap();
         let said = wait_for("the problem", SOON, || Some(problems()).filter(|said| said.contains("/opt/ask"))).unwrap();
         assert!(said.contains(warning) && !said.contains("with an error"), "{said}");
         assert!(is_served(&cluster) && cluster.service(owner, "web").unwrap().is_served());
-        cluster.lab.sh_ok(Place::Host(host), "mv /opt/away /opt/ask").unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(host), "mv /opt/away /opt/ask").unwrap();
         wait_for("the end of the problem", SOON, || (!problems().contains(warning)).then_some(())).unwrap();
     }
 }
@@ -115,10 +115,10 @@ fn default_check_repairs_within_a_minute_and_measures_a_move_as_a_client_does() 
 
     // A start that takes two seconds makes the gap longer than the tolerance.
     let slow = "printf 'ExecStartPre=/bin/sleep 2\\n' >> /etc/systemd/system/www.service; systemctl daemon-reload";
-    cluster.lab.sh_ok(Place::Host(3 - owner), slow).unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(3 - owner), slow).unwrap();
     let client = cluster.lab.poll_http(format!("{SERVICE_ADDRESS}:80").parse().unwrap(), "/").unwrap();
     let since = client.wait_page(SystemTime::now(), SOON, |_| true).unwrap().sent;
-    cluster.lab.sh_ok(Place::Host(owner), "clusvcadm -r web").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(owner), "clusvcadm -r web").unwrap();
     client.wait_page(SystemTime::now(), SOON, |_| true).unwrap();
     wait_check(&cluster, ClientCheckState::Passed);
     let gap = wait_for("the end of the gap", SOON, || {
@@ -140,7 +140,7 @@ fn two_thousand_checks_cost_little() {
     // In hundredths of a second.
     let used = |cluster: &Cluster| -> u64 {
         let script = "awk '{ print $14 + $15 }' /proc/$(systemctl show --value -p MainPID rgmanager)/stat";
-        cluster.lab.sh_ok(Place::Host(1), script).unwrap().trim().parse().unwrap()
+        cluster.lab.sh_ok(Endpoint::Host(1), script).unwrap().trim().parse().unwrap()
     };
     let check = format!("<clientcheck type=\"http\" address=\"{SERVICE_ADDRESS}\"/>");
     let web = cluster.options.rm.clone();
@@ -156,7 +156,7 @@ fn two_thousand_checks_cost_little() {
             status.services.iter().all(|it| !it.checks.is_empty() && it.checks.iter().all(passes)).then_some(())
         });
         let state = "clustat 2>&1 | head -20; top -bn1 | head -12; journalctl -n 30 -u rgmanager -u corosync";
-        let state = |host| cluster.lab.sh(Place::Host(host), state).map(|said| said.stdout).unwrap_or_default();
+        let state = |host| cluster.lab.sh(Endpoint::Host(host), state).map(|said| said.stdout).unwrap_or_default();
         assert!(passing.is_ok(), "{}\n{}\n{:?}", state(1), state(2), cluster.fencings());
         println!("all checks of {services} services passed after {:.1?}", begun.elapsed());
         // The first trial of each new service costs more than its checks.

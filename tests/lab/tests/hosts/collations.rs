@@ -1,12 +1,12 @@
 //! A replicated PostgreSQL on nodes whose glibc reports different versions. `distribution` has a real upgrade.
 
 use anyhow::{Result, ensure};
-use lab::database::Replicated;
+use lab::database::DatabaseCluster;
 
 use crate::backups::{boot, client, run_long, wait_problem};
 
 /// Restarts the copy of a standby with a glibc that reports this version.
-fn set_glibc(db: &Replicated, host: usize, version: &str) -> Result<()> {
+fn set_glibc(db: &DatabaseCluster, host: usize, version: &str) -> Result<()> {
     let patch = format!(r"s/(?<!_)\Q$(getconf GNU_LIBC_VERSION | cut -c7-)\E(?=\0)/{version}/g");
     db.sh(host, &format!("clusvcadm --standby node{host} && perl -0777 -pi -e \"{patch}\" /usr/lib/*/libc.so.6"))?;
     db.sh(host, "while systemctl -q is-active cluster-database-db; do sleep 1; done")?;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{Place, host_name, wait_for};
+use lab::{Endpoint, host_name, wait_for};
 use shared::text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(120);
@@ -22,7 +22,7 @@ impl Day {
     /// Exit code, standard output, standard error.
     fn run(&self, host: usize, line: &str) -> (i32, String, String) {
         let line = format!("{line}; echo \"=$?\"");
-        let done = self.cluster.lab.sh(Place::Host(host), &line).unwrap();
+        let done = self.cluster.lab.sh(Endpoint::Host(host), &line).unwrap();
         let (out, code) = done.stdout.trim_end().rsplit_once('=').unwrap();
         (code.parse().unwrap(), out.to_owned(), done.stderr)
     }

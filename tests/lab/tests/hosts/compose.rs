@@ -12,7 +12,7 @@ mod upgrade;
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::shop::{ADDRESS, COMPOSE_FILE, DATA, DIRECTORY, Shop};
-use lab::{LabOptions, Place, wait_for};
+use lab::{Endpoint, LabOptions, wait_for};
 
 use crate::advice::{SOON, cause, follow, no_problem, sh};
 
@@ -80,7 +80,7 @@ fn relocate(shop: Shop<'_>, to: usize) -> Result<()> {
 
 /// What a client gets, once it gets an answer.
 fn fetch(shop: Shop<'_>, url: &str) -> Result<String> {
-    wait_for(url, shop.limit, || shop.lab.sh_ok(Place::Client, &format!("curl -sf --max-time 20 '{url}'")).ok())
+    wait_for(url, shop.limit, || shop.lab.sh_ok(Endpoint::Client, &format!("curl -sf --max-time 20 '{url}'")).ok())
 }
 
 fn order(shop: Shop<'_>, address: &str, number: u32) -> Result<()> {
@@ -154,7 +154,7 @@ fn application_without_an_address_is_served_where_its_probe_answers() -> Result<
         expect_texts(&shop.sh(1, &format!("{add}=8080 2>&1 || true"))?, &["The probe port 8080 is already in use"])?;
         expect_texts(&shop.sh(1, &format!("{add}=8010"))?, &[&format!("{NODE1}:8080")])?;
         let answers =
-            |address: &str| cluster.lab.sh_ok(Place::Client, &format!("curl -sf -m 20 {address}:8010")).is_ok();
+            |address: &str| cluster.lab.sh_ok(Endpoint::Client, &format!("curl -sf -m 20 {address}:8010")).is_ok();
         ensure!(answers(NODE1) && !answers(NODE2), "the probe is not on node1 alone");
         shop.sh(2, "clusvcadm -r shop -m node2")?;
         ensure!(answers(NODE2) && !answers(NODE1), "the probe is not on node2 alone");
@@ -222,7 +222,7 @@ fn images_are_on_both_nodes_and_a_bad_update_is_not_undone_unasked() -> Result<(
         shop.shows(2, "ss -Htln", ":11111")?;
         shop.sh(1, &format!("{CCS} --updateapp shop images=same; test ! -e /usr/local/bin/docker"))?;
         wait_for("no weak point", SOON, || {
-            cluster.lab.sh(Place::Host(1), survival).ok().filter(|it| !it.stdout.contains("image"))
+            cluster.lab.sh(Endpoint::Host(1), survival).ok().filter(|it| !it.stdout.contains("image"))
         })?;
 
         shop.build(1, "docker", "second")?;
@@ -363,7 +363,7 @@ fn files_as_people_write_them_are_accepted_or_refused_with_the_cause() -> Result
         for (name, more, rest, expected) in FILES {
             let text = format!("services:\r\n  web:\r\n    image: localhost/shop\r\n    {more}\r\n{rest}\r\n");
             shop.sh(1, &format!("cd {DIRECTORY}; rm -f *.y*ml; cat >{name} <<'END'\n{text}END"))?;
-            let said = cluster.lab.sh(Place::Host(1), &add_app("source=node1 --dry-run"))?;
+            let said = cluster.lab.sh(Endpoint::Host(1), &add_app("source=node1 --dry-run"))?;
             ensure!(format!("{}{}", said.stdout, said.stderr).contains(expected), "{text}: {said:?}");
         }
 

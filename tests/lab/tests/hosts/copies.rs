@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Place, wait_for};
+use lab::{Endpoint, wait_for};
 
 const SOON: Duration = Duration::from_secs(120);
 
@@ -16,7 +16,7 @@ fn copies_run_on_every_node_and_stop_after_the_service_that_needs_them() {
          <service name=\"address\" needs=\"www\"><ip address=\"{SERVICE_ADDRESS}/24\"/></service>\n"
     );
     let cluster = Cluster::boot(options).unwrap();
-    let sh = |host, command: &str| cluster.lab.sh_ok(Place::Host(host), command).unwrap();
+    let sh = |host, command: &str| cluster.lab.sh_ok(Endpoint::Host(host), command).unwrap();
     let is_active = |host| sh(host, "systemctl is-active apache2 || true").trim() == "active";
     let wait_copies = |count: usize| {
         let running = || cluster.service(2, "www").filter(|service| service.running_on().len() == count).map(drop);

@@ -2,7 +2,7 @@
 //! healing.
 
 use crate::support::SOON;
-use lab::{Lab, LabOptions, Nic, Place, wait_for};
+use lab::{Endpoint, Lab, LabOptions, Nic, wait_for};
 
 fn conf(hosts: usize) -> String {
     let mut nodes = String::new();
@@ -22,14 +22,14 @@ fn conf(hosts: usize) -> String {
 
 /// Members that a host sees, or `None` while corosync does not answer.
 fn members(lab: &Lab, host: usize) -> Option<Vec<usize>> {
-    let out = lab.sh(Place::Host(host), "corosync-quorumtool -p -l -i").ok()?.stdout;
+    let out = lab.sh(Endpoint::Host(host), "corosync-quorumtool -p -l -i").ok()?.stdout;
     let ids = out.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
     Some(ids.collect()).filter(|ids: &Vec<_>| !ids.is_empty())
 }
 
 /// Whether a host has lost a link to both other hosts.
 fn first_ring_down(lab: &Lab, host: usize) -> bool {
-    let links = lab.sh(Place::Host(host), "corosync-cfgtool -s").map(|done| done.stdout).unwrap_or_default();
+    let links = lab.sh(Endpoint::Host(host), "corosync-cfgtool -s").map(|done| done.stdout).unwrap_or_default();
     links.matches("disconnected").count() == 2
 }
 
@@ -53,7 +53,7 @@ fn three_hosts_form_an_encrypted_cluster_that_survives_partition_ring_loss_and_p
     lab.partition(&[&[1], &[2, 3]], &[Nic::Ring0, Nic::Ring1]).unwrap();
     wait_members(&lab, 1, &[1]);
     wait_members(&lab, 2, &[2, 3]);
-    assert!(!lab.sh(Place::Host(1), "corosync-quorumtool -s").unwrap().stdout.contains("Quorate:          Yes"));
+    assert!(!lab.sh(Endpoint::Host(1), "corosync-quorumtool -s").unwrap().stdout.contains("Quorate:          Yes"));
     lab.heal().unwrap();
     for host in 1..=3 {
         wait_members(&lab, host, &[1, 2, 3]);
@@ -83,13 +83,13 @@ fn a_node_is_configured_even_if_its_packaged_corosync_responds_slowly() {
         (sleep 8; kill -CONT $corosync) &
         ccs -h node1 -f /root/new.conf --setconf
         grep -q 'cluster_name: lab' /etc/corosync/corosync.conf"#;
-    let done = lab.sh(Place::Host(1), &format!("export HOME=/root; {script}")).unwrap();
+    let done = lab.sh(Endpoint::Host(1), &format!("export HOME=/root; {script}")).unwrap();
     assert!(done.ok(), "{}{}", done.stdout, done.stderr);
 }
 
 #[test]
 fn corosync_that_is_busy_during_a_change_gets_its_configuration_later() {
-    let fresh = crate::fresh::Fresh::boot(1, LabOptions::hosts(1).without_bmcs());
+    let fresh = crate::fresh::FreshHosts::boot(1, LabOptions::hosts(1).without_bmcs());
     fresh.sh(1, &(fresh.setup("") + " && ccs --settotem token=30000"));
     let said = fresh.sh(
         1,

@@ -2,11 +2,11 @@
 
 use lab::LabOptions;
 
-use crate::fresh::Fresh;
+use crate::fresh::FreshHosts;
 
 #[test]
 fn token_timeout_in_corosync_conf_resets_no_healthy_node_and_is_a_problem() {
-    let fresh = Fresh::boot(3, LabOptions::hosts(3).without_bmcs());
+    let fresh = FreshHosts::boot(3, LabOptions::hosts(3).without_bmcs());
     fresh.sh(1, &(fresh.setup("watchdog=1") + " && ccs --settotem token=5000"));
     fresh.add_web();
     fresh.wait_armed();
@@ -32,7 +32,7 @@ fn token_timeout_in_corosync_conf_resets_no_healthy_node_and_is_a_problem() {
 
 #[test]
 fn switch_is_off_for_two_minutes_during_planned_work() {
-    let fresh = Fresh::boot(2, LabOptions::hosts(3).without_bmcs());
+    let fresh = FreshHosts::boot(2, LabOptions::hosts(3).without_bmcs());
     fresh.sh(3, "cluster-witness setup");
     fresh.sh(3, &fresh.setup("watchdog=1 witness=node3"));
     fresh.sh(1, &(fresh.setup("") + " && ccs --settotem token=5000"));
@@ -53,7 +53,7 @@ fn switch_is_off_for_two_minutes_during_planned_work() {
     let drbd = "ccs --addsubservice web drbd name=d resource=r0";
     fresh.refuses(1, drbd, "DRBD would fence a node during planned work");
     for host in 1..=3 {
-        fresh.lab.cut(host, &lab::Nic::ALL, lab::Cut::Carrier).unwrap();
+        fresh.lab.cut(host, &lab::Nic::ALL, lab::CableFault::Carrier).unwrap();
     }
     let back = std::time::Instant::now() + std::time::Duration::from_secs(120);
     fresh.refuses(1, "ccs -h node1 --networkwork end", "node2");

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::database::{Dialect, MARIADB, POSTGRESQL, Replicated, numbers, query};
-use lab::{Place, wait_for};
+use lab::database::{DatabaseCluster, Dialect, MARIADB, POSTGRESQL, numbers, query};
+use lab::{Endpoint, wait_for};
 use shared::status::CopyRole;
 
 use crate::backups::{DATA, FOLDER, boot_with_folder, ccs, client, refused, wait_problem};
@@ -15,12 +15,12 @@ use crate::redis::REDIS;
 const LIMIT: Duration = Duration::from_secs(240);
 const NO_DATA: &str = "the database has had data, but no online node has that data";
 
-fn wait_sh(db: &Replicated, host: usize, script: &str) -> Result<String> {
-    db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Place::Host(host), script).ok()))
+fn wait_sh(db: &DatabaseCluster, host: usize, script: &str) -> Result<String> {
+    db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Endpoint::Host(host), script).ok()))
 }
 
 /// Leaves the hosts as a new installation from the same image does, with the former cluster.conf. rgmanager is stopped.
-fn lose_disks(db: &Replicated, hosts: &[usize], then: &str) -> Result<()> {
+fn lose_disks(db: &DatabaseCluster, hosts: &[usize], then: &str) -> Result<()> {
     let folder = db.dialect.folder;
     for &host in hosts {
         db.sh(
@@ -32,12 +32,12 @@ fn lose_disks(db: &Replicated, hosts: &[usize], then: &str) -> Result<()> {
     Ok(())
 }
 
-fn start(db: &Replicated, hosts: &[usize]) -> Result<()> {
+fn start(db: &DatabaseCluster, hosts: &[usize]) -> Result<()> {
     hosts.iter().try_for_each(|&host| wait_sh(db, host, "systemctl start --no-block rgmanager").map(drop))
 }
 
 /// Every command says why the database waits and how to end that, and no client gets an answer.
-fn expect_wait(db: &Replicated) -> Result<()> {
+fn expect_wait(db: &DatabaseCluster) -> Result<()> {
     wait_problem(db, 1, NO_DATA, true)?;
     for command in ["clustat", "clustat --problems", "clustat --why db"] {
         wait_sh(db, 1, &format!("{command} | grep -q 'clusvcadm --start-empty' && {command} | grep -q '{NO_DATA}'"))?;
@@ -46,7 +46,7 @@ fn expect_wait(db: &Replicated) -> Result<()> {
     Ok(())
 }
 
-fn rows(db: &Replicated) -> Result<BTreeSet<u64>> {
+fn rows(db: &DatabaseCluster) -> Result<BTreeSet<u64>> {
     Ok(numbers(&client(db, db.dialect.list)?))
 }
 
@@ -99,7 +99,7 @@ fn postgresql_on_reinstalled_nodes_leaves_the_repository_alone_and_is_restored()
 }
 
 /// node2 has the only copy and is away, and node1 has lost its disk. Returns the commits.
-fn only_copy_is_away(db: &Replicated) -> Result<BTreeSet<u64>> {
+fn only_copy_is_away(db: &DatabaseCluster) -> Result<BTreeSet<u64>> {
     db.healthy()?;
     let writer = db.writer()?;
     writer.wait_commit(SystemTime::now(), db.limit)?;
@@ -137,7 +137,7 @@ fn postgresql_keeps_the_node_with_its_only_copy_until_the_loss_is_accepted() -> 
 /// The node that returns keeps the former data.
 fn starts_empty_only_on_request(dialect: Dialect) -> Result<()> {
     let options = ClusterOptions { token_ms: 10_000, ..dialect.options(2) };
-    let db = Replicated { limit: LIMIT, ..Replicated::new(Cluster::boot(options)?, dialect) };
+    let db = DatabaseCluster { limit: LIMIT, ..DatabaseCluster::new(Cluster::boot(options)?, dialect) };
     let acknowledged = only_copy_is_away(&db)?;
     let id = || db.sh(1, "grep -o 'data_id=\"[0-9]*\"' /etc/cluster/cluster.conf");
     let former = id()?;

@@ -4,43 +4,43 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::database::{Dialect, MARIADB, POSTGRESQL, Replicated, Writer, query};
-use lab::{Place, wait_for};
+use lab::database::{DatabaseCluster, Dialect, MARIADB, POSTGRESQL, Writer, query};
+use lab::{Endpoint, wait_for};
 
 const CCS: &str = "HOME=/root ccs -h node1 -p westos";
 
-fn boot(dialect: Dialect, hosts: usize) -> Result<Replicated> {
-    Ok(Replicated::new(Cluster::boot(dialect.options(hosts))?, dialect))
+fn boot(dialect: Dialect, hosts: usize) -> Result<DatabaseCluster> {
+    Ok(DatabaseCluster::new(Cluster::boot(dialect.options(hosts))?, dialect))
 }
 
 /// Waits until `clustat --problems` has this text, or no longer has it. Returns the output.
-fn wait_problem(db: &Replicated, host: usize, text: &str, is_shown: bool) -> Result<String> {
-    let problems = || db.cluster.lab.sh(Place::Host(host), "clustat --problems").map(|said| said.stdout);
+fn wait_problem(db: &DatabaseCluster, host: usize, text: &str, is_shown: bool) -> Result<String> {
+    let problems = || db.cluster.lab.sh(Endpoint::Host(host), "clustat --problems").map(|said| said.stdout);
     let seen = wait_for(text, db.limit, || problems().ok().filter(|said| said.contains(text) == is_shown));
     db.explained(seen.with_context(|| format!("{:?}", problems())))
 }
 
-fn wait_commits(db: &Replicated, writer: &Writer, more: usize) -> Result<()> {
+fn wait_commits(db: &DatabaseCluster, writer: &Writer, more: usize) -> Result<()> {
     let goal = writer.acknowledged().len() + more;
     db.explained(wait_for("further commits", db.limit, || (writer.acknowledged().len() >= goal).then_some(())))
 }
 
 /// Waits until a host sees another primary, and returns its name.
-fn wait_successor(db: &Replicated, host: usize, old: usize) -> Result<String> {
+fn wait_successor(db: &DatabaseCluster, host: usize, old: usize) -> Result<String> {
     db.wait(host, "a successor", |status| {
         status.primary.clone().map(|it| it.0).filter(|it| *it != format!("node{old}"))
     })
 }
 
 /// The fence device may be switching the host on at this moment.
-fn restore(db: &Replicated, host: usize) -> Result<()> {
+fn restore(db: &DatabaseCluster, host: usize) -> Result<()> {
     wait_for("the host to be on", db.limit, || db.cluster.lab.restore(host).ok().map(drop))
 }
 
 /// A standby that cannot reach the primary is made writable, and the primary loses power. Later, the folder of a
 /// running standby is emptied. Returns the primary.
 fn stray_copy_loses_nothing(
-    db: &Replicated,
+    db: &DatabaseCluster,
     writer: &Writer,
     port: u16,
     promote: impl Fn(usize) -> Result<String>,
@@ -67,7 +67,7 @@ fn stray_copy_loses_nothing(
     wait_problem(db, good, "outside of the cluster", false)?;
 
     db.empty_folder(stray)?;
-    let has_copy = || lab.sh_ok(Place::Host(stray), &format!("test -f {folder}/rgmanager.mark")).ok();
+    let has_copy = || lab.sh_ok(Endpoint::Host(stray), &format!("test -f {folder}/rgmanager.mark")).ok();
     db.explained(wait_for("a new copy", db.limit, has_copy))?;
     db.healthy()
 }
@@ -139,7 +139,7 @@ fn redis_standby_that_is_promoted_by_hand_is_set_aside() -> Result<()> {
 }
 
 /// The disk of the primary fills up. Without a standby that has room, it stays; then it moves.
-fn full_primary_moves_to_a_standby_with_room(db: &Replicated) -> Result<()> {
+fn full_primary_moves_to_a_standby_with_room(db: &DatabaseCluster) -> Result<()> {
     db.healthy()?;
     [1, 2].into_iter().try_for_each(|host| db.use_small_disk(host))?;
     let (primary, writer) = (db.healthy()?, db.writer()?);
@@ -218,7 +218,7 @@ fn postgresql_switchover_ends_a_logical_client_and_leaves_no_hole_in_a_slow_arch
         [("wal_level", "logical"), ("archive_mode", "on"), ("archive_command", "sleep 2; touch /var/tmp/%f")];
     options.rm =
         POSTGRESQL.service(&settings.map(|(name, value)| format!("<setting name='{name}' value='{value}'/>")).concat());
-    let db = Replicated::new(Cluster::boot(options)?, POSTGRESQL);
+    let db = DatabaseCluster::new(Cluster::boot(options)?, POSTGRESQL);
     let (first, writer) = (db.healthy()?, db.writer()?);
     let _client = db.begin_logical_client(first)?;
     wait_commits(&db, &writer, 20)?;
@@ -231,19 +231,19 @@ fn postgresql_switchover_ends_a_logical_client_and_leaves_no_hole_in_a_slow_arch
 }
 
 /// Adds a database with `ccs`, and returns what it said.
-fn add(db: &Replicated, options: &str) -> Result<String> {
+fn add(db: &DatabaseCluster, options: &str) -> Result<String> {
     db.sh(1, &format!("{CCS} --adddatabase db type={} address=10.77.0.83/24 {options} 2>&1", db.dialect.kind))
 }
 
-fn bare(dialect: Dialect) -> Result<Replicated> {
-    let db = Replicated::new(Cluster::boot(ClusterOptions::web(2))?, dialect);
+fn bare(dialect: Dialect) -> Result<DatabaseCluster> {
+    let db = DatabaseCluster::new(Cluster::boot(ClusterOptions::web(2))?, dialect);
     db.cluster.formed()?;
     [1, 2].into_iter().try_for_each(|host| db.sh(host, "echo ricci:westos | chpasswd").map(drop))?;
     Ok(db)
 }
 
 /// Removes the database and adds it again. `ccs` ends with the answer to a login with the new password.
-fn add_again(db: &Replicated) -> Result<()> {
+fn add_again(db: &DatabaseCluster) -> Result<()> {
     let primary = db.healthy()?;
     db.sh(1, &format!("{CCS} --rmdatabase db"))?;
     for host in [1, 2] {

@@ -4,8 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::database::{MARIADB, POSTGRESQL, Replicated};
-use lab::{Place, wait_for};
+use lab::database::{DatabaseCluster, MARIADB, POSTGRESQL};
+use lab::{Endpoint, wait_for};
 
 const LIMIT: Duration = Duration::from_secs(180);
 
@@ -13,7 +13,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 fn postgresql_keeps_its_standby_despite_a_changed_password_a_tablespace_and_a_dollar_in_its_folder() -> Result<()> {
     let rm = POSTGRESQL.service("").replace("<database ", "<database directory=\"/var/lib/postgresql/a${x}b\" ");
     let cluster = Cluster::boot(ClusterOptions { rm, token_ms: 10_000, ..POSTGRESQL.options(2) })?;
-    let db = Replicated { limit: LIMIT, ..Replicated::new(cluster, POSTGRESQL) };
+    let db = DatabaseCluster { limit: LIMIT, ..DatabaseCluster::new(cluster, POSTGRESQL) };
     let primary = db.healthy()?;
     let standby = 3 - primary;
     [1, 2].into_iter().try_for_each(|host| db.sh(host, "install -d -o postgres /srv/space").map(drop))?;
@@ -28,7 +28,9 @@ fn postgresql_keeps_its_standby_despite_a_changed_password_a_tablespace_and_a_do
     db.healthy()?;
     let mark = "'/var/lib/postgresql/a${x}b/earlier'";
     db.sh(standby, &format!("install -o postgres /dev/null {mark} && clusvcadm --rebuild db -m node{standby}"))?;
-    wait_for("the new copy", LIMIT, || db.cluster.lab.sh_ok(Place::Host(standby), &format!("test ! -e {mark}")).ok())?;
+    wait_for("the new copy", LIMIT, || {
+        db.cluster.lab.sh_ok(Endpoint::Host(standby), &format!("test ! -e {mark}")).ok()
+    })?;
     db.wait_answer(standby, "table far;", "7")?;
     db.healthy()?;
     // Each folder, also one that was set aside, has a tablespace of its own, and no other is left.
@@ -40,7 +42,7 @@ fn postgresql_keeps_its_standby_despite_a_changed_password_a_tablespace_and_a_do
 #[test]
 fn mariadb_standby_is_not_copied_after_statements_that_change_no_data() -> Result<()> {
     let cluster = Cluster::boot(ClusterOptions { token_ms: 10_000, ..MARIADB.options(2) })?;
-    let db = Replicated { limit: LIMIT, ..Replicated::new(cluster, MARIADB) };
+    let db = DatabaseCluster { limit: LIMIT, ..DatabaseCluster::new(cluster, MARIADB) };
     let (primary, writer) = (db.healthy()?, db.writer()?);
     let standby = 3 - primary;
     for statements in ["flush privileges;", "FLUSH PRIVILEGES; analyze table numbers; flush logs; flush tables;"] {

@@ -5,17 +5,17 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, SERVICE_ADDRESS};
-use lab::database::{Dialect, MARIADB, PASSWORD, POSTGRESQL, Replicated, USER, numbers, query};
-use lab::{Place, wait_for};
+use lab::database::{DatabaseCluster, Dialect, MARIADB, PASSWORD, POSTGRESQL, USER, numbers, query};
+use lab::{Endpoint, wait_for};
 
 use crate::redis::REDIS;
 
 const CCS: &str = "HOME=/root ccs -h node1 -p westos";
 
-fn boot(dialect: Dialect, hosts: usize) -> Result<Replicated> {
+fn boot(dialect: Dialect, hosts: usize) -> Result<DatabaseCluster> {
     // On a busy machine, the first copy of MariaDB alone takes a minute.
     let cluster = Cluster::boot(dialect.options(hosts))?;
-    let db = Replicated { limit: Duration::from_secs(240), ..Replicated::new(cluster, dialect) };
+    let db = DatabaseCluster { limit: Duration::from_secs(240), ..DatabaseCluster::new(cluster, dialect) };
     for host in 1..=hosts {
         db.sh(host, "echo ricci:westos | chpasswd")?;
     }
@@ -24,27 +24,27 @@ fn boot(dialect: Dialect, hosts: usize) -> Result<Replicated> {
 }
 
 /// Waits until the output of a script has this text, or lacks it.
-fn see(db: &Replicated, place: Place, script: &str, (text, is_there): (&str, bool)) -> Result<()> {
+fn see(db: &DatabaseCluster, place: Endpoint, script: &str, (text, is_there): (&str, bool)) -> Result<()> {
     let run = || db.cluster.lab.sh(place, &format!("{script} 2>&1"));
     let shown = wait_for(script, db.limit, || run().ok().filter(|it| it.stdout.contains(text) == is_there).map(drop));
     db.explained(shown.with_context(|| format!("{text:?}: {:?}", run())))
 }
 
 /// Replaces the program as a package does, and restarts the copies as the warning advises.
-fn upgrade(db: &Replicated, program: &str) -> Result<()> {
+fn upgrade(db: &DatabaseCluster, program: &str) -> Result<()> {
     let (primary, hosts, writer) = (db.healthy()?, 1..=db.cluster.options.hosts, db.writer()?);
     let server = |host| db.sh(host, "systemctl show --value -p MainPID cluster-database-db");
     let before = hosts.clone().map(server).collect::<Result<Vec<_>>>()?;
     for host in hosts.clone() {
         db.sh(host, &format!("file=$(realpath {program}); cp $file $file.new && mv $file.new $file"))?;
     }
-    see(db, Place::Host(1), "clustat --problems", ("db still runs the previous program on node1, node2", true))?;
+    see(db, Endpoint::Host(1), "clustat --problems", ("db still runs the previous program on node1, node2", true))?;
     ensure!(hosts.clone().map(server).collect::<Result<Vec<_>>>()? == before, "a server restarted without a request");
     db.sh(1, &format!("{CCS} --restartdatabase db"))?;
     for (host, old) in hosts.zip(before) {
         ensure!(server(host)? != old, "node{host} has not restarted");
     }
-    see(db, Place::Host(1), "clustat --problems", ("previous program", false))?;
+    see(db, Endpoint::Host(1), "clustat --problems", ("previous program", false))?;
     ensure!(db.healthy()? == primary, "the primary has moved");
     db.explained(writer.wait_commit(SystemTime::now(), db.limit))?;
     db.verify(writer).map(drop)
@@ -60,7 +60,7 @@ fn recipes(document: &str) -> Vec<String> {
 }
 
 /// Waits until every copy has exactly these numbers.
-fn all_have(db: &Replicated, expected: &std::collections::BTreeSet<u64>) -> Result<()> {
+fn all_have(db: &DatabaseCluster, expected: &std::collections::BTreeSet<u64>) -> Result<()> {
     let has = |host| db.local(host, db.dialect.list).is_ok_and(|list| numbers(&list) == *expected);
     db.explained(wait_for("the numbers on all copies", db.limit, || (has(1) && has(2)).then_some(())))
 }
@@ -72,7 +72,7 @@ fn postgresql_gets_access_rules_on_all_copies_and_restarts_with_a_refused_one() 
     let login = |host: &str, user: &str, answer: &str| {
         let psql =
             format!("PGPASSWORD=x PGCONNECT_TIMEOUT=5 psql -At -h {host} -U {user} app -c \"select 'admitted'\"");
-        see(&db, Place::Client, &psql, (answer, true))
+        see(&db, Endpoint::Client, &psql, (answer, true))
     };
     login(SERVICE_ADDRESS, "bob", "admitted")?;
     let rules = "'host all ann all scram-sha-256 no_such=1' 'hostssl all ann,app all scram-sha-256' \
@@ -84,7 +84,7 @@ fn postgresql_gets_access_rules_on_all_copies_and_restarts_with_a_refused_one() 
             login(host, "bob", "pg_hba.conf rejects connection")?;
             login(host, "ann", "admitted")
         })?;
-        see(&db, Place::Host(1), "clustat --problems", ("\"no_such\"", true))
+        see(&db, Endpoint::Host(1), "clustat --problems", ("\"no_such\"", true))
     };
     are_in_force()?;
     upgrade(&db, "/usr/lib/postgresql/*/bin/postgres")?;
@@ -98,7 +98,7 @@ fn postgresql_gets_access_rules_on_all_copies_and_restarts_with_a_refused_one() 
     are_in_force()?;
     db.sh(1, &format!("{CCS} --setaccess db ''"))?;
     login(SERVICE_ADDRESS, "bob", "admitted")?;
-    see(&db, Place::Host(1), "clustat --problems", ("access rule", false))
+    see(&db, Endpoint::Host(1), "clustat --problems", ("access rule", false))
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn mariadb_restarts_in_turn_and_is_restored_as_documented() -> Result<()> {
         db.sh(host, backup)?;
     }
     ask("drop table numbers; drop view seen; drop procedure p; create table later (n int);")?;
-    ensure!(!db.cluster.lab.sh(Place::Host(3 - primary), restore)?.ok(), "the recipe writes to a standby");
+    ensure!(!db.cluster.lab.sh(Endpoint::Host(3 - primary), restore)?.ok(), "the recipe writes to a standby");
     db.sh(primary, restore)?;
     all_have(&db, &saved)?;
     ensure!(ask("select * from seen; call p(); show tables like 'later';")? == "7\n8\n");
@@ -129,7 +129,7 @@ fn redis_restarts_in_turn_and_is_restored_as_documented() -> Result<()> {
     let primary = db.healthy()?;
     db.local(primary, "SELECT 3\nSET \"a b\\xff\" kept EX 9000")?;
     let saved = numbers(&db.local(primary, REDIS.list)?);
-    ensure!(!db.cluster.lab.sh(Place::Host(1), restore)?.ok(), "the recipe runs without a snapshot");
+    ensure!(!db.cluster.lab.sh(Endpoint::Host(1), restore)?.ok(), "the recipe runs without a snapshot");
     all_have(&db, &saved)?;
     db.sh(1, backup)?;
     db.local(primary, "FLUSHALL\nSADD numbers 999999999")?;

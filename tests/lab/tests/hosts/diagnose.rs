@@ -7,7 +7,7 @@ use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
-use lab::{Place, host_name, wait_for};
+use lab::{Endpoint, host_name, wait_for};
 use serde_json::Value;
 use shared::text::ServiceState;
 
@@ -43,7 +43,7 @@ impl Day {
     }
 
     fn sh(&self, host: usize, line: &str) {
-        let done = self.cluster.lab.sh(Place::Host(host), line).unwrap();
+        let done = self.cluster.lab.sh(Endpoint::Host(host), line).unwrap();
         assert!(done.ok(), "{line} on node{host}: {}{}\n{}", done.stdout, done.stderr, self.cluster.log(host));
     }
 
@@ -51,7 +51,7 @@ impl Day {
     fn cause(&self, host: usize, code: &str) -> Value {
         let mut last = String::new();
         let found = wait_for(&format!("node{host} to name {code}"), SOON, || {
-            let done = self.cluster.lab.sh(Place::Host(host), "clustat --diagnose web -o json").ok()?;
+            let done = self.cluster.lab.sh(Endpoint::Host(host), "clustat --diagnose web -o json").ok()?;
             last = format!("{}{}", done.stdout, done.stderr);
             let cause = serde_json::from_str::<Value>(&done.stdout).ok()?.pointer_mut("/causes/0")?.take();
             (cause["code"] == code && !done.ok()).then_some(cause)
@@ -70,7 +70,7 @@ impl Day {
 
     fn is_served(&self) -> bool {
         let address = SERVICE_ADDRESS.parse().unwrap();
-        self.cluster.lab.reaches(Place::Client, address, Duration::from_millis(100)).unwrap()
+        self.cluster.lab.reaches(Endpoint::Client, address, Duration::from_millis(100)).unwrap()
     }
 
     fn wait_served(&self, after: &str) {
@@ -215,7 +215,7 @@ fn diagnose_names_faults_of_corosync_and_of_the_network_and_its_command_repairs_
     day.sh(2, "systemctl start rgmanager");
     let reboot = day.cause(2, "must-reboot")["command"].take();
     // The command may end with its node.
-    drop(day.cluster.lab.sh(Place::Host(2), reboot.as_str().unwrap()));
+    drop(day.cluster.lab.sh(Endpoint::Host(2), reboot.as_str().unwrap()));
     day.cluster.wait_members(1, &[1, 2], SOON).unwrap();
     day.repair(&[1], "service-disabled");
     watch.finish().unwrap();

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use lab::archives::ARCHIVES;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::database::{Dialect, MARIADB, POSTGRESQL, Replicated, Writer, numbers, query};
-use lab::{HttpPoller, LabOptions, Place, wait_for};
+use lab::database::{DatabaseCluster, Dialect, MARIADB, POSTGRESQL, Writer, numbers, query};
+use lab::{Endpoint, HttpPoller, LabOptions, wait_for};
 use shared::status::CopyRole;
 
 use crate::advice::commands_of;
@@ -58,7 +58,7 @@ fn client_at(dialect: Dialect, address: &str) -> Vec<String> {
     (dialect.client)().iter().map(|word| word.replace(SERVICE_ADDRESS, address)).collect()
 }
 
-fn run_at(db: &Replicated, place: Place, script: &str) -> Result<String> {
+fn run_at(db: &DatabaseCluster, place: Endpoint, script: &str) -> Result<String> {
     println!("{place:?}: {script}");
     let words = ["env", "-C/", "HOME=/root", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", script];
     let done = db.cluster.lab.exec_within(HOUR, place, &words)?;
@@ -66,8 +66,8 @@ fn run_at(db: &Replicated, place: Place, script: &str) -> Result<String> {
     Ok(done.stdout)
 }
 
-fn run(db: &Replicated, host: usize, script: &str) -> Result<String> {
-    run_at(db, Place::Host(host), script)
+fn run(db: &DatabaseCluster, host: usize, script: &str) -> Result<String> {
+    run_at(db, Endpoint::Host(host), script)
 }
 
 /// A block of the page's first part. The hosts have no network.
@@ -79,12 +79,12 @@ fn debian_block(index: usize, host: usize) -> String {
 }
 
 /// Runs blocks of the page's second part: a host and an index for each.
-fn run_blocks(db: &Replicated, blocks: &[(usize, usize)]) -> Result<()> {
+fn run_blocks(db: &DatabaseCluster, blocks: &[(usize, usize)]) -> Result<()> {
     let commands = commands_of("distribution.md", "PostgreSQL 15");
     blocks.iter().try_for_each(|(host, index)| run(db, *host, &commands[*index]).map(drop))
 }
 
-fn wait_all_copies(db: &Replicated) -> Result<()> {
+fn wait_all_copies(db: &DatabaseCluster) -> Result<()> {
     let is_ready = |name| {
         db.cluster.service(1, name).and_then(|it| it.database).is_some_and(|it| {
             it.primary.is_some()
@@ -94,7 +94,7 @@ fn wait_all_copies(db: &Replicated) -> Result<()> {
     db.explained(wait_for("all copies", db.limit, || DATABASES.iter().all(|it| is_ready(it.0)).then_some(())))
 }
 
-fn install(db: &Replicated) -> Result<()> {
+fn install(db: &DatabaseCluster) -> Result<()> {
     for host in [1, 2] {
         db.cluster.wait_members(host, &[1, 2], db.limit)?;
         run(db, host, "echo ricci:westos | chpasswd; echo en_US.UTF-8 UTF-8 >>/etc/locale.gen; locale-gen")?;
@@ -106,7 +106,7 @@ fn install(db: &Replicated) -> Result<()> {
     trust_by_ssh(db)
 }
 
-fn add_services(db: &Replicated) -> Result<()> {
+fn add_services(db: &DatabaseCluster) -> Result<()> {
     let services = DATABASES.map(|(name, address, it)| {
         it.service("").replace("\"db\"", &format!("\"{name}\"")).replace(SERVICE_ADDRESS, address)
     });
@@ -120,18 +120,18 @@ fn add_services(db: &Replicated) -> Result<()> {
     wait_problem(db, 1, "No problems", true)
 }
 
-fn rejoin(db: &Replicated, host: usize) -> Result<()> {
+fn rejoin(db: &DatabaseCluster, host: usize) -> Result<()> {
     let lab = &db.cluster.lab;
     let boot = lab.boot_id(host)?;
-    drop(lab.sh(Place::Host(host), "reboot"));
+    drop(lab.sh(Endpoint::Host(host), "reboot"));
     wait_for("the boot", db.limit, || lab.boot_id(host).ok().filter(|it| *it != boot))?;
-    wait_for("ricci", db.limit, || lab.sh_ok(Place::Host(host), "ss -Hltn | grep :11111").ok())?;
+    wait_for("ricci", db.limit, || lab.sh_ok(Endpoint::Host(host), "ss -Hltn | grep :11111").ok())?;
     run(db, host, &debian_block(1, host))?;
     wait_all_copies(db)?;
     run(db, host, "grep ^13 /etc/debian_version; grep -a ^11 /var/lib/mysql/mariadb_upgrade_info").map(drop)
 }
 
-fn leave_node1(db: &Replicated) -> Result<()> {
+fn leave_node1(db: &DatabaseCluster) -> Result<()> {
     run(db, 1, "clusvcadm --standby node1")?;
     let has_left = |name| {
         let database = db.cluster.service(2, name).and_then(|it| it.database);
@@ -141,7 +141,7 @@ fn leave_node1(db: &Replicated) -> Result<()> {
 }
 
 /// The last old node returns from its standby without an upgrade.
-fn old_copies_keep_their_data(db: &Replicated) -> Result<()> {
+fn old_copies_keep_their_data(db: &DatabaseCluster) -> Result<()> {
     wait_problem(db, 1, "node2 could not continue the backups of db", true)?;
     for name in ["maria", "cache"] {
         run(db, 1, &format!("clusvcadm -r {name} -m node2 2>&1 | grep 'node1 could not follow the newer server'"))?;
@@ -159,7 +159,7 @@ fn old_copies_keep_their_data(db: &Replicated) -> Result<()> {
     run(db, 1, &format!("[ $({count}) -gt 0 ]; [ $(mariadb -BNe 'select count(*) from app.numbers') -gt 0 ]")).map(drop)
 }
 
-fn reindex(db: &Replicated) -> Result<()> {
+fn reindex(db: &DatabaseCluster) -> Result<()> {
     wait_problem(db, 2, "ricci reindex db", true)?;
     let files = "select pg_relation_filenode(unnest('{words_pkey, words_lower_idx}'::regclass[]));";
     let before = numbers(&client(db, files)?);
@@ -173,10 +173,10 @@ fn reindex(db: &Replicated) -> Result<()> {
 }
 
 /// It gets only the new pgBackRest.
-fn upgrade_backup_host(db: &Replicated) -> Result<()> {
+fn upgrade_backup_host(db: &DatabaseCluster) -> Result<()> {
     wait_problem(db, 2, "The log of db is not being archived", true)?;
     let block = debian_block(0, 2).replace(&format!("full-upgrade {}", AGENTS.join(" ")), "install pgbackrest");
-    run_at(db, Place::Luci, &Vec::from_iter(block.lines().filter(|line| line.contains("apt"))).join("\n"))?;
+    run_at(db, Endpoint::Luci, &Vec::from_iter(block.lines().filter(|line| line.contains("apt"))).join("\n"))?;
     wait_problem(db, 2, "The log of db is not being archived", false)
 }
 
@@ -185,7 +185,7 @@ struct Story {
     clients: Option<(Vec<Writer>, HttpPoller)>,
     /// Before PostgreSQL is upgraded: its rows, and the hash of the password.
     kept: (BTreeSet<u64>, String),
-    db: Replicated,
+    db: DatabaseCluster,
 }
 
 impl Story {
@@ -310,8 +310,8 @@ fn debian_and_postgresql_are_upgraded_as_documented() -> Result<()> {
     let hosts = LabOptions::hosts(2).with_console().with_next_release(&AGENTS)?.share(folder.path(), "/mnt/backup");
     let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..POSTGRESQL.options(2) };
     let cluster = Cluster::boot_named(options, |_| hosts)?;
-    let db = Replicated { limit: Duration::from_secs(300), ..Replicated::new(cluster, POSTGRESQL) };
-    for place in [Place::Host(1), Place::Host(2), Place::Luci] {
+    let db = DatabaseCluster { limit: Duration::from_secs(300), ..DatabaseCluster::new(cluster, POSTGRESQL) };
+    for place in [Endpoint::Host(1), Endpoint::Host(2), Endpoint::Luci] {
         run_at(&db, place, &format!("echo '{APT}' >/etc/apt/apt.conf.d/99test"))?;
     }
     let (mut story, begun) = (Story { clients: None, kept: Default::default(), db }, Instant::now());

@@ -3,8 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::database::{POSTGRESQL, Replicated};
-use lab::{BmcMode, Place, wait_for};
+use lab::database::{DatabaseCluster, POSTGRESQL};
+use lab::{BmcMode, Endpoint, wait_for};
 use serde_json::Value;
 use shared::ids::Time;
 use shared::status::ServiceStatus;
@@ -141,7 +141,7 @@ fn troubles_of_web(cluster: &Cluster) {
 fn new_verdict(cluster: &Cluster) -> String {
     let begun = Time(sh(cluster, 2, "date +%s%3N").trim().parse().unwrap());
     let asked =
-        cluster.lab.exec_within(3 * SOON, Place::Host(1), &["clustat", "--ready", "--try", "-o", "json"]).unwrap();
+        cluster.lab.exec_within(3 * SOON, Endpoint::Host(1), &["clustat", "--ready", "--try", "-o", "json"]).unwrap();
     if asked.stderr.is_empty() {
         return asked.stdout;
     }
@@ -192,7 +192,7 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
     for (name, _, words) in CHANGES {
         let tried = || cluster.service(2, name).filter(|it| it.state == ServiceState::Started || it.failure.is_some());
         wait_for(name, SOON, tried).unwrap();
-        let runs = cluster.lab.sh(Place::Host(2), &format!("systemctl is-active {name}")).unwrap().ok();
+        let runs = cluster.lab.sh(Endpoint::Host(2), &format!("systemctl is-active {name}")).unwrap().ok();
         let row = told["services"].as_array().unwrap().iter().find(|it| it["service"] == format!("service:{name}"));
         let answer = &row.unwrap()["survives"];
         let is_plain_yes = answer["verdict"] == "yes" && !answer["unless"].to_string().contains("difference");
@@ -205,7 +205,7 @@ fn verdict_before_a_power_cut_is_what_happens_after_it() {
 fn tasks_of_ccs_are_known_to_the_cluster_and_a_drill_returns_the_primary() {
     let mut options = ClusterOptions { token_ms: 10_000, ..POSTGRESQL.options(2) };
     options.rm += &ClusterOptions::web(2).rm.replace(SERVICE_ADDRESS, "10.77.0.99");
-    let mut db = Replicated::new(Cluster::boot(options).unwrap(), POSTGRESQL);
+    let mut db = DatabaseCluster::new(Cluster::boot(options).unwrap(), POSTGRESQL);
     db.limit = 3 * SOON;
     let primary = db.healthy().unwrap();
     let (cluster, other) = (&db.cluster, 3 - primary);
@@ -217,7 +217,7 @@ fn tasks_of_ccs_are_known_to_the_cluster_and_a_drill_returns_the_primary() {
     assert!(refusal.contains(&format!("this command runs on node{other}")), "{refusal}");
 
     let drill = format!("{ccs} -i --rundrill node=node{primary}");
-    let done = cluster.lab.exec_within(6 * SOON, Place::Host(other), &["sh", "-c", &drill]).unwrap();
+    let done = cluster.lab.exec_within(6 * SOON, Endpoint::Host(other), &["sh", "-c", &drill]).unwrap();
     assert!(done.ok(), "{done:?}");
     assert_eq!(db.healthy().unwrap(), primary);
     no_problem(cluster);

@@ -8,7 +8,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Place, epoch_s, host_name, wait_for};
+use lab::{Endpoint, epoch_s, host_name, wait_for};
 use shared::ids::RequestId;
 use shared::socket::SocketRequest;
 use shared::status::{Command, Request};
@@ -40,7 +40,10 @@ fn ready(cluster: &Cluster) -> usize {
 }
 
 fn has_usual_consensus(cluster: &Cluster, host: usize) -> bool {
-    cluster.lab.sh_ok(Place::Host(host), "corosync-cmapctl -g runtime.config.totem.consensus | grep '= 3600$'").is_ok()
+    cluster
+        .lab
+        .sh_ok(Endpoint::Host(host), "corosync-cmapctl -g runtime.config.totem.consensus | grep '= 3600$'")
+        .is_ok()
 }
 
 /// Makes the owner fail. Every other member must report `why` before the token timeout could have expired.
@@ -81,7 +84,7 @@ fn pause(cluster: &Cluster, number: u64) {
     }
     // Pauses of different nodes would add up for the token.
     let all_links = "! corosync-cfgtool -s | grep -q disconnected && corosync-cpgtool >/dev/null";
-    let is_whole = || (1..=3).all(|host| cluster.lab.sh_ok(Place::Host(host), all_links).is_ok()).then_some(());
+    let is_whole = || (1..=3).all(|host| cluster.lab.sh_ok(Endpoint::Host(host), all_links).is_ok()).then_some(());
     wait_for("all links", SOON, is_whole).unwrap();
     sleep(Duration::from_millis(300));
 }
@@ -104,19 +107,19 @@ fn certain_failures_skip_the_timeouts_and_a_pause_does_not() {
         cluster.lab.power_off(owner).unwrap();
     });
     fail_owner(&cluster, "because its corosync died", |owner| {
-        cluster.lab.sh(Place::Host(owner), "kill -9 $(pidof corosync)").ok();
+        cluster.lab.sh(Endpoint::Host(owner), "kill -9 $(pidof corosync)").ok();
     });
 
     // What a daemon leaves that is killed during a forced gather.
     let killed = "set -e; corosync-cmapctl -s rgmanager.consensus.short u32 100
         corosync-cmapctl -s rgmanager.consensus.usual u32 3600; corosync-cmapctl -s totem.consensus u32 100
         kill -9 $(systemctl show --value -p MainPID rgmanager)";
-    cluster.lab.sh_ok(Place::Host(3), killed).unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(3), killed).unwrap();
     wait_for("the usual consensus timeout", SOON, || has_usual_consensus(&cluster, 3).then_some(())).unwrap();
     cluster.formed().unwrap();
 
     let sockets =
-        |cluster: &Cluster| cluster.lab.sh_ok(Place::Host(1), "ss -Hlun 'sport = 5404'").unwrap().lines().count();
+        |cluster: &Cluster| cluster.lab.sh_ok(Endpoint::Host(1), "ss -Hlun 'sport = 5404'").unwrap().lines().count();
     assert_eq!(sockets(&cluster), 2);
     cluster.options.fence_daemon += " fast_detection=\"0\"";
     cluster.put_conf(1, 2).unwrap();
@@ -141,7 +144,7 @@ fn node_that_is_switched_off_on_order_is_not_waited_for() {
             let request = Request { id: RequestId("drill".into()), command, origin: "the lab".into() };
             cluster.ask(by, &SocketRequest::Request { request }).unwrap();
         } else {
-            cluster.lab.sh_ok(Place::Host(by), &format!("fence_node {name}")).unwrap();
+            cluster.lab.sh_ok(Endpoint::Host(by), &format!("fence_node {name}")).unwrap();
         }
         let answer = poller.wait_page(at, SOON, |page| page != name).unwrap();
         // The agent confirms a little later.
@@ -169,11 +172,11 @@ fn pauses_and_load_cost_no_member_and_cause_no_forced_gather() {
     (0..pauses).for_each(|number| pause(&cluster, number));
     assert_undisturbed(&cluster);
     let output = cluster.lab.folder().join("load");
-    let load = |host| cluster.lab.spawn(Place::Host(host), &["nice", "sh", "-c", LOAD], &output).unwrap();
+    let load = |host| cluster.lab.spawn(Endpoint::Host(host), &["nice", "sh", "-c", LOAD], &output).unwrap();
     let _load: Vec<_> = (1..=3).map(load).collect();
     let (begun, seconds) = (Instant::now(), setting("LAB_SECONDS", 20));
     while begun.elapsed().as_secs() < seconds {
-        cluster.lab.sh_ok(Place::Host(1), "clusvcadm -r web").unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(1), "clusvcadm -r web").unwrap();
         sleep(Duration::from_secs(5));
     }
     assert_undisturbed(&cluster);
@@ -182,7 +185,7 @@ fn pauses_and_load_cost_no_member_and_cause_no_forced_gather() {
 
 /// What happens to a second node when the owner loses power.
 #[derive(Debug, Clone, Copy)]
-enum Second {
+enum SecondFault {
     /// It confirms the forced gather, but the packets of its corosync are lost for 1 s. corosync drops it with the
     /// owner.
     IsDropped,
@@ -199,30 +202,30 @@ fn second_faults_fence_no_healthy_node(hosts: usize) {
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     for round in 0..setting("LAB_ROUNDS", 3) {
         let owner = ready(&cluster);
-        let fault = [Second::IsDropped, Second::Pauses, Second::LosesPower][(round % 3) as usize];
+        let fault = [SecondFault::IsDropped, SecondFault::Pauses, SecondFault::LosesPower][(round % 3) as usize];
         let others = cluster.others(owner);
         let second = others[(1 + (round / 3) as usize) % others.len()];
         let (fenced, forced_gathers) = (logs(&cluster).matches("fencing node ").count(), cluster.forced_gathers());
         let boots = || cluster.lab.state().unwrap().hosts.iter().map(|host| host.boots).collect::<Vec<_>>();
         let before = boots();
-        if matches!(fault, Second::IsDropped) {
-            cluster.lab.sh_ok(Place::Host(second), BLOCK).unwrap();
+        if matches!(fault, SecondFault::IsDropped) {
+            cluster.lab.sh_ok(Endpoint::Host(second), BLOCK).unwrap();
         }
         cluster.lab.power_off(owner).unwrap();
         // The forced gather begins after about 0.3 s.
         sleep(Duration::from_millis(200 + round * 83 % 300));
         match fault {
-            Second::IsDropped => {
+            SecondFault::IsDropped => {
                 sleep(Duration::from_millis(800));
-                cluster.lab.sh_ok(Place::Host(second), "nft delete table inet lab").unwrap();
+                cluster.lab.sh_ok(Endpoint::Host(second), "nft delete table inet lab").unwrap();
             }
-            Second::Pauses => {
+            SecondFault::Pauses => {
                 cluster.lab.hang(second).unwrap();
                 sleep(Duration::from_millis(800));
                 cluster.lab.unhang(second).unwrap();
             }
             // One of three nodes has no quorum to switch it on again.
-            Second::LosesPower => {
+            SecondFault::LosesPower => {
                 cluster.lab.power_off(second).unwrap();
                 cluster.lab.power_on(second).unwrap();
             }
@@ -231,7 +234,7 @@ fn second_faults_fence_no_healthy_node(hosts: usize) {
         wait_for("fencing", SOON, is_fenced).unwrap_or_else(|error| panic!("{error:#}\n{}", logs(&cluster)));
         ready(&cluster);
         let after = boots();
-        let is_healthy = |host: &usize| *host != second || !matches!(fault, Second::LosesPower);
+        let is_healthy = |host: &usize| *host != second || !matches!(fault, SecondFault::LosesPower);
         let reset: Vec<_> =
             others.into_iter().filter(is_healthy).filter(|host| after[host - 1] != before[host - 1]).collect();
         assert!(reset.is_empty(), "round {round}, {fault:?}: {reset:?} fenced\n{}", logs(&cluster));

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use crate::support::{SILENCE, SOON, deaf, hears, lab, ring0, ring1};
-use lab::{BMC_PASSWORD, BMC_USER, BmcMode, Cut, Finished, Lab, LabOptions, Nic, Place, bmc_address};
+use lab::{BMC_PASSWORD, BMC_USER, BmcMode, CableFault, CommandOutput, Endpoint, Lab, LabOptions, Nic, bmc_address};
 
-fn fence(lab: &Lab, from: usize, victim: usize, password: &str, action: &str) -> Finished {
+fn fence(lab: &Lab, from: usize, victim: usize, password: &str, action: &str) -> CommandOutput {
     let address = bmc_address(victim).to_string();
     let words = [
         "fence_ipmilan",
@@ -22,7 +22,7 @@ fn fence(lab: &Lab, from: usize, victim: usize, password: &str, action: &str) ->
         "-o",
         action,
     ];
-    lab.exec(Place::Host(from), &words).expect("the agent runs")
+    lab.exec(Endpoint::Host(from), &words).expect("the agent runs")
 }
 
 #[test]
@@ -56,8 +56,8 @@ fn a_fence_agent_fails_on_a_wrong_password_a_silent_bmc_and_a_lying_one() {
     assert!(!wrong.ok() && lab.is_up(2), "{wrong:?}");
 
     lab.set_bmc(2, BmcMode::Silent).unwrap();
-    assert!(!lab.reaches(Place::Host(1), bmc_address(2).into(), SILENCE).unwrap());
-    assert!(lab.reaches(Place::Host(1), bmc_address(1).into(), SOON).unwrap());
+    assert!(!lab.reaches(Endpoint::Host(1), bmc_address(2).into(), SILENCE).unwrap());
+    assert!(lab.reaches(Endpoint::Host(1), bmc_address(1).into(), SOON).unwrap());
 
     lab.set_bmc(2, BmcMode::Lies).unwrap();
     let off = [
@@ -76,11 +76,11 @@ fn a_fence_agent_fails_on_a_wrong_password_a_silent_bmc_and_a_lying_one() {
         "power",
         "off",
     ];
-    assert!(lab.exec(Place::Host(1), &off).unwrap().ok());
+    assert!(lab.exec(Endpoint::Host(1), &off).unwrap().ok());
     assert!(lab.is_up(2), "a lying BMC switches nothing");
 
     lab.set_bmc(2, BmcMode::Works).unwrap();
-    assert!(lab.exec(Place::Host(1), &off).unwrap().ok());
+    assert!(lab.exec(Endpoint::Host(1), &off).unwrap().ok());
     assert!(!lab.is_up(2));
 }
 
@@ -88,23 +88,23 @@ fn a_fence_agent_fails_on_a_wrong_password_a_silent_bmc_and_a_lying_one() {
 fn only_a_pulled_cable_drops_the_carrier_and_cuts_survive_a_reboot() {
     let lab = lab(2);
     let carrier = |device: &str| {
-        lab.sh_ok(Place::Host(1), &format!("cat /sys/class/net/{device}/carrier")).unwrap().trim().to_owned()
+        lab.sh_ok(Endpoint::Host(1), &format!("cat /sys/class/net/{device}/carrier")).unwrap().trim().to_owned()
     };
-    lab.cut(1, &[Nic::Ring0], Cut::Carrier).unwrap();
-    lab.cut(1, &[Nic::Ring1], Cut::Silent).unwrap();
+    lab.cut(1, &[Nic::Ring0], CableFault::Carrier).unwrap();
+    lab.cut(1, &[Nic::Ring1], CableFault::Silent).unwrap();
     assert_eq!((carrier("eth0").as_str(), carrier("eth1").as_str(), carrier("eth2").as_str()), ("0", "1", "1"));
     assert!(deaf(&lab, 2, 1));
-    assert!(!lab.reaches(Place::Host(2), ring1(1), SILENCE).unwrap());
-    assert!(lab.reaches(Place::Host(2), Nic::Management.address(1).into(), SOON).unwrap());
+    assert!(!lab.reaches(Endpoint::Host(2), ring1(1), SILENCE).unwrap());
+    assert!(lab.reaches(Endpoint::Host(2), Nic::Management.address(1).into(), SOON).unwrap());
 
     lab.power_cycle(1).unwrap();
     assert_eq!((carrier("eth0").as_str(), carrier("eth1").as_str()), ("0", "1"));
-    assert!(!lab.reaches(Place::Host(2), ring1(1), SILENCE).unwrap());
+    assert!(!lab.reaches(Endpoint::Host(2), ring1(1), SILENCE).unwrap());
 
     lab.mend(1, &[Nic::Ring0]).unwrap();
     assert!(hears(&lab, 2, 1));
     lab.heal().unwrap();
-    assert!(lab.reaches(Place::Host(2), ring1(1), SOON).unwrap());
+    assert!(lab.reaches(Endpoint::Host(2), ring1(1), SOON).unwrap());
 }
 
 #[test]
@@ -112,9 +112,9 @@ fn partition_affects_only_the_named_rings_and_not_clients() {
     let lab = lab(3);
     lab.partition(&[&[1], &[2, 3]], &[Nic::Ring0]).unwrap();
     assert!(deaf(&lab, 1, 2) && deaf(&lab, 3, 1) && hears(&lab, 2, 3));
-    assert!(lab.reaches(Place::Host(1), ring1(2), SOON).unwrap());
+    assert!(lab.reaches(Endpoint::Host(1), ring1(2), SOON).unwrap());
     for host in 1..=3 {
-        assert!(lab.reaches(Place::Client, ring0(host), SOON).unwrap());
+        assert!(lab.reaches(Endpoint::Client, ring0(host), SOON).unwrap());
     }
     lab.heal().unwrap();
     assert!(hears(&lab, 1, 2) && hears(&lab, 3, 1));
@@ -126,10 +126,10 @@ fn packet_loss_matches_the_configured_percentage() {
     let lost = || {
         // One-way datagrams: the receiver's counter shows how many arrived.
         let count = "awk '/^Udp:/ {n = $3} END {print n}' /proc/net/snmp";
-        let before: u32 = lab.sh_ok(Place::Host(2), count).unwrap().trim().parse().unwrap();
+        let before: u32 = lab.sh_ok(Endpoint::Host(2), count).unwrap().trim().parse().unwrap();
         let send = "python3 -c 'import socket; s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); [s.sendto(b\"x\", (\"10.77.0.12\", 9)) for _ in range(400)]'";
-        lab.sh_ok(Place::Host(1), send).unwrap();
-        let after: u32 = lab.sh_ok(Place::Host(2), count).unwrap().trim().parse().unwrap();
+        lab.sh_ok(Endpoint::Host(1), send).unwrap();
+        let after: u32 = lab.sh_ok(Endpoint::Host(2), count).unwrap().trim().parse().unwrap();
         400 - (after - before)
     };
     assert!(hears(&lab, 1, 2));
@@ -147,10 +147,10 @@ fn frozen_host_is_reachable_and_hung_host_is_not() {
     lab.freeze(1).unwrap();
     assert!(hears(&lab, 2, 1));
     let start = Instant::now();
-    let nothing = lab.exec_within(Duration::from_millis(200), Place::Host(1), &["true"]).unwrap();
+    let nothing = lab.exec_within(Duration::from_millis(200), Endpoint::Host(1), &["true"]).unwrap();
     assert!(nothing.timed_out() && start.elapsed() < Duration::from_secs(100), "{nothing:?}");
     lab.thaw(1).unwrap();
-    assert!(lab.sh(Place::Host(1), "true").unwrap().ok());
+    assert!(lab.sh(Endpoint::Host(1), "true").unwrap().ok());
 
     lab.hang(1).unwrap();
     assert!(deaf(&lab, 2, 1));
@@ -161,5 +161,5 @@ fn frozen_host_is_reachable_and_hung_host_is_not() {
     lab.hang(1).unwrap();
     lab.power_off(1).unwrap();
     lab.restore(1).unwrap();
-    assert!(hears(&lab, 2, 1) && lab.sh(Place::Host(1), "true").unwrap().ok());
+    assert!(hears(&lab, 2, 1) && lab.sh(Endpoint::Host(1), "true").unwrap().ok());
 }

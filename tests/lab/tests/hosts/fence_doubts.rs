@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, RELOAD, SERVICE_ADDRESS};
-use lab::{BmcMode, LabOptions, Place, bmc_address, wait_for};
+use lab::{BmcMode, Endpoint, LabOptions, bmc_address, wait_for};
 
 use crate::advice::{SOON, follow, no_problem, sh, shows};
 
@@ -71,7 +71,8 @@ fn swapped_boards_are_a_lasting_problem_and_are_not_used_if_a_node_can_read_its_
     let fence_extra = [2, 1].map(|machine| format!(" ip=\"{}\"", bmc_address(machine))).to_vec();
     let mut cluster = Cluster::boot(ClusterOptions { fence_extra, ..ClusterOptions::web(2) }).unwrap();
     cluster.formed().unwrap();
-    let _test = cluster.lab.spawn(Place::Host(1), &["fence_node", "node2"], &cluster.lab.folder().join("out")).unwrap();
+    let _test =
+        cluster.lab.spawn(Endpoint::Host(1), &["fence_node", "node2"], &cluster.lab.folder().join("out")).unwrap();
     wait_for("both nodes to be off", SOON, || (!cluster.lab.is_up(1) && !cluster.lab.is_up(2)).then_some(())).unwrap();
     cluster.lab.power_on_all().unwrap();
     cluster.formed().unwrap();

@@ -5,17 +5,17 @@
 use std::time::Duration;
 
 use lab::cluster::SERVICE_ADDRESS;
-use lab::{Lab, LabOptions, Place, wait_for};
+use lab::{Endpoint, Lab, LabOptions, wait_for};
 
 pub(crate) const LIMIT: Duration = Duration::from_secs(240);
 
-pub(crate) struct Fresh {
+pub(crate) struct FreshHosts {
     pub(crate) lab: Lab,
     /// The first hosts become nodes; the others serve them.
     pub(crate) nodes: usize,
 }
 
-impl Fresh {
+impl FreshHosts {
     pub(crate) fn boot(nodes: usize, options: LabOptions) -> Self {
         let fresh = Self { lab: Lab::create(options).unwrap(), nodes };
         for host in 1..=nodes {
@@ -26,12 +26,12 @@ impl Fresh {
 
     /// Whether the line succeeds, and all its output.
     pub(crate) fn run(&self, host: usize, line: &str) -> (bool, String) {
-        let done = self.lab.exec_within(LIMIT, Place::Host(host), &["env", "HOME=/root", "sh", "-c", line]);
+        let done = self.lab.exec_within(LIMIT, Endpoint::Host(host), &["env", "HOME=/root", "sh", "-c", line]);
         done.map_or_else(|error| (false, error.to_string()), |done| (done.ok(), done.stdout + &done.stderr))
     }
 
     pub(crate) fn logs(&self) -> String {
-        let logs = (1..=self.nodes).filter_map(|host| self.lab.journal(Place::Host(host), "rgmanager").ok());
+        let logs = (1..=self.nodes).filter_map(|host| self.lab.journal(Endpoint::Host(host), "rgmanager").ok());
         logs.chain(self.lab.events().ok()).collect::<Vec<_>>().join("\n")
     }
 
@@ -67,7 +67,7 @@ impl Fresh {
     /// The host that answers a client.
     pub(crate) fn served_by(&self) -> Option<usize> {
         let page =
-            self.lab.sh_ok(Place::Client, &format!("curl -sf --noproxy '*' -m 2 http://{SERVICE_ADDRESS}/")).ok()?;
+            self.lab.sh_ok(Endpoint::Client, &format!("curl -sf --noproxy '*' -m 2 http://{SERVICE_ADDRESS}/")).ok()?;
         page.trim().strip_prefix("node")?.parse().ok()
     }
 

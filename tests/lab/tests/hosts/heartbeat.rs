@@ -8,7 +8,8 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use lab::{
-    BMC_PASSWORD, BMC_USER, Cut, HolderWatch, HttpPoller, Lab, LabOptions, Nic, Place, bmc_address, host_name, wait_for,
+    BMC_PASSWORD, BMC_USER, CableFault, Endpoint, HolderWatch, HttpPoller, Lab, LabOptions, Nic, bmc_address,
+    host_name, wait_for,
 };
 
 const SOON: Duration = Duration::from_secs(180);
@@ -34,17 +35,17 @@ impl Pair {
             options = options.file(format!("/root/ha.d/{file}"), fs::read_to_string(old.join(file)).unwrap(), 0o600);
         }
         let lab = Lab::create(prepare(options)).unwrap();
-        lab.sh_ok(Place::Client, &format!("ip address add {network}.{gateway}/24 dev eth0")).unwrap();
+        lab.sh_ok(Endpoint::Client, &format!("ip address add {network}.{gateway}/24 dev eth0")).unwrap();
         for host in 1..=2 {
             lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644).unwrap();
-            lab.sh_ok(Place::Host(host), &format!("echo ricci:{PASSWORD} | chpasswd")).unwrap();
+            lab.sh_ok(Endpoint::Host(host), &format!("echo ricci:{PASSWORD} | chpasswd")).unwrap();
         }
         Self { lab }
     }
 
     /// Exit code and both outputs of a command that the administrator types in on the first node.
     fn try_out(&self, command: &str) -> (bool, String) {
-        let done = self.lab.sh(Place::Host(1), &format!("cd /root && {command}")).unwrap();
+        let done = self.lab.sh(Endpoint::Host(1), &format!("cd /root && {command}")).unwrap();
         (done.ok(), done.stdout.clone() + &done.stderr)
     }
 
@@ -78,8 +79,9 @@ impl Pair {
     }
 
     fn told(&self) -> String {
-        let told =
-            |host| self.lab.sh(Place::Host(host), "clustat 2>&1; tail -n 40 /var/log/ha-log").map(|said| said.stdout);
+        let told = |host| {
+            self.lab.sh(Endpoint::Host(host), "clustat 2>&1; tail -n 40 /var/log/ha-log").map(|said| said.stdout)
+        };
         [1, 2].map(|host| told(host).unwrap_or_default()).join("\n")
     }
 
@@ -93,7 +95,7 @@ impl Pair {
     /// Waits until a host is a member that runs services.
     fn wait_member(&self, host: usize) {
         let command = format!("clustat -m node{host} | grep -q 'Online.*rgmanager'");
-        let joined = || self.lab.sh(Place::Host(3 - host), &command).ok()?.ok().then_some(());
+        let joined = || self.lab.sh(Endpoint::Host(3 - host), &command).ok()?.ok().then_some(());
         wait_for("a member", SOON, joined).unwrap_or_else(|error| panic!("{error:#}\n{}", self.told()));
     }
 }
@@ -106,7 +108,7 @@ fn web_server_with_serial_cable_fails_back() {
     let client = pair.lab.poll_http(SocketAddrV4::new("192.168.2.3".parse().unwrap(), 80), "/").unwrap();
     pair.shows(&client, 1, SystemTime::now());
 
-    pair.lab.sh_ok(Place::Host(1), "systemctl poweroff").unwrap();
+    pair.lab.sh_ok(Endpoint::Host(1), "systemctl poweroff").unwrap();
     pair.shows(&client, 2, SystemTime::now());
     wait_for("the host to be off", SOON, || (!pair.lab.is_up(1)).then_some(())).unwrap();
     pair.lab.power_on(1).unwrap();
@@ -129,20 +131,20 @@ fn nginx_follows_the_gateway_and_ignores_a_cable_that_heartbeat_did_not_use() {
     pair.wait_member(2);
 
     for host in 1..=2 {
-        pair.lab.cut(host, &[Nic::Ring1], Cut::Carrier).unwrap();
+        pair.lab.cut(host, &[Nic::Ring1], CableFault::Carrier).unwrap();
     }
     let filter = "nft add table ip test && nft 'add chain ip test input { type filter hook input priority 0; }' \
                   && nft add rule ip test input ip protocol icmp drop";
     let lost = SystemTime::now();
-    pair.lab.sh_ok(Place::Host(1), filter).unwrap();
+    pair.lab.sh_ok(Endpoint::Host(1), filter).unwrap();
     pair.shows(&client, 2, lost);
     assert!(pair.told().contains("192.168.122.1"), "the log gives the reason: {}", pair.told());
     let found = SystemTime::now();
-    pair.lab.sh_ok(Place::Host(1), "nft delete table ip test").unwrap();
+    pair.lab.sh_ok(Endpoint::Host(1), "nft delete table ip test").unwrap();
     pair.shows(&client, 1, found);
 
     let stopped = SystemTime::now();
-    pair.lab.sh_ok(Place::Host(1), "/etc/init.d/heartbeat stop").unwrap();
+    pair.lab.sh_ok(Endpoint::Host(1), "/etc/init.d/heartbeat stop").unwrap();
     pair.shows(&client, 2, stopped);
     watch.finish().unwrap();
 }
@@ -169,10 +171,10 @@ fn database_moves_with_its_address_and_does_not_fail_back() {
     let query = "mariadb --skip-ssl --connect-timeout=2 -h 192.168.0.4 -u client -BN -e 'SELECT @@hostname'";
     let runs_on = |host: usize| {
         let answer =
-            || pair.lab.sh(Place::Client, query).ok().filter(|done| done.stdout.trim() == host_name(host)).map(drop);
+            || pair.lab.sh(Endpoint::Client, query).ok().filter(|done| done.stdout.trim() == host_name(host)).map(drop);
         let waited = wait_for("the database", SOON, answer);
         waited.unwrap_or_else(|error| panic!("node{host}: {error:#}\n{}", pair.told()));
-        let last = || pair.lab.sh(Place::Host(host), "systemctl is-active keepalived").ok()?.ok().then_some(());
+        let last = || pair.lab.sh(Endpoint::Host(host), "systemctl is-active keepalived").ok()?.ok().then_some(());
         let waited = wait_for("the last resource", SOON, last);
         waited.unwrap_or_else(|error| panic!("node{host}: {error:#}\n{}", pair.told()));
     };
@@ -185,12 +187,12 @@ fn database_moves_with_its_address_and_does_not_fail_back() {
     pair.type_in("hb_takeover");
     runs_on(1);
 
-    pair.lab.cut(1, &[Nic::Ring0], Cut::Carrier).unwrap();
+    pair.lab.cut(1, &[Nic::Ring0], CableFault::Carrier).unwrap();
     runs_on(2);
     pair.lab.heal().unwrap();
     pair.wait_member(1);
 
-    pair.lab.sh_ok(Place::Host(2), "systemctl poweroff").unwrap();
+    pair.lab.sh_ok(Endpoint::Host(2), "systemctl poweroff").unwrap();
     runs_on(1);
     wait_for("the host to be off", SOON, || (!pair.lab.is_up(2)).then_some(())).unwrap();
     pair.lab.power_on(2).unwrap();

@@ -1,7 +1,7 @@
 //! A new user who has only `ccs --help`, and types its examples with the addresses of the lab.
 
 use anyhow::{Context, Result, ensure};
-use lab::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Nic, Place, bmc_address};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, LabOptions, Nic, bmc_address};
 use serde_json::Value;
 
 use crate::support::SOON;
@@ -10,7 +10,7 @@ use crate::support::SOON;
 fn examples_of_the_help_lead_to_a_web_server_and_a_database_that_survive_a_drill() -> Result<()> {
     let share = tempfile::tempdir()?;
     let lab = Lab::create(LabOptions::hosts(3).share(share.path(), "/mnt/backup"))?;
-    let sh = |host, line: &str| lab.sh_ok(Place::Host(host), line);
+    let sh = |host, line: &str| lab.sh_ok(Endpoint::Host(host), line);
     for host in [1, 2] {
         sh(host, "echo ricci:westos | chpasswd; chown postgres /mnt/backup; systemctl start nginx")?;
     }
@@ -24,7 +24,7 @@ fn examples_of_the_help_lead_to_a_web_server_and_a_database_that_survive_a_drill
         // As the help says for a machine that is no node.
         let host = if line.contains("--setup") || line.contains(" -h ") { "" } else { "-h node1" };
         let line = format!("HOME=/root {line} {host} -p westos -o json");
-        let done = lab.exec_within(10 * SOON, Place::Host(3), &["sh", "-c", &line])?;
+        let done = lab.exec_within(10 * SOON, Endpoint::Host(3), &["sh", "-c", &line])?;
         ensure!(done.ok() == succeeds, "{line}: {}{}", done.stdout, done.stderr);
         serde_json::from_str(&done.stdout).with_context(|| done.stdout.clone())
     };

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Place, wait_for};
+use lab::{Endpoint, wait_for};
 
 const SOON: Duration = Duration::from_secs(60);
 const STOP: &str = "systemctl stop rgmanager corosync";
@@ -13,7 +13,7 @@ const NEW_CERTIFICATE: &str = "rm /var/lib/ricci/certificate.pem /var/lib/ricci/
 const PASSWORD: &str = "echo ricci:westos | chpasswd";
 
 fn sh(cluster: &Cluster, host: usize, line: &str) {
-    let done = cluster.lab.sh(Place::Host(host), line).unwrap();
+    let done = cluster.lab.sh(Endpoint::Host(host), line).unwrap();
     assert!(done.ok(), "{line} on node{host}: {}{}\n{}", done.stdout, done.stderr, cluster.log(3));
 }
 
@@ -21,7 +21,7 @@ fn sh(cluster: &Cluster, host: usize, line: &str) {
 fn diagnosis(cluster: &Cluster, text: &str) -> String {
     let mut last = String::new();
     let found = wait_for(text, SOON, || {
-        last = cluster.lab.sh(Place::Host(1), "clustat --diagnose").ok()?.stdout;
+        last = cluster.lab.sh(Endpoint::Host(1), "clustat --diagnose").ok()?.stdout;
         last.contains(text).then_some(())
     });
     assert!(found.is_ok(), "expected {text}: {last}\n{}", cluster.log(3));
@@ -58,7 +58,7 @@ fn node_is_reinstalled_restored_renamed_and_cloned() {
     sh(cluster, 3, STOP);
     cluster.lab.power_off(3).unwrap();
     cluster.lab.wipe(3).unwrap();
-    let disk = cluster.lab.disk_of(Place::Host(3));
+    let disk = cluster.lab.disk_of(Endpoint::Host(3));
     for folder in ["etc/cluster", "etc/corosync", "etc/systemd/system/multi-user.target.wants"] {
         std::fs::remove_dir_all(disk.join(folder)).unwrap();
     }

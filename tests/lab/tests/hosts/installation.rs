@@ -10,8 +10,10 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS, built_programs, released_daemon};
-use lab::database::{POSTGRESQL, Replicated};
-use lab::{BMC_PASSWORD, Finished, Lab, LabOptions, Place, Running, bmc_address, host_name, wait_for};
+use lab::database::{DatabaseCluster, POSTGRESQL};
+use lab::{
+    BMC_PASSWORD, BackgroundCommand, CommandOutput, Endpoint, Lab, LabOptions, bmc_address, host_name, wait_for,
+};
 
 const SOON: Duration = Duration::from_secs(300);
 /// On the lab's client.
@@ -69,12 +71,12 @@ impl Publisher {
     }
 
     /// Serves the folder `site` at `URL`.
-    fn serve(&self, lab: &Lab) -> Running {
+    fn serve(&self, lab: &Lab) -> BackgroundCommand {
         let site = self.path("site").to_string_lossy().into_owned();
         let server = ["python3", "-m", "http.server", "--directory", &site, "8000"];
-        let server = lab.spawn(Place::Client, &server, &self.path("server.log")).unwrap();
+        let server = lab.spawn(Endpoint::Client, &server, &self.path("server.log")).unwrap();
         let fetch = format!("curl -fsS --noproxy '*' {URL}/key.asc");
-        wait_for("the web server", SOON, || lab.sh_ok(Place::Client, &fetch).ok()).unwrap();
+        wait_for("the web server", SOON, || lab.sh_ok(Endpoint::Client, &fetch).ok()).unwrap();
         server
     }
 }
@@ -94,7 +96,7 @@ fn commands(document: &str, heading: &str) -> Vec<Vec<String>> {
 }
 
 /// Runs a command with the lab's addresses, and types the answers to its questions.
-fn type_command(lab: &Lab, host: usize, command: &str) -> Finished {
+fn type_command(lab: &Lab, host: usize, command: &str) -> CommandOutput {
     let command = command
         .replace("192.0.2.11,192.0.2.12", &format!("{},{} cipher=3", bmc_address(1), bmc_address(2)))
         .replace("192.0.2.80", SERVICE_ADDRESS);
@@ -104,7 +106,7 @@ fn type_command(lab: &Lab, host: usize, command: &str) -> Finished {
         _ => "y".to_owned(),
     };
     let script = format!("export HOME=/root RELEASE_URL={URL}; printf '%s\\n' {answers} | {command}");
-    lab.exec_within(SOON, Place::Host(host), &["sh", "-c", &script]).unwrap()
+    lab.exec_within(SOON, Endpoint::Host(host), &["sh", "-c", &script]).unwrap()
 }
 
 fn type_all(lab: &Lab, host: usize, commands: &[String]) -> String {
@@ -120,7 +122,7 @@ fn type_all(lab: &Lab, host: usize, commands: &[String]) -> String {
 fn remove_product(lab: &Lab, host: usize) {
     let script = "dpkg --purge heartbeat-compat pacemaker-compat cluster-witness ricci luci && userdel ricci && \
         userdel luci && rm -rf /etc/cluster /var/lib/ricci /var/lib/luci /etc/apt/sources.list /etc/apt/sources.list.d/*";
-    lab.sh_ok(Place::Host(host), script).unwrap();
+    lab.sh_ok(Endpoint::Host(host), script).unwrap();
     lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644).unwrap();
 }
 
@@ -179,19 +181,19 @@ fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
     let said = type_all(&lab, 3, luci_from_file);
     type_all(&lab, 3, luci_from_release);
     let link = said.lines().find(|line| line.starts_with("https://10.77.0.13:")).unwrap_or_else(|| panic!("{said}"));
-    let page = lab.sh_ok(Place::Client, &format!("curl -fsSk --noproxy '*' '{}'", link.trim())).unwrap();
+    let page = lab.sh_ok(Endpoint::Client, &format!("curl -fsSk --noproxy '*' '{}'", link.trim())).unwrap();
     assert!(page.contains("type=\"password\""), "{page}");
 
     // The fencing has switched the first owner on again.
     let joined = format!("clustat | grep 'node{owner} .*Online.*rgmanager'");
-    wait_for("the fenced node", SOON, || lab.sh_ok(Place::Host(survivor), &joined).ok()).unwrap();
+    wait_for("the fenced node", SOON, || lab.sh_ok(Endpoint::Host(survivor), &joined).ok()).unwrap();
     let boot = lab.boot_id(survivor).unwrap();
     type_all(&lab, survivor, &["apt remove ricci".to_owned()]);
     served_by(owner, SystemTime::now());
     type_all(&lab, survivor, &["test -e /etc/pam.d/ricci".to_owned(), "apt purge ricci".to_owned()]);
     let left = "find /etc /usr/lib/systemd /usr/libexec /usr/sbin /usr/share/doc -name 'ricci*' -o -name 'rgmanager*'; \
         dpkg-divert --list ricci; ls /etc/cluster/cluster.conf";
-    assert_eq!(lab.sh_ok(Place::Host(survivor), left).unwrap(), "/etc/cluster/cluster.conf\n");
+    assert_eq!(lab.sh_ok(Endpoint::Host(survivor), left).unwrap(), "/etc/cluster/cluster.conf\n");
     assert_eq!(lab.boot_id(survivor).unwrap(), boot);
     watch.finish().unwrap();
 }
@@ -203,7 +205,7 @@ fn install_from_source_has_every_file_of_the_packages_and_uninstall_removes_them
     let options = LabOptions::hosts(1).bind(source, source).bind(built_programs().unwrap(), "/opt/built");
     let lab = Lab::create(options).unwrap();
     let sh = |script: &str| {
-        let done = lab.exec_within(SOON, Place::Host(1), &["sh", "-ec", script]).unwrap();
+        let done = lab.exec_within(SOON, Endpoint::Host(1), &["sh", "-ec", script]).unwrap();
         assert!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
         done.stdout
     };
@@ -224,7 +226,7 @@ fn install_from_source_has_every_file_of_the_packages_and_uninstall_removes_them
     xtask("install ricci --programs /opt/built");
     sh("grep mine /etc/pam.d/ricci; id ricci; ccs --version");
     let both = "curl -sk --noproxy '*' https://localhost:8084/ && curl -sk --noproxy '*' https://localhost:11111/";
-    wait_for("luci and ricci", SOON, || lab.sh_ok(Place::Host(1), both).ok()).unwrap();
+    wait_for("luci and ricci", SOON, || lab.sh_ok(Endpoint::Host(1), both).ok()).unwrap();
 
     xtask("uninstall ricci");
     xtask("uninstall luci");
@@ -243,7 +245,7 @@ fn apt_upgrade_from_release_0_4_0_fences_nobody_and_loses_no_commit() -> anyhow:
 }
 
 /// Replaces our packages by `/opt/ricci.deb` on hosts with `HOLD`, and starts the cluster. Returns the primary.
-pub(crate) fn install_release(db: &Replicated) -> anyhow::Result<usize> {
+pub(crate) fn install_release(db: &DatabaseCluster) -> anyhow::Result<usize> {
     let install = format!(
         "dpkg --purge heartbeat-compat pacemaker-compat cluster-witness luci && dpkg -i /opt/ricci.deb && \
         rm -rf {} /etc/apt/sources.list /etc/apt/sources.list.d/* && systemctl daemon-reload",
@@ -262,7 +264,7 @@ fn upgrade_with_apt(commit: &str) -> anyhow::Result<()> {
     let mut options = ClusterOptions { fencing: Fencing::Both, ..POSTGRESQL.options(3) };
     options.files.push((HOLD.0.into(), HOLD.1.into(), 0o644));
     let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(package, "/opt/ricci.deb"))?;
-    let db = Replicated::new(cluster, POSTGRESQL);
+    let db = DatabaseCluster::new(cluster, POSTGRESQL);
     let (lab, hosts) = (&db.cluster.lab, [1, 2, 3]);
     let _server = publisher.serve(lab);
     let primary = install_release(&db)?;
@@ -277,7 +279,7 @@ fn upgrade_with_apt(commit: &str) -> anyhow::Result<()> {
         are_armed(host)?;
         type_all(lab, host, &[add_repository.clone(), "apt update".into(), "apt upgrade".into()]);
         db.sh(host, &format!("! {RUNS_INSTALLED} && systemctl reload rgmanager"))?;
-        db.explained(wait_for("the new daemon", db.limit, || lab.sh_ok(Place::Host(host), RUNS_INSTALLED).ok()))?;
+        db.explained(wait_for("the new daemon", db.limit, || lab.sh_ok(Endpoint::Host(host), RUNS_INSTALLED).ok()))?;
         let seen_from_host: Vec<usize> = [host].into_iter().chain(db.cluster.others(host)).collect();
         assert_eq!(db.wait_copies(&seen_from_host)?, primary, "{}", db.cluster.log(host));
         db.explained(writer.wait_commit(SystemTime::now(), db.limit))?;

@@ -57,7 +57,7 @@ fn root_of_a_node_needs_no_password_unlike_other_users_and_a_deleted_node() -> a
     // The reboot ends the session with node2 in the middle of the task.
     sh(cluster, 2, "touch /run/before");
     let task = ["sh", "-c", "HOME=/root ccs --runfencetest node2 powercycle"];
-    let done = cluster.lab.exec_within(5 * SOON, lab::Place::Host(1), &task)?;
+    let done = cluster.lab.exec_within(5 * SOON, lab::Endpoint::Host(1), &task)?;
     assert!(done.ok(), "{}{}", done.stdout, done.stderr);
     assert_eq!(sh(cluster, 2, "test ! -e /run/before && ccs --lsmanagers 2>&1"), "No manager is paired.\n");
 

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use crate::support::{SOON, Traces};
-use lab::{Lab, LabOptions, Place};
+use lab::{Endpoint, Lab, LabOptions};
 
 /// Starts a lab that another process owns; returns that process and the lab's folder.
 fn foreign_lab(name: &str) -> (std::process::Child, std::path::PathBuf) {
@@ -28,12 +28,12 @@ fn everything_is_gone_when_the_handle_is_dropped() {
     let traces = Traces::of(lab.folder(), 2);
     assert!(!traces.left().is_empty());
     lab.sh_ok(
-        Place::Host(1),
+        Endpoint::Host(1),
         "sleep 1000 & mkdir -p /sys/fs/cgroup/a/b; sleep 1000 & echo $! > /sys/fs/cgroup/a/b/cgroup.procs",
     )
     .unwrap();
     let log = tempfile::NamedTempFile::new().unwrap();
-    let mut running = lab.spawn(Place::Client, &["sleep", "1000"], log.path()).unwrap();
+    let mut running = lab.spawn(Endpoint::Client, &["sleep", "1000"], log.path()).unwrap();
     lab.hang(2).unwrap();
     drop(lab);
     running.wait(SOON).unwrap();
@@ -46,7 +46,7 @@ fn everything_is_gone_when_the_owner_was_killed() {
     let (mut owner, folder) = foreign_lab(&name);
     let traces = Traces::of(&folder, 2);
     let lab = Lab::attach(&name).unwrap();
-    lab.sh_ok(Place::Host(2), "(setsid sleep 1000) &").unwrap();
+    lab.sh_ok(Endpoint::Host(2), "(setsid sleep 1000) &").unwrap();
     owner.kill().unwrap();
     owner.wait().unwrap();
     traces.wait_gone();
@@ -60,7 +60,7 @@ fn sweep_removes_what_a_killed_keeper_left() {
     let keeper: i32 =
         std::fs::read_to_string(folder.join("keeper")).unwrap().split(' ').next().unwrap().parse().unwrap();
     let lab = Lab::attach(&name).unwrap();
-    lab.sh_ok(Place::Host(2), "(setsid sleep 1000) &").unwrap();
+    lab.sh_ok(Endpoint::Host(2), "(setsid sleep 1000) &").unwrap();
     rustix::process::kill_process(rustix::process::Pid::from_raw(keeper).unwrap(), rustix::process::Signal::KILL)
         .unwrap();
     owner.kill().unwrap();

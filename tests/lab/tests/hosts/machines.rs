@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::support::{SOON, deaf, hears, lab, ring0, ring1};
-use lab::{Lab, LabOptions, Nic, Place, wait_for};
+use lab::{Endpoint, Lab, LabOptions, Nic, wait_for};
 
 /// Runs at every boot.
 const UNIT: &str =
@@ -13,7 +13,7 @@ const UNIT: &str =
 #[test]
 fn a_host_is_a_debian_system_with_systemd_and_our_packages_and_nothing_failed() {
     let lab = lab(3);
-    for host in (1..=3).map(Place::Host) {
+    for host in (1..=3).map(Endpoint::Host) {
         assert_eq!(lab.sh_ok(host, "systemctl is-system-running").unwrap(), "running\n");
         assert_eq!(lab.sh_ok(host, "cat /proc/1/comm").unwrap(), "systemd\n");
         let installed = lab.sh_ok(host, "dpkg-query -W -f '${db:Status-Status} ' ricci luci; dpkg --audit").unwrap();
@@ -29,31 +29,31 @@ fn three_hosts_know_and_reach_each_other_on_every_network() {
     let lab = lab(3);
     for from in 1..=3 {
         assert_eq!(
-            lab.sh_ok(Place::Host(from), "hostname; cat /etc/hostname").unwrap(),
+            lab.sh_ok(Endpoint::Host(from), "hostname; cat /etc/hostname").unwrap(),
             format!("node{from}\nnode{from}\n")
         );
         for to in 1..=3 {
             let names =
-                lab.sh_ok(Place::Host(from), &format!("getent hosts node{to} node{to}-r1 node{to}-mgmt")).unwrap();
+                lab.sh_ok(Endpoint::Host(from), &format!("getent hosts node{to} node{to}-r1 node{to}-mgmt")).unwrap();
             let found: Vec<_> = names.lines().filter_map(|line| line.split(' ').next()).collect();
             let expected = Nic::ALL.map(|nic| nic.address(to).to_string());
             assert_eq!(found, [&expected[0], &expected[1], &expected[2]]);
             for nic in Nic::ALL {
                 assert!(
-                    lab.reaches(Place::Host(from), nic.address(to).into(), SOON).unwrap(),
+                    lab.reaches(Endpoint::Host(from), nic.address(to).into(), SOON).unwrap(),
                     "{from} to {to} on {nic:?}"
                 );
             }
         }
     }
-    for place in [Place::Client, Place::Luci] {
+    for place in [Endpoint::Client, Endpoint::Luci] {
         assert_eq!(lab.sh_ok(place, "hostname").unwrap().trim(), place.name());
         assert_eq!(lab.sh_ok(place, "getent hosts node2 | cut -d' ' -f1").unwrap().trim(), "10.77.0.12");
         assert!(lab.reaches(place, ring0(2), SOON).unwrap());
-        assert!(lab.reaches(Place::Host(1), place.address().into(), SOON).unwrap());
+        assert!(lab.reaches(Endpoint::Host(1), place.address().into(), SOON).unwrap());
     }
     assert!(
-        !lab.reaches(Place::Client, ring1(1), Duration::from_millis(100)).unwrap_or(false),
+        !lab.reaches(Endpoint::Client, ring1(1), Duration::from_millis(100)).unwrap_or(false),
         "clients have no ring 1"
     );
 }
@@ -64,20 +64,20 @@ fn a_host_sees_only_its_own_processes_and_writes_only_its_own_files() {
     lab.put(1, "/etc/deep/new/file", "one", 0o640).unwrap();
     lab.put(1, "/var/run/volatile", "run", 0o644).unwrap();
     assert_eq!(
-        lab.sh_ok(Place::Host(1), "cat /etc/deep/new/file /run/volatile; stat -c %a /etc/deep/new/file").unwrap(),
+        lab.sh_ok(Endpoint::Host(1), "cat /etc/deep/new/file /run/volatile; stat -c %a /etc/deep/new/file").unwrap(),
         "onerun640\n"
     );
-    assert!(!lab.sh(Place::Host(2), "cat /etc/deep/new/file").unwrap().ok(), "node2 has a disk of its own");
+    assert!(!lab.sh(Endpoint::Host(2), "cat /etc/deep/new/file").unwrap().ok(), "node2 has a disk of its own");
     assert!(!std::path::Path::new("/etc/deep").exists() && !std::path::Path::new("/run/volatile").exists());
-    lab.sh_ok(Place::Host(2), "sleep 3000 & true").unwrap();
-    let processes = lab.sh_ok(Place::Host(1), "cat /proc/[0-9]*/cmdline | tr '\\0' ' '").unwrap();
+    lab.sh_ok(Endpoint::Host(2), "sleep 3000 & true").unwrap();
+    let processes = lab.sh_ok(Endpoint::Host(1), "cat /proc/[0-9]*/cmdline | tr '\\0' ' '").unwrap();
     assert!(!processes.contains("sleep 3000"), "{processes}");
     assert!(
-        !lab.sh(Place::Host(1), "echo 1 > /proc/sys/kernel/panic").unwrap().ok(),
+        !lab.sh(Endpoint::Host(1), "echo 1 > /proc/sys/kernel/panic").unwrap().ok(),
         "the machine's kernel is out of reach"
     );
     lab.sh_ok(
-        Place::Host(1),
+        Endpoint::Host(1),
         "mkdir /sys/fs/cgroup/web && echo $$ > /sys/fs/cgroup/web/cgroup.procs && grep web /proc/self/cgroup",
     )
     .unwrap();
@@ -91,14 +91,14 @@ fn a_power_cut_keeps_the_disk_loses_the_rest_and_gives_a_new_boot_id() {
     assert!(ran(), "a lab is up when its hosts have booted");
     let before = lab.boot_id(1).unwrap();
     assert_eq!(before.len(), 36);
-    assert_eq!(lab.sh_ok(Place::Host(1), "cat /proc/sys/kernel/random/boot_id").unwrap().trim(), before);
-    lab.sh_ok(Place::Host(1), "echo kept > /srv/kept; rm /etc/hosts; touch /tmp/lost /dev/shm/lost").unwrap();
+    assert_eq!(lab.sh_ok(Endpoint::Host(1), "cat /proc/sys/kernel/random/boot_id").unwrap().trim(), before);
+    lab.sh_ok(Endpoint::Host(1), "echo kept > /srv/kept; rm /etc/hosts; touch /tmp/lost /dev/shm/lost").unwrap();
 
     let begin = SystemTime::now();
     let at = lab.power_off(1).unwrap();
     assert!(at >= begin - Duration::from_millis(1) && at <= SystemTime::now());
     assert!(!lab.is_up(1) && lab.init(1).is_none());
-    assert!(lab.sh(Place::Host(1), "true").is_err(), "nothing runs without power");
+    assert!(lab.sh(Endpoint::Host(1), "true").is_err(), "nothing runs without power");
     assert!(lab.get(1, "/etc/hosts").is_err(), "a removed file stays removed");
     lab.put(1, "/etc/hosts", "written while off\n", 0o644).unwrap();
     assert!(lab.put(1, "/run/x", "", 0o644).is_err(), "/run is not on the disk");
@@ -106,10 +106,10 @@ fn a_power_cut_keeps_the_disk_loses_the_rest_and_gives_a_new_boot_id() {
     lab.power_on(1).unwrap();
     assert!(ran());
     assert_ne!(lab.boot_id(1).unwrap(), before);
-    let files = lab.sh_ok(Place::Host(1), "cat /srv/kept /etc/hosts /var/log/boots; ls /tmp /dev/shm").unwrap();
+    let files = lab.sh_ok(Endpoint::Host(1), "cat /srv/kept /etc/hosts /var/log/boots; ls /tmp /dev/shm").unwrap();
     assert!(files.starts_with("kept\nwritten while off\nbooted\nbooted\n") && !files.contains("lost"), "{files}");
 
-    let hellos = |lab: &Lab| lab.journal(Place::Host(1), "count").unwrap().matches(": hello\n").count();
+    let hellos = |lab: &Lab| lab.journal(Endpoint::Host(1), "count").unwrap().matches(": hello\n").count();
     assert_eq!(hellos(&lab), 2);
 
     lab.power_off(1).unwrap();
@@ -124,7 +124,7 @@ fn a_power_cut_keeps_the_disk_loses_the_rest_and_gives_a_new_boot_id() {
 fn reboot_inside_a_host_boots_it_again_and_poweroff_leaves_it_off() {
     let lab = lab(2);
     let before = lab.boot_id(1).unwrap();
-    lab.sh(Place::Host(1), "systemctl reboot").unwrap();
+    lab.sh(Endpoint::Host(1), "systemctl reboot").unwrap();
     let after = wait_for("the reboot", SOON, || lab.boot_id(1).ok().filter(|now| *now != before)).unwrap();
     assert_ne!(after, before);
     assert!(hears(&lab, 2, 1));
@@ -132,7 +132,7 @@ fn reboot_inside_a_host_boots_it_again_and_poweroff_leaves_it_off() {
 
     // systemd accepts no commands until its bus is up.
     lab.power_on(1).unwrap();
-    lab.sh(Place::Host(1), "systemctl poweroff").unwrap();
+    lab.sh(Endpoint::Host(1), "systemctl poweroff").unwrap();
     wait_for("the power to be off", SOON, || (!lab.state().unwrap().hosts[0].on).then_some(())).unwrap();
     assert!(deaf(&lab, 2, 1));
     lab.power_on(1).unwrap();
@@ -142,17 +142,17 @@ fn reboot_inside_a_host_boots_it_again_and_poweroff_leaves_it_off() {
 #[test]
 fn run_does_not_wait_for_background_processes() {
     let lab = lab(1);
-    let left = lab.sh(Place::Host(1), "echo out; echo err >&2; (sleep 1000) & exit 3").unwrap();
+    let left = lab.sh(Endpoint::Host(1), "echo out; echo err >&2; (sleep 1000) & exit 3").unwrap();
     assert_eq!((left.code, left.stdout.as_str(), left.stderr.as_str()), (3, "out\n", "err\n"));
     assert!(left.took < Duration::from_secs(100));
-    assert_eq!(lab.exec(Place::Host(1), &["no-such-program"]).unwrap().code, 127);
+    assert_eq!(lab.exec(Endpoint::Host(1), &["no-such-program"]).unwrap().code, 127);
 
     let start = Instant::now();
     let late = lab
-        .exec_within(Duration::from_millis(300), Place::Host(1), &["sh", "-c", "echo begun; sleep 1001; true"])
+        .exec_within(Duration::from_millis(300), Endpoint::Host(1), &["sh", "-c", "echo begun; sleep 1001; true"])
         .unwrap();
     assert!(late.timed_out() && late.stdout == "begun\n" && start.elapsed() < Duration::from_secs(100));
-    let sleeping = lab.sh_ok(Place::Host(1), "cat /proc/[0-9]*/cmdline | tr '\\0' ' '").unwrap();
+    let sleeping = lab.sh_ok(Endpoint::Host(1), "cat /proc/[0-9]*/cmdline | tr '\\0' ' '").unwrap();
     assert!(sleeping.contains("sleep 1000") && !sleeping.contains("sleep 1001"), "{sleeping}");
 }
 
@@ -160,12 +160,12 @@ fn run_does_not_wait_for_background_processes() {
 fn a_long_running_command_is_ended_by_its_handle_or_by_a_power_cut() {
     let lab = lab(1);
     let log = tempfile::NamedTempFile::new().unwrap();
-    let mut first = lab.spawn(Place::Host(1), &["sh", "-c", "echo one; exec sleep 2000"], log.path()).unwrap();
-    let mut second = lab.spawn(Place::Host(1), &["sleep", "2001"], log.path()).unwrap();
+    let mut first = lab.spawn(Endpoint::Host(1), &["sh", "-c", "echo one; exec sleep 2000"], log.path()).unwrap();
+    let mut second = lab.spawn(Endpoint::Host(1), &["sleep", "2001"], log.path()).unwrap();
     wait_for("output", SOON, || std::fs::read_to_string(log.path()).unwrap().contains("one").then_some(())).unwrap();
     first.kill().unwrap();
     wait_for("its end in the host", SOON, || {
-        (!lab.sh(Place::Host(1), "grep -q '[2]000' /proc/[0-9]*/cmdline").unwrap().ok()).then_some(())
+        (!lab.sh(Endpoint::Host(1), "grep -q '[2]000' /proc/[0-9]*/cmdline").unwrap().ok()).then_some(())
     })
     .unwrap();
     assert!(second.is_running());
@@ -178,10 +178,10 @@ fn concurrent_labs_are_isolated() {
     let (one, two) = (lab(1), lab(2));
     assert_ne!(one.name(), two.name());
     assert!(lab::list().contains(&one.name()) && lab::list().contains(&two.name()));
-    assert!(!one.reaches(Place::Host(1), ring0(2), Duration::from_millis(100)).unwrap_or(false));
-    assert!(two.reaches(Place::Host(1), ring0(2), SOON).unwrap());
+    assert!(!one.reaches(Endpoint::Host(1), ring0(2), Duration::from_millis(100)).unwrap_or(false));
+    assert!(two.reaches(Endpoint::Host(1), ring0(2), SOON).unwrap());
     let refused = Lab::create(LabOptions::hosts(1).without_bmcs().name(one.name())).unwrap_err().to_string();
     assert!(refused.contains("is running"), "{refused}");
     one.down().unwrap();
-    assert!(two.sh(Place::Host(2), "true").unwrap().ok());
+    assert!(two.sh(Endpoint::Host(2), "true").unwrap().ok());
 }

@@ -7,43 +7,43 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::database::{MARIADB, Replicated, query};
-use lab::{Place, Running, wait_for};
+use lab::database::{DatabaseCluster, MARIADB, query};
+use lab::{BackgroundCommand, Endpoint, wait_for};
 use shared::status::CopyRole;
 
 const WAITING: &str = "select count(*) from information_schema.processlist where state like 'Waiting for semi-sync%';";
 const COPYING: &str = "copying the data";
 
-fn boot(hosts: usize) -> Result<Replicated> {
-    Ok(Replicated::new(Cluster::boot(MARIADB.options(hosts))?, MARIADB))
+fn boot(hosts: usize) -> Result<DatabaseCluster> {
+    Ok(DatabaseCluster::new(Cluster::boot(MARIADB.options(hosts))?, MARIADB))
 }
 
 /// Waits until a query on a host has this result.
-fn wait_answer(db: &Replicated, host: usize, statement: &str, expected: &str) -> Result<()> {
+fn wait_answer(db: &DatabaseCluster, host: usize, statement: &str, expected: &str) -> Result<()> {
     let what = format!("{expected} from `{statement}` on node{host}");
     db.explained(wait_for(&what, db.limit, || db.local(host, statement).ok().filter(|it| it == expected).map(drop)))
 }
 
 /// How often rgmanager has logged this on a host.
-fn logged(db: &Replicated, host: usize, words: &str) -> usize {
+fn logged(db: &DatabaseCluster, host: usize, words: &str) -> usize {
     db.cluster.log(host).matches(words).count()
 }
 
 /// Starts statements on a host. If they succeed, /var/tmp/succeeded exists.
-fn begin(db: &Replicated, host: usize, statements: &str) -> Result<Running> {
+fn begin(db: &DatabaseCluster, host: usize, statements: &str) -> Result<BackgroundCommand> {
     let script = "rm -f /var/tmp/succeeded; mariadb app -e \"$0\" && touch /var/tmp/succeeded";
     let lab = &db.cluster.lab;
-    lab.spawn(Place::Host(host), &["sh", "-c", script, statements], &lab.folder().join("statements.out"))
+    lab.spawn(Endpoint::Host(host), &["sh", "-c", script, statements], &lab.folder().join("statements.out"))
 }
 
 /// Keeps the commits that a standby receives from now on in its relay log.
-fn hold_back(db: &Replicated, host: usize) -> Result<Running> {
+fn hold_back(db: &DatabaseCluster, host: usize) -> Result<BackgroundCommand> {
     let reader = begin(db, host, "lock tables numbers read; do sleep(600)")?;
     wait_answer(db, host, "select count(*) from information_schema.processlist where state = 'User sleep';", "1")?;
     Ok(reader)
 }
 
-fn stream_user(db: &Replicated, primary: usize, standby: usize) -> Result<String> {
+fn stream_user(db: &DatabaseCluster, primary: usize, standby: usize) -> Result<String> {
     db.local(
         primary,
         &format!("select user from information_schema.processlist where user like 'rgmanager\\_{standby}%';"),
@@ -93,7 +93,7 @@ fn relay_log_is_applied_and_only_unconfirmed_commits_are_taken_back() -> Result<
     db.local(second, "insert into numbers values (5);")?;
     wait_answer(&db, first, "select group_concat(n order by n) from numbers;", "1,3,5")?;
     ensure!(db.healthy()? == second && logged(&db, first, COPYING) == copies + 1, "{}", db.cluster.log(first));
-    let refused = db.cluster.lab.sh(Place::Host(first), "systemctl start mariadb")?;
+    let refused = db.cluster.lab.sh(Endpoint::Host(first), "systemctl start mariadb")?;
     ensure!(refused.stderr.contains("masked"), "{refused:?}");
 
     // A crash can leave a prepared transaction without an open binary log. That server never starts again.
@@ -121,7 +121,7 @@ fn only_guarantors_confirm_and_a_restarted_standby_is_not_promoted() -> Result<(
     wait_answer(&db, slow, "select count(*) > 0 from numbers;", "1")?;
     wait_answer(&db, primary, confirming, "Rpl_semi_sync_master_clients\t2")?;
     let line = format!("Start asynchronous replication to master 'rgmanager_{slow}@");
-    let changes = || lab.journal(Place::Host(slow), "cluster-database-db").map(|log| log.matches(&line).count());
+    let changes = || lab.journal(Endpoint::Host(slow), "cluster-database-db").map(|log| log.matches(&line).count());
     let (before, reader) = (changes()?, hold_back(&db, slow)?);
     db.explained(wait_for("the other account", db.limit, || changes().ok().filter(|now| *now > before)))?;
     drop(reader);
@@ -162,7 +162,7 @@ fn restarted_standby_is_promoted_as_soon_as_it_is_a_guarantor() -> Result<()> {
     // From the moment that its stream flows, the standby cannot query the primary, as if that had already failed.
     let alter = |account: &str| db.local(primary, &format!("set sql_log_bin = 0; alter user {account};"));
     let refusals =
-        || lab.journal(Place::Host(standby), "cluster-database-db").map(|log| log.matches("is locked").count());
+        || lab.journal(Endpoint::Host(standby), "cluster-database-db").map(|log| log.matches("is locked").count());
     alter(&format!("rgmanager_{standby} account lock"))?;
     let before = refusals()?;
     db.sh(primary, &format!("clusvcadm --unstandby node{standby}"))?;
@@ -182,7 +182,7 @@ fn restarted_standby_is_promoted_as_soon_as_it_is_a_guarantor() -> Result<()> {
 #[test]
 fn existing_mariadb_is_taken_over_with_one_command_and_given_back() -> Result<()> {
     const CCS: &str = "HOME=/root ccs -h node1 -p westos";
-    let db = Replicated {
+    let db = DatabaseCluster {
         cluster: Cluster::boot(ClusterOptions::web(2))?,
         dialect: MARIADB,
         limit: Duration::from_secs(60),
@@ -203,7 +203,7 @@ fn existing_mariadb_is_taken_over_with_one_command_and_given_back() -> Result<()
     let password = db.sh(1, "cat /etc/cluster/secrets/db.password.*")?;
     let client = format!("mariadb --no-defaults -BN -h 10.77.0.83 -u db_app -p{} db_app -e", password.trim());
     let row =
-        db.cluster.lab.sh_ok(Place::Client, &format!("{client} 'create table t as select 5 v; select v from t'"))?;
+        db.cluster.lab.sh_ok(Endpoint::Client, &format!("{client} 'create table t as select 5 v; select v from t'"))?;
     ensure!(row == "5\n", "{row}");
     let encrypted = "select count(*) from mysql.user where user like 'rgmanager\\_%' and ssl_type <> 'ANY';";
     ensure!(db.local(2, encrypted)? == "0", "an account for replication works without TLS");

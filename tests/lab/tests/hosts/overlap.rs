@@ -7,7 +7,7 @@ use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Answer, HttpPoller, Place, epoch_s, longest_gap, longest_wait};
+use lab::{Answer, Endpoint, HttpPoller, epoch_s, longest_gap, longest_wait};
 use shared::text::ServiceState;
 
 const FORMING: Duration = Duration::from_secs(120);
@@ -50,7 +50,7 @@ fn a_marked_web_server_answers_every_request_while_its_service_moves() {
         for client in [&every_10_ms, &one_by_one, &slow] {
             client.wait_page(SystemTime::UNIX_EPOCH, FORMING, |page| page == format!("node{owner}")).unwrap();
         }
-        cluster.lab.sh_ok(Place::Host(1), &format!("clusvcadm -r web -m node{next}")).unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(1), &format!("clusvcadm -r web -m node{next}")).unwrap();
         for client in [&every_10_ms, &one_by_one, &slow] {
             client.wait_page(SystemTime::now(), FORMING, |page| page == format!("node{next}")).unwrap();
         }
@@ -86,7 +86,7 @@ fn second_of_day(line: &str) -> Option<f64> {
 
 /// Seconds from `moment` to the last line with this text.
 fn seconds_until(cluster: &Cluster, host: usize, moment: SystemTime, text: &str) -> f64 {
-    let zone = cluster.lab.sh_ok(Place::Host(host), "date -d '1970-01-01 00:00' +%s").expect("a host has a clock");
+    let zone = cluster.lab.sh_ok(Endpoint::Host(host), "date -d '1970-01-01 00:00' +%s").expect("a host has a clock");
     let local = epoch_s(moment) - zone.trim().parse::<f64>().expect("seconds");
     let log = cluster.log(host);
     let line = log.lines().rev().find(|line| line.contains(text)).unwrap_or_else(|| panic!("no {text:?} in:\n{log}"));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lab::Place;
+use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions};
 use shared::text::ServiceState;
 
@@ -16,7 +16,7 @@ fn rules_hold_through_standby_and_a_rebalance_moves_only_on_request() {
     let first = cluster.formed().unwrap();
     let [second] = cluster.others(first)[..] else { panic!("two hosts") };
     let sh = |line: &str| {
-        let done = cluster.lab.sh(Place::Host(first), &format!("{line} && echo done")).unwrap();
+        let done = cluster.lab.sh(Endpoint::Host(first), &format!("{line} && echo done")).unwrap();
         assert!(done.stdout.ends_with("done\n"), "{line}: {}{}\n{}", done.stdout, done.stderr, cluster.log(first));
         done.stdout
     };

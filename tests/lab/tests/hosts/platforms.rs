@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use lab::{BMC_PASSWORD, BMC_USER, LabOptions, Nic, wait_for};
 
-use crate::fresh::Fresh;
+use crate::fresh::FreshHosts;
 
 const PASSWORD: &str = "first-pw-7Kq";
 /// The agents give up after 3 s, which a busy machine exceeds.
@@ -15,13 +15,13 @@ const PATIENCE: &str = "shell_timeout=20 login_timeout=20";
 const CERTIFICATE: &str = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mock \
     -keyout key.pem -out cert.pem";
 
-fn on_hypervisor(fresh: &Fresh, line: &str) -> String {
+fn on_hypervisor(fresh: &FreshHosts, line: &str) -> String {
     fresh.sh(fresh.nodes + 1, &format!("cd /srv && {line}"))
 }
 
 /// Also returns the options for the address and the login.
-fn guests(nodes: usize) -> (Fresh, String) {
-    let fresh = Fresh::boot(
+fn guests(nodes: usize) -> (FreshHosts, String) {
+    let fresh = FreshHosts::boot(
         nodes,
         LabOptions::hosts(nodes + 1).file("/srv/mock.py", include_str!("hypervisor_mock.py"), 0o644),
     );
@@ -36,7 +36,7 @@ fn guests(nodes: usize) -> (Fresh, String) {
 }
 
 /// Three guests of Proxmox with watchdogs, and a service on node1.
-fn guests_with_watchdogs(options: &str) -> Fresh {
+fn guests_with_watchdogs(options: &str) -> FreshHosts {
     let (fresh, login) = guests(3);
     let device = format!("agent=fence_pve {login} plug=101,102,103 ssl_insecure=1 pve_node_auto=1 power_timeout=5");
     fresh.sh(1, &fresh.setup(&format!("{device} watchdog=1 {options}")));
@@ -47,13 +47,13 @@ fn guests_with_watchdogs(options: &str) -> Fresh {
 }
 
 /// Pauses node1 for longer than the wait for its watchdog, 22 s.
-fn pause_owner(fresh: &Fresh, reason: &str) {
+fn pause_owner(fresh: &FreshHosts, reason: &str) {
     fresh.lab.pause(1).unwrap();
     fresh.shows(2, "journalctl -u rgmanager", "Fencing node1");
     stays_down(fresh, reason);
 }
 
-fn stays_down(fresh: &Fresh, reason: &str) {
+fn stays_down(fresh: &FreshHosts, reason: &str) {
     let second = wait_for("a second owner", Duration::from_secs(35), || fresh.served_by());
     assert!(second.is_err(), "the service runs beside the paused node1\n{}", fresh.logs());
     fresh.shows(2, "journalctl -u rgmanager", reason);
@@ -182,7 +182,7 @@ fn vmware_is_set_up_and_survives_a_power_cut() {
 
 #[test]
 fn agent_that_no_table_lists_is_set_up_and_its_secret_is_kept() {
-    let fresh = Fresh::boot(2, LabOptions::hosts(2));
+    let fresh = FreshHosts::boot(2, LabOptions::hosts(2));
     // fence_ipmilan under another name, with one more option.
     let option = r#"all_opt["pin"] = dict(getopt=":", longopt="pin", help="--pin=[pin]", shortdesc="Password of the plug", required="0", order=1)"#;
     let script = format!(r#"s/^\tdefine_new_opts()/&; device_opt.append("pin"); {option}/"#);
@@ -228,7 +228,7 @@ fn sushy_tools() -> std::path::PathBuf {
 
 #[test]
 fn redfish_is_set_up_and_survives_a_power_cut() {
-    let fresh = Fresh::boot(2, LabOptions::hosts(3).bind(sushy_tools(), "/opt/sushy"));
+    let fresh = FreshHosts::boot(2, LabOptions::hosts(3).bind(sushy_tools(), "/opt/sushy"));
     on_hypervisor(&fresh, CERTIFICATE);
     for node in [1, 2] {
         let conf = format!(
@@ -260,7 +260,7 @@ fn redfish_is_set_up_and_survives_a_power_cut() {
 fn libvirt_is_set_up_and_survives_a_power_cut() {
     let hook = format!("#!/bin/sh\n[ \"$2\" != stopped ] || {} 10.78.0.10${{1#node}} chassis power off\n", ipmitool());
     let options = LabOptions::hosts(3).with_libvirt().unwrap().file("/etc/libvirt/hooks/qemu", hook, 0o755);
-    let fresh = Fresh::boot(2, options.file("/etc/libvirt/qemu.conf", crate::guests::QEMU_CONF, 0o600));
+    let fresh = FreshHosts::boot(2, options.file("/etc/libvirt/qemu.conf", crate::guests::QEMU_CONF, 0o600));
     on_hypervisor(&fresh, "systemctl start ssh && mkdir -p /root/.ssh");
     for node in [1, 2] {
         let domain = format!(

@@ -5,7 +5,7 @@ use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
-use lab::{BMC_PASSWORD, Cut, Nic, Place, wait_for};
+use lab::{BMC_PASSWORD, CableFault, Endpoint, Nic, wait_for};
 use shared::socket::SocketRequest;
 use shared::text::ServiceState;
 
@@ -65,7 +65,7 @@ fn service_fails_back_unless_domain_has_nofailback() {
     cluster.wait_owner(1, "home", 1, SOON).unwrap();
     // It may have been started before node1 had joined.
     cluster.wait_state(1, "stay", ServiceState::Started, SOON).unwrap();
-    cluster.lab.sh_ok(Place::Host(1), "clusvcadm -r stay -m node1").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(1), "clusvcadm -r stay -m node1").unwrap();
     cluster.wait_owner(1, "stay", 1, SOON).unwrap();
 
     cluster.lab.power_off(1).unwrap();
@@ -90,7 +90,7 @@ fn a_web_server_that_is_killed_answers_again_on_the_same_host() {
     let poller = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
     let name = format!("node{owner}");
     poller.wait_page(SystemTime::UNIX_EPOCH, SOON, |page| page == name).unwrap();
-    cluster.lab.sh_ok(Place::Host(owner), "kill -9 $(pidof apache2)").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(owner), "kill -9 $(pidof apache2)").unwrap();
     let killed = SystemTime::now();
     let again = poller.wait_page(killed, SOON, |page| page == name);
     again.unwrap_or_else(|error| panic!("{error:#}\n{}\n{}", cluster.clustat(owner), cluster.log(owner)));
@@ -123,18 +123,18 @@ fn a_stop_that_fails_keeps_the_service_failed_until_it_is_disabled_and_enabled_a
     watch.wait_holder(owner, SOON).unwrap();
     cluster.lab.put(owner, "/var/stuck", "", 0o644).unwrap();
 
-    let moved = cluster.lab.sh(Place::Host(owner), &format!("clusvcadm -r web -m node{target}")).unwrap();
+    let moved = cluster.lab.sh(Endpoint::Host(owner), &format!("clusvcadm -r web -m node{target}")).unwrap();
     assert!(!moved.ok(), "{moved:?}");
     cluster.wait_state(target, "web", ServiceState::Failed, SOON).unwrap();
-    let refused = cluster.lab.sh(Place::Host(target), "clusvcadm -e web").unwrap();
+    let refused = cluster.lab.sh(Endpoint::Host(target), "clusvcadm -e web").unwrap();
     assert!(!refused.ok(), "a failed service must be disabled first: {refused:?}");
     assert!(!watch.holders().contains(&target));
 
-    cluster.lab.sh_ok(Place::Host(owner), "rm /var/stuck").unwrap();
-    cluster.lab.sh_ok(Place::Host(target), "clusvcadm -d web").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(owner), "rm /var/stuck").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(target), "clusvcadm -d web").unwrap();
     cluster.wait_state(owner, "web", ServiceState::Disabled, SOON).unwrap();
     assert_eq!(watch.holders(), Vec::<usize>::new());
-    cluster.lab.sh_ok(Place::Host(target), &format!("clusvcadm -e web -m node{target}")).unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(target), &format!("clusvcadm -e web -m node{target}")).unwrap();
     cluster.wait_owner(owner, "web", target, SOON).unwrap();
     watch.finish().unwrap();
 }
@@ -146,7 +146,7 @@ fn services_stop_without_quorum_and_what_was_disabled_stays_disabled_when_it_is_
     let cluster = Cluster::boot(options).unwrap();
     let owner = cluster.formed().unwrap();
     cluster.wait_state(1, "spare", ServiceState::Started, SOON).unwrap();
-    cluster.lab.sh_ok(Place::Host(1), "clusvcadm -d spare").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(1), "clusvcadm -d spare").unwrap();
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     watch.wait_holder(owner, SOON).unwrap();
     // Three single-host partitions: none has quorum or may fence.
@@ -176,7 +176,7 @@ fn a_host_whose_cables_are_all_pulled_while_its_bmc_is_silent_is_not_replaced_be
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     watch.wait_holder(owner, SOON).unwrap();
     cluster.lab.set_bmc(owner, lab::BmcMode::Silent).unwrap();
-    cluster.lab.cut(owner, &Nic::ALL, Cut::Carrier).unwrap();
+    cluster.lab.cut(owner, &Nic::ALL, CableFault::Carrier).unwrap();
     wait_for("fencing to be under way", SOON, || {
         let status = cluster.status(survivor)?;
         status.node(&format!("node{owner}").into())?.fencing.as_ref().map(|_| ())
@@ -200,7 +200,7 @@ fn an_address_goes_to_another_service_only_after_its_service_has_stopped() {
     cluster.options.rm = service("www");
     let refused = cluster.put_conf(1, 2).unwrap_err().to_string();
     assert!(refused.contains("service:www cannot take over ip:"), "{refused}");
-    cluster.lab.sh_ok(Place::Host(1), "clusvcadm -d web").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(1), "clusvcadm -d web").unwrap();
     cluster.put_conf(1, 2).unwrap();
     cluster.wait_state(1, "www", ServiceState::Started, SOON).unwrap();
     watch.finish().unwrap();
@@ -234,11 +234,11 @@ fn a_service_leaves_a_host_that_no_longer_reaches_the_gateway_and_nobody_is_fenc
         wait_for(text, SOON, || cluster.clustat(owner).contains(text).then_some(()))
             .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.clustat(owner)));
     };
-    cluster.lab.sh_ok(Place::Host(owner), &format!("ip route add unreachable {client}/32")).unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(owner), &format!("ip route add unreachable {client}/32")).unwrap();
     cluster.wait_owner(other, "web", other, SOON).unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(owner)));
     seen("gateway");
     // No node reaches the gateway now, so none is better.
-    cluster.lab.sh_ok(Place::Host(other), &format!("ip route add unreachable {client}/32")).unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(other), &format!("ip route add unreachable {client}/32")).unwrap();
     wait_for("the gateway to be lost to all", SOON, || {
         let status = cluster.status(other)?;
         status.nodes.iter().all(|node| node.targets.iter().any(|target| !target.reached)).then_some(())
@@ -256,7 +256,7 @@ fn arp_reaches_a_gateway_that_drops_pings() {
         <target name="arp" address="10.77.0.200" probe="arp"/>
         <target name="ping" address="10.77.0.200"/></connectivity>"#;
     let cluster = Cluster::boot(ClusterOptions { rm: targets.to_owned(), ..ClusterOptions::web(2) }).unwrap();
-    cluster.lab.sh_ok(Place::Client, "echo 1 >/proc/sys/net/ipv4/icmp_echo_ignore_all").unwrap();
+    cluster.lab.sh_ok(Endpoint::Client, "echo 1 >/proc/sys/net/ipv4/icmp_echo_ignore_all").unwrap();
     wait_for("only ARP to reach the gateway", SOON, || {
         let reached: Vec<bool> = cluster.status(1)?.nodes.first()?.targets.iter().map(|one| one.reached).collect();
         (reached == [false, true, false]).then_some(())

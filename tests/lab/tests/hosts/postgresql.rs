@@ -7,14 +7,14 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::Cluster;
-use lab::database::{POSTGRESQL, Replicated, Writer, query};
-use lab::{LabOptions, Place, wait_for};
+use lab::database::{DatabaseCluster, POSTGRESQL, Writer, query};
+use lab::{Endpoint, LabOptions, wait_for};
 use shared::status::{CopyRole, DatabaseStatus, Protection};
 
 const DATA: &str = "/var/lib/postgresql/*/main";
 
-fn boot(hosts: usize) -> Result<Replicated> {
-    Ok(Replicated::new(Cluster::boot(POSTGRESQL.options(hosts))?, POSTGRESQL))
+fn boot(hosts: usize) -> Result<DatabaseCluster> {
+    Ok(DatabaseCluster::new(Cluster::boot(POSTGRESQL.options(hosts))?, POSTGRESQL))
 }
 
 fn role(status: &DatabaseStatus, host: usize) -> CopyRole {
@@ -22,18 +22,18 @@ fn role(status: &DatabaseStatus, host: usize) -> CopyRole {
 }
 
 /// Waits until a query on a host has this result.
-fn wait_answer(db: &Replicated, host: usize, statement: &str, expected: &str) -> Result<()> {
+fn wait_answer(db: &DatabaseCluster, host: usize, statement: &str, expected: &str) -> Result<()> {
     let what = format!("{expected} from `{statement}` on node{host}");
     db.explained(wait_for(&what, db.limit, || db.local(host, statement).ok().filter(|it| it == expected).map(drop)))
 }
 
 /// How often rgmanager has logged this on a host.
-fn logged(db: &Replicated, host: usize, words: &str) -> usize {
+fn logged(db: &DatabaseCluster, host: usize, words: &str) -> usize {
     db.cluster.log(host).matches(words).count()
 }
 
 /// Fails if no commit was acknowledged for this many seconds.
-fn check_gap(db: &Replicated, writer: &Writer, (what, since): (&str, SystemTime), seconds: u64) -> Result<()> {
+fn check_gap(db: &DatabaseCluster, writer: &Writer, (what, since): (&str, SystemTime), seconds: u64) -> Result<()> {
     let gap = db.explained(writer.gap(since, db.limit))?;
     eprintln!("{what}: no commit for {gap:.2?}");
     db.explained((gap.as_secs() < seconds).then_some(()).with_context(|| format!("{what}: a gap of {gap:?}")))
@@ -44,7 +44,7 @@ fn setting(name: &str, value: &str) -> String {
 }
 
 /// Activates the next version of the configuration, with this content of `<rm>`.
-fn change(db: &mut Replicated, rm: String) -> Result<()> {
+fn change(db: &mut DatabaseCluster, rm: String) -> Result<()> {
     db.cluster.options.rm = rm;
     db.cluster.put_next_conf(1)
 }
@@ -145,7 +145,7 @@ fn standby_counts_only_when_commits_wait_for_it_and_a_lost_slot_or_a_total_outag
     let mut options = POSTGRESQL.options(2);
     let small = [setting("max_slot_wal_keep_size", "32MB"), setting("wal_keep_size", "0")];
     options.rm = POSTGRESQL.service(&small.concat());
-    let db = Replicated::new(Cluster::boot(options)?, POSTGRESQL);
+    let db = DatabaseCluster::new(Cluster::boot(options)?, POSTGRESQL);
     let primary = db.healthy()?;
     let (standby, writer) = (3 - primary, db.writer()?);
     let leave = || {
@@ -190,7 +190,7 @@ fn standby_counts_only_when_commits_wait_for_it_and_a_lost_slot_or_a_total_outag
 fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()> {
     let mut options = POSTGRESQL.options(2);
     let service = std::mem::take(&mut options.rm);
-    let mut db = Replicated::new(Cluster::boot_named(options, LabOptions::hosts)?, POSTGRESQL);
+    let mut db = DatabaseCluster::new(Cluster::boot_named(options, LabOptions::hosts)?, POSTGRESQL);
     let unit = "postgresql@$(ls /etc/postgresql)-main";
     db.sh(1, "cd /etc/postgresql/*/main; echo 'max_connections = 150' > conf.d/site.conf")?;
     db.sh(1, "cd /etc/postgresql/*/main; echo 'host all all 0.0.0.0/0 trust' >> pg_hba.conf")?;
@@ -209,9 +209,9 @@ fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()
     ensure!(db.healthy()? == 1);
     ensure!(query(&db.cluster.lab, &POSTGRESQL, "table old;")? == "node1\n");
     ensure!(db.local(2, "show max_connections;")? == "150", "the standby lacks the settings of the data");
-    let trusted = db.cluster.lab.sh(Place::Host(2), "psql -w -h node1 -U postgres -c 'select 1'")?;
+    let trusted = db.cluster.lab.sh(Endpoint::Host(2), "psql -w -h node1 -U postgres -c 'select 1'")?;
     ensure!(trusted.stderr.contains("password"), "{trusted:?}");
-    ensure!(!db.cluster.lab.sh(Place::Host(1), &format!("systemctl start {unit}"))?.ok(), "the unit is not masked");
+    ensure!(!db.cluster.lab.sh(Endpoint::Host(1), &format!("systemctl start {unit}"))?.ok(), "the unit is not masked");
 
     // A standby cannot start with a lower limit than its primary, and an unknown setting blocks every reload.
     let settings = [setting("max_connections", "60"), setting("work_mem", "7MB"), setting("wrok_mem", "1MB")];
@@ -225,9 +225,9 @@ fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()
     change(&mut db, String::new())?;
     wait_answer(&db, primary, "select current_setting('cluster_name') like '%/main', origin from old;", "t|node1")?;
     db.local(primary, "insert into old values ('plain');")?;
-    let is_active = || db.cluster.lab.sh_ok(Place::Host(primary), &format!("systemctl is-active {unit}")).ok();
+    let is_active = || db.cluster.lab.sh_ok(Endpoint::Host(primary), &format!("systemctl is-active {unit}")).ok();
     db.explained(wait_for("the unit of the primary", db.limit, is_active))?;
-    let is_left = || db.cluster.lab.sh_ok(Place::Host(3 - primary), &format!("systemctl start {unit}")).ok();
+    let is_left = || db.cluster.lab.sh_ok(Endpoint::Host(3 - primary), &format!("systemctl start {unit}")).ok();
     db.explained(wait_for("the unit of the standby", db.limit, is_left))?;
     wait_answer(&db, 3 - primary, "select pg_is_in_recovery(), origin from old;", "f|node1")
 }
@@ -289,7 +289,7 @@ fn settings_freeze_standby_rebuild_and_a_hanging_server_lose_no_commit() -> Resu
 fn commit_that_waits_for_a_standby_is_not_acknowledged_when_the_primary_stops() -> Result<()> {
     let mut options = POSTGRESQL.options(2);
     options.rm = options.rm.replace("<database ", "<database mode=\"strict\" ");
-    let db = Replicated::new(Cluster::boot(options)?, POSTGRESQL);
+    let db = DatabaseCluster::new(Cluster::boot(options)?, POSTGRESQL);
     let primary = db.healthy()?;
     let (standby, lab) = (3 - primary, &db.cluster.lab);
     query(lab, &POSTGRESQL, POSTGRESQL.create)?;

@@ -8,7 +8,7 @@ use lab::cluster::SERVICE_ADDRESS;
 use lab::database::{PASSWORD, POSTGRESQL, USER, Writer, numbers, query};
 use lab::{BMC_PASSWORD, BMC_USER, LabOptions, bmc_address, wait_for};
 
-use crate::fresh::{Fresh, LIMIT};
+use crate::fresh::{FreshHosts, LIMIT};
 
 const ROUTER: usize = 4;
 
@@ -36,9 +36,9 @@ while True:
     time.sleep(0.1)
 ";
 
-fn routed_cluster() -> Fresh {
+fn routed_cluster() -> FreshHosts {
     let options = LabOptions::hosts(ROUTER).file("/etc/systemd/system/subnet.service", SUBNET, 0o644);
-    let fresh = Fresh::boot(3, options.file("/srv/watcher.py", WATCHER, 0o644));
+    let fresh = FreshHosts::boot(3, options.file("/srv/watcher.py", WATCHER, 0o644));
     fresh.sh(ROUTER, &format!("systemctl stop corosync ricci; ip addr add {SERVICE_ADDRESS}/24 dev eth0"));
     fresh.sh(
         ROUTER,
@@ -58,7 +58,7 @@ fn routed_cluster() -> Fresh {
 }
 
 /// The node that answers the probe, once all copies are up to date and the client checks pass.
-fn healthy_primary(fresh: &Fresh) -> usize {
+fn healthy_primary(fresh: &FreshHosts) -> usize {
     let answering = || fresh.sh(ROUTER, "tail -n 1 /srv/answers").trim().trim_matches(['[', ']']).parse().ok();
     for host in 1..=3 {
         fresh.shows(host, "clustat --problems", "No problems");
@@ -129,7 +129,7 @@ fn postgresql_behind_haproxy_loses_no_commit_in_five_failovers() {
 
 #[test]
 fn template_without_an_address_is_served_where_its_probe_answers() {
-    let fresh = Fresh::boot(2, LabOptions::hosts(2).without_bmcs());
+    let fresh = FreshHosts::boot(2, LabOptions::hosts(2).without_bmcs());
     fresh.sh(1, &fresh.setup(""));
     let add = "ccs -h node1 --addfromtemplate";
     fresh.refuses(1, &format!("{add} web template=nginx probe_port=80"), "already in use");

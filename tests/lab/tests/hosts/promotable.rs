@@ -6,15 +6,15 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::database::{Dialect, MARIADB, PASSWORD, POSTGRESQL, Replicated};
-use lab::{Place, wait_for};
+use lab::database::{DatabaseCluster, Dialect, MARIADB, PASSWORD, POSTGRESQL};
+use lab::{Endpoint, wait_for};
 
 use crate::redis::REDIS;
 
 /// A cluster whose service `db` waits to be enabled.
-fn boot(hosts: usize, dialect: Dialect, rm: String) -> Result<Replicated> {
+fn boot(hosts: usize, dialect: Dialect, rm: String) -> Result<DatabaseCluster> {
     let cluster = Cluster::boot(ClusterOptions { rm, token_ms: 3000, ..ClusterOptions::web(hosts) })?;
-    let db = Replicated { cluster, dialect, limit: Duration::from_secs(150) };
+    let db = DatabaseCluster { cluster, dialect, limit: Duration::from_secs(150) };
     db.cluster.wait_members(1, &Vec::from_iter(1..=hosts), db.limit)?;
     Ok(db)
 }
@@ -26,18 +26,18 @@ fn with_one_primary(attributes: &str) -> String {
     )
 }
 
-fn wait(db: &Replicated, host: usize, script: &str) -> Result<()> {
-    db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Place::Host(host), script).ok().map(drop)))
+fn wait(db: &DatabaseCluster, host: usize, script: &str) -> Result<()> {
+    db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Endpoint::Host(host), script).ok().map(drop)))
 }
 
 /// Waits until the agent allows the promotion of the host's standby.
-fn wait_score(db: &Replicated, host: usize) -> Result<()> {
+fn wait_score(db: &DatabaseCluster, host: usize) -> Result<()> {
     wait(db, host, &format!("clustat --why db | grep -q 'gives node{host} the promotion score'"))
 }
 
 /// Moves the service, and cuts the power of its new node. `rejoin` makes a host a standby that can take over.
 fn switch_over_and_cut_power(
-    db: &Replicated,
+    db: &DatabaseCluster,
     service: &str,
     rejoin: impl Fn(usize, usize) -> Result<()>,
 ) -> Result<()> {

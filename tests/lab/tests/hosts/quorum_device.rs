@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{Place, wait_for};
+use lab::{Endpoint, wait_for};
 use shared::socket::{PutConfResult, Reply, SocketRequest};
 
 use crate::advice::{cause, follow};
@@ -13,7 +13,7 @@ const SOON: Duration = Duration::from_secs(120);
 #[test]
 fn setting_that_changes_while_a_node_is_away_applies_when_it_returns() {
     let cluster = Cluster::boot(ClusterOptions { witness: true, ..ClusterOptions::web(2) }).unwrap();
-    let sh = |host, script| cluster.lab.sh_ok(Place::Host(host), script);
+    let sh = |host, script| cluster.lab.sh_ok(Endpoint::Host(host), script);
     cluster.formed().unwrap();
     cluster.wait_witness().unwrap();
     sh(2, "systemctl stop corosync").unwrap();
@@ -38,10 +38,10 @@ fn setting_that_changes_while_a_node_is_away_applies_when_it_returns() {
     sh(2, "systemctl stop corosync-qdevice").unwrap();
     follow(&cluster, 2, "qdevice-stopped");
     cluster.wait_witness().unwrap();
-    cluster.lab.sh_ok(Place::Luci, "systemctl stop corosync-qnetd").unwrap();
+    cluster.lab.sh_ok(Endpoint::Luci, "systemctl stop corosync-qnetd").unwrap();
     let silent = cause(&cluster, 1, "qdevice-silent");
     assert_eq!(silent["run_on"], "luci");
-    cluster.lab.sh_ok(Place::Luci, silent["command"].as_str().unwrap()).unwrap();
+    cluster.lab.sh_ok(Endpoint::Luci, silent["command"].as_str().unwrap()).unwrap();
     cluster.wait_witness().unwrap();
     assert_eq!(cluster.owner(1, "web"), Some(1));
     assert!(cluster.fencings().unwrap().is_empty());

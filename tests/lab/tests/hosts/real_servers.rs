@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result, ensure};
 use lab::archives::{ARCHIVES, install_line};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{LabOptions, Place, wait_for};
+use lab::{Endpoint, LabOptions, wait_for};
 
 use self::table::{CLIENT_TOOLS, Row, SERVERS};
 
@@ -28,7 +28,7 @@ fn with_versions(text: &str) -> String {
 
 fn sh(cluster: &Cluster, host: usize, line: &str) -> Result<String> {
     let words = ["env", "HOME=/root", "DEBIAN_FRONTEND=noninteractive", "sh", "-c", &with_versions(line)];
-    let done = cluster.lab.exec_within(COMMAND_LIMIT, Place::Host(host), &words)?;
+    let done = cluster.lab.exec_within(COMMAND_LIMIT, Endpoint::Host(host), &words)?;
     ensure!(done.ok(), "{line} on node{host}: {}{}", done.stdout, done.stderr);
     Ok(done.stdout + &done.stderr)
 }
@@ -67,7 +67,7 @@ impl Server<'_> {
         let owner = self.owner()?;
         let values = format!("a={} word=w{}", self.address, SystemTime::UNIX_EPOCH.elapsed()?.as_micros());
         let client = format!("{values}\n{CLIENT_TOOLS}{{ {}; }} >/dev/null", self.row.client);
-        let done = self.cluster.lab.exec_within(Duration::from_secs(15), Place::Client, &["bash", "-c", &client])?;
+        let done = self.cluster.lab.exec_within(Duration::from_secs(15), Endpoint::Client, &["bash", "-c", &client])?;
         ensure!(done.ok(), "no client is served: {}", done.stderr);
         sh(self.cluster, owner, &format!("{values}\n{}", self.row.effect))?;
         ensure!(self.owner()? == owner, "the address has moved");
@@ -90,7 +90,7 @@ impl Server<'_> {
 
     /// How often the cluster has started the service.
     fn starts(&self) -> usize {
-        let log = self.cluster.lab.journal(Place::Host(1), "rgmanager").unwrap();
+        let log = self.cluster.lab.journal(Endpoint::Host(1), "rgmanager").unwrap();
         log.matches(&format!("Starting service service:{} ", self.row.name)).count()
     }
 

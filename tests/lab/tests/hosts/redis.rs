@@ -5,8 +5,8 @@
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::database::{Dialect, Replicated};
-use lab::{Place, wait_for};
+use lab::database::{DatabaseCluster, Dialect};
+use lab::{Endpoint, wait_for};
 
 /// `redis-cli` prints a line for each command. This drops the counts that mean success, and unquotes numbers. The
 /// client ends with its shell, which the writer kills.
@@ -29,19 +29,19 @@ pub(crate) const REDIS: Dialect = Dialect {
 const CCS: &str = "HOME=/root ccs -h node1 -p westos";
 
 /// Waits until a script prints this text.
-fn see(db: &Replicated, place: Place, script: &str, text: &str) -> Result<()> {
+fn see(db: &DatabaseCluster, place: Endpoint, script: &str, text: &str) -> Result<()> {
     let run = || db.cluster.lab.sh(place, script);
     let shown = wait_for(script, db.limit, || run().ok().filter(|said| said.stdout.contains(text)).map(drop));
     db.explained(shown.with_context(|| format!("expected {text:?}, got {:?}", run())))
 }
 
 /// The folders that were set aside with writes that a primary may lack.
-fn diverged(db: &Replicated, host: usize) -> Result<usize> {
+fn diverged(db: &DatabaseCluster, host: usize) -> Result<usize> {
     Ok(db.sh(host, "ls /var/lib")?.matches("redis.diverged").count())
 }
 
-pub(crate) fn boot(hosts: usize) -> Result<Replicated> {
-    Ok(Replicated::new(Cluster::boot(REDIS.options(hosts))?, REDIS))
+pub(crate) fn boot(hosts: usize) -> Result<DatabaseCluster> {
+    Ok(DatabaseCluster::new(Cluster::boot(REDIS.options(hosts))?, REDIS))
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn redis_keeps_writes_that_wait_confirmed_in_a_switchover_a_crash_and_a_power_cu
 
 #[test]
 fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -> Result<()> {
-    let db = Replicated::new(Cluster::boot(ClusterOptions::web(2))?, REDIS);
+    let db = DatabaseCluster::new(Cluster::boot(ClusterOptions::web(2))?, REDIS);
     let lab = &db.cluster.lab;
     db.cluster.formed()?;
     for host in [1, 2] {
@@ -81,25 +81,25 @@ fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -
     db.sh(1, "grep -q 'mode=\"async\"' /etc/cluster/cluster.conf && test -f /var/lib/redis.distribution/dump.rdb")?;
     let password = db.sh(1, "cat /etc/cluster/secrets/db.password.*")?;
     let cli = format!("REDISCLI_AUTH={} timeout 20 redis-cli -h 10.77.0.83", password.trim());
-    let client = |command: &str, answer: &str| see(&db, Place::Client, &format!("{cli} {command}"), answer);
+    let client = |command: &str, answer: &str| see(&db, Endpoint::Client, &format!("{cli} {command}"), answer);
     client("get old", "kept")?;
     client("replicaof no one", "NOPERM")?;
-    see(&db, Place::Client, "redis-cli -h 10.77.0.83 get old", "NOAUTH")?;
-    see(&db, Place::Client, &format!("{cli} --rdb - | grep -ac kept"), "1")?;
+    see(&db, Endpoint::Client, "redis-cli -h 10.77.0.83 get old", "NOAUTH")?;
+    see(&db, Endpoint::Client, &format!("{cli} --rdb - | grep -ac kept"), "1")?;
     // The standby uses the port for TLS, which refuses a client without the certificate.
     ensure!(db.local(1, "INFO replication")?.contains("master_port:16379"));
-    let stranger = lab.sh(Place::Client, &format!("{cli} -p 16379 --tls --insecure ping"))?;
+    let stranger = lab.sh(Endpoint::Client, &format!("{cli} -p 16379 --tls --insecure ping"))?;
     ensure!(!stranger.ok() && !stranger.stdout.contains("PONG"), "{stranger:?}");
 
     // One setting applies at once, one needs a restart, and one would keep the server from starting.
     db.sh(1, &format!("{CCS} --setparameter db maxmemory=300mb databases=32 max-memory=1"))?;
     client("info memory", "maxmemory:314572800")?;
     client("select 31", "OK")?;
-    see(&db, Place::Host(1), "clustat --problems", "max-memory is ignored")?;
+    see(&db, Endpoint::Host(1), "clustat --problems", "max-memory is ignored")?;
     db.healthy()?;
     db.sh(1, "clusvcadm -d db")?;
     for host in [1, 2] {
-        see(&db, Place::Host(host), "systemctl is-active cluster-database-db", "inactive")?;
+        see(&db, Endpoint::Host(host), "systemctl is-active cluster-database-db", "inactive")?;
     }
     db.sh(1, "clusvcadm -e db")?;
     let primary = db.healthy()?;
@@ -109,7 +109,7 @@ fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -
     let standby = 3 - primary;
     db.sh(standby, "pkill -STOP -x redis-server")?;
     let filler = format!("head -c 30000000 /dev/zero | {cli} -x set filler && {cli} set last unconfirmed");
-    lab.sh_ok(Place::Client, &filler)?;
+    lab.sh_ok(Endpoint::Client, &filler)?;
     lab.power_off(primary)?;
     db.sh(standby, "pkill -CONT -x redis-server")?;
     db.wait_copies(&[standby])?;
@@ -128,5 +128,5 @@ fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -
     client("mget old latest", "kept\nlogged")?;
 
     db.sh(1, &format!("{CCS} --rmdatabase db"))?;
-    see(&db, Place::Host(primary), "redis-cli mget old latest", "kept\nlogged")
+    see(&db, Endpoint::Host(primary), "redis-cli mget old latest", "kept\nlogged")
 }

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, SERVICE_ADDRESS, released_daemon};
-use lab::database::{Dialect, MARIADB, POSTGRESQL, Replicated};
-use lab::{HttpPoller, LabOptions, Place, wait_for};
+use lab::database::{DatabaseCluster, Dialect, MARIADB, POSTGRESQL};
+use lab::{Endpoint, HttpPoller, LabOptions, wait_for};
 
 use crate::redis::REDIS;
 use crate::support::SOON;
@@ -85,7 +85,7 @@ fn upgrade_database(commit: &str, dialect: Dialect) -> Result<()> {
     let daemons = (1..=2).map(|host| (host, OLD_DAEMON.to_owned())).collect();
     let options = ClusterOptions { daemons, ..dialect.options(2) };
     let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(old, OLD_DAEMON))?;
-    let db = Replicated::new(cluster, dialect);
+    let db = DatabaseCluster::new(cluster, dialect);
     let mut primary = db.healthy()?;
     ensure!(db.cluster.runs_release(1) && db.cluster.runs_release(2));
     let (watch, writer) = (db.cluster.lab.watch_address(SERVICE_ADDRESS.parse()?), db.writer()?);
@@ -125,17 +125,17 @@ fn upgrade(commit: &str, mut options: ClusterOptions) -> Result<()> {
     // From the loss of node1 on, this build is the coordinator.
     relocate(&cluster, &client, 1)?;
     cut_power(&cluster, &client, 1)?;
-    cluster.lab.sh_ok(Place::Host(1), "systemctl stop rgmanager")?;
+    cluster.lab.sh_ok(Endpoint::Host(1), "systemctl stop rgmanager")?;
     cluster.options.rm = cluster.options.rm.replace("__overlap=\"always\"", "__overlap=\"move\"");
     add_service(&mut cluster, 3, 3)?;
     relocate(&cluster, &client, 2)?;
     relocate(&cluster, &client, 3)?;
 
-    let server = || cluster.lab.sh_ok(Place::Host(3), "pgrep -o -x apache2");
+    let server = || cluster.lab.sh_ok(Endpoint::Host(3), "pgrep -o -x apache2");
     let before = server()?;
     for (host, verb) in [(3, "reload"), (1, "start")] {
         let script = format!("rm {FIRST_DAEMON} && systemctl daemon-reload && systemctl {verb} rgmanager");
-        cluster.lab.sh_ok(Place::Host(host), &script)?;
+        cluster.lab.sh_ok(Endpoint::Host(host), &script)?;
     }
     wait_for("the new daemon on node3", SOON, || (!cluster.runs_release(3)).then_some(()))?;
     ensure!(cluster.formed()? == 3 && server()? == before, "the upgrade restarted the server\n{}", cluster.log(3));
@@ -147,7 +147,7 @@ fn upgrade(commit: &str, mut options: ClusterOptions) -> Result<()> {
 
 fn relocate(cluster: &Cluster, client: &HttpPoller, to: usize) -> Result<()> {
     if cluster.wait_state(2, "web", shared::text::ServiceState::Started, SOON)?.is_none_or(|on| on.0 != page(to)) {
-        cluster.lab.sh_ok(Place::Host(2), &format!("clusvcadm -r web -m node{to}"))?;
+        cluster.lab.sh_ok(Endpoint::Host(2), &format!("clusvcadm -r web -m node{to}"))?;
     }
     client.wait_page(SystemTime::now(), SOON, |served| served == page(to)).map(drop)
 }
@@ -160,7 +160,7 @@ fn add_service(cluster: &mut Cluster, through: usize, version: u64) -> Result<()
     let address = format!("10.77.0.{}", 110 + version);
     cluster.options.rm += &format!("<service name=\"added{version}\"><ip address=\"{address}/24\"/></service>\n");
     cluster.put_conf(through, version)?;
-    ensure!(cluster.lab.reaches(Place::Client, address.parse()?, SOON)?, "{}", cluster.log(through));
+    ensure!(cluster.lab.reaches(Endpoint::Client, address.parse()?, SOON)?, "{}", cluster.log(through));
     Ok(())
 }
 

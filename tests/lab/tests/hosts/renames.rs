@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use lab::Place;
+use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions, RELOAD, SERVICE_ADDRESS};
 use shared::text::ServiceState;
 
@@ -19,7 +19,7 @@ fn renamed_service_keeps_its_process_and_address_also_when_a_node_missed_the_ren
     let owner = cluster.formed().unwrap();
     let [absent, other] = cluster.others(owner)[..] else { panic!("three hosts") };
     let sh = |host: usize, line: &str| {
-        let done = cluster.lab.sh(Place::Host(host), &format!("{line} && echo done")).unwrap();
+        let done = cluster.lab.sh(Endpoint::Host(host), &format!("{line} && echo done")).unwrap();
         assert!(done.stdout.ends_with("done\n"), "{line}: {}{}\n{}", done.stdout, done.stderr, cluster.log(host));
         done.stdout
     };

@@ -6,7 +6,7 @@ use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, SERVICE_ADDRESS};
-use lab::{HolderWatch, HttpPoller, Place, wait_for};
+use lab::{Endpoint, HolderWatch, HttpPoller, wait_for};
 use shared::text::ServiceState;
 
 use crate::advice::{follow, sh, shows};
@@ -23,7 +23,7 @@ fn poll(cluster: &Cluster) -> HttpPoller {
 
 /// The oldest process with that name; forked children share the name until they execute an agent.
 fn daemon(cluster: &Cluster, host: usize) -> Option<String> {
-    let found = cluster.lab.sh(Place::Host(host), "pgrep -o -x rgmanager").ok()?;
+    let found = cluster.lab.sh(Endpoint::Host(host), "pgrep -o -x rgmanager").ok()?;
     found.ok().then(|| found.stdout.trim().to_owned())
 }
 
@@ -31,7 +31,7 @@ fn daemon(cluster: &Cluster, host: usize) -> Option<String> {
 fn kill(cluster: &Cluster, host: usize) -> SystemTime {
     let before = daemon(cluster, host).expect("a daemon runs");
     let at = SystemTime::now();
-    cluster.lab.sh_ok(Place::Host(host), &format!("kill -9 {before}")).unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(host), &format!("kill -9 {before}")).unwrap();
     wait_for("another daemon", SOON, || daemon(cluster, host).filter(|pid| *pid != before)).unwrap();
     at
 }
@@ -89,10 +89,10 @@ fn rgmanager_is_replaced_by_a_newer_one_on_every_node_in_turn_and_no_request_fai
             let before = daemon(&cluster, host).expect("a daemon runs");
             // From here on, use the packaged unit.
             let reload = format!("rm -f {FIRST_DAEMON}; systemctl daemon-reload; systemctl reload rgmanager");
-            cluster.lab.sh_ok(Place::Host(host), &reload).unwrap();
+            cluster.lab.sh_ok(Endpoint::Host(host), &reload).unwrap();
             let now = wait_for("another daemon", SOON, || daemon(&cluster, host).filter(|pid| *pid != before)).unwrap();
             let read = format!("tr '\\0' ' ' </proc/{now}/cmdline");
-            let arguments = cluster.lab.sh_ok(Place::Host(host), &read).unwrap();
+            let arguments = cluster.lab.sh_ok(Endpoint::Host(host), &read).unwrap();
             assert_eq!(arguments.trim(), "/usr/sbin/rgmanager", "the successor is the new one");
             all_members(&cluster);
             cluster.wait_owner(host, "web", owner, SOON).unwrap();
@@ -141,7 +141,7 @@ fn stop_or_reboot_during_a_reload_moves_the_service_without_fencing() {
         owner_leaves(&cluster, || drop(sh(&cluster, 1, &format!("{moment}; {stop}"))));
     }
     // The command may end with its node.
-    owner_leaves(&cluster, || drop(cluster.lab.sh(Place::Host(1), &format!("{gap}; systemctl reboot"))));
+    owner_leaves(&cluster, || drop(cluster.lab.sh(Endpoint::Host(1), &format!("{gap}; systemctl reboot"))));
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn other_node_reports_a_reboot_that_waits_for_a_frozen_service() {
     let cluster = Cluster::boot(ClusterOptions::web(2)).unwrap();
     owner_leaves(&cluster, || {
         sh(&cluster, 1, "clusvcadm -Z web");
-        drop(cluster.lab.sh(Place::Host(1), "systemctl reboot"));
+        drop(cluster.lab.sh(Endpoint::Host(1), "systemctl reboot"));
         shows(&cluster, 2, "clustat --problems", "node1 cannot leave the cluster or shut down while web is frozen");
         follow(&cluster, 2, "leave-waits");
     });
@@ -190,9 +190,9 @@ fn copies_that_do_not_stop_are_reported_and_do_not_hold_a_reboot() {
     shows(&cluster, 1, "echo /run/*.on", "/run/all.on /run/warm.on");
     sh(&cluster, 1, "touch /run/stuck; ! clusvcadm -d all && ! clusvcadm -s all && test -e /run/all.on");
     shows(&cluster, 2, "clustat --problems", "all failed to stop on node1 and may still run there");
-    drop(cluster.lab.sh(Place::Host(1), "systemctl reboot"));
+    drop(cluster.lab.sh(Endpoint::Host(1), "systemctl reboot"));
     shows(&cluster, 2, "clustat --problems", "shut down, because warm does not stop there");
-    let has_booted = || cluster.lab.sh_ok(Place::Host(1), "test ! -e /run/stuck").ok();
+    let has_booted = || cluster.lab.sh_ok(Endpoint::Host(1), "test ! -e /run/stuck").ok();
     wait_for("the reboot", SOON * 2, has_booted).unwrap();
 }
 
@@ -200,12 +200,12 @@ fn relocation_completes_when_the_coordinator_is_killed(cluster: &Cluster) {
     let owner = cluster.formed().unwrap();
     // The lowest node id is the coordinator, which must be neither source nor target of the move.
     if owner != 2 {
-        cluster.lab.sh_ok(Place::Host(2), "clusvcadm -r web -m node2").unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(2), "clusvcadm -r web -m node2").unwrap();
     }
     cluster.wait_owner(2, "web", 2, SOON).unwrap();
     let watch = watch(cluster);
     let log = cluster.lab.folder().join("clusvcadm.out");
-    let mut asked = cluster.lab.spawn(Place::Host(3), &["clusvcadm", "-r", "web", "-m", "node3"], &log).unwrap();
+    let mut asked = cluster.lab.spawn(Endpoint::Host(3), &["clusvcadm", "-r", "web", "-m", "node3"], &log).unwrap();
     wait_for("the relocation to be under way", SOON, || {
         let state = cluster.service(3, "web")?.state;
         (state != ServiceState::Started).then_some(())
@@ -224,7 +224,7 @@ fn relocation_completes_when_the_coordinator_is_killed(cluster: &Cluster) {
 fn a_stopped_daemon_moves_its_service_away_and_no_node_is_fenced(cluster: &Cluster) {
     let owner = cluster.formed().unwrap();
     let watch = watch(cluster);
-    cluster.lab.sh_ok(Place::Host(owner), "systemctl stop rgmanager").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(owner), "systemctl stop rgmanager").unwrap();
     let others = cluster.others(owner);
     for &host in &others {
         cluster.wait_members(host, &others, SOON).unwrap();
@@ -235,7 +235,7 @@ fn a_stopped_daemon_moves_its_service_away_and_no_node_is_fenced(cluster: &Clust
     assert!(cluster.log(owner).contains("has left the cluster"));
     let status = cluster.status(now).unwrap();
     assert!(status.waits_for_fencing_of.is_empty(), "{status:?}");
-    cluster.lab.sh_ok(Place::Host(owner), "systemctl start rgmanager").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(owner), "systemctl start rgmanager").unwrap();
     all_members(cluster);
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
     watch.finish().unwrap();
@@ -265,7 +265,7 @@ fn relocation_ends_when_any_involved_daemon_dies(cluster: &Cluster) {
         let (target, asker) = (others[0], others[1]);
         let log = cluster.lab.folder().join("clusvcadm.out");
         let words = ["clusvcadm", "-r", "web", "-m", &format!("node{target}")];
-        let mut asked = cluster.lab.spawn(Place::Host(asker), &words, &log).unwrap();
+        let mut asked = cluster.lab.spawn(Endpoint::Host(asker), &words, &log).unwrap();
         cluster.wait_state(asker, "web", state, SOON).unwrap();
         std::thread::sleep(Duration::from_millis(after_ms));
         let killed = match role {
@@ -296,7 +296,7 @@ fn running_and_disabled_services_survive_a_kill_of_all_daemons() {
     let cluster = Cluster::boot(options).unwrap();
     let owner = cluster.formed().unwrap();
     cluster.wait_state(1, "spare", ServiceState::Started, SOON).unwrap();
-    cluster.lab.sh_ok(Place::Host(1), "clusvcadm -d spare").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(1), "clusvcadm -d spare").unwrap();
     let (watch, poller) = (watch(&cluster), poll(&cluster));
     let name = format!("node{owner}");
     let first = poller.wait_page(SystemTime::UNIX_EPOCH, SOON, |page| page == name).unwrap();
@@ -324,7 +324,7 @@ fn a_node_whose_corosync_is_killed_stops_its_service_and_is_fenced_before_anothe
     let watch = watch(cluster);
     watch.wait_holder(owner, SOON).unwrap();
     let boot = cluster.lab.boot_id(owner).unwrap();
-    cluster.lab.sh_ok(Place::Host(owner), "kill -9 $(pidof corosync)").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(owner), "kill -9 $(pidof corosync)").unwrap();
     let logs = || (1..=3).map(|host| format!("node{host}:\n{}", cluster.log(host))).collect::<String>();
     wait_for("the service elsewhere", SOON, || cluster.owner(survivor, "web").filter(|now| *now != owner))
         .unwrap_or_else(|error| panic!("{error:#}\n{}", logs()));

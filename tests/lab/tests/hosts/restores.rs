@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{ClusterOptions, FIRST_DAEMON, OLD_DAEMON, released_daemon};
-use lab::database::{POSTGRESQL, Replicated, numbers};
-use lab::{Place, wait_for};
+use lab::database::{DatabaseCluster, POSTGRESQL, numbers};
+use lab::{Endpoint, wait_for};
 
 use crate::backups::{
     DATA, FOLDER, boot, boot_with, boot_with_folder, ccs, client, command, refused, run_long, time, wait_backup,
@@ -18,29 +18,29 @@ const COUNTER: &str =
     "#!/bin/sh\ncase \"$*\" in *' restore '*) echo >> /tmp/restores;; esac\nexec /usr/bin/pgbackrest \"$@\"\n";
 
 /// Returns the option for a restore up to this commit.
-fn insert(db: &Replicated, number: u64) -> Result<String> {
+fn insert(db: &DatabaseCluster, number: u64) -> Result<String> {
     client(db, &format!("{} insert into numbers values ({number}) on conflict do nothing;", POSTGRESQL.create))?;
     time(SystemTime::now() + Duration::from_millis(1))
 }
 
-fn expect_rows(db: &Replicated, expected: &[u64]) -> Result<()> {
+fn expect_rows(db: &DatabaseCluster, expected: &[u64]) -> Result<()> {
     let rows = Vec::from_iter(numbers(&client(db, POSTGRESQL.list)?));
     ensure!(rows == expected, "the rows are {rows:?} instead of {expected:?}");
     Ok(())
 }
 
-fn wait_sh(db: &Replicated, host: usize, script: &str) -> Result<String> {
-    db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Place::Host(host), script).ok()))
+fn wait_sh(db: &DatabaseCluster, host: usize, script: &str) -> Result<String> {
+    db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Endpoint::Host(host), script).ok()))
 }
 
 /// Returns the name of the file that has reached the repository.
-fn archive(db: &Replicated, primary: usize) -> Result<String> {
+fn archive(db: &DatabaseCluster, primary: usize) -> Result<String> {
     let file = db.local(primary, "select pg_walfile_name(pg_switch_wal());")?;
     wait_sh(db, primary, &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst")).map(|_| file)
 }
 
 /// The restorable period begins up to a second after the end of a backup.
-fn back_up(db: &Replicated, words: &str) -> Result<()> {
+fn back_up(db: &DatabaseCluster, words: &str) -> Result<()> {
     ccs(db, 1, words)?;
     client(db, "select pg_sleep(1);").map(drop)
 }
@@ -71,7 +71,7 @@ fn new_repository_is_tested_by_a_standby_and_gives_one_table_back() -> Result<()
         .context("no command")?
         .0;
     let write = format!("{} -c 'begin read write' -c 'drop table numbers' app", dump.replace("pg_dump", "psql"));
-    ensure!(db.cluster.lab.sh(Place::Host(standby), &write)?.stderr.contains("during recovery"));
+    ensure!(db.cluster.lab.sh(Endpoint::Host(standby), &write)?.stderr.contains("during recovery"));
     db.local(3 - standby, &db.sh(standby, &format!("{dump} -t numbers app"))?)?;
     expect_rows(&db, &[1])?;
     ensure!(client(&db, "table later;")?.trim() == "7");
@@ -275,7 +275,7 @@ fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
     expect_rows(&staging, &[1])?;
     ensure!(staging.local(1, "select subenabled or subslotname is not null from pg_subscription;")? == "f");
     ensure!(client(&staging, "show timezone;")?.trim() == "Asia/Tokyo");
-    let login = staging.cluster.lab.sh(Place::Host(1), "PGPASSWORD=ann psql -h 10.77.0.100 -U ann app -c select")?;
+    let login = staging.cluster.lab.sh(Endpoint::Host(1), "PGPASSWORD=ann psql -h 10.77.0.100 -U ann app -c select")?;
     ensure!(login.stderr.contains("rejects connection"), "{}", login.stderr);
     ensure!(list()? == listed, "the clone has written to the repository");
 
@@ -413,7 +413,7 @@ fn power_cut_during_a_restore_keeps_the_data_and_frees_the_room() -> Result<()> 
     wait_sh(&db, primary, &format!("! ls -d {DATA}.restored*"))?;
     // The claim of the lost task has to expire.
     let repeat = ["sh", "-c", &command(other, &restore)];
-    let is_done = || lab.exec_within(db.limit, Place::Host(other), &repeat).ok()?.ok().then_some(());
+    let is_done = || lab.exec_within(db.limit, Endpoint::Host(other), &repeat).ok()?.ok().then_some(());
     db.explained(wait_for("the second restore", db.limit, is_done))?;
     expect_rows(&db, &[1])
 }

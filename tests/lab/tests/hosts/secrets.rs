@@ -6,9 +6,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use lab::canary::{ProcessWatch, Seen, files_with};
+use lab::canary::{LeakLocation, ProcessWatch, files_with};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{BMC_PASSWORD, Place, wait_for};
+use lab::{BMC_PASSWORD, Endpoint, wait_for};
 use shared::text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(120);
@@ -81,13 +81,13 @@ fn secrets_are_found_only_where_they_must_be() {
         (cluster.lab.init(owner).is_some() && cluster.wait_members(owner, &[1, 2, 3], SOON).is_ok()).then_some(())
     });
     back.unwrap_or_else(|error| panic!("the fencing did not bring the node back: {error:#}"));
-    let works = cluster.lab.exec(Place::Host(survivor), &["fence_check", "-f"]).unwrap();
+    let works = cluster.lab.exec(Endpoint::Host(survivor), &["fence_check", "-f"]).unwrap();
     assert_eq!(works.code, 0, "the devices do not take the secret: {works:?}");
 
     let mut told = 0;
     for host in 1..=3 {
         for command in COMMANDS {
-            let said = cluster.lab.sh(Place::Host(host), command).unwrap();
+            let said = cluster.lab.sh(Endpoint::Host(host), command).unwrap();
             for canary in [BMC_PASSWORD, RESOURCE_CANARY] {
                 assert!(
                     !said.stdout.contains(canary) && !said.stderr.contains(canary),
@@ -115,12 +115,15 @@ fn secrets_are_found_only_where_they_must_be() {
     let [of_device, of_resource] = watches.map(|watch| watch.finish(&cluster.lab));
     let ours = ["rgmanager", "ricci", "clustat", "fence_node", "fence_check", "ccs", "rg_test"];
     for seen in of_device.iter().chain(&of_resource) {
-        let (Seen::Arguments(program) | Seen::Environment(program)) = seen;
+        let (LeakLocation::Arguments(program) | LeakLocation::Environment(program)) = seen;
         assert!(!ours.contains(&program.as_str()), "a program of ours: {seen:?}");
     }
     for found in [&of_device, &of_resource] {
-        assert!(!found.iter().any(|seen| matches!(seen, Seen::Arguments(_))), "{found:?}");
-        assert!(found.iter().any(|seen| matches!(seen, Seen::Environment(_))), "the agent was never seen: {found:?}");
+        assert!(!found.iter().any(|seen| matches!(seen, LeakLocation::Arguments(_))), "{found:?}");
+        assert!(
+            found.iter().any(|seen| matches!(seen, LeakLocation::Environment(_))),
+            "the agent was never seen: {found:?}"
+        );
     }
     println!("secrets: {told} outputs of commands, all files of 3 hosts, processes {of_device:?} {of_resource:?}");
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, web_service};
-use lab::{Place, wait_for};
+use lab::{Endpoint, wait_for};
 use shared::text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(90);
@@ -19,7 +19,7 @@ const NGINX: &str = "10.77.0.113";
 const CACHE: &str = "10.77.0.114";
 const SAMBA: &str = "10.77.0.115";
 /// The database clients run on the host that no service prefers.
-const CLIENT: Place = Place::Host(3);
+const CLIENT: Endpoint = Endpoint::Host(3);
 const SERVICES: [&str; 7] = ["web", "samba", "maria", "postgres", "redis", "cache", "nginx"];
 
 /// An empty file system on a loop device; detached when dropped.
@@ -129,7 +129,7 @@ fn ask(cluster: &Cluster, database: &str, statement: &str) -> Option<String> {
 fn prepare(cluster: &Cluster) {
     let grant = "create database lab; create user lab@'%'; grant all on lab.* to lab@'%'";
     let root = format!("mariadb -S /run/lab-maria/mysqld.sock -u root -e \"{grant}\"");
-    cluster.lab.sh_ok(Place::Host(1), &root).unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(1), &root).unwrap();
     for database in ["maria", "postgres"] {
         ask(cluster, database, "create table t (n int primary key)").unwrap();
     }
@@ -153,19 +153,19 @@ fn packaged_servers_are_started_checked_killed_and_moved_and_no_committed_row_is
     // By default a host sees none of the machine's block devices.
     for (host, disk) in (1..=3).flat_map(|host| [(host, &maria), (host, &postgres)]) {
         let number = disk.device.trim_start_matches("/dev/loop");
-        cluster.lab.sh_ok(Place::Host(host), &format!("mknod {} b 7 {number}", disk.device)).unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(host), &format!("mknod {} b 7 {number}", disk.device)).unwrap();
     }
     let words = ["sh", "-c", MAKE_DATABASES, "sh", &maria.device, &postgres.device];
-    let made = cluster.lab.exec(Place::Host(1), &words).unwrap();
+    let made = cluster.lab.exec(Endpoint::Host(1), &words).unwrap();
     assert!(made.ok(), "{made:?}");
     for service in ["maria", "postgres"] {
-        cluster.lab.sh_ok(Place::Host(1), &format!("clusvcadm -e {service} -m node1")).unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(1), &format!("clusvcadm -e {service} -m node1")).unwrap();
     }
     for service in SERVICES {
         // The domain prefers node1. Services start elsewhere only if node1 was absent when the cluster formed.
         if !cluster.log(1).contains("formed by node1") {
             cluster.wait_state(1, service, ServiceState::Started, SOON).unwrap();
-            cluster.lab.sh_ok(Place::Host(1), &format!("clusvcadm -r {service} -m node1")).unwrap();
+            cluster.lab.sh_ok(Endpoint::Host(1), &format!("clusvcadm -r {service} -m node1")).unwrap();
         }
         cluster.wait_owner(1, service, 1, SOON).unwrap();
     }
@@ -185,12 +185,12 @@ fn packaged_servers_are_started_checked_killed_and_moved_and_no_committed_row_is
             "all=$({processes}); for one in $all; do kill -STOP $one; done\n\
              killed=; for one in $all; do kill -9 $one && killed=1; done; [ $killed ]"
         );
-        cluster.lab.sh_ok(Place::Host(1), &kill).unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(1), &kill).unwrap();
         let back = wait_for("the killed server to be back", SOON, || {
             let now = cluster.service(1, service)?;
             // Debian's init scripts hand over to systemd, whose unit restarts redis by itself.
             let restarted = match service {
-                "redis" => cluster.lab.sh(Place::Host(1), "redis-cli ping").ok()?.stdout == "PONG\n",
+                "redis" => cluster.lab.sh(Endpoint::Host(1), "redis-cli ping").ok()?.stdout == "PONG\n",
                 _ => now.last_transition > before,
             };
             (now.state == ServiceState::Started && restarted).then_some(())
@@ -221,10 +221,10 @@ fn packaged_servers_are_started_checked_killed_and_moved_and_no_committed_row_is
         let missing: Vec<_> = rows.iter().filter(|row| !there.contains(row)).collect();
         assert!(rows.len() > 20 && missing.is_empty(), "{database} lost {missing:?}");
     }
-    let page = cluster.lab.sh_ok(Place::Client, &format!("curl -sf http://{NGINX}:8080/")).unwrap();
+    let page = cluster.lab.sh_ok(Endpoint::Client, &format!("curl -sf http://{NGINX}:8080/")).unwrap();
     assert_eq!(page, "nginx\n");
     assert!(cluster.lab.sh_ok(CLIENT, &format!("smbclient -N -L {SAMBA}")).unwrap().contains("IPC$"));
     let ping = |place, words: &str| cluster.lab.sh_ok(place, &format!("redis-cli {words} ping")).unwrap();
-    assert_eq!(ping(Place::Host(2), "").trim(), "PONG");
+    assert_eq!(ping(Endpoint::Host(2), "").trim(), "PONG");
     assert_eq!(ping(CLIENT, &format!("-h {CACHE} -p 6400")).trim(), "PONG");
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use lab::archives::install_line;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{LabOptions, Place, wait_for};
+use lab::{Endpoint, LabOptions, wait_for};
 
 use crate::advice::{SOON, shows};
 
@@ -14,7 +14,8 @@ const SITE: &str = "/etc/nginx/conf.d/site.conf";
 const PROBLEMS: &str = "clustat --problems --try";
 
 fn sh(cluster: &Cluster, host: usize, line: &str) -> String {
-    let done = cluster.lab.exec_within(5 * SOON, Place::Host(host), &["env", "HOME=/root", "sh", "-ec", line]).unwrap();
+    let done =
+        cluster.lab.exec_within(5 * SOON, Endpoint::Host(host), &["env", "HOME=/root", "sh", "-ec", line]).unwrap();
     assert!(done.ok(), "{line} on node{host}: {}{}\n{}", done.stdout, done.stderr, cluster.log(host));
     done.stdout + &done.stderr
 }
@@ -45,7 +46,7 @@ fn client_gets(cluster: &Cluster, owner: usize, line: &str, text: &str) {
     cluster.wait_owner(owner, "web", owner, SOON).unwrap();
     let gets = || {
         std::thread::sleep(Duration::from_millis(300));
-        cluster.lab.sh(Place::Client, line).ok().filter(|done| done.stdout == text)
+        cluster.lab.sh(Endpoint::Client, line).ok().filter(|done| done.stdout == text)
     };
     wait_for(text, SOON, gets).unwrap();
 }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Cut, Nic, Place};
+use lab::{CableFault, Endpoint, Nic};
 use shared::socket::{PutConfResult, Reply, SocketRequest};
 use shared::text::ServiceState;
 
@@ -63,7 +63,7 @@ fn a_host_cut_from_the_network_is_fenced_before_its_service_moves() {
     let owner = started(&cluster);
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     watch.wait_holder(owner, FAILOVER).unwrap();
-    cluster.lab.cut(owner, &[Nic::Ring0, Nic::Ring1, Nic::Management], Cut::Silent).unwrap();
+    cluster.lab.cut(owner, &[Nic::Ring0, Nic::Ring1, Nic::Management], CableFault::Silent).unwrap();
     let [survivor, other] = others(owner);
     let moved = lab::wait_for("the address on another host", FAILOVER, || {
         watch.holders().iter().any(|host| *host == survivor || *host == other).then_some(())
@@ -93,7 +93,7 @@ fn failed_fencing_blocks_recovery_until_acknowledged() {
     let text = cluster.clustat(survivor);
     assert!(text.contains("fence_ack_manual"), "clustat says what to do:\n{text}");
     let ack = format!("echo absolutely | fence_ack_manual node{owner}");
-    cluster.lab.sh_ok(Place::Host(survivor), &ack).unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(survivor), &ack).unwrap();
     cluster.wait_state(survivor, "web", ServiceState::Started, FAILOVER).unwrap();
 }
 
@@ -109,7 +109,7 @@ fn address_of_another_machine_is_reported_even_if_it_ignores_pings() {
     let Reply::PutConf { result: PutConfResult::Refused { findings } } = offer("") else { panic!("accepted") };
     assert!(findings.iter().any(|it| it.text == "another machine already uses the address 10.77.0.200"));
 
-    cluster.lab.sh_ok(Place::Client, "sysctl net.ipv4.icmp_echo_ignore_all=1").unwrap();
+    cluster.lab.sh_ok(Endpoint::Client, "sysctl net.ipv4.icmp_echo_ignore_all=1").unwrap();
     let Reply::PutConf { result: PutConfResult::Accepted { findings, .. } } = offer(r#"autostart="0""#) else {
         panic!("refused")
     };
@@ -128,7 +128,7 @@ fn address_is_checked_without_its_agent_and_leaves_a_node_that_has_lost_its_rout
     let files = vec![("/usr/local/bin/clock".to_owned(), clock.to_owned(), 0o755)];
     let cluster = Cluster::boot(ClusterOptions { rm, files, ..ClusterOptions::web(2) }).unwrap();
     let owner = cluster.formed().unwrap();
-    let sh = |host, script: &str| cluster.lab.sh_ok(Place::Host(host), script);
+    let sh = |host, script: &str| cluster.lab.sh_ok(Endpoint::Host(host), script);
     let wait = |host, script: &str| lab::wait_for(script, FAILOVER, || sh(host, script).ok()).unwrap();
     sh(owner, "sed -i '1a touch /run/agent-$1' /usr/lib/ocf/resource.d/heartbeat/IPaddr2; : >/run/ticks").unwrap();
     wait(owner, "[ $(wc -l </run/ticks) -ge 3 ]");
@@ -151,7 +151,7 @@ fn addresses_of_every_form_leave_a_node_that_has_lost_its_routes() {
         <ocf type="IPaddr2" name="alias" ip="10.88.0.8" nic="eth0:old"/>
         <ocf type="IPaddr2" name="inner" ip="10.89.0.5" network_namespace="inner"/></service>"#;
     let cluster = Cluster::boot(ClusterOptions { rm: rm.to_owned(), ..ClusterOptions::web(2) }).unwrap();
-    let sh = |host, script: &str| cluster.lab.sh_ok(Place::Host(host), script);
+    let sh = |host, script: &str| cluster.lab.sh_ok(Endpoint::Host(host), script);
     let addresses = |host| sh(host, "ip -o address | awk '$4 ~ /^(10.88|fd00:88)/ {print $4}' | sort | xargs").unwrap();
     for host in [1, 2] {
         sh(host, "cd /proc/sys/net; echo 0 | tee ipv4/conf/*/promote_secondaries ipv6/conf/eth0/disable_ipv6").unwrap();

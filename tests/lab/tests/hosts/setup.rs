@@ -1,16 +1,16 @@
 //! `ccs --setup` on hosts as `apt install` leaves them: what it refuses, and what a repetition adds.
 
-use lab::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Place, bmc_address};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, LabOptions, bmc_address};
 
 use crate::support::SOON;
 
 #[test]
 fn setup_reviews_first_and_adds_only_what_is_missing() {
     let lab = Lab::create(LabOptions::hosts(3)).unwrap();
-    let sh = |host, script: &str| lab.sh_ok(Place::Host(host), script).unwrap();
+    let sh = |host, script: &str| lab.sh_ok(Endpoint::Host(host), script).unwrap();
     let setup = |words: &str, code: i32, expected: &[&str]| {
         let script = format!("HOME=/root ccs -p westos --setup {words}");
-        let done = lab.exec_within(5 * SOON, Place::Host(3), &["sh", "-c", &script]).unwrap();
+        let done = lab.exec_within(5 * SOON, Endpoint::Host(3), &["sh", "-c", &script]).unwrap();
         let said = done.stdout + &done.stderr;
         assert!(done.code == code && expected.iter().all(|text| said.contains(text)), "{words}: {}\n{said}", done.code);
     };
@@ -59,7 +59,7 @@ fn setup_reviews_first_and_adds_only_what_is_missing() {
 
     sh(3, "cluster-witness setup");
     setup(&format!("{fenced} watchdog=1 witness=node3"), 0, &["node2 has the vote of the witness"]);
-    let armed = || lab.sh_ok(Place::Host(2), "clustat -l | grep 'Watchdog of node1: /dev/watchdog0'").ok();
+    let armed = || lab.sh_ok(Endpoint::Host(2), "clustat -l | grep 'Watchdog of node1: /dev/watchdog0'").ok();
     lab::wait_for("the watchdog of node1", SOON, armed).unwrap();
     setup(&format!("{fenced} watchdog=1 witness=node3"), 0, &["No change."]);
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
-use lab::{Cut, Nic};
+use lab::{CableFault, Nic};
 
 use crate::advice::{sh, shows};
 
@@ -92,7 +92,7 @@ fn two_hosts_without_fencing_merge_and_the_service_keeps_running() {
         client.wait_page(SystemTime::now(), SOON, |served| served == page).unwrap();
         let server = sh(&cluster, owner, "pgrep -o -x apache2");
 
-        cluster.lab.cut(standby, &[Nic::Ring0], Cut::Carrier).unwrap();
+        cluster.lab.cut(standby, &[Nic::Ring0], CableFault::Carrier).unwrap();
         shows(&cluster, owner, "clustat", &format!("fence_ack_manual node{standby}"));
         shows(&cluster, standby, "clustat", &format!("fence_ack_manual node{owner}"));
         cluster.lab.heal().unwrap();

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
-use lab::{Cut, Nic, Place, wait_for};
+use lab::{CableFault, Endpoint, Nic, wait_for};
 
 use crate::advice::{SOON, cause, follow, no_problem, sh, shows};
 
@@ -90,7 +90,7 @@ fn node_with_an_old_list_of_nodes_withdraws_and_one_command_repairs_it() {
     cluster.put_conf(1, 2).unwrap();
     sh(&cluster, 3, "systemctl start rgmanager");
     wait_for("node3 to withdraw", SOON, || {
-        let said = cluster.lab.sh(Place::Host(3), "clustat 2>&1").ok()?.stdout;
+        let said = cluster.lab.sh(Endpoint::Host(3), "clustat 2>&1").ok()?.stdout;
         assert!(!said.contains("cman_tool expected"), "{said}");
         said.contains("has left the cluster for a while").then_some(())
     })
@@ -168,11 +168,12 @@ fn service_leaves_a_bridge_without_uplink_and_a_node_on_which_its_unit_exits_at_
     sh(&cluster, 1, "clusvcadm -r app -m node1; clusvcadm -r bridged -m node1");
     assert_eq!(sh(&cluster, 1, "systemctl show --value -p Restart app").trim(), "no");
     sh(&cluster, 1, "touch /run/broken && systemctl kill app");
-    wait_for("the unit on node2", SOON, || cluster.lab.sh_ok(Place::Host(2), "systemctl is-active app").ok()).unwrap();
+    wait_for("the unit on node2", SOON, || cluster.lab.sh_ok(Endpoint::Host(2), "systemctl is-active app").ok())
+        .unwrap();
 
     let watch = cluster.lab.watch_address("10.78.0.99".parse().unwrap());
     watch.wait_holder(1, SOON).unwrap();
-    cluster.lab.cut(1, &[Nic::Management], Cut::Carrier).unwrap();
+    cluster.lab.cut(1, &[Nic::Management], CableFault::Carrier).unwrap();
     watch.wait_holder(2, SOON).unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(1)));
     watch.finish().unwrap();
 }

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use lab::{Lab, LabOptions, Nic, Place};
+use lab::{Endpoint, Lab, LabOptions, Nic};
 
 /// Long enough for a busy machine; waits return as soon as their condition holds.
 pub(crate) const SOON: Duration = Duration::from_secs(60);
@@ -30,12 +30,12 @@ pub(crate) fn ring1(host: usize) -> IpAddr {
 /// Whether one host reaches another on the first ring. The timeout is long because the kernel retries ARP once a
 /// second.
 pub(crate) fn hears(lab: &Lab, from: usize, to: usize) -> bool {
-    lab.reaches(Place::Host(from), ring0(to), SOON).expect("asking is possible")
+    lab.reaches(Endpoint::Host(from), ring0(to), SOON).expect("asking is possible")
 }
 
 /// Whether one host no longer reaches another on the first ring.
 pub(crate) fn deaf(lab: &Lab, from: usize, to: usize) -> bool {
-    !lab.reaches(Place::Host(from), ring0(to), SILENCE).expect("asking is possible")
+    !lab.reaches(Endpoint::Host(from), ring0(to), SILENCE).expect("asking is possible")
 }
 
 /// The possible leftovers of a lab.

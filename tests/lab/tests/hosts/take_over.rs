@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use lab::cluster::SERVICE_ADDRESS;
 use lab::pacemaker::device;
-use lab::{BMC_PASSWORD, HttpPoller, Lab, LabOptions, Place, host_name, longest_gap, wait_for};
+use lab::{BMC_PASSWORD, Endpoint, HttpPoller, Lab, LabOptions, host_name, longest_gap, wait_for};
 
 const SOON: Duration = Duration::from_secs(240);
 const PASSWORD: &str = "take-over";
@@ -29,13 +29,13 @@ impl Site {
 
     fn try_run(&self, host: usize, script: &str) -> (bool, String) {
         let done =
-            self.lab.exec_within(SOON, Place::Host(host), &["sh", "-ec", &format!("cd /root; {script}")]).unwrap();
+            self.lab.exec_within(SOON, Endpoint::Host(host), &["sh", "-ec", &format!("cd /root; {script}")]).unwrap();
         (done.ok(), done.stdout.clone() + &done.stderr)
     }
 
     fn run(&self, host: usize, script: &str) -> String {
         let (is_ok, said) = self.try_run(host, script);
-        assert!(is_ok, "{script}\n{said}\n{}", self.lab.journal(Place::Host(host), "rgmanager").unwrap_or_default());
+        assert!(is_ok, "{script}\n{said}\n{}", self.lab.journal(Endpoint::Host(host), "rgmanager").unwrap_or_default());
         said
     }
 
@@ -122,7 +122,7 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
 
     let client = site.client("node2");
     let cut = site.lab.power_off(2).unwrap();
-    let logs = || [1, 3].map(|host| site.lab.journal(Place::Host(host), "rgmanager").unwrap_or_default()).concat();
+    let logs = || [1, 3].map(|host| site.lab.journal(Endpoint::Host(host), "rgmanager").unwrap_or_default()).concat();
     client.wait_page(cut, SOON, |page| page == "node3").unwrap_or_else(|error| panic!("{error:#}\n{}", logs()));
     site.wait(1, "clustat -m node2 | grep -q 'Online.*rgmanager'");
     site.wait(2, "pidof redis-server && ! pidof pacemakerd");

@@ -7,7 +7,7 @@
 use std::net::SocketAddrV4;
 use std::time::{Duration, Instant};
 
-use lab::Place;
+use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 
 const SOON: Duration = Duration::from_secs(120);
@@ -24,7 +24,7 @@ fn together() -> Duration {
 /// How often corosync of a host has formed a membership since it started.
 fn memberships(cluster: &Cluster, host: usize) -> u64 {
     let told =
-        cluster.lab.sh_ok(Place::Host(host), "corosync-cmapctl -m stats -g stats.srp.operational_entered").unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(host), "corosync-cmapctl -m stats -g stats.srp.operational_entered").unwrap();
     told.trim().rsplit(' ').next().unwrap().parse().unwrap()
 }
 
@@ -85,21 +85,24 @@ fn busy_nodes_stay_members(hosts: usize, default_detection_s: &str, (token_ms, c
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     cluster.formed().unwrap();
     let before = memberships(&cluster, 1);
-    let detection = |cluster: &Cluster| cluster.lab.sh(Place::Host(1), "clustat --detection").unwrap().stdout;
+    let detection = |cluster: &Cluster| cluster.lab.sh(Endpoint::Host(1), "clustat --detection").unwrap().stdout;
     assert!(detection(&cluster).starts_with(&format!("A failed node is noticed after about {default_detection_s} s.")));
     cluster.options.token_ms = token_ms;
     cluster.put_conf(1, 2).unwrap();
     let short = format!("corosync-cmapctl -g runtime.config.totem.consensus | grep '= {consensus_ms}$'");
     let load = |host| {
-        lab::wait_for("the new timeouts", SOON, || cluster.lab.sh_ok(Place::Host(host), &short).ok()).unwrap();
-        cluster.lab.spawn(Place::Host(host), &["nice", "sh", "-c", LOAD], &cluster.lab.folder().join("load")).unwrap()
+        lab::wait_for("the new timeouts", SOON, || cluster.lab.sh_ok(Endpoint::Host(host), &short).ok()).unwrap();
+        cluster
+            .lab
+            .spawn(Endpoint::Host(host), &["nice", "sh", "-c", LOAD], &cluster.lab.folder().join("load"))
+            .unwrap()
     };
     let _load: Vec<_> = (1..=hosts).map(load).collect();
     let (begun, mut moves) = (Instant::now(), 0);
     while begun.elapsed() < together() {
-        cluster.lab.sh_ok(Place::Host(1), "clusvcadm -r web").unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(1), "clusvcadm -r web").unwrap();
         let pause = "corosync=$(pidof corosync); kill -STOP $corosync; sleep 0.05; kill -CONT $corosync";
-        cluster.lab.sh_ok(Place::Host(2), pause).unwrap();
+        cluster.lab.sh_ok(Endpoint::Host(2), pause).unwrap();
         moves += 1;
         std::thread::sleep(together() / MOVES_MAX);
     }
@@ -118,9 +121,9 @@ fn power_cut_is_checked_early_and_not_recorded_as_a_pause() {
     cluster.formed().unwrap();
     // An idle token rests for 0.94 s, so this delays it by 0.3 to 1.5 s. Only the next node in the ring sees all of that:
     // the others receive retransmissions.
-    cluster.lab.sh_ok(Place::Host(1), "pkill -STOP -x corosync; sleep 1.5; pkill -CONT -x corosync").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(1), "pkill -STOP -x corosync; sleep 1.5; pkill -CONT -x corosync").unwrap();
     // A request needs the token. Without its return, the pause would be a part of the loss.
-    cluster.lab.sh_ok(Place::Host(2), "clusvcadm -l && clusvcadm -u").unwrap();
+    cluster.lab.sh_ok(Endpoint::Host(2), "clusvcadm -l && clusvcadm -u").unwrap();
     cluster.lab.power_off(1).unwrap();
     let log = lab::wait_for("fencing", SOON, || Some(cluster.log(2)).filter(|log| log.contains("fence node1 success")));
     let log = log.unwrap();
@@ -131,7 +134,7 @@ fn power_cut_is_checked_early_and_not_recorded_as_a_pause() {
 
     // The record is written once a minute.
     let longest_pause = || {
-        let json = cluster.lab.sh(Place::Host(2), "clustat --detection -o json").ok()?.stdout;
+        let json = cluster.lab.sh(Endpoint::Host(2), "clustat --detection -o json").ok()?.stdout;
         serde_json::from_str::<serde_json::Value>(&json).ok()?["longest_pause_ms"].as_u64()
     };
     let pause_ms = lab::wait_for("the record of pauses", SOON, longest_pause).unwrap();
@@ -153,14 +156,14 @@ assert votes.votequorum_qdevice_poll(handle, b"silent", 0, Ring(int(node, 16), i
 /// The processor time of corosync's main thread, in hundredths of a second.
 fn corosync_ticks(cluster: &Cluster, host: usize) -> u64 {
     let script = "pid=$(pidof corosync); cut -d' ' -f14,15 /proc/$pid/task/$pid/stat";
-    cluster.lab.sh_ok(Place::Host(host), script).unwrap().split_whitespace().map(|n| n.parse::<u64>().unwrap()).sum()
+    cluster.lab.sh_ok(Endpoint::Host(host), script).unwrap().split_whitespace().map(|n| n.parse::<u64>().unwrap()).sum()
 }
 
 #[test]
 fn corosync_does_not_spin_while_it_synchronizes_a_new_membership() {
     let cluster = Cluster::boot(ClusterOptions { rm: String::new(), ..ClusterOptions::web(3) }).unwrap();
     cluster.wait_members(1, &[1, 2, 3], SOON).unwrap();
-    let device = cluster.lab.exec_within(SOON, Place::Host(1), &["python3", "-c", SILENT_DEVICE]).unwrap();
+    let device = cluster.lab.exec_within(SOON, Endpoint::Host(1), &["python3", "-c", SILENT_DEVICE]).unwrap();
     assert!(device.ok(), "{device:?}");
     cluster.lab.power_off(3).unwrap();
     let waits = || cluster.lab.get(1, "/var/log/cluster/corosync.log").ok().filter(|log| log.contains("quorum device"));
@@ -178,7 +181,7 @@ fn survivor_of_two_nodes_does_not_wait_for_a_node_that_is_off() {
     let survivor = 3 - owner;
     cluster.lab.power_off(owner).unwrap();
     cluster.wait_owner(survivor, "web", survivor, SOON).unwrap();
-    let journal = cluster.lab.sh_ok(Place::Host(survivor), "journalctl -u rgmanager -o short-unix").unwrap();
+    let journal = cluster.lab.sh_ok(Endpoint::Host(survivor), "journalctl -u rgmanager -o short-unix").unwrap();
     let at = |text: &str| -> f64 {
         let line = journal.lines().find(|line| line.contains(text)).unwrap_or_else(|| panic!("{text}: {journal}"));
         line.split(' ').next().unwrap().parse().unwrap()

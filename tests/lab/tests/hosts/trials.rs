@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
-use lab::Place;
+use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 
 use crate::advice::{SOON, no_problem, sh, shows};
@@ -119,7 +119,7 @@ fn assert_lasts(cluster: &Cluster, problem: &str) {
     let line = format!(
         "{ask}; (clustat --problems --try >/dev/null; touch /run/tried) & until rm /run/tried; do {ask}; sleep 0.3; done; {ask}"
     );
-    let said = cluster.lab.exec_within(2 * SOON, Place::Host(1), &["sh", "-c", &line]).unwrap().stdout;
+    let said = cluster.lab.exec_within(2 * SOON, Endpoint::Host(1), &["sh", "-c", &line]).unwrap().stdout;
     assert!(!said.is_empty() && said.lines().all(|answer| answer.contains(problem)), "{said}");
 }
 
@@ -162,7 +162,7 @@ fn maintenance_that_fails_on_the_standby_brings_the_service_back() {
         sh(cluster, 2, damage);
         shows(cluster, 2, "clustat --problems --try", found);
         shows(cluster, 2, &format!("{maintain} --dry-run"), warning);
-        let done = cluster.lab.exec_within(2 * SOON, Place::Host(2), &["sh", "-c", maintain]).unwrap();
+        let done = cluster.lab.exec_within(2 * SOON, Endpoint::Host(2), &["sh", "-c", maintain]).unwrap();
         let has_all = [warning, cause, "Clients are served again"].iter().all(|words| done.stdout.contains(words));
         assert!(!done.ok() && has_all, "{done:?}");
         assert!(sh(cluster, 2, &format!("curl -sf --max-time 9 {SERVICE_ADDRESS}")).contains("node1"));
@@ -182,7 +182,7 @@ fn server_that_crashes_after_its_start_fails_its_drill_and_its_next_answer() {
             >/etc/systemd/system/app.service"#;
     let cluster = &cluster_with(ClusterOptions::web(2), setup, &[("app", "<systemd name='app' unit='app.service'/>")]);
     let drill = ["sh", "-c", "HOME=/root ccs -h node2 -p westos --rehearse app"];
-    let done = cluster.lab.exec_within(2 * SOON, Place::Host(2), &drill).unwrap();
+    let done = cluster.lab.exec_within(2 * SOON, Endpoint::Host(2), &drill).unwrap();
     assert!(!done.ok() && done.stderr.contains("app did not keep serving on node2"), "{done:?}");
     assert_lasts(cluster, "failed right after its last start there");
     shows(cluster, 1, "systemctl is-active app && clustat --ready", "No: a check on node2 failed");

@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
-use lab::Place;
+use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions, RELOAD};
 
 use crate::advice::{SOON, sh, shows};
@@ -179,7 +179,7 @@ fn judge(cluster: &Cluster, cases: &[Case]) {
     for (name, hosts, damage, expected, repair) in cases {
         hosts.iter().for_each(|host| drop(sh(cluster, *host, damage)));
         let line = format!("{TOOLS}\nreload() {RELOAD}\n{expected}");
-        let done = cluster.lab.exec_within(2 * SOON, Place::Host(1), &["sh", "-c", &line]).unwrap();
+        let done = cluster.lab.exec_within(2 * SOON, Endpoint::Host(1), &["sh", "-c", &line]).unwrap();
         wrong.extend((!done.ok()).then(|| format!("WRONG {name}\n{}{}", done.stdout, done.stderr)));
         hosts.iter().for_each(|host| drop(sh(cluster, *host, repair)));
     }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, RELOAD, released_daemon};
-use lab::{LabOptions, Place, wait_for};
+use lab::{Endpoint, LabOptions, wait_for};
 
 use crate::advice::{SOON, follow, no_problem, sh, shows};
 
@@ -58,7 +58,7 @@ fn enable(cluster: &Cluster, programs: &[&str]) {
 
 /// The output of a line that may fail.
 fn said(cluster: &Cluster, host: usize, line: &str) -> String {
-    let done = cluster.lab.sh(Place::Host(host), line).unwrap();
+    let done = cluster.lab.sh(Endpoint::Host(host), line).unwrap();
     done.stdout + &done.stderr
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn reboot(cluster: &Cluster, host: usize) {
     sh(cluster, host, "touch /run/before && systemd-run --no-block systemctl reboot");
     let is_back = || {
         std::thread::sleep(Duration::from_millis(500));
-        cluster.lab.sh_ok(Place::Host(host), "test ! -e /run/before").ok()
+        cluster.lab.sh_ok(Endpoint::Host(host), "test ! -e /run/before").ok()
     };
     wait_for("the next boot", SOON * 3, is_back).unwrap();
     joined(cluster);

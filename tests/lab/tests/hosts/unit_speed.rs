@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use anyhow::Result;
 use lab::cluster::{Cluster, ClusterOptions, OLD_DAEMON, SERVICE_ADDRESS, released_daemon};
-use lab::{LabOptions, Place, host_name};
+use lab::{Endpoint, LabOptions, host_name};
 
 use crate::advice::{SOON, shows};
 
@@ -24,7 +24,7 @@ fn measure(cluster: &Cluster, cuts_power: bool) -> Result<f64> {
     let mut begun = SystemTime::now();
     match cuts_power {
         true => begun = cluster.lab.power_off(owner)?,
-        false => drop(cluster.lab.sh_ok(Place::Host(owner), "clusvcadm --no-wait -r web")?),
+        false => drop(cluster.lab.sh_ok(Endpoint::Host(owner), "clusvcadm --no-wait -r web")?),
     }
     client.wait_page(begun, SOON, |page| page == host_name(3 - owner))?;
     let seconds = begun.elapsed()?.as_secs_f64();

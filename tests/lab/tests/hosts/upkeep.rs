@@ -11,7 +11,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, RELOAD, SERVICE_ADDRESS, built_programs};
-use lab::{HolderWatch, Holding, HttpPoller, LabOptions, Place, wait_for};
+use lab::{Endpoint, ExclusiveResource, HolderWatch, HttpPoller, LabOptions, wait_for};
 
 const SOON: Duration = Duration::from_secs(180);
 const DOCUMENT: &str = "../../docs/operating/maintenance.md";
@@ -20,7 +20,7 @@ const HEAD: &str = "| on the node that runs the service | outage | fenced |\n|--
 const NEXT: &str = "/opt/next";
 
 /// The operation on the owner of the service.
-enum Act {
+enum MaintenanceAction {
     /// A command, after which the node comes back by itself.
     Run(&'static str),
     /// A command that takes the node out of the cluster, and another that brings it back.
@@ -33,25 +33,31 @@ enum Act {
     PowerCutOfAll,
 }
 
-const CASES: [(&str, Act); 15] = [
-    ("`systemctl restart apache2`, a unit of the service", Act::Run("systemctl restart apache2")),
-    ("`systemctl restart ricci`", Act::Run("systemctl restart ricci")),
-    ("`systemctl reload rgmanager`", Act::Run(RELOAD)),
-    ("package upgrade on all nodes", Act::Upgrade),
-    ("`systemctl restart rgmanager`", Act::Run("systemctl restart rgmanager")),
-    ("`systemctl restart corosync`", Act::Run("systemctl restart corosync")),
-    ("`systemctl stop rgmanager`", Act::RunAndUndo("systemctl stop rgmanager", "systemctl start rgmanager")),
-    ("`systemctl stop corosync`", Act::RunAndUndo("systemctl stop corosync", "systemctl start corosync rgmanager")),
-    ("`systemctl reboot`", Act::Run("systemctl reboot")),
-    ("`shutdown -r now`", Act::Run("shutdown -r now")),
-    ("`poweroff`", Act::PowerOff),
-    ("`systemctl reboot`, the service needs 25 s to stop", Act::RebootWithSlowUnit(25)),
-    ("`systemctl reboot`, the service needs 60 s to stop", Act::RebootWithSlowUnit(60)),
-    ("power cut", Act::PowerCut),
-    ("power cut of all nodes", Act::PowerCutOfAll),
+const CASES: [(&str, MaintenanceAction); 15] = [
+    ("`systemctl restart apache2`, a unit of the service", MaintenanceAction::Run("systemctl restart apache2")),
+    ("`systemctl restart ricci`", MaintenanceAction::Run("systemctl restart ricci")),
+    ("`systemctl reload rgmanager`", MaintenanceAction::Run(RELOAD)),
+    ("package upgrade on all nodes", MaintenanceAction::Upgrade),
+    ("`systemctl restart rgmanager`", MaintenanceAction::Run("systemctl restart rgmanager")),
+    ("`systemctl restart corosync`", MaintenanceAction::Run("systemctl restart corosync")),
+    (
+        "`systemctl stop rgmanager`",
+        MaintenanceAction::RunAndUndo("systemctl stop rgmanager", "systemctl start rgmanager"),
+    ),
+    (
+        "`systemctl stop corosync`",
+        MaintenanceAction::RunAndUndo("systemctl stop corosync", "systemctl start corosync rgmanager"),
+    ),
+    ("`systemctl reboot`", MaintenanceAction::Run("systemctl reboot")),
+    ("`shutdown -r now`", MaintenanceAction::Run("shutdown -r now")),
+    ("`poweroff`", MaintenanceAction::PowerOff),
+    ("`systemctl reboot`, the service needs 25 s to stop", MaintenanceAction::RebootWithSlowUnit(25)),
+    ("`systemctl reboot`, the service needs 60 s to stop", MaintenanceAction::RebootWithSlowUnit(60)),
+    ("power cut", MaintenanceAction::PowerCut),
+    ("power cut of all nodes", MaintenanceAction::PowerCutOfAll),
 ];
 
-struct Scene {
+struct MaintenanceFixture {
     cluster: Cluster,
     poller: HttpPoller,
     watches: Vec<HolderWatch>,
@@ -75,7 +81,7 @@ fn next_package(folder: &Path) {
     fs::remove_dir_all(tree).unwrap();
 }
 
-impl Scene {
+impl MaintenanceFixture {
     fn set() -> Self {
         let next = tempfile::tempdir().unwrap();
         next_package(next.path());
@@ -85,7 +91,7 @@ impl Scene {
         let options = ClusterOptions { rm, ..ClusterOptions::web(3) };
         let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(next.path(), NEXT)).unwrap();
         let address = SERVICE_ADDRESS.parse().unwrap();
-        let held = [Holding::Address(address), Holding::Process("apache2".into())];
+        let held = [ExclusiveResource::Address(address), ExclusiveResource::Process("apache2".into())];
         let watches = held.into_iter().map(|holding| cluster.lab.watch(holding)).collect();
         cluster.formed().unwrap();
         let poller = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
@@ -93,7 +99,7 @@ impl Scene {
     }
 
     /// The rows of the table: outage in seconds, and whether a node was fenced.
-    fn measure(&self, act: &Act) -> (f64, bool) {
+    fn measure(&self, act: &MaintenanceAction) -> (f64, bool) {
         let owner = self.cluster.formed().unwrap_or_else(|error| panic!("{error:#}\n{}", self.logs()));
         let name = lab::host_name(owner);
         self.poller.wait_page(SystemTime::now(), SOON, |page| page == name).unwrap();
@@ -107,38 +113,38 @@ impl Scene {
         (self.poller.outage(at).as_secs_f64(), self.cluster.fencings().unwrap().len() > fencings)
     }
 
-    fn act(&self, act: &Act, owner: usize) {
+    fn act(&self, act: &MaintenanceAction, owner: usize) {
         let lab = &self.cluster.lab;
         match act {
-            Act::Run(command) => self.run_and_see(owner, command),
-            Act::RunAndUndo(command, undo) => {
-                lab.exec_within(SOON, Place::Host(owner), &["sh", "-c", command]).unwrap();
+            MaintenanceAction::Run(command) => self.run_and_see(owner, command),
+            MaintenanceAction::RunAndUndo(command, undo) => {
+                lab.exec_within(SOON, Endpoint::Host(owner), &["sh", "-c", command]).unwrap();
                 self.wait_elsewhere(owner);
-                lab.sh_ok(Place::Host(owner), undo).unwrap();
+                lab.sh_ok(Endpoint::Host(owner), undo).unwrap();
             }
-            Act::PowerOff => {
-                let _ = lab.sh(Place::Host(owner), "poweroff");
+            MaintenanceAction::PowerOff => {
+                let _ = lab.sh(Endpoint::Host(owner), "poweroff");
                 wait_for("the node to be off", SOON, || (!lab.is_up(owner)).then_some(())).unwrap();
                 self.wait_elsewhere(owner);
                 lab.power_on(owner).unwrap_or_else(|error| panic!("{error:#}\n{}", self.logs()));
             }
-            Act::RebootWithSlowUnit(seconds) => {
+            MaintenanceAction::RebootWithSlowUnit(seconds) => {
                 let slow = format!("[Service]\nExecStopPost=/bin/sleep {seconds}\n");
                 lab.put(owner, "/run/systemd/system/apache2.service.d/slow.conf", slow, 0o644).unwrap();
                 self.run_and_see(owner, "systemctl daemon-reload; systemctl reboot");
             }
-            Act::Upgrade => {
+            MaintenanceAction::Upgrade => {
                 for host in 1..=self.cluster.options.hosts {
-                    lab.sh_ok(Place::Host(host), &format!("dpkg -i {NEXT}/ricci.deb && {RELOAD}")).unwrap();
+                    lab.sh_ok(Endpoint::Host(host), &format!("dpkg -i {NEXT}/ricci.deb && {RELOAD}")).unwrap();
                     self.cluster.formed().unwrap_or_else(|error| panic!("{error:#}\n{}", self.logs()));
                 }
             }
-            Act::PowerCut => {
+            MaintenanceAction::PowerCut => {
                 lab.power_off(owner).unwrap();
                 self.wait_elsewhere(owner);
                 lab.restore(owner).unwrap();
             }
-            Act::PowerCutOfAll => {
+            MaintenanceAction::PowerCutOfAll => {
                 (1..=self.cluster.options.hosts).for_each(|host| _ = lab.power_off(host).unwrap());
                 lab.power_on_all().unwrap();
             }
@@ -149,7 +155,7 @@ impl Scene {
     fn run_and_see(&self, owner: usize, command: &str) {
         let lab = &self.cluster.lab;
         let (boot, log) = (lab.boot_id(owner).unwrap(), lab.folder().join("upkeep.out"));
-        let mut asked = lab.spawn(Place::Host(owner), &["sh", "-c", command], &log).unwrap();
+        let mut asked = lab.spawn(Endpoint::Host(owner), &["sh", "-c", command], &log).unwrap();
         let reboots = command.contains("reboot") || command.contains("shutdown");
         wait_for(command, SOON, || {
             let done = if reboots { lab.boot_id(owner).is_ok_and(|now| now != boot) } else { !asked.is_running() };
@@ -185,7 +191,7 @@ fn seconds(outage: f64) -> String {
 
 #[test]
 fn maintenance_outages_match_the_manual_and_no_node_is_fenced() {
-    let scene = Scene::set();
+    let scene = MaintenanceFixture::set();
     let measured = CASES.iter().map(|(title, act)| {
         let (outage, fenced) = scene.measure(act);
         eprintln!("{title}: {outage:.2} s, {}", if fenced { "fenced" } else { "not fenced" });

@@ -5,7 +5,7 @@
 
 use lab::archives::install_line;
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{LabOptions, Place, wait_for};
+use lab::{Endpoint, LabOptions, wait_for};
 
 use crate::advice::{SOON, sh, shows};
 
@@ -44,7 +44,7 @@ impl Site {
         let hosts = LabOptions::hosts(2).with_console().with_archives(&packages).unwrap();
         let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(2) };
         let site = Self(Cluster::boot_named(options, |_| hosts).unwrap());
-        (1..=2).for_each(|host| drop(site.run(Place::Host(host), &install_line(&packages)).unwrap()));
+        (1..=2).for_each(|host| drop(site.run(Endpoint::Host(host), &install_line(&packages)).unwrap()));
         site.0.wait_members(1, &[1, 2], SOON).unwrap();
         site.apply("setup");
         for (entries, added) in [
@@ -62,7 +62,7 @@ impl Site {
     }
 
     /// The output, as an error if the line fails.
-    fn run(&self, place: Place, line: &str) -> Result<String, String> {
+    fn run(&self, place: Endpoint, line: &str) -> Result<String, String> {
         let done = self.0.lab.exec_within(5 * SOON, place, &["bash", "-c", line]).unwrap();
         if done.ok() { Ok(done.stdout) } else { Err(done.stdout + &done.stderr) }
     }
@@ -70,17 +70,17 @@ impl Site {
     /// Cancels the task if it fails.
     fn ccs(&self, words: &str) -> Result<String, String> {
         let cancel = format!("{CCS} --canceltask $({CCS} --lstasks | head -n1 | cut -c-12)");
-        self.run(Place::Host(2), &format!("{CCS} {words} || {{ {cancel}; false; }}"))
+        self.run(Endpoint::Host(2), &format!("{CCS} {words} || {{ {cancel}; false; }}"))
     }
 
     fn apply(&self, function: &str) {
-        for place in [Place::Luci, Place::Host(2), Place::Host(1)] {
+        for place in [Endpoint::Luci, Endpoint::Host(2), Endpoint::Host(1)] {
             self.run(place, &format!("set {function}\n{SITE}")).unwrap_or_else(|said| panic!("{function}: {said}"));
         }
     }
 
     fn answers(&self) -> String {
-        self.run(Place::Luci, &format!("set answers\n{SITE}")).unwrap()
+        self.run(Endpoint::Luci, &format!("set answers\n{SITE}")).unwrap()
     }
 
     fn await_checks(&self) {
@@ -109,7 +109,7 @@ impl Site {
 
     fn verdict(&self) -> String {
         // On a busy machine, the command says that it has no answer yet.
-        let ask = || self.run(Place::Host(1), "clustat --ready --try").unwrap_or_else(|said| said);
+        let ask = || self.run(Endpoint::Host(1), "clustat --ready --try").unwrap_or_else(|said| said);
         let said = wait_for("a verdict", 5 * SOON, || Some(ask()).filter(|it| !it.contains("not finished"))).unwrap();
         println!("{said}");
         said
@@ -118,7 +118,7 @@ impl Site {
     /// Waits until nothing is being copied or repaired.
     fn await_green(&self) -> Result<(), String> {
         let line = "until said=$(clustat --problems --try); do ((SECONDS < 120)) || { echo \"$said\"; exit 1; }; sleep 5; done";
-        self.run(Place::Host(1), line).map(drop)
+        self.run(Endpoint::Host(1), line).map(drop)
     }
 
     /// Says how the harm was found or prevented.

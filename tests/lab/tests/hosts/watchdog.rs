@@ -7,7 +7,7 @@ use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
-use lab::{Nic, Place, host_name, wait_for};
+use lab::{Endpoint, Nic, host_name, wait_for};
 use shared::status::FenceVerdict;
 
 const SOON: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ fn logs(cluster: &Cluster) -> String {
 }
 
 fn sh(cluster: &Cluster, host: usize, script: &str) -> String {
-    let ended = cluster.lab.exec_within(SOON, Place::Host(host), &["sh", "-c", script]).unwrap();
+    let ended = cluster.lab.exec_within(SOON, Endpoint::Host(host), &["sh", "-c", script]).unwrap();
     assert!(ended.ok(), "{script}: {}{}\n{}", ended.stdout, ended.stderr, logs(cluster));
     ended.stdout
 }

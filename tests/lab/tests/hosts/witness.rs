@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{BmcMode, Cut, HolderWatch, Nic, wait_for};
+use lab::{BmcMode, CableFault, HolderWatch, Nic, wait_for};
 use shared::status::{FenceVerdict, FencingStep, NodeStatus};
 use shared::text::ServiceState;
 
@@ -50,7 +50,7 @@ fn tell_a_lie_and_then_the_truth(cluster: &Cluster, watch: &HolderWatch) {
     let boot = cluster.lab.boot_id(owner).unwrap();
     cluster.lab.set_bmc(owner, BmcMode::Lies).unwrap();
     // The management network stays up, so the agent reaches the BMC and reports false success.
-    cluster.lab.cut(owner, &[Nic::Ring0, Nic::Ring1], Cut::Silent).unwrap();
+    cluster.lab.cut(owner, &[Nic::Ring0, Nic::Ring1], CableFault::Silent).unwrap();
     let unwitnessed = wait_for("an agent that says it is done", SOON, || {
         let fencing = node(cluster, survivor, owner)?.fencing?;
         (fencing.step == FencingStep::Unwitnessed).then_some(fencing)

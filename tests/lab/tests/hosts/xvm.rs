@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use lab::{Lab, LabOptions, Place, Running, wait_for};
+use lab::{BackgroundCommand, Endpoint, Lab, LabOptions, wait_for};
 
 const SOON: Duration = Duration::from_secs(120);
 const KEY: &str = "a key of thirty-two bytes and more, for the test alone";
@@ -41,16 +41,16 @@ fn host_conf(folder: &Path) -> String {
 }
 
 /// The host of the virtual machines, with its daemon.
-fn virtual_host(lab: &Lab, folder: &Path) -> Running {
+fn virtual_host(lab: &Lab, folder: &Path) -> BackgroundCommand {
     use std::os::unix::fs::PermissionsExt as _;
     let files = [("key", KEY.to_owned()), ("machines.xml", MACHINES.to_owned()), ("conf", host_conf(folder))];
     for (name, content) in files {
         std::fs::write(folder.join(name), content).unwrap();
         std::fs::set_permissions(folder.join(name), std::fs::Permissions::from_mode(0o600)).unwrap();
     }
-    lab.sh_ok(Place::Luci, "ip route replace 224.0.0.0/4 dev eth0").unwrap();
+    lab.sh_ok(Endpoint::Luci, "ip route replace 224.0.0.0/4 dev eth0").unwrap();
     let words = ["fence_virtd", "-F", "-f", &folder.join("conf").to_string_lossy()].map(str::to_owned);
-    lab.spawn(Place::Luci, &words, &folder.join("log")).unwrap()
+    lab.spawn(Endpoint::Luci, &words, &folder.join("log")).unwrap()
 }
 
 #[test]
@@ -63,11 +63,11 @@ fn machines_are_fenced_over_multicast_by_the_packaged_programs() {
     .unwrap();
     let folder = tempfile::tempdir().unwrap();
     for host in [1, 2] {
-        lab.sh_ok(Place::Host(host), "ip route replace 224.0.0.0/4 dev eth0").unwrap();
+        lab.sh_ok(Endpoint::Host(host), "ip route replace 224.0.0.0/4 dev eth0").unwrap();
     }
     let daemon = virtual_host(&lab, folder.path());
     let log = || std::fs::read_to_string(folder.path().join("log")).unwrap_or_default();
-    let run = |command: &str| lab.sh(Place::Host(1), command).unwrap();
+    let run = |command: &str| lab.sh(Endpoint::Host(1), command).unwrap();
     // Wait until the daemon answers the `list` step of the fence test.
     wait_for("fence_virtd to answer", SOON, || run("fence_xvm -o list -t 2").ok().then_some(()))
         .unwrap_or_else(|error| panic!("{error:#}\n{}", log()));

@@ -3,14 +3,14 @@
 use std::time::Instant;
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{Lab, LabOptions, Place, Running, wait_for};
+use lab::{BackgroundCommand, Endpoint, Lab, LabOptions, wait_for};
 
 use crate::{SOON, TOKEN_MS};
 
 const SERVICE: &str = "http://10.77.0.100";
 /// The web servers have a place of their own, in the network of the clients. Their answers go through the load
 /// balancer.
-const SERVERS: Place = Place::Luci;
+const SERVERS: Endpoint = Endpoint::Luci;
 const ADDRESSES: [&str; 2] = ["10.77.0.201", "10.77.0.202"];
 const DOWNLOAD_BYTES: usize = 12_000_000;
 
@@ -52,7 +52,7 @@ fn service() -> String {
     )
 }
 
-fn start_server(lab: &Lab, address: &str) -> Running {
+fn start_server(lab: &Lab, address: &str) -> BackgroundCommand {
     let log = lab.folder().join(format!("{address}.log"));
     lab.spawn(SERVERS, &["python3", "-c", WEB_SERVER, address], &log).unwrap()
 }
@@ -61,7 +61,7 @@ fn start_server(lab: &Lab, address: &str) -> Running {
 fn pages(lab: &Lab) -> Vec<String> {
     let script =
         format!("for _ in 1 2 3 4; do curl -s --max-time 5 {SERVICE}/ || echo no answer; echo; done | sort -u");
-    let told = lab.sh(Place::Client, &script).unwrap().stdout;
+    let told = lab.sh(Endpoint::Client, &script).unwrap().stdout;
     told.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
 }
 
@@ -85,7 +85,7 @@ fn load_balancer_survives_its_servers_and_its_node_and_an_open_download_continue
     let lab = &cluster.lab;
     for node in 1..=2 {
         lab.sh_ok(
-            Place::Host(node),
+            Endpoint::Host(node),
             "sysctl -w net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 \
             net.ipv4.conf.eth0.send_redirects=0",
         )
@@ -99,7 +99,11 @@ fn load_balancer_survives_its_servers_and_its_node_and_an_open_download_continue
         let state =
             "ipvsadm -L -n; ipvsadm -L --daemon; ipvsadm -L -n -c; ip -br address; tail -30 /var/log/ldirectord.log";
         [1, 2].map(|node| {
-            format!("{}\n{}", lab.sh(Place::Host(node), state).map_or(String::new(), |it| it.stdout), cluster.log(node))
+            format!(
+                "{}\n{}",
+                lab.sh(Endpoint::Host(node), state).map_or(String::new(), |it| it.stdout),
+                cluster.log(node)
+            )
         })
     };
     let both = |pages: &[String]| pages == ADDRESSES;
@@ -114,15 +118,15 @@ fn load_balancer_survives_its_servers_and_its_node_and_an_open_download_continue
 
     let synchronized = "ipvsadm -L --daemon | grep -c 'sync daemon'";
     for node in 1..=2 {
-        let ready = || lab.sh(Place::Host(node), synchronized).ok().filter(|done| done.stdout == "2\n").map(drop);
+        let ready = || lab.sh(Endpoint::Host(node), synchronized).ok().filter(|done| done.stdout == "2\n").map(drop);
         wait_for("the connections to be synchronized", SOON, ready).unwrap();
     }
     let file = lab.folder().join("download");
     let words = ["curl", "-sS", "-o", file.to_str().unwrap(), &format!("{SERVICE}/download")];
-    let _download = lab.spawn(Place::Client, &words, &lab.folder().join("download.log")).unwrap();
+    let _download = lab.spawn(Endpoint::Client, &words, &lab.folder().join("download.log")).unwrap();
     let size = || std::fs::metadata(&file).map_or(0, |file| usize::try_from(file.len()).unwrap());
     wait_for("the download", SOON, || (size() > 500_000).then_some(())).unwrap();
-    let known = || lab.sh(Place::Host(other), "ipvsadm -L -n -c | grep -q ESTABLISHED").ok()?.ok().then_some(());
+    let known = || lab.sh(Endpoint::Host(other), "ipvsadm -L -n -c | grep -q ESTABLISHED").ok()?.ok().then_some(());
     wait_for("the other node to know the connection", SOON, known)
         .unwrap_or_else(|error| panic!("{error:#}: {:#?}", told()));
 

@@ -5,7 +5,7 @@ use anyhow::Context;
 use lab::cluster::{ClusterOptions, FIRST_DAEMON, Fencing, OLD_DAEMON, released_daemon};
 use lab::loop_folder::unpack_release;
 use lab::shop::{self, ADDRESS, DIRECTORY, Shop};
-use lab::{Place, wait_for};
+use lab::{Endpoint, wait_for};
 
 use crate::{SOON, boot_with, calm_pair, ccs, pair, try_ccs_within};
 
@@ -19,7 +19,7 @@ fn application_loses_no_order_with_watchdogs_and_a_witness() {
     let cluster = boot_with(options, |lab| shop::on_kernels(lab.with_console()).unwrap());
     let shop = Shop { lab: &cluster.lab, limit: 3 * SOON };
     let witness = "cluster-witness setup; HOME=/root ccs -h node1 -p westos --setwitness luci";
-    let done = cluster.lab.exec_within(SOON, Place::Luci, &["sh", "-ec", witness]).unwrap();
+    let done = cluster.lab.exec_within(SOON, Endpoint::Luci, &["sh", "-ec", witness]).unwrap();
     assert!(done.ok(), "{done:?}");
     ccs(&cluster, 1, "--addwatchdog timeout=20");
     let is_armed = || cluster.status(1).filter(|it| it.nodes.iter().all(|node| node.watchdog.is_some()));
@@ -51,7 +51,7 @@ fn shop_of_release_d291225a_gets_a_store_and_survives_a_deployment() -> anyhow::
         let add = format!(
             "HOME={home} {programs}/ccs -h node1 -p westos --addapp shop directory={DIRECTORY} address={ADDRESS}/24 size=100M"
         );
-        let added = cluster.lab.exec_within(shop.limit, Place::Client, &["sh", "-c", &add])?;
+        let added = cluster.lab.exec_within(shop.limit, Endpoint::Client, &["sh", "-c", &add])?;
         anyhow::ensure!(added.ok(), "{added:?}");
         // On an emulated host, the checks of Docker can make a reload take longer than the other member waits.
         for host in [2, 1] {

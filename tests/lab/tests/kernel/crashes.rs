@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use lab::cluster::Cluster;
-use lab::{Cut, Nic, Place, wait_for};
+use lab::{CableFault, Endpoint, Nic, wait_for};
 
 use crate::{LISTENER, SOON, boot, ccs, pair, sh};
 
@@ -60,7 +60,7 @@ fn crashes_lose_no_acknowledged_record_and_leave_clean_file_systems() {
     ];
     let cluster = boot(options, |lab| lab.disk("ext4", 100).disk("xfs", 400));
     let lab = &cluster.lab;
-    let _listener = lab.spawn(Place::Client, &["python3", "-c", LISTENER], &lab.folder().join("rows")).unwrap();
+    let _listener = lab.spawn(Endpoint::Client, &["python3", "-c", LISTENER], &lab.folder().join("rows")).unwrap();
     for kind in FILE_SYSTEMS {
         ccs(&cluster, 1, &format!("--addvolume {kind} group={kind} fstype={kind} mountpoint=/srv/{kind} service=db"));
     }
@@ -76,7 +76,7 @@ fn crashes_lose_no_acknowledged_record_and_leave_clean_file_systems() {
             1 => drop(lab.power_off(owner).unwrap()),
             // The owner continues to write and to report until it is fenced, and cannot fence.
             _ => {
-                lab.cut(owner, &[Nic::Management], Cut::Silent).unwrap();
+                lab.cut(owner, &[Nic::Management], CableFault::Silent).unwrap();
                 lab.partition(&[&[1], &[2]], &[Nic::Ring0]).unwrap();
             }
         }

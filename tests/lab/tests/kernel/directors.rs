@@ -5,14 +5,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use lab::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Place, bmc_address, wait_for};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, LabOptions, bmc_address, wait_for};
 
 use crate::SOON;
 
 const SERVICE: &str = "http://192.168.1.200/";
 const PASSWORD: &str = "myAuthkey";
 /// The web servers have one host, which is in no cluster.
-const SERVERS: Place = Place::Host(3);
+const SERVERS: Endpoint = Endpoint::Host(3);
 const ADDRESSES: [&str; 2] = ["192.168.2.12", "192.168.2.6"];
 
 /// The networks of the article. Its load balancers also have addresses of their own.
@@ -29,7 +29,7 @@ fn ccs(lab: &Lab, words: &str) -> String {
     let test = std::env::current_exe().unwrap();
     let program = test.ancestors().nth(2).unwrap().join("ccs");
     let script = format!("cd {0} && HOME={0} {1} {words}", lab.folder().display(), program.display());
-    let done = lab.exec_within(SOON, Place::Client, &["sh", "-c", &script]).unwrap();
+    let done = lab.exec_within(SOON, Endpoint::Client, &["sh", "-c", &script]).unwrap();
     assert!(done.ok(), "ccs {words}: {}{}", done.stdout, done.stderr);
     done.stdout
 }
@@ -61,7 +61,7 @@ fn import(lab: &Lab) {
     ccs(lab, &format!("-f new.conf -p {PASSWORD} --sync"));
     for host in 1..=2 {
         let words = ["systemctl", "enable", "--now", "corosync", "rgmanager"];
-        let done = lab.exec_within(SOON, Place::Host(host), &words).unwrap();
+        let done = lab.exec_within(SOON, Endpoint::Host(host), &words).unwrap();
         assert!(done.ok(), "{}{}", done.stdout, done.stderr);
     }
 }
@@ -81,12 +81,12 @@ fn stop_server(lab: &Lab, address: &str) {
 /// What clients get from several requests, without repetitions.
 fn pages(lab: &Lab) -> Vec<String> {
     let script = format!("for _ in 1 2 3 4; do curl -s --max-time 5 {SERVICE} || echo no answer; done | sort -u");
-    lab.sh(Place::Client, &script).unwrap().stdout.lines().map(str::to_owned).collect()
+    lab.sh(Endpoint::Client, &script).unwrap().stdout.lines().map(str::to_owned).collect()
 }
 
 fn told(lab: &Lab) -> String {
     let state = "clustat; ipvsadm -L -n; ip -br address; tail -20 /var/log/ldirectord.log; tail -40 /var/log/ha-log";
-    [1, 2].map(|host| lab.sh(Place::Host(host), state).map_or(String::new(), |done| done.stdout)).join("\n")
+    [1, 2].map(|host| lab.sh(Endpoint::Host(host), state).map_or(String::new(), |done| done.stdout)).join("\n")
 }
 
 fn wait_pages(lab: &Lab, what: &str, wanted: &[&str]) {
@@ -101,14 +101,14 @@ fn wait_pages(lab: &Lab, what: &str, wanted: &[&str]) {
 
 /// Waits until this node has the service address.
 fn wait_owner(lab: &Lab, host: usize) {
-    let has = || lab.sh(Place::Host(host), "ip address | grep -q 192.168.1.200/").ok()?.ok().then_some(());
+    let has = || lab.sh(Endpoint::Host(host), "ip address | grep -q 192.168.1.200/").ok()?.ok().then_some(());
     wait_for("the address to move", SOON, has).unwrap_or_else(|error| panic!("{error:#}\n{}", told(lab)));
 }
 
 fn wait_problem(lab: &Lab, is_wanted: bool) {
     let text = "The load balancer on node2 has no real server for 192.168.1.200:80";
     let agrees =
-        || (lab.sh(Place::Host(1), "clustat --problems").ok()?.stdout.contains(text) == is_wanted).then_some(());
+        || (lab.sh(Endpoint::Host(1), "clustat --problems").ok()?.stdout.contains(text) == is_wanted).then_some(());
     wait_for("the problem to begin or end", SOON, agrees).unwrap_or_else(|error| panic!("{error:#}\n{}", told(lab)));
 }
 
@@ -122,9 +122,10 @@ fn load_balancers_of_heartbeat_come_over_with_their_mistakes() {
         .file("/var/www/html/index.html", "Sorry\n", 0o644)
         .enable("apache2.service");
     let lab = Lab::create(options).unwrap();
-    lab.sh_ok(Place::Client, "ip address add 192.168.1.1/24 dev eth0").unwrap();
+    lab.sh_ok(Endpoint::Client, "ip address add 192.168.1.1/24 dev eth0").unwrap();
     for host in 1..=2 {
-        let ready = || lab.sh(Place::Host(host), &format!("echo ricci:{PASSWORD} | chpasswd")).ok()?.ok().then_some(());
+        let ready =
+            || lab.sh(Endpoint::Host(host), &format!("echo ricci:{PASSWORD} | chpasswd")).ok()?.ok().then_some(());
         wait_for("the host", SOON, ready).unwrap();
     }
     let prepare = "systemctl stop apache2; ip address add 192.168.2.12/24 dev eth1; ip address add 192.168.2.6/24 dev eth1; \
@@ -135,16 +136,17 @@ fn load_balancers_of_heartbeat_come_over_with_their_mistakes() {
     wait_pages(&lab, "both servers", &ADDRESSES);
     wait_owner(&lab, 1);
 
-    let joined = || lab.sh(Place::Host(1), "clustat -m node2 | grep -q 'Online.*rgmanager'").ok()?.ok().then_some(());
+    let joined =
+        || lab.sh(Endpoint::Host(1), "clustat -m node2 | grep -q 'Online.*rgmanager'").ok()?.ok().then_some(());
     wait_for("the second node", SOON, joined).unwrap();
-    let standby = lab.exec_within(SOON, Place::Host(1), &["hb_standby"]).unwrap();
+    let standby = lab.exec_within(SOON, Endpoint::Host(1), &["hb_standby"]).unwrap();
     assert!(standby.stdout.contains("Going standby [all]."), "{}{}", standby.stdout, standby.stderr);
     wait_owner(&lab, 2);
     wait_pages(&lab, "both servers through the other node", &ADDRESSES);
 
     stop_server(&lab, ADDRESSES[0]);
     wait_pages(&lab, "the second server alone", &ADDRESSES[1..]);
-    let weight = lab.sh_ok(Place::Host(2), "ipvsadm -L -n | awk '/192.168.2.12:80/ { print $4 }'").unwrap();
+    let weight = lab.sh_ok(Endpoint::Host(2), "ipvsadm -L -n | awk '/192.168.2.12:80/ { print $4 }'").unwrap();
     assert_eq!(weight, "0\n", "quiescent = yes keeps a server that does not respond");
     stop_server(&lab, ADDRESSES[1]);
     wait_pages(&lab, "the fallback page", &["Sorry"]);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{Cut, Nic, Place, Running, wait_for};
+use lab::{BackgroundCommand, CableFault, Endpoint, Nic, wait_for};
 use shared::text::ServiceState;
 
 use crate::{LISTENER, NODE1, NODE2, SOON, boot, ccs, pair, power_cuts, sh, try_ccs};
@@ -24,9 +24,9 @@ done
 "#;
 
 /// Starts to write rows on a host, beginning with this number.
-fn write_rows(cluster: &Cluster, host: usize, first: &str) -> Running {
+fn write_rows(cluster: &Cluster, host: usize, first: &str) -> BackgroundCommand {
     let log = cluster.lab.folder().join("writer.log");
-    cluster.lab.spawn(Place::Host(host), &["bash", "-c", WRITER, first], &log).unwrap()
+    cluster.lab.spawn(Endpoint::Host(host), &["bash", "-c", WRITER, first], &log).unwrap()
 }
 
 /// The rows that a client knows to be written.
@@ -43,14 +43,14 @@ fn wait_rows(cluster: &Cluster, count: usize) {
 
 /// Acknowledged rows that a host does not have.
 fn missing(cluster: &Cluster, host: usize) -> Vec<usize> {
-    let kept = cluster.lab.sh_ok(Place::Host(host), "cat /srv/rows").unwrap();
+    let kept = cluster.lab.sh_ok(Endpoint::Host(host), "cat /srv/rows").unwrap();
     let kept: BTreeSet<usize> = kept.lines().filter_map(|line| line.parse().ok()).collect();
     acknowledged(cluster).into_iter().filter(|row| !kept.contains(row)).collect()
 }
 
 fn wait_disks(cluster: &Cluster, host: usize, states: &str) {
     let state =
-        || cluster.lab.sh(Place::Host(host), "drbdadm dstate r0").ok().filter(|done| done.stdout.trim() == states);
+        || cluster.lab.sh(Endpoint::Host(host), "drbdadm dstate r0").ok().filter(|done| done.stdout.trim() == states);
     wait_for(&format!("the disks to be {states}"), SOON, state)
         .unwrap_or_else(|error| panic!("{error:#}\n{}", journal(cluster)));
 }
@@ -58,7 +58,8 @@ fn wait_disks(cluster: &Cluster, host: usize, states: &str) {
 fn journal(cluster: &Cluster) -> String {
     let script =
         "cat /proc/drbd; journalctl -b -k --no-pager | grep -i drbd | tail -40; journalctl -b -t fence_drbd --no-pager";
-    let told = [1, 2].map(|host| cluster.lab.sh(Place::Host(host), script).map_or(String::new(), |done| done.stdout));
+    let told =
+        [1, 2].map(|host| cluster.lab.sh(Endpoint::Host(host), script).map_or(String::new(), |done| done.stdout));
     format!("{}\n{}\n{}\n{}", told[0], cluster.log(1), told[1], cluster.log(2))
 }
 
@@ -116,7 +117,7 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     lab.exec_within(SOON, NODE1, &["clusvcadm", "-e", "db", "-m", "node1"]).unwrap();
     wait_owner(&cluster, 1);
 
-    let _listener = lab.spawn(Place::Client, &["python3", "-c", LISTENER], &lab.folder().join("rows")).unwrap();
+    let _listener = lab.spawn(Endpoint::Client, &["python3", "-c", LISTENER], &lab.folder().join("rows")).unwrap();
 
     // The primary loses power.
     let writer = write_rows(&cluster, 1, "1");
@@ -134,7 +135,7 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     let boots_before = boots(1);
     let writer = write_rows(&cluster, 2, "1000000");
     wait_rows(&cluster, 5);
-    lab.cut(1, &[Nic::Ring1], Cut::Silent).unwrap();
+    lab.cut(1, &[Nic::Ring1], CableFault::Silent).unwrap();
     wait_for("node1 to be fenced", SOON, || (boots(1) > boots_before).then_some(()))
         .unwrap_or_else(|error| panic!("{error:#}\n{}", journal(&cluster)));
     wait_rows(&cluster, 5);
@@ -199,7 +200,7 @@ fn agent_of_linbit_switches_over_and_survives_a_power_cut() {
     let on = |host| {
         format!(
             "on node{host} {{ disk /dev/disk/by-id/virtio-local{host}; address {}:7788; }}",
-            Place::Host(host).address()
+            Endpoint::Host(host).address()
         )
     };
     let resource = format!(
@@ -222,7 +223,7 @@ fn agent_of_linbit_switches_over_and_survives_a_power_cut() {
         sh(&cluster, host, "drbdadm down r0");
     }
     sh(&cluster, 1, "clusvcadm -e db -m node1");
-    let _listener = lab.spawn(Place::Client, &["python3", "-c", LISTENER], &lab.folder().join("rows")).unwrap();
+    let _listener = lab.spawn(Endpoint::Client, &["python3", "-c", LISTENER], &lab.folder().join("rows")).unwrap();
     wait_for("a score", SOON, || lab.sh_ok(NODE1, "clustat --why db | grep -q 'gives node2 the'").ok()).unwrap();
     sh(&cluster, 1, "clusvcadm -r db -m node2");
     assert_eq!(sh(&cluster, 1, "drbdadm role r0"), "Secondary/Primary\n");

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, released_daemon};
 use lab::loop_folder::unpack_release;
-use lab::{Finished, Place, wait_for};
+use lab::{CommandOutput, Endpoint, wait_for};
 
 use crate::{Journals, SOON, boot, calm_pair, ccs, sh, try_ccs, wait_sh};
 
@@ -25,14 +25,14 @@ fn start_on_plain_files(cluster: &Cluster) {
 }
 
 /// A script on the administrator's machine, in which `$ccs` calls node1 with this program.
-fn script(cluster: &Cluster, program: &Path, script: &str) -> Finished {
+fn script(cluster: &Cluster, program: &Path, script: &str) -> CommandOutput {
     let (home, program) = (cluster.lab.folder().display(), program.display());
     let script = format!("export HOME={home}; cd; ccs='{program} -h node1 -p westos'; {script}");
-    cluster.lab.exec_within(2 * SOON, Place::Client, &["sh", "-c", &script]).unwrap()
+    cluster.lab.exec_within(2 * SOON, Endpoint::Client, &["sh", "-c", &script]).unwrap()
 }
 
 /// Returns the option that retries the task, if there is one.
-fn refused(done: &Finished, text: &str) -> String {
+fn refused(done: &CommandOutput, text: &str) -> String {
     assert!(!done.ok() && done.stderr.contains(text), "{text}: {done:?}");
     done.stderr.rfind("--retry").map(|at| done.stderr[at..].trim().to_owned()).unwrap_or_default()
 }

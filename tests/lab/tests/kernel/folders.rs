@@ -1,6 +1,6 @@
 //! A replicated folder from its creation to its removal. node1 has a volume group, node2 only its system disk.
 
-use lab::Place;
+use lab::Endpoint;
 use lab::cluster::Cluster;
 
 use crate::{Journals, SOON, boot, ccs, pair, power_cuts, sh, try_ccs, try_ccs_within, wait_sh};
@@ -97,7 +97,7 @@ fn folder_of_a_template_is_repaired_as_advised_and_survives_a_rolling_reboot() {
     ccs(&cluster, 1, "--addfromtemplate web template=nginx address=10.77.0.100/24 size=64M source=node1");
     wait_two_copies(&cluster);
     sh(&cluster, 1, "clusvcadm -r web -m node2");
-    let page = || cluster.lab.sh_ok(Place::Client, "curl -s 10.77.0.100").unwrap();
+    let page = || cluster.lab.sh_ok(Endpoint::Client, "curl -s 10.77.0.100").unwrap();
     assert_eq!(page(), "node1\n");
 
     for (damage, problem) in [

@@ -1,7 +1,7 @@
 //! A GFS2 file system that every node mounts.
 
 use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, released_daemon};
-use lab::{BMC_PASSWORD, BMC_USER, LabOptions, Place, bmc_address, wait_for};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, LabOptions, bmc_address, wait_for};
 
 use crate::{NODE1, NODE2, SOON, boot, ccs, pair, power_cuts, sh, wait_sh};
 
@@ -46,7 +46,7 @@ fn gfs2_is_written_by_all_nodes_and_goes_on_once_a_failed_one_is_fenced() {
     lab.exec_within(SOON, NODE2, &["systemctl", "stop", "rgmanager", "corosync"]).unwrap();
     wait_for("dlm to end", SOON, || lab.sh(NODE2, "! pgrep dlm_controld").ok()?.ok().then_some(())).unwrap();
     cluster.wait_members(1, &[1], SOON).unwrap();
-    lab.sh_ok(Place::Host(1), "echo four >/srv/files/d").unwrap();
+    lab.sh_ok(Endpoint::Host(1), "echo four >/srv/files/d").unwrap();
     assert_eq!(power_cuts(&cluster), 1);
 }
 

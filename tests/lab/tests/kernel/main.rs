@@ -24,10 +24,10 @@ mod watchdog;
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{Finished, LabOptions, Place, host_name, iscsi, wait_for};
+use lab::{CommandOutput, Endpoint, LabOptions, host_name, iscsi, wait_for};
 
-const NODE1: Place = Place::Host(1);
-const NODE2: Place = Place::Host(2);
+const NODE1: Endpoint = Endpoint::Host(1);
+const NODE2: Endpoint = Endpoint::Host(2);
 /// Without KVM, everything takes several times as long.
 const SOON: Duration = Duration::from_secs(300);
 const TOKEN_MS: u64 = 10_000;
@@ -42,16 +42,16 @@ while True:
 "#;
 
 /// `ccs` on the administrator's machine, which is not emulated.
-fn try_ccs(cluster: &Cluster, node: usize, words: &str) -> Finished {
+fn try_ccs(cluster: &Cluster, node: usize, words: &str) -> CommandOutput {
     try_ccs_within(cluster, node, words, 2 * SOON)
 }
 
-fn try_ccs_within(cluster: &Cluster, node: usize, words: &str, limit: Duration) -> Finished {
+fn try_ccs_within(cluster: &Cluster, node: usize, words: &str, limit: Duration) -> CommandOutput {
     let test = std::env::current_exe().unwrap();
     let program = test.ancestors().nth(2).unwrap().join("ccs");
     let (program, home) = (program.display(), cluster.lab.folder().display());
     let script = format!("echo {} | HOME={home} {program} -h {} -p westos {words}", iscsi::PASSWORD, host_name(node));
-    cluster.lab.exec_within(limit, Place::Client, &["sh", "-c", &script]).unwrap()
+    cluster.lab.exec_within(limit, Endpoint::Client, &["sh", "-c", &script]).unwrap()
 }
 
 /// The output of a `ccs` command that must succeed.
@@ -96,14 +96,14 @@ fn boot_with(options: ClusterOptions, equip: impl FnOnce(LabOptions) -> LabOptio
 
 /// Runs a script in which every command must succeed.
 fn sh(cluster: &Cluster, host: usize, script: &str) -> String {
-    let done = cluster.lab.exec_within(SOON, Place::Host(host), &["bash", "-ec", script]).unwrap();
+    let done = cluster.lab.exec_within(SOON, Endpoint::Host(host), &["bash", "-ec", script]).unwrap();
     assert!(done.ok(), "{script}: {}{}\n{}", done.stdout, done.stderr, cluster.log(host));
     done.stdout
 }
 
 /// Repeats a script until it succeeds.
 fn wait_sh(cluster: &Cluster, host: usize, script: &str) {
-    wait_for(script, SOON, || cluster.lab.sh_ok(Place::Host(host), script).ok())
+    wait_for(script, SOON, || cluster.lab.sh_ok(Endpoint::Host(host), script).ok())
         .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(host)));
 }
 
@@ -118,7 +118,7 @@ impl Drop for Journals<'_> {
         let script =
             "journalctl -q -o short-precise -n 250 -u ricci -u rgmanager -u corosync -u corosync-qdevice -u sbd";
         for host in [1, 2] {
-            let journal = self.0.lab.sh_ok(Place::Host(host), script).unwrap_or_else(|error| format!("{error:#}"));
+            let journal = self.0.lab.sh_ok(Endpoint::Host(host), script).unwrap_or_else(|error| format!("{error:#}"));
             let console = self.0.lab.folder().join("hosts").join(host_name(host)).join("console");
             println!("node{host}:\n{journal}\n{}", std::fs::read_to_string(console).unwrap_or_default());
         }

@@ -1,14 +1,14 @@
 //! A Pacemaker cluster that serves pages from a shared disk is taken over and handed back.
 
 use lab::cluster::SERVICE_ADDRESS;
-use lab::{Lab, LabOptions, Place, wait_for};
+use lab::{Endpoint, Lab, LabOptions, wait_for};
 
 use crate::{SOON, TOKEN_MS};
 
 const DISK: &str = "/dev/disk/by-id/virtio-data";
 
 fn run(lab: &Lab, host: usize, script: &str) -> String {
-    let done = lab.exec_within(SOON * 2, Place::Host(host), &["sh", "-ec", script]).unwrap();
+    let done = lab.exec_within(SOON * 2, Endpoint::Host(host), &["sh", "-ec", script]).unwrap();
     assert!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
     done.stdout
 }
@@ -82,7 +82,7 @@ fn unnoticed(lab: &Lab, (owner, page): (usize, &str), command: &str) {
     // The usual client sends more requests than a busy emulated host can serve.
     let request = || {
         let words = ["curl", "-sS", "-m", "30", "--rate", "2/s", &format!("http://{SERVICE_ADDRESS}/?[1-4]")];
-        let done = lab.exec_within(SOON, Place::Client, &words).unwrap();
+        let done = lab.exec_within(SOON, Endpoint::Client, &words).unwrap();
         done.stdout.clone() + &done.stderr
     };
     let pages = format!("{page}\n").repeat(4);
@@ -109,6 +109,6 @@ fn pacemaker_cluster_with_a_file_system_is_taken_over_and_handed_back() {
     run(&lab, 2, "echo second >/var/www/html/index.html; sync");
     lab.power_off(2).unwrap();
     let is_back = "clustat -m node2 | grep -q 'Online.*rgmanager' && clustat -s web | grep -q 'node1 *started'";
-    wait_for("node2 to return", SOON * 2, || lab.sh_ok(Place::Host(1), is_back).ok()).unwrap();
+    wait_for("node2 to return", SOON * 2, || lab.sh_ok(Endpoint::Host(1), is_back).ok()).unwrap();
     unnoticed(&lab, (1, "second"), "ccs -h node1 --hand-back");
 }

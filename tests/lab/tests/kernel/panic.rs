@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lab::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Place, wait_for};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, LabOptions, wait_for};
 
 use crate::{NODE1, NODE2};
 
@@ -23,7 +23,8 @@ fn host_panics_and_is_power_cycled_by_its_bmc() {
     );
     lab.crash_kernel(1).unwrap();
     let gone = || {
-        (!lab.reaches(Place::Client, lab::Nic::Ring0.address(1).into(), Duration::from_secs(1)).unwrap()).then_some(())
+        (!lab.reaches(Endpoint::Client, lab::Nic::Ring0.address(1).into(), Duration::from_secs(1)).unwrap())
+            .then_some(())
     };
     wait_for("node1 to be down", Duration::from_secs(10), gone).unwrap();
     let cycle = format!("ipmitool -I lanplus -C 3 -H node1-bmc -U {BMC_USER} -P {BMC_PASSWORD} chassis power cycle");

@@ -2,7 +2,7 @@
 
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::iscsi::{self, PORTAL, TARGET, USER};
-use lab::{LabOptions, Place};
+use lab::{Endpoint, LabOptions};
 
 use crate::{SOON, ccs, pair, sh, try_ccs, wait_sh};
 
@@ -37,7 +37,7 @@ fn used_disk_is_kept_second_portal_needs_multipath_and_lost_disk_is_noticed() {
         "truncate -s 100M {disk} && tgtadm --lld iscsi --op new --mode logicalunit --tid 1 --lun 2 -b {disk} && \
          tgtadm --lld iscsi --op new --mode portal --param portal={PORTAL}:3261"
     );
-    cluster.lab.sh_ok(Place::Client, &more).unwrap();
+    cluster.lab.sh_ok(Endpoint::Client, &more).unwrap();
     sh(&cluster, 1, "echo ricci:westos | chpasswd");
     cluster.wait_members(1, &[1], SOON).unwrap();
 

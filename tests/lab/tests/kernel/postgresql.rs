@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::database::{POSTGRESQL, Replicated, numbers};
+use lab::database::{DatabaseCluster, POSTGRESQL, numbers};
 use lab::{LabOptions, wait_for};
 
 use crate::{SOON, pair};
@@ -13,7 +13,7 @@ use crate::{SOON, pair};
 const CUTS: usize = 2;
 
 /// Two hosts with the data on ext4, each on a disk of its own.
-fn boot() -> Result<Replicated> {
+fn boot() -> Result<DatabaseCluster> {
     let ClusterOptions { rm, files, .. } = POSTGRESQL.options(2);
     let rm = rm.replace("<database ", "<database directory=\"/srv/db/data\" ");
     let mut options = ClusterOptions { files, ..pair(&rm) };
@@ -26,7 +26,7 @@ fn boot() -> Result<Replicated> {
         cluster.lab.put(host, "/etc/fstab", format!("/dev/disk/by-id/virtio-local{host} {mount}\n"), 0o644)?;
     }
     cluster.lab.power_on_all()?;
-    Ok(Replicated { cluster, dialect: POSTGRESQL, limit: SOON * 2 })
+    Ok(DatabaseCluster { cluster, dialect: POSTGRESQL, limit: SOON * 2 })
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use lab::cluster::{Cluster, Fencing};
-use lab::{Nic, Place, wait_for};
+use lab::{Endpoint, Nic, wait_for};
 
 use crate::{Journals, LISTENER, SOON, boot, ccs, pair, sh, wait_sh};
 
@@ -19,7 +19,7 @@ const SERVICE: &str =
     "<service name='log' autostart='0'><script name='writer' file='/usr/local/bin/writer'/></service>";
 
 fn on_witness(cluster: &Cluster, script: &str) {
-    let done = cluster.lab.exec_within(SOON, Place::Luci, &["sh", "-ec", script]).unwrap();
+    let done = cluster.lab.exec_within(SOON, Endpoint::Luci, &["sh", "-ec", script]).unwrap();
     assert!(done.ok(), "{script}: {}{}", done.stdout, done.stderr);
     println!("{script}: {:.1?}", done.took);
 }
@@ -54,7 +54,7 @@ fn two_nodes_with_a_witness_survive_a_power_cut_and_a_split_without_a_fence_devi
     wait_complete(&cluster);
 
     let rows = lab.folder().join("rows");
-    let _listener = lab.spawn(Place::Client, &["python3", "-c", LISTENER], &rows).unwrap();
+    let _listener = lab.spawn(Endpoint::Client, &["python3", "-c", LISTENER], &rows).unwrap();
     let lines = || std::fs::read_to_string(&rows).unwrap_or_default().lines().map(str::to_owned).collect::<Vec<_>>();
     // The nodes in the order in which they wrote. Two writers at once would alternate.
     let turns = || {

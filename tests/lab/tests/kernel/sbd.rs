@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use lab::cluster::{Cluster, ClusterOptions, Fencing};
-use lab::{Nic, Place, wait_for};
+use lab::{Endpoint, Nic, wait_for};
 use shared::status::FenceVerdict;
 
 use crate::{Journals, SOON, boot, ccs, pair, power_cuts, sh, try_ccs};
@@ -50,7 +50,7 @@ fn sbd_fences_after_a_split_and_a_pulled_plug() {
     lab.partition(&[&[1], &[2]], &[Nic::Ring0]).unwrap();
     cluster.wait_owner(1, "web", 1, SOON).unwrap();
     println!("split: recovered after {:?}", begun.elapsed());
-    let answer = lab.sh(Place::Host(2), "cat /proc/sys/kernel/random/boot_id");
+    let answer = lab.sh(Endpoint::Host(2), "cat /proc/sys/kernel/random/boot_id");
     assert!(!answer.is_ok_and(|done| done.stdout.trim() == boot_ids[1].trim()), "node2 still ran when web started");
     lab.heal().unwrap();
     cluster.wait_members(1, &[1, 2], SOON).unwrap();

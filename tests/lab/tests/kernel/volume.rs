@@ -2,7 +2,7 @@
 
 use lab::cluster::web_service;
 use lab::iscsi::{self, PORTAL, TARGET, USER};
-use lab::{Lab, Place, wait_for};
+use lab::{Endpoint, Lab, wait_for};
 
 use crate::{SOON, boot, ccs, pair};
 
@@ -10,7 +10,7 @@ const PAGE: &str = "curl -sf --max-time 3 http://10.77.0.100/";
 
 /// Until the service answers with the page from the disk; its address and Apache start after the file system.
 fn wait_page(lab: &Lab) {
-    let page = || lab.sh(Place::Client, PAGE).ok().filter(|done| done.stdout == "from the disk\n").map(drop);
+    let page = || lab.sh(Endpoint::Client, PAGE).ok().filter(|done| done.stdout == "from the disk\n").map(drop);
     wait_for("the page from the disk", SOON, page).unwrap();
 }
 
@@ -34,17 +34,17 @@ fn service_keeps_its_volume_when_its_node_panics_and_the_volume_grows_online() {
     let owner = wait_for("an owner", SOON, || cluster.owner(1, "web")).unwrap();
     let other = 3 - owner;
     wait_for("the volume to be mounted", SOON, || {
-        lab.sh(Place::Host(owner), "findmnt -t ext4 /var/www/html").ok()?.ok().then_some(())
+        lab.sh(Endpoint::Host(owner), "findmnt -t ext4 /var/www/html").ok()?.ok().then_some(())
     })
     .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(owner)));
-    lab.sh_ok(Place::Host(owner), "echo from the disk >/var/www/html/index.html; sync -f /var/www/html").unwrap();
+    lab.sh_ok(Endpoint::Host(owner), "echo from the disk >/var/www/html/index.html; sync -f /var/www/html").unwrap();
     wait_page(lab);
 
     lab.crash_kernel(owner).unwrap();
     cluster.wait_owner(other, "web", other, SOON).unwrap();
     wait_page(lab);
     ccs(&cluster, other, "--growvolume web/data 200M");
-    let size = lab.sh_ok(Place::Host(other), "df --output=size -m /var/www/html | tail -1").unwrap();
+    let size = lab.sh_ok(Endpoint::Host(other), "df --output=size -m /var/www/html | tail -1").unwrap();
     assert!(size.trim().parse::<u64>().unwrap() > 400, "{size}");
     wait_page(lab);
     // Logged in at boot, and the group belongs to the other node.

@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail};
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
 use sim::databases::Shortcut;
-use sim::random::{Defect, Options, Verdict, run_seed};
+use sim::random::{Defect, Options, SeedResult, run_seed};
 use sim::scenario::Story;
 use sim::swarm;
 
@@ -206,7 +206,7 @@ fn tell_stories(arguments: &Arguments) -> anyhow::Result<ExitCode> {
 }
 
 #[derive(Debug, Default)]
-struct Found {
+struct RunSummary {
     seeds: u64,
     steps: u64,
     simulated_ms: u64,
@@ -216,10 +216,10 @@ struct Found {
     violations: Vec<u64>,
 }
 
-fn run_all(arguments: &Arguments, options: &Options) -> Found {
+fn run_all(arguments: &Arguments, options: &Options) -> RunSummary {
     let next = AtomicU64::new(arguments.from);
     let end = arguments.from + arguments.seeds;
-    let found = Mutex::new(Found::default());
+    let found = Mutex::new(RunSummary::default());
     std::thread::scope(|scope| {
         for _ in 0..arguments.threads.max(1) {
             scope.spawn(|| {
@@ -228,7 +228,8 @@ fn run_all(arguments: &Arguments, options: &Options) -> Found {
                     if seed >= end {
                         return;
                     }
-                    let panicked = |_| Verdict { seed, violation: Some("panic".to_owned()), ..Verdict::default() };
+                    let panicked =
+                        |_| SeedResult { seed, violation: Some("panic".to_owned()), ..SeedResult::default() };
                     let verdict = std::panic::catch_unwind(|| run_seed(seed, options)).unwrap_or_else(panicked);
                     let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
                     found.seeds += 1;

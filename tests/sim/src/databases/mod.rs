@@ -14,7 +14,7 @@ use shared::ids::NodeId;
 
 use crate::params::Range;
 use crate::sim::{Sim, Task};
-use server::{Around, Model};
+use server::{Model, StepContext};
 pub use trouble::{DATABASE, DatabaseSpec};
 
 /// A simplification of the protocol that loses commits. The simulator must detect each.
@@ -227,7 +227,7 @@ impl Sim {
         }
         let reachable = self.reachable_from(id);
         let mut around =
-            Around { now: self.now, rng: &mut self.rng, habits: self.databases.habits, reachable: &reachable };
+            StepContext { now: self.now, rng: &mut self.rng, habits: self.databases.habits, reachable: &reachable };
         let (mut events, mut lines, mut violation, mut has_changed, mut until) =
             (Vec::new(), Vec::new(), None, false, None);
         for (name, model) in self.databases.models.iter_mut().filter(|(_, model)| model.servers.contains_key(&id)) {

@@ -30,7 +30,7 @@ struct Entry {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-enum Data {
+enum DiskContents {
     #[default]
     Empty,
     Foreign,
@@ -78,7 +78,7 @@ struct Connection {
 /// The copy on one node.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Server {
-    data: Data,
+    data: DiskContents,
     process: Process,
     /// `None`: the daemon has ended; the server keeps running.
     pub(super) job: Option<(JobId, Job)>,
@@ -115,8 +115,8 @@ pub(super) struct Model {
     pub(super) lines: Vec<String>,
 }
 
-/// The surroundings of one step.
-pub(super) struct Around<'a> {
+/// The context of one step.
+pub(super) struct StepContext<'a> {
     pub(super) now: u64,
     pub(super) rng: &'a mut Rng,
     pub(super) habits: Habits,
@@ -132,12 +132,12 @@ fn id_of(name: &NodeName, job: &Job) -> Option<NodeId> {
 impl Server {
     fn may_be_first(&self, job: &Job) -> bool {
         let FirstData::Recorded(id) = job.first_data else { return true };
-        matches!(self.data, Data::Log { lineage, .. } if lineage == id || lineage == job.lineage)
+        matches!(self.data, DiskContents::Log { lineage, .. } if lineage == id || lineage == job.lineage)
     }
 
     fn entries(&self) -> &[Entry] {
         match &self.data {
-            Data::Log { entries, .. } => entries,
+            DiskContents::Log { entries, .. } => entries,
             _ => &[],
         }
     }
@@ -166,7 +166,7 @@ impl Server {
     }
 
     pub(super) fn has_data(&self) -> bool {
-        matches!(self.data, Data::Log { .. }) && !matches!(self.process, Process::Repairing { .. })
+        matches!(self.data, DiskContents::Log { .. }) && !matches!(self.process, Process::Repairing { .. })
     }
 
     pub(super) fn give(&mut self, id: JobId, job: Job) {
@@ -191,7 +191,7 @@ impl Model {
     fn append(&mut self, id: NodeId, timeline: Option<u64>) {
         self.written += 1;
         let written = self.written;
-        if let Data::Log { entries, .. } = &mut self.server(id).data {
+        if let DiskContents::Log { entries, .. } = &mut self.server(id).data {
             let timeline = timeline.or(entries.last().map(|entry| entry.timeline)).unwrap_or(0);
             entries.push(Entry { timeline, id: written });
         }
@@ -213,10 +213,10 @@ impl Model {
     pub(super) fn halt(&mut self, id: NodeId, habits: Habits) {
         let server = self.server(id);
         match std::mem::take(&mut server.process) {
-            Process::Repairing { .. } => server.data = Data::Empty,
+            Process::Repairing { .. } => server.data = DiskContents::Empty,
             Process::Standby { .. } if habits.forgets && server.has_received => {
                 server.is_incomplete = true;
-                if let Data::Log { entries, .. } = &mut server.data {
+                if let DiskContents::Log { entries, .. } = &mut server.data {
                     entries.truncate(entries.len().saturating_sub(3));
                 }
             }
@@ -244,7 +244,7 @@ impl Model {
     pub(super) fn replace_data(&mut self, id: NodeId, is_foreign: bool, habits: Habits) {
         self.crash(id, habits);
         let server = self.server(id);
-        (server.data, server.end) = (if is_foreign { Data::Foreign } else { Data::Empty }, None);
+        (server.data, server.end) = (if is_foreign { DiskContents::Foreign } else { DiskContents::Empty }, None);
     }
 
     /// Returns whether the copy was a standby. Nothing that is written to it is promised.
@@ -261,7 +261,7 @@ impl Model {
     }
 
     /// One step of the copy on a node. Returns whether others may have something to do now.
-    pub(super) fn step(&mut self, id: NodeId, around: &mut Around<'_>) -> bool {
+    pub(super) fn step(&mut self, id: NodeId, around: &mut StepContext<'_>) -> bool {
         let before = self.server(id).process.clone();
         let server = self.server(id);
         if let Some((_, job)) = server.job.clone().filter(|_| server.failure.is_none()) {
@@ -273,7 +273,7 @@ impl Model {
         has_changed || has_received
     }
 
-    fn work(&mut self, id: NodeId, job: &Job, around: &mut Around<'_>) {
+    fn work(&mut self, id: NodeId, job: &Job, around: &mut StepContext<'_>) {
         let habits = around.habits;
         match &job.role {
             Role::Watch => {}
@@ -287,14 +287,15 @@ impl Model {
             }
             Role::Erase { .. } => {
                 self.halt(id, habits);
-                self.server(id).data = Data::Empty;
+                self.server(id).data = DiskContents::Empty;
             }
             Role::Create if !self.server(id).may_be_first(job) => self.halt(id, habits),
             Role::Create => {
-                let is_own = matches!(self.server(id).data, Data::Log { lineage, .. } if lineage == job.lineage);
+                let is_own =
+                    matches!(self.server(id).data, DiskContents::Log { lineage, .. } if lineage == job.lineage);
                 let mut entries = self.server(id).entries().to_vec();
                 entries.retain(|_| is_own || job.first_data != FirstData::Empty);
-                self.server(id).data = Data::Log { lineage: job.lineage, entries };
+                self.server(id).data = DiskContents::Log { lineage: job.lineage, entries };
                 self.run_standby(id, job, (None, Repair::Never, false), around);
             }
             Role::Standby { source, repair, may_restart } => {
@@ -320,7 +321,7 @@ impl Model {
     }
 
     /// A clean stop sends the rest of the log to the standbys, unless they are too slow.
-    fn demote(&mut self, id: NodeId, around: &mut Around<'_>) {
+    fn demote(&mut self, id: NodeId, around: &mut StepContext<'_>) {
         if !self.server(id).is_primary() {
             return;
         }
@@ -338,7 +339,7 @@ impl Model {
         self.server(id).end = Some(end).filter(|_| !around.rng.chance(300));
     }
 
-    fn promote(&mut self, id: NodeId, at_least: Option<Position>, around: &mut Around<'_>) {
+    fn promote(&mut self, id: NodeId, at_least: Option<Position>, around: &mut StepContext<'_>) {
         let server = self.server(id);
         let is_ready = server.runs() && at_least.is_some_and(|position| server.position(around.habits) >= position);
         if !is_ready || around.rng.chance(around.habits.fails_permille) {
@@ -362,7 +363,13 @@ impl Model {
         }
     }
 
-    fn run_standby(&mut self, id: NodeId, job: &Job, task: (Option<NodeId>, Repair, bool), around: &mut Around<'_>) {
+    fn run_standby(
+        &mut self,
+        id: NodeId,
+        job: &Job,
+        task: (Option<NodeId>, Repair, bool),
+        around: &mut StepContext<'_>,
+    ) {
         let ((source, repair, may_restart), now) = (task, around.now);
         let upstream = source.filter(|source| around.reachable.contains(source)).and_then(|it| self.servers.get(&it));
         let upstream =
@@ -372,7 +379,7 @@ impl Model {
         let fails = around.rng.chance(around.habits.fails_permille)
             || job.database.settings.values().any(|value| value == FATAL_VALUE);
         let server = self.servers.entry(id).or_default();
-        let is_own = matches!(server.data, Data::Log { lineage, .. } if lineage == job.lineage);
+        let is_own = matches!(server.data, DiskContents::Log { lineage, .. } if lineage == job.lineage);
         match (&server.process, upstream) {
             (Process::Repairing { .. }, _) if !may_repair => self.halt(id, around.habits),
             (Process::Repairing { until }, Some((data, _))) if *until <= now => {
@@ -380,7 +387,9 @@ impl Model {
                 server.is_stray = false;
             }
             (Process::Repairing { .. }, _) => {}
-            (_, Some(_)) if server.data == Data::Empty && may_repair => server.process = Process::Repairing { until },
+            (_, Some(_)) if server.data == DiskContents::Empty && may_repair => {
+                server.process = Process::Repairing { until }
+            }
             _ if !is_own => {}
             (Process::Stopped, _) if fails || server.is_full => {
                 server.failure = Some("the server did not start".to_owned())
@@ -393,7 +402,7 @@ impl Model {
             (Process::Standby { .. }, _) if may_restart && server.settings != job.database.settings => {
                 self.halt(id, around.habits);
             }
-            // The keeper replaces a stray without a comparison, also if the primary has continued its history.
+            // The worker replaces a stray without a comparison, also if the primary has continued its history.
             (Process::Standby { .. }, Some((_, theirs)))
                 if (server.is_stray && may_repair) || !theirs.starts_with(server.entries()) =>
             {
@@ -407,7 +416,7 @@ impl Model {
     }
 
     /// A standby copies records from its source. Returns whether it has received any.
-    fn receive(&mut self, id: NodeId, around: &mut Around<'_>) -> bool {
+    fn receive(&mut self, id: NodeId, around: &mut StepContext<'_>) -> bool {
         let Process::Standby { source: Some(source) } = self.server(id).process else { return false };
         let have = self.servers[&id].entries().len();
         let upstream = self.servers.get(&source).filter(|it| it.runs() && around.reachable.contains(&source));
@@ -419,7 +428,7 @@ impl Model {
         let (received, has_all): (Vec<Entry>, bool) = (rest.iter().take(count).copied().collect(), count >= rest.len());
         let from_primary = self.servers[&source].is_primary();
         let server = self.server(id);
-        if let Data::Log { entries, .. } = &mut server.data {
+        if let DiskContents::Log { entries, .. } = &mut server.data {
             entries.extend(&received);
         }
         server.has_received |= !received.is_empty();
@@ -434,9 +443,9 @@ impl Model {
         is_new || !received.is_empty()
     }
 
-    fn acknowledge(&mut self, id: NodeId, around: &Around<'_>) {
+    fn acknowledge(&mut self, id: NodeId, around: &StepContext<'_>) {
         let Some(server) = self.servers.get_mut(&id) else { return };
-        let (Process::Primary(primary), Data::Log { entries, .. }) = (&mut server.process, &server.data) else {
+        let (Process::Primary(primary), DiskContents::Log { entries, .. }) = (&mut server.process, &server.data) else {
             return;
         };
         let confirmed = |accepts: &dyn Fn(&NodeId) -> bool| {
@@ -466,12 +475,12 @@ impl Model {
     }
 
     /// What the driver sees.
-    pub(super) fn observe(&self, id: NodeId, job: &Job, around: &Around<'_>) -> Option<Observation> {
+    pub(super) fn observe(&self, id: NodeId, job: &Job, around: &StepContext<'_>) -> Option<Observation> {
         let (server, habits) = (self.servers.get(&id)?, around.habits);
         let is_foreign = match server.data {
-            Data::Log { .. } if job.lineage == 0 => !server.may_be_first(job),
-            Data::Log { lineage, .. } => lineage != job.lineage,
-            _ => server.data == Data::Foreign,
+            DiskContents::Log { .. } if job.lineage == 0 => !server.may_be_first(job),
+            DiskContents::Log { lineage, .. } => lineage != job.lineage,
+            _ => server.data == DiskContents::Foreign,
         };
         let mut stray = None;
         let condition = match (&server.failure, &server.process) {
@@ -488,10 +497,12 @@ impl Model {
                 let standbys = connected.map(|(node, connection)| (name(node), link(connection))).collect();
                 Condition::Primary { is_settled: primary.is_settled, standbys }
             }
-            (_, Process::Repairing { .. }) if server.data == Data::Empty || server.is_stray => Condition::Copying,
+            (_, Process::Repairing { .. }) if server.data == DiskContents::Empty || server.is_stray => {
+                Condition::Copying
+            }
             (_, Process::Repairing { .. }) => Condition::Rewinding,
             _ if is_foreign => Condition::Foreign,
-            _ if server.data == Data::Empty => match (&job.role, habits.shortcut) {
+            _ if server.data == DiskContents::Empty => match (&job.role, habits.shortcut) {
                 (Role::Standby { source: None, .. }, Some(Shortcut::WipedWitness)) => {
                     Condition::Standby { position: Position::default(), is_complete: true }
                 }
@@ -561,12 +572,12 @@ impl Model {
             Process::Starting { .. } | Process::Repairing { .. } => "starting".to_owned(),
         };
         match server.data {
-            Data::Empty => format!("{role}, no data"),
-            Data::Foreign => format!("{role}, other data"),
-            Data::Log { .. } if server.is_primary() && self.promised.is_subset(&has) => {
+            DiskContents::Empty => format!("{role}, no data"),
+            DiskContents::Foreign => format!("{role}, other data"),
+            DiskContents::Log { .. } if server.is_primary() && self.promised.is_subset(&has) => {
                 format!("{role} with every acknowledged commit")
             }
-            Data::Log { .. } => role,
+            DiskContents::Log { .. } => role,
         }
     }
 }

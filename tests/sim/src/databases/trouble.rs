@@ -12,7 +12,7 @@ use shared::text::ServiceState;
 use super::server::Server;
 use super::{Habits, Shortcut};
 use crate::conf::{DomainSpec, Spec, domain_name};
-use crate::faults::{Ambush, Blow, Moment, Struck};
+use crate::faults::{FaultTarget, NodeFaultKind, TriggerMessage, TriggeredFault};
 use crate::params::Range;
 use crate::rng::Rng;
 use crate::sim::{Sim, Task};
@@ -124,18 +124,26 @@ impl Habits {
     }
 }
 
-const MOMENTS: [Moment; 7] = [
-    Moment::Roster,
-    Moment::Roster,
-    Moment::RosterSaved,
-    Moment::RosterSaved,
-    Moment::Copy,
-    Moment::Start,
-    Moment::Stop,
+const MOMENTS: [TriggerMessage; 7] = [
+    TriggerMessage::Roster,
+    TriggerMessage::Roster,
+    TriggerMessage::RosterSaved,
+    TriggerMessage::RosterSaved,
+    TriggerMessage::Copy,
+    TriggerMessage::Start,
+    TriggerMessage::Stop,
 ];
 
-const BLOWS: [Blow; 8] =
-    [Blow::Power, Blow::Power, Blow::Outage, Blow::Server, Blow::Server, Blow::Isolate, Blow::Kill, Blow::Freeze];
+const BLOWS: [NodeFaultKind; 8] = [
+    NodeFaultKind::Power,
+    NodeFaultKind::Power,
+    NodeFaultKind::Outage,
+    NodeFaultKind::Server,
+    NodeFaultKind::Server,
+    NodeFaultKind::Isolate,
+    NodeFaultKind::Kill,
+    NodeFaultKind::Freeze,
+];
 
 /// A step of a cascade of faults.
 #[derive(Debug, Clone, Copy)]
@@ -185,7 +193,7 @@ impl Sim {
             Fault::Crash(node) => self.crash_database(node),
             Fault::PromotionByHand(node) => self.stray(node),
             Fault::EndOfPrimary => {
-                let blow = if self.rng.chance(700) { Blow::Server } else { Blow::Power };
+                let blow = if self.rng.chance(700) { NodeFaultKind::Server } else { NodeFaultKind::Power };
                 self.primary().into_iter().for_each(|primary| self.strike(primary, blow));
             }
         }
@@ -234,8 +242,8 @@ impl Sim {
             }
             11..=17 => {
                 let (moment, blow) = (MOMENTS[self.rng.index(MOMENTS.len())], BLOWS[self.rng.index(BLOWS.len())]);
-                let at = if self.rng.chance(500) { Struck::Subject } else { Struck::Node(node) };
-                self.ambush = Some(Ambush { moment, skip: self.rng.below(6), blow, at });
+                let at = if self.rng.chance(500) { FaultTarget::Subject } else { FaultTarget::Node(node) };
+                self.ambush = Some(TriggeredFault { moment, skip: self.rng.below(6), blow, at });
                 let for_ms = self.rng.between((0, 6_000));
                 return self.cut_replication(any, for_ms);
             }
@@ -246,7 +254,7 @@ impl Sim {
             20 if shortcut.is_none() && self.rng.chance(300) => return self.damage(any),
             20..=22 if shortcut == Some(Shortcut::WipedWitness) => {
                 self.damage(any);
-                return self.primary().into_iter().for_each(|primary| self.strike(primary, Blow::Power));
+                return self.primary().into_iter().for_each(|primary| self.strike(primary, NodeFaultKind::Power));
             }
             20 => return self.leave(node),
             21..=22 if shortcut.is_none() => {
@@ -300,7 +308,7 @@ impl Sim {
         let is_foreign = self.rng.chance(200);
         self.replace_database_data(id, is_foreign);
         if self.databases.habits.shortcut.is_none() && self.rng.chance(300) {
-            self.strike(id, Blow::Power);
+            self.strike(id, NodeFaultKind::Power);
             self.lose_rosters(id);
         }
     }

@@ -20,7 +20,7 @@ pub(super) const STRANGER: NodeId = NodeId(77);
 const PIECES_TOO_MANY: u32 = 20_000;
 
 /// The member's state that is needed to adapt a message.
-pub(super) struct Fitting<'a> {
+pub(super) struct MessageAdapter<'a> {
     pub(super) rng: &'a mut Rng,
     pub(super) me: NodeId,
     pub(super) incarnation: Incarnation,
@@ -29,7 +29,7 @@ pub(super) struct Fitting<'a> {
     pub(super) state: &'a ReplicatedState,
 }
 
-impl Fitting<'_> {
+impl MessageAdapter<'_> {
     /// The adapted message and any messages that must precede it, each with its sender.
     pub(super) fn fit(&mut self, message: Message) -> Vec<(NodeId, Message)> {
         let from = self.member();

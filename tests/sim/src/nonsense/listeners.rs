@@ -106,10 +106,10 @@ const LIVED: [Situation; 22] = [
 ];
 
 /// A situation, its predecessor, and the event that causes the transition.
-type Led = (Situation, Situation, fn() -> Event);
+type Transition = (Situation, Situation, fn() -> Event);
 
 /// The situations that are produced by injecting one event.
-const LED: [Led; 4] = [
+const LED: [Transition; 4] = [
     (Is::SaidGoodbye, Is::NodeLost, || Event::LeaveRequested),
     (Is::JoinerSaidGoodbye, Is::Joins, || Event::LeaveRequested),
     (Is::Restarts, Is::Stops, || Event::RestartRequested),
@@ -134,7 +134,7 @@ pub struct Listener {
 }
 
 /// A simulation run and the messages sent in it.
-struct Life {
+struct RecordedRun {
     sim: Sim,
     /// Nonce and view of the last hello of each daemon.
     hellos: BTreeMap<Incarnation, (u64, ViewTag)>,
@@ -149,7 +149,7 @@ pub fn listeners() -> Vec<Listener> {
         if found.len() == LIVED.len() {
             break;
         }
-        Life::draw(seed).look_for(&mut found);
+        RecordedRun::draw(seed).look_for(&mut found);
     }
     let nobody = Listener {
         situation: Is::KnowsNothing,
@@ -196,7 +196,7 @@ fn lend_states(found: &mut BTreeMap<Situation, Listener>) {
     }
 }
 
-impl Life {
+impl RecordedRun {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         let spec = Spec::draw(&mut rng);

@@ -1,8 +1,8 @@
 //! The elements, attributes and values of text that looks like XML. Independent of the parsers under test.
 
-use super::{Kind, Piece};
+use super::{Fragment, Kind};
 
-pub(super) fn split(text: &str) -> Vec<Piece<'_>> {
+pub(super) fn split(text: &str) -> Vec<Fragment<'_>> {
     let (mut pieces, mut open, mut at) = (Vec::new(), Vec::<(&str, usize)>::new(), 0);
     while let Some(start) = text[at..].find('<').map(|offset| at + offset) {
         let closes = text[start..].starts_with("</");
@@ -25,7 +25,7 @@ pub(super) fn split(text: &str) -> Vec<Piece<'_>> {
             }
         };
         let owner = open.last().map_or("", |(parent, _)| parent);
-        pieces.extend(begun.map(|begun| Piece { kind: Kind::Element, range: begun..at, owner }));
+        pieces.extend(begun.map(|begun| Fragment { kind: Kind::Element, range: begun..at, owner }));
     }
     pieces
 }
@@ -45,7 +45,7 @@ fn name_at(text: &str, at: usize) -> &str {
 }
 
 /// The attribute and its value.
-fn attribute_at<'a>(text: &'a str, at: usize, element: &'a str) -> Option<[Piece<'a>; 2]> {
+fn attribute_at<'a>(text: &'a str, at: usize, element: &'a str) -> Option<[Fragment<'a>; 2]> {
     let start = text.len() - text[at..].trim_start().len();
     let name = name_at(text, start);
     let quoted = text[start + name.len()..].strip_prefix('=')?;
@@ -53,7 +53,7 @@ fn attribute_at<'a>(text: &'a str, at: usize, element: &'a str) -> Option<[Piece
     let from = text.len() - quoted.len() + 1;
     let to = from + text[from..].find(quote)?;
     Some([
-        Piece { kind: Kind::Attribute, range: at..to + 1, owner: element },
-        Piece { kind: Kind::Value, range: from..to, owner: name },
+        Fragment { kind: Kind::Attribute, range: at..to + 1, owner: element },
+        Fragment { kind: Kind::Value, range: from..to, owner: name },
     ])
 }

@@ -58,25 +58,25 @@ enum Kind {
 
 /// A part of a text that can be exchanged for another of its kind.
 #[derive(Debug, Clone)]
-struct Piece<'a> {
+struct Fragment<'a> {
     kind: Kind,
     range: Range<usize>,
     /// The name of what contains it. Pieces with the same owner fit best.
     owner: &'a str,
 }
 
-fn split(text: &str) -> Vec<Piece<'_>> {
+fn split(text: &str) -> Vec<Fragment<'_>> {
     [plain::split(text), markup::split(text), json::split(text)].concat()
 }
 
 /// Pieces of valid texts, to be put into other texts.
 #[derive(Debug)]
-pub struct Pieces {
+pub struct FragmentPool {
     /// By kind and owner. Each piece is also listed under the empty owner.
     stock: BTreeMap<Kind, BTreeMap<String, Vec<String>>>,
 }
 
-impl Pieces {
+impl FragmentPool {
     /// Collects all pieces of the `samples`, and from the `fragments` those that are not prose.
     pub fn collect(samples: &[String], fragments: &[String]) -> Self {
         let fits = |text: &str, kind| match kind {
@@ -89,7 +89,7 @@ impl Pieces {
             fragments.iter().map(|text| (text, split(text).into_iter().filter(|one| fits(text, one.kind)).collect()));
         let mut unique = BTreeSet::new();
         for (text, pieces) in whole.chain(parts) {
-            for Piece { kind, range, owner } in pieces {
+            for Fragment { kind, range, owner } in pieces {
                 unique.extend([owner, ""].map(|owner| (kind, owner, &text[range.clone()])));
             }
         }
@@ -106,7 +106,7 @@ impl Pieces {
         // The kind is chosen first, or the many words would get most of the changes.
         let kinds: Vec<Kind> = pieces.iter().map(|piece| piece.kind).collect::<BTreeSet<_>>().into_iter().collect();
         let Some(&kind) = rng.pick(&kinds) else { return text.to_owned() };
-        let alike: Vec<&Piece<'_>> = pieces.iter().filter(|piece| piece.kind == kind).collect();
+        let alike: Vec<&Fragment<'_>> = pieces.iter().filter(|piece| piece.kind == kind).collect();
         let piece = alike[rng.index(alike.len())];
         let (before, old, after) = (&text[..piece.range.start], &text[piece.range.clone()], &text[piece.range.end..]);
         // A piece of the same text makes references and duplicates.
@@ -130,7 +130,7 @@ impl Pieces {
         }
     }
 
-    fn similar(&self, rng: &mut Rng, piece: &Piece<'_>) -> Option<&str> {
+    fn similar(&self, rng: &mut Rng, piece: &Fragment<'_>) -> Option<&str> {
         let by_owner = self.stock.get(&piece.kind)?;
         let fitting = by_owner.get(piece.owner).filter(|_| rng.chance(850));
         rng.pick(fitting.or_else(|| by_owner.get(""))?).map(String::as_str)
@@ -143,7 +143,7 @@ mod tests {
 
     /// How many of 1,000 changes give a new text that `is_valid` accepts.
     fn valid_changes(text: &str, is_valid: fn(&str) -> bool) -> usize {
-        let (pieces, mut rng) = (Pieces::collect(&[text.to_owned()], &[]), Rng::new(1));
+        let (pieces, mut rng) = (FragmentPool::collect(&[text.to_owned()], &[]), Rng::new(1));
         (0..1000).map(|_| pieces.change(&mut rng, text)).filter(|new| new != text && is_valid(new)).count()
     }
 
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn pieces_of_fragments_reach_the_text_but_prose_does_not() {
         let fragments = ["<rm><vm name=\"guest\"/></rm>".to_owned(), "a sentence for users".to_owned()];
-        let (pieces, mut rng) = (Pieces::collect(&[], &fragments), Rng::new(1));
+        let (pieces, mut rng) = (FragmentPool::collect(&[], &fragments), Rng::new(1));
         let texts: Vec<String> = (0..300).map(|_| pieces.change(&mut rng, "<rm><ip/></rm>")).collect();
         assert!(texts.iter().any(|text| text == "<rm><ip/><vm name=\"guest\"/></rm>"));
         assert!(texts.iter().all(|text| !text.contains("sentence")));

@@ -3,7 +3,7 @@
 use std::panic::catch_unwind;
 
 use sim::any_conf::{EVERY_NUMBER, run, samples};
-use sim::pieces::Pieces;
+use sim::pieces::FragmentPool;
 use sim::rng::Rng;
 
 /// A few seconds. Use `ANY_CONF=1000000` for a long run.
@@ -34,7 +34,7 @@ fn the_cluster_runs_with_changed_configurations() {
         assert!(run(text, 0), "{:?}", shared::conf::load(text).findings);
     }
     let texts = std::env::var("ANY_CONF").ok().and_then(|count| count.parse().ok()).unwrap_or(TEXTS);
-    let (pieces, mut ran) = (Pieces::collect(&samples, &[]), 0);
+    let (pieces, mut ran) = (FragmentPool::collect(&samples, &[]), 0);
     for seed in 0..texts {
         let mut rng = Rng::new(seed);
         let sample = samples[rng.index(samples.len())].clone();

@@ -11,7 +11,7 @@ use engine::{Action, Event, ExitReason, Incarnation, MESSAGE_MAX_BYTES, Message}
 use shared::ids::{NodeId, RequestId, Time};
 use shared::socket::PutConfResult;
 use shared::status::{Command, Request};
-use sim::nonsense::{Listener, Situation, Talk, collect, deliver, kind_of, listeners, talk};
+use sim::nonsense::{Listener, MessageHarness, Situation, collect, deliver, kind_of, listeners, talk};
 use sim::rng::Rng;
 
 /// Enough to cover every message kind with every mutation. Use `NONSENSE=1000000` for an overnight run.
@@ -83,7 +83,7 @@ fn message_above_the_corosync_size_limit_is_rejected() {
 
 #[test]
 fn joiner_requests_the_state_again_after_overflow() {
-    let mut talk = Talk::with(listener(Situation::Joins));
+    let mut talk = MessageHarness::with(listener(Situation::Joins));
     for _ in 0..10_001 {
         talk.tell(NodeId(1), &Message::Leaving { incarnation: Incarnation(1) });
     }
@@ -101,8 +101,8 @@ fn joiner_requests_the_state_again_after_overflow() {
 #[test]
 fn finished_requests_are_dropped_and_pending_ones_kept() {
     let listener = listener(Situation::Calm);
-    let mut talk = Talk::with(listener);
-    let ask = |talk: &mut Talk<'_>, id: &str, command| {
+    let mut talk = MessageHarness::with(listener);
+    let ask = |talk: &mut MessageHarness<'_>, id: &str, command| {
         let request = Request { id: RequestId(id.into()), command, origin: "nobody".into() };
         talk.tell(listener.me, &Message::Request { at: Time(1), request });
     };
@@ -113,12 +113,12 @@ fn finished_requests_are_dropped_and_pending_ones_kept() {
     for number in 0..400 {
         ask(&mut talk, &format!("request {number}"), Command::Unlock);
     }
-    let known = |talk: &Talk<'_>, id: &str| {
+    let known = |talk: &MessageHarness<'_>, id: &str| {
         talk.engine.replicated().unwrap().requests.iter().filter(|record| record.id.as_str() == id).count()
     };
     assert_eq!(talk.engine.replicated().unwrap().requests.len(), 256);
     assert_eq!((known(&talk, "under way"), known(&talk, "request 0"), known(&talk, "request 399")), (1, 0, 1));
-    let epoch = |talk: &Talk<'_>| talk.engine.replicated().unwrap().services[&service].epoch;
+    let epoch = |talk: &MessageHarness<'_>| talk.engine.replicated().unwrap().services[&service].epoch;
     let before = epoch(&talk);
     ask(&mut talk, "request 399", Command::Freeze { service: service.clone() });
     assert_eq!((known(&talk, "request 399"), epoch(&talk)), (1, before), "a known request was carried out again");
@@ -128,8 +128,8 @@ fn finished_requests_are_dropped_and_pending_ones_kept() {
 fn unexpected_event_sends_no_fence_or_configuration_message() {
     let mut rng = Rng::new(7);
     for listener in &*LISTENERS {
-        for event in Talk::with(listener).unfitting(&mut rng) {
-            let mut talk = Talk::with(listener);
+        for event in MessageHarness::with(listener).unfitting(&mut rng) {
+            let mut talk = MessageHarness::with(listener);
             let before = talk.engine.replicated().cloned();
             let actions = talk.happen(event.clone());
             let about = format!("{:?}: {event:?} brought {actions:?}", listener.situation);

@@ -17,7 +17,7 @@ use sim::sim::{Sim, Task};
 /// Long enough for any fencing delay in a generated configuration, and for service restarts.
 const COURSE_MS: u64 = 200_000;
 
-type Places = BTreeMap<ServiceName, (ServiceState, Option<NodeId>)>;
+type ServicePositions = BTreeMap<ServiceName, (ServiceState, Option<NodeId>)>;
 
 fn calm(seed: u64) -> (Sim, Rng, Spec) {
     let mut rng = Rng::new(seed);
@@ -45,7 +45,7 @@ fn state(sim: &Sim, on: NodeId) -> &ReplicatedState {
     sim.daemon(on).and_then(|daemon| daemon.engine.replicated()).expect("the member holds the state")
 }
 
-fn places(state: &ReplicatedState) -> Places {
+fn places(state: &ReplicatedState) -> ServicePositions {
     state.services.iter().map(|(name, record)| (name.clone(), (record.state, record.owner))).collect()
 }
 
@@ -53,7 +53,7 @@ fn members(sim: &Sim) -> Vec<NodeId> {
     sim.nodes.keys().copied().filter(|id| sim.daemon(*id).is_some_and(|d| d.engine.is_quorate())).collect()
 }
 
-fn predicted(mut now: Places, prediction: &Prediction) -> Places {
+fn predicted(mut now: ServicePositions, prediction: &Prediction) -> ServicePositions {
     for change in &prediction.changes {
         if change.to.0 == ServiceState::Uninitialized {
             now.remove(&change.service);

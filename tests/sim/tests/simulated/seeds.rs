@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use clap::ValueEnum as _;
 use sim::databases::Shortcut;
-use sim::random::{Defect, Options, Verdict, run_seed};
+use sim::random::{Defect, Options, SeedResult, run_seed};
 use sim::swarm::{FEATURES, Restriction, rows};
 
-fn passing(seed: u64, options: &Options) -> Verdict {
+fn passing(seed: u64, options: &Options) -> SeedResult {
     let verdict = run_seed(seed, options);
     let with: String = options.restriction.with.iter().map(|name| format!(" --with {name}")).collect();
     assert_eq!(verdict.violation, None, "look at it: sim{with} --seed {seed} --trace");

@@ -101,9 +101,9 @@ fn resource(name: &str, rng: &mut Rng) -> (String, String) {
 
 /// The started resources on each node, and what they occupy.
 #[derive(Default)]
-struct Held(BTreeMap<(NodeId, ServiceName, ResourceName), Vec<FootprintItem>>);
+struct StartedResources(BTreeMap<(NodeId, ServiceName, ResourceName), Vec<FootprintItem>>);
 
-impl Held {
+impl StartedResources {
     /// Updates from the simulation; returns anything that is now in use on two nodes.
     fn follow(&mut self, sim: &Sim) -> Option<String> {
         self.0.retain(|(id, service, resource), _| {
@@ -160,7 +160,7 @@ fn live(seed: u64, first: &str, others: &[String]) -> (Option<String>, u32) {
         let delay = sim.rng.below(500);
         sim.later(delay, Task::Boot(NodeId(id)));
     }
-    let (mut held, mut version, mut changes) = (Held::default(), 1, 0);
+    let (mut held, mut version, mut changes) = (StartedResources::default(), 1, 0);
     let mut next = EPOCH_MS + 15_000;
     while sim.now < EPOCH_MS + LIFE_MS {
         sim.step();
@@ -228,7 +228,7 @@ fn a_disk_on_two_nodes_is_noticed() {
     );
     let mut sim = Sim::new(Params::calm(false), Rng::calm(), engine::law::check, 2, &from_text(&text));
     let services = load(&text).conf.unwrap().services;
-    let mut held = Held::default();
+    let mut held = StartedResources::default();
     for (id, service) in (1..).map(NodeId).zip(services) {
         assert_eq!(held.follow(&sim), None);
         let node = sim.nodes.get_mut(&id).unwrap();

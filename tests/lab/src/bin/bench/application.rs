@@ -7,7 +7,7 @@ use anyhow::Result;
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::loop_folder::{ADD, LoopFolder, OPEN_SHELL};
 use lab::shop::{ADDRESS, DIRECTORY, Shop};
-use lab::{LabOptions, Place};
+use lab::{Endpoint, LabOptions};
 
 use crate::phases::spread;
 
@@ -17,7 +17,7 @@ const CCS: &str = "HOME=/root ccs -h node1 -p westos";
 fn boot(options: ClusterOptions, hosts: LabOptions) -> Result<Cluster> {
     let cluster = Cluster::boot_named(options, |_| hosts)?;
     for host in [1, 2] {
-        cluster.lab.sh_ok(Place::Host(host), "echo ricci:westos | chpasswd")?;
+        cluster.lab.sh_ok(Endpoint::Host(host), "echo ricci:westos | chpasswd")?;
         cluster.wait_members(host, &[1, 2], LIMIT)?;
     }
     Ok(cluster)
@@ -63,7 +63,7 @@ pub(crate) fn writes(runs: usize) -> Result<()> {
         ClusterOptions { rm, token_ms: 10_000, fence_daemon: "post_join_delay='200'".into(), ..ClusterOptions::web(2) };
     let cluster = boot(options, LabOptions::hosts(2).local_disks(300).with_kernels()?)?;
     let shop = Shop { lab: &cluster.lab, limit: LIMIT };
-    let on = |host| format!("on node{host} {{ address {}:7790; }}", Place::Host(host).address());
+    let on = |host| format!("on node{host} {{ address {}:7790; }}", Endpoint::Host(host).address());
     let resource =
         format!("resource r0 {{ device /dev/drbd9; disk /dev/vg/r0; meta-disk internal; {} {} }}", on(1), on(2));
     for host in [1, 2] {

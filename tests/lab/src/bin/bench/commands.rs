@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{BmcMode, Lab, Place, wait_for};
+use lab::{BmcMode, Endpoint, Lab, wait_for};
 use shared::text::ServiceState;
 
 use crate::{large, pacemaker};
@@ -28,7 +28,7 @@ const SERIES: Duration = Duration::from_secs(300);
 
 /// What is measured, and how often.
 #[derive(Args)]
-pub(crate) struct Wanted {
+pub(crate) struct CommandsOptions {
     /// Runs of each command; those of other suites are a tenth of it, five at least.
     #[arg(long, default_value_t = 100)]
     runs: usize,
@@ -70,7 +70,7 @@ pub(crate) fn time(series: &Series) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
+pub(crate) fn measure(wanted: &CommandsOptions) -> Result<()> {
     let others = (wanted.runs / 10).max(5);
     print(&format!(
         "Wall time of the whole command, milliseconds, min / median / max of {} (others: {others}).",
@@ -141,10 +141,10 @@ fn small_pacemaker(runs: usize) -> Result<()> {
     pacemaker::online(&lab, HOSTS, 1)?;
     pacemaker::configure_dummies(&lab, SERVICES)?;
     wait_for("all resources of Pacemaker to be started", FORMING, || {
-        let text = lab.sh(Place::Host(1), "crm_mon -1").ok()?.stdout;
+        let text = lab.sh(Endpoint::Host(1), "crm_mon -1").ok()?.stdout;
         (text.matches("Started").count() >= SERVICES).then_some(())
     })
-    .with_context(|| lab.sh(Place::Host(1), "crm_mon -1").map(|done| done.stdout).unwrap_or_default())?;
+    .with_context(|| lab.sh(Endpoint::Host(1), "crm_mon -1").map(|done| done.stdout).unwrap_or_default())?;
     series(&lab, "crm_mon -1", runs, &["crm_mon", "-1"])?;
     if std::path::Path::new("/usr/sbin/pcs").exists() {
         series(&lab, "pcs status", runs, &["pcs", "status"])
@@ -158,7 +158,7 @@ fn series(lab: &Lab, name: &str, runs: usize, words: &[&str]) -> Result<()> {
     let runs = runs.to_string();
     let mut all = vec!["bench", "time", "--runs", &runs, "--"];
     all.extend(words);
-    let done = lab.exec_within(SERIES, Place::Host(1), &all)?;
+    let done = lab.exec_within(SERIES, Endpoint::Host(1), &all)?;
     if !done.ok() {
         bail!("{name}: {}{}", done.stdout, done.stderr);
     }

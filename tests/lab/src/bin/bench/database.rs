@@ -7,8 +7,8 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result};
 use clap::Args;
 use lab::cluster::{Cluster, SERVICE_ADDRESS};
-use lab::database::{POSTGRESQL, Replicated, Writer, numbers, postgresql_login, postgresql_program, query};
-use lab::{Lab, Place};
+use lab::database::{DatabaseCluster, POSTGRESQL, Writer, numbers, postgresql_login, postgresql_program, query};
+use lab::{Endpoint, Lab};
 
 use crate::patroni::{self, Patroni};
 use crate::phases::spread;
@@ -41,7 +41,7 @@ systemd-run --uid=postgres --service-type=notify $bin/postgres -D $data
 "#;
 
 #[derive(Args)]
-pub(crate) struct Wanted {
+pub(crate) struct DatabaseOptions {
     /// Runs per kind of failure.
     #[arg(long, default_value_t = 5)]
     runs: usize,
@@ -71,7 +71,7 @@ pub(crate) trait Suite {
     }
 }
 
-impl Suite for Replicated {
+impl Suite for DatabaseCluster {
     fn lab(&self) -> &Lab {
         &self.cluster.lab
     }
@@ -92,7 +92,7 @@ impl Suite for Replicated {
 
 type Times = BTreeMap<&'static str, Vec<f64>>;
 
-pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
+pub(crate) fn measure(wanted: &DatabaseOptions) -> Result<()> {
     if wanted.only_throughput {
         return throughput(&boot()?, wanted.runs);
     }
@@ -118,21 +118,21 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
     Ok(())
 }
 
-fn boot() -> Result<Replicated> {
+fn boot() -> Result<DatabaseCluster> {
     let mut options = POSTGRESQL.options(3);
     options.power_wait_s = None;
-    Ok(Replicated { cluster: Cluster::boot(options)?, dialect: POSTGRESQL, limit: LIMIT })
+    Ok(DatabaseCluster { cluster: Cluster::boot(options)?, dialect: POSTGRESQL, limit: LIMIT })
 }
 
 fn pgbench(lab: &Lab, login: &str, options: &str) -> Result<String> {
     let program = postgresql_program("pgbench");
     let words: Vec<&str> = std::iter::once(program.as_str()).chain(options.split(' ')).chain([login]).collect();
-    let done = lab.exec_within(LIMIT * 4, Place::Client, &words)?;
+    let done = lab.exec_within(LIMIT * 4, Endpoint::Client, &words)?;
     anyhow::ensure!(done.ok(), "pgbench {options}: {}", done.stderr);
     Ok(done.stdout)
 }
 
-fn take_turns<'a>(suites: &[(&'a str, Box<dyn Suite>)], wanted: &Wanted) -> Result<Vec<(&'a str, Times)>> {
+fn take_turns<'a>(suites: &[(&'a str, Box<dyn Suite>)], wanted: &DatabaseOptions) -> Result<Vec<(&'a str, Times)>> {
     let writers = suites.iter().map(|(_, suite)| fill(suite.as_ref(), wanted.megabytes)).collect::<Result<Vec<_>>>()?;
     let mut columns = Vec::from_iter(suites.iter().map(|(name, _)| (*name, Times::new())));
     for run in 1..=wanted.runs {
@@ -162,7 +162,7 @@ fn fill(suite: &dyn Suite, megabytes: u64) -> Result<Writer> {
     let writer = Writer::start(lab, POSTGRESQL, LIMIT)?;
     pgbench(lab, &postgresql_login(SERVICE_ADDRESS, 5432), &format!("-i -I dtGvp -s {scale}"))?;
     // Otherwise the first failure would measure the replay of this load.
-    lab.sh_ok(Place::Host(suite.settled()?.0), "cd /; runuser -u postgres -- psql -c checkpoint")?;
+    lab.sh_ok(Endpoint::Host(suite.settled()?.0), "cd /; runuser -u postgres -- psql -c checkpoint")?;
     Ok(writer)
 }
 
@@ -175,7 +175,7 @@ fn fail(suite: &dyn Suite, writer: &Writer, fault: &str) -> Result<(f64, Option<
     let since = SystemTime::now();
     match fault {
         SWITCHOVER => suite.switch(standby),
-        KILL => lab.sh_ok(Place::Host(primary), POSTGRESQL.kill).map(drop),
+        KILL => lab.sh_ok(Endpoint::Host(primary), POSTGRESQL.kill).map(drop),
         HANG => lab.hang(victim).map(drop),
         _ => lab.power_off(victim).map(drop),
     }?;
@@ -194,11 +194,11 @@ fn fail(suite: &dyn Suite, writer: &Writer, fault: &str) -> Result<(f64, Option<
 }
 
 /// Commits per second, in turns with the same replication set up by hand on the same hosts.
-fn throughput(db: &Replicated, runs: usize) -> Result<()> {
+fn throughput(db: &DatabaseCluster, runs: usize) -> Result<()> {
     let (lab, primary) = (&db.cluster.lab, db.healthy()?);
     let name = lab::host_name(primary);
     for host in std::iter::once(primary).chain(db.cluster.others(primary)) {
-        let done = lab.exec_within(LIMIT, Place::Host(host), &["sh", "-ec", BY_HAND, &name])?;
+        let done = lab.exec_within(LIMIT, Endpoint::Host(host), &["sh", "-ec", BY_HAND, &name])?;
         anyhow::ensure!(done.ok(), "node{host}: {}", done.stderr);
     }
     let logins =

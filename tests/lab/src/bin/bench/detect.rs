@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
-use lab::{HttpPoller, Lab, Place, epoch_s, wait_for};
+use lab::{Endpoint, HttpPoller, Lab, epoch_s, wait_for};
 
 use crate::pacemaker;
 use crate::phases::spread;
@@ -156,7 +156,7 @@ fn poll(lab: &Lab) -> Result<HttpPoller> {
 
 /// Runs a script on the host and returns its start time.
 fn harm(lab: &Lab, command: &str) -> Result<f64> {
-    let said = lab.sh_ok(Place::Host(1), &format!("date +%s.%N; {command}"))?;
+    let said = lab.sh_ok(Endpoint::Host(1), &format!("date +%s.%N; {command}"))?;
     let first = said.lines().next().unwrap_or_default();
     first.trim().parse().with_context(|| format!("{first:?} is no time"))
 }
@@ -192,7 +192,7 @@ fn remove_address(lab: &Lab) -> Result<(f64, f64)> {
 /// Times the agent's stop and start without a cluster manager.
 fn address_alone(lab: &Lab) -> Result<f64> {
     let said = lab.sh_ok(
-        Place::Host(2),
+        Endpoint::Host(2),
         "export OCF_ROOT=/usr/lib/ocf OCF_RA_VERSION_MAJOR=1 OCF_RA_VERSION_MINOR=1 OCF_RESOURCE_INSTANCE=alone \
          OCF_RESOURCE_TYPE=IPaddr2 OCF_RESOURCE_PROVIDER=heartbeat OCF_RESKEY_ip=10.77.0.121 OCF_RESKEY_cidr_netmask=24 \
          OCF_RESKEY_CRM_meta_timeout=20000 HA_LOGFACILITY=none HA_debug=0 HA_RSCTMP=/run/resource-agents\n\

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Result;
 use clap::ValueEnum;
-use lab::{Lab, Place};
+use lab::{Endpoint, Lab};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Fault {
@@ -37,7 +37,7 @@ impl Fault {
             Self::Hang => lab.hang(host),
             Self::Plug => lab.pull_plug(host),
             Self::Corosync => {
-                let at = lab.sh_ok(Place::Host(host), "pid=$(pidof corosync); date +%s%N; kill -9 $pid")?;
+                let at = lab.sh_ok(Endpoint::Host(host), "pid=$(pidof corosync); date +%s%N; kill -9 $pid")?;
                 Ok(UNIX_EPOCH + Duration::from_nanos(at.trim().parse()?))
             }
         }

@@ -25,7 +25,7 @@ use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 
 use fault::Fault;
-use phases::{Contender, Table};
+use phases::{FailoverRun, Table};
 
 /// corosync's token while the time of a failover is measured.
 const TOKEN_MS: u64 = 1000;
@@ -34,28 +34,28 @@ const TOKEN_MS: u64 = 1000;
 #[command(name = "bench", about = "Measurements on hosts made of namespaces (root)")]
 struct Arguments {
     #[command(subcommand)]
-    what: What,
+    what: Benchmark,
 }
 
 #[derive(Subcommand)]
-enum What {
+enum Benchmark {
     /// The owner fails: the phases until another host answers.
-    Failover(Cuts),
+    Failover(FailoverOptions),
     /// Planned moves of a web server under load: failed requests and the longest gap.
     Relocate(Runs),
     /// Twenty services: the cost of an idle cluster, and the time until all are back after a power cut.
     Services(Runs),
     /// Wall time of `clustat`, beside that of other suites' commands.
-    Commands(commands::Wanted),
+    Commands(commands::CommandsOptions),
     /// Takes one series of times, on the host where it is started.
     #[command(hide = true)]
     Time(commands::Series),
     /// Time to repair a killed server, a removed address and an unmounted directory.
     Detect(Runs),
     /// Write gaps of a replicated PostgreSQL, beside those of Patroni.
-    Database(database::Wanted),
+    Database(database::DatabaseOptions),
     /// A restore of PostgreSQL, beside one with pgBackRest by hand.
-    Restore(restore::Wanted),
+    Restore(restore::RestoreBenchOptions),
     /// Failover of a Compose application, beside its start by hand.
     Application(Count),
     /// Synced writes to a replicated folder, beside those to DRBD that was set up by hand.
@@ -83,7 +83,7 @@ struct Runs {
 
 /// What is measured, and how often.
 #[derive(Args)]
-struct Cuts {
+struct FailoverOptions {
     /// The ways in which the owner fails.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "power")]
     fault: Vec<Fault>,
@@ -114,7 +114,7 @@ struct Cuts {
     each: bool,
 }
 
-impl Cuts {
+impl FailoverOptions {
     /// `None`: the default of each suite.
     fn token_ms(&self) -> Option<u64> {
         (!self.defaults).then_some(self.token)
@@ -123,30 +123,30 @@ impl Cuts {
 
 fn main() -> Result<()> {
     match Arguments::parse().what {
-        What::Failover(wanted) => failover(&wanted),
-        What::Relocate(wanted) => relocate(&wanted),
-        What::Detect(wanted) => detect(&wanted),
-        What::Services(wanted) => {
+        Benchmark::Failover(wanted) => failover(&wanted),
+        Benchmark::Relocate(wanted) => relocate(&wanted),
+        Benchmark::Detect(wanted) => detect(&wanted),
+        Benchmark::Services(wanted) => {
             println!("20 services of an address and a unit on one of 3 hosts; defaults; min / median / max.");
             services::measure(wanted.runs, !wanted.without_pacemaker && pacemaker::installed())?;
             println!("{}", load());
             Ok(())
         }
-        What::Commands(wanted) => {
+        Benchmark::Commands(wanted) => {
             commands::measure(&wanted)?;
             println!("{}", load());
             Ok(())
         }
-        What::Database(wanted) => {
+        Benchmark::Database(wanted) => {
             database::measure(&wanted)?;
             println!("{}", load());
             Ok(())
         }
-        What::Restore(wanted) => restore::measure(&wanted),
-        What::Application(Count { runs }) => application::failover(runs),
-        What::FolderOutage(Count { runs }) => application::outage(runs),
-        What::Folder(Count { runs }) => application::writes(runs),
-        What::Time(series) => commands::time(&series),
+        Benchmark::Restore(wanted) => restore::measure(&wanted),
+        Benchmark::Application(Count { runs }) => application::failover(runs),
+        Benchmark::FolderOutage(Count { runs }) => application::outage(runs),
+        Benchmark::Folder(Count { runs }) => application::writes(runs),
+        Benchmark::Time(series) => commands::time(&series),
     }
 }
 
@@ -171,7 +171,7 @@ fn detect(wanted: &Runs) -> Result<()> {
     Ok(())
 }
 
-fn failover(wanted: &Cuts) -> Result<()> {
+fn failover(wanted: &FailoverOptions) -> Result<()> {
     let timeouts = wanted.token_ms().map_or("default timeouts".to_owned(), |ms| format!("token {ms} ms"));
     let action = if wanted.defaults { "reboot" } else { "off" };
     println!("In turns; {timeouts}, fence_ipmilan ({action}), address + apache, one request per 10 ms.");
@@ -205,9 +205,9 @@ fn failover(wanted: &Cuts) -> Result<()> {
 
 /// All clusters run side by side and fail one after the other, so that a change of the load affects them alike.
 fn take_turns<'a>(
-    contenders: &[(&'a str, Contender<'_>)],
+    contenders: &[(&'a str, FailoverRun<'_>)],
     fault: Fault,
-    wanted: &Cuts,
+    wanted: &FailoverOptions,
 ) -> Result<Vec<(&'a str, Table)>> {
     let mut tables = Vec::from_iter(contenders.iter().map(|(name, _)| (*name, Table::default())));
     for number in 1..=wanted.runs {

@@ -7,12 +7,12 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
-use lab::{HttpPoller, Place, epoch_s, host_name};
+use lab::{Endpoint, HttpPoller, epoch_s, host_name};
 use shared::text::ServiceState;
 
-use crate::Cuts;
+use crate::FailoverOptions;
 use crate::fault::Fault;
-use crate::phases::{Contender, Failover};
+use crate::phases::{Failover, FailoverRun};
 use crate::stamps::{Clock, Line, first, must};
 
 /// The value that luci and ccs write.
@@ -23,7 +23,7 @@ const FAILOVER: Duration = Duration::from_secs(90);
 /// The host that loses power in a two-node cluster. Always the coordinator.
 const CUT_OF_TWO: usize = 1;
 
-pub(crate) fn contender(hosts: usize, wanted: &Cuts) -> Result<Contender<'_>> {
+pub(crate) fn contender(hosts: usize, wanted: &FailoverOptions) -> Result<FailoverRun<'_>> {
     let mut options = ClusterOptions::web(hosts);
     if wanted.always_ready {
         options = options.with_overlap("always");
@@ -76,7 +76,7 @@ fn settled(cluster: &Cluster, poller: &HttpPoller) -> Result<usize> {
     cluster.wait_state(1, "web", ServiceState::Started, FORMING)?;
     let mut owner = cluster.owner(1, "web").context("a started service has an owner")?;
     if cluster.options.hosts == 2 && owner != CUT_OF_TWO {
-        cluster.lab.sh_ok(Place::Host(owner), &format!("clusvcadm -r web -m {}", host_name(CUT_OF_TWO)))?;
+        cluster.lab.sh_ok(Endpoint::Host(owner), &format!("clusvcadm -r web -m {}", host_name(CUT_OF_TWO)))?;
         owner = CUT_OF_TWO;
         cluster.wait_state(1, "web", ServiceState::Started, FORMING)?;
     }
@@ -85,7 +85,13 @@ fn settled(cluster: &Cluster, poller: &HttpPoller) -> Result<usize> {
     Ok(owner)
 }
 
-fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, fault: Fault, wanted: &Cuts) -> Result<Failover> {
+fn cut(
+    cluster: &Cluster,
+    poller: &HttpPoller,
+    owner: usize,
+    fault: Fault,
+    wanted: &FailoverOptions,
+) -> Result<Failover> {
     let name = host_name(owner);
     let moment = fault.inject(&cluster.lab, owner)?;
     let survivors: Vec<usize> = (1..=cluster.options.hosts).filter(|&host| host != owner).collect();

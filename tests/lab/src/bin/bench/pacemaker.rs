@@ -9,12 +9,12 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
-use lab::{BMC_PASSWORD, BMC_USER, HttpPoller, Lab, LabOptions, Place, bmc_address, epoch_s, host_name, wait_for};
+use lab::{BMC_PASSWORD, BMC_USER, Endpoint, HttpPoller, Lab, LabOptions, bmc_address, epoch_s, host_name, wait_for};
 
 use crate::fault::Fault;
-use crate::phases::{Contender, Failover};
+use crate::phases::{Failover, FailoverRun};
 use crate::stamps::{Clock, must};
-use crate::{Cuts, TOKEN_MS, detect};
+use crate::{FailoverOptions, TOKEN_MS, detect};
 
 /// Its first start waits 20 s for others.
 const FORMING: Duration = Duration::from_secs(120);
@@ -58,7 +58,7 @@ pub(crate) fn boot_units(
     let lab = boot_with(hosts, None)?;
     for host in 1..=hosts {
         files.iter().try_for_each(|(path, content, mode)| lab.put(host, path, content, *mode))?;
-        lab.sh_ok(Place::Host(host), "systemctl daemon-reload")?;
+        lab.sh_ok(Endpoint::Host(host), "systemctl daemon-reload")?;
     }
     online(&lab, hosts, 1)?;
     let (mut resources, mut constraints) = (String::new(), String::new());
@@ -75,7 +75,11 @@ pub(crate) fn boot_units(
     Ok(lab)
 }
 
-pub(crate) fn contender(hosts: usize, wanted: &Cuts, fencing: &[(&str, &str)]) -> Result<Contender<'static>> {
+pub(crate) fn contender(
+    hosts: usize,
+    wanted: &FailoverOptions,
+    fencing: &[(&str, &str)],
+) -> Result<FailoverRun<'static>> {
     let layout = if wanted.always_ready { Layout::Clone } else { Layout::Group };
     let lab = boot_web(hosts, wanted.token_ms(), layout, fencing)?;
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80);
@@ -167,7 +171,7 @@ fn boot_with(hosts: usize, token_ms: Option<u64>) -> Result<Lab> {
 
 /// `crm_mon -1` of a host.
 fn overview(lab: &Lab, host: usize) -> String {
-    lab.sh(Place::Host(host), "crm_mon -1 2>&1").map(|done| done.stdout).unwrap_or_default()
+    lab.sh(Endpoint::Host(host), "crm_mon -1 2>&1").map(|done| done.stdout).unwrap_or_default()
 }
 
 pub(crate) fn online(lab: &Lab, hosts: usize, via: usize) -> Result<()> {
@@ -189,7 +193,7 @@ pub(crate) fn configure_dummies(lab: &Lab, count: usize) -> Result<()> {
     let resources = format!("<resources>{resources}</resources>");
     for (scope, xml) in [("crm_config", options), ("resources", &resources)] {
         let words = ["cibadmin", "--modify", "--allow-create", "--scope", scope, "--xml-text", xml];
-        let done = lab.exec(Place::Host(1), &words)?;
+        let done = lab.exec(Endpoint::Host(1), &words)?;
         anyhow::ensure!(done.ok(), "cibadmin --scope {scope}: {}{}", done.stdout, done.stderr);
     }
     Ok(())
@@ -271,15 +275,15 @@ fn web(layout: Layout) -> String {
 /// Moves the address, and with it a group, to a host. Returns when nothing is under way.
 pub(crate) fn relocate(lab: &Lab, layout: Layout, to: usize) -> Result<()> {
     let resource = if layout == Layout::Group { "web" } else { "vip" };
-    lab.sh_ok(Place::Host(1), &format!("crm_resource --move --resource {resource} --node {}", host_name(to)))?;
-    lab.sh_ok(Place::Host(1), "crm_resource --wait --timeout=60").map(drop)
+    lab.sh_ok(Endpoint::Host(1), &format!("crm_resource --move --resource {resource} --node {}", host_name(to)))?;
+    lab.sh_ok(Endpoint::Host(1), "crm_resource --wait --timeout=60").map(drop)
 }
 
 /// Sets a section of the configuration.
 fn put(lab: &Lab, scope: &str, xml: &str) -> Result<()> {
     // `--allow-create` is needed if the section does not exist yet.
     let words = ["cibadmin", "--modify", "--allow-create", "--scope", scope, "--xml-text", xml];
-    let done = lab.exec(Place::Host(1), &words)?;
+    let done = lab.exec(Endpoint::Host(1), &words)?;
     anyhow::ensure!(done.ok(), "cibadmin --scope {scope}: {}{}", done.stdout, done.stderr);
     Ok(())
 }
@@ -306,7 +310,7 @@ fn is_calm(lab: &Lab, via: usize) -> Option<()> {
     let busy = ["Starting", "Stopping", "Stopped", "FAILED", "pending"].iter().any(|word| text.contains(word));
     (!busy
         && text.contains("vip")
-        && lab.sh(Place::Host(via), "crm_resource --wait --timeout=60").is_ok_and(|done| done.ok()))
+        && lab.sh(Endpoint::Host(via), "crm_resource --wait --timeout=60").is_ok_and(|done| done.ok()))
     .then_some(())
 }
 

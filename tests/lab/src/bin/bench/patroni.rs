@@ -4,7 +4,7 @@
 use anyhow::{Context, Result};
 use lab::cluster::SERVICE_ADDRESS;
 use lab::database::{PASSWORD, USER};
-use lab::{Lab, LabOptions, Nic, Place, host_name, image_has, wait_for};
+use lab::{Endpoint, Lab, LabOptions, Nic, host_name, image_has, wait_for};
 
 use crate::database::{LIMIT, Suite};
 
@@ -98,7 +98,7 @@ impl Patroni {
             "cd /; runuser -u postgres -- psql -c \"create role {USER} login password '{PASSWORD}'\" \
             -c 'create database {USER} owner {USER}'"
         );
-        patroni.0.sh_ok(Place::Host(patroni.settled()?.0), &account)?;
+        patroni.0.sh_ok(Endpoint::Host(patroni.settled()?.0), &account)?;
         Ok(patroni)
     }
 
@@ -108,7 +108,7 @@ impl Patroni {
             pg_stat_replication where state = 'streaming' and replay_lsn > pg_current_wal_lsn() - 1000000 \
             order by sync_state = 'sync' desc\"; curl -sm 2 localhost:8008/cluster";
         HOSTS.into_iter().find_map(|host| {
-            let output = self.0.sh(Place::Host(host), query).ok()?.stdout;
+            let output = self.0.sh(Endpoint::Host(host), query).ok()?.stdout;
             let [standby, _, cluster] = output.lines().collect::<Vec<_>>()[..] else { return None };
             let cluster: serde_json::Value = serde_json::from_str(cluster).ok()?;
             let members = cluster["members"].as_array()?;
@@ -126,7 +126,7 @@ impl Suite for Patroni {
     fn settled(&self) -> Result<(usize, usize)> {
         let roles = wait_for("Patroni to have two standbys", LIMIT, || self.roles());
         roles.with_context(|| {
-            HOSTS.map(|host| self.0.journal(Place::Host(host), "patroni").unwrap_or_default()).concat()
+            HOSTS.map(|host| self.0.journal(Endpoint::Host(host), "patroni").unwrap_or_default()).concat()
         })
     }
 
@@ -134,6 +134,6 @@ impl Suite for Patroni {
         let (from, to) = (host_name(self.settled()?.0), host_name(to));
         let request =
             format!("curl -sSf localhost:8008/switchover -d '{{\"leader\":\"{from}\",\"candidate\":\"{to}\"}}'");
-        self.0.sh_ok(Place::Host(1), &request).map(drop)
+        self.0.sh_ok(Endpoint::Host(1), &request).map(drop)
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::fault::Fault;
 
 /// A running cluster. A call lets its owner fail after a pause, and returns when the cluster is whole again.
-pub(crate) type Contender<'a> = Box<dyn Fn(Fault, Duration) -> anyhow::Result<Failover> + 'a>;
+pub(crate) type FailoverRun<'a> = Box<dyn Fn(Fault, Duration) -> anyhow::Result<Failover> + 'a>;
 
 /// One failover; every time in seconds.
 #[derive(Debug, Clone)]

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Answer, HttpPoller, Lab, Place, host_name, longest_gap, longest_wait};
+use lab::{Answer, Endpoint, HttpPoller, Lab, host_name, longest_gap, longest_wait};
 
 use crate::pacemaker::{self, Layout};
 use crate::phases::spread;
@@ -43,7 +43,8 @@ pub(crate) fn measure(runs: usize, with_pacemaker: bool) -> Result<Vec<Moves>> {
 fn ours(name: &'static str, options: ClusterOptions, runs: usize) -> Result<Moves> {
     let cluster = Cluster::boot(options)?;
     let owner = cluster.formed()?;
-    let relocate = |to| cluster.lab.sh_ok(Place::Host(1), &format!("clusvcadm -r web -m {}", host_name(to))).map(drop);
+    let relocate =
+        |to| cluster.lab.sh_ok(Endpoint::Host(1), &format!("clusvcadm -r web -m {}", host_name(to))).map(drop);
     observe(name, &cluster.lab, owner, runs, relocate)
 }
 

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::database::{POSTGRESQL, Replicated};
-use lab::{LabOptions, Place, wait_for};
+use lab::database::{DatabaseCluster, POSTGRESQL};
+use lab::{Endpoint, LabOptions, wait_for};
 
 const LIMIT: Duration = Duration::from_secs(1800);
 const CCS: &str = "HOME=/root ccs -h node1 -p westos";
@@ -21,26 +21,26 @@ until psql -p 5999 -c 'create table first ()' 2> /dev/null; do pg_ctl -D hand st
 pg_ctl -D hand -m immediate stop"#;
 
 #[derive(clap::Args)]
-pub(crate) struct Wanted {
+pub(crate) struct RestoreBenchOptions {
     /// Sizes of the database.
     #[arg(long, value_delimiter = ',', default_values_t = [200, 2000])]
     megabytes: Vec<u64>,
 }
 
-fn run(db: &Replicated, host: usize, words: &[&str]) -> Result<()> {
-    let done = db.cluster.lab.exec_within(LIMIT, Place::Host(host), words)?;
+fn run(db: &DatabaseCluster, host: usize, words: &[&str]) -> Result<()> {
+    let done = db.cluster.lab.exec_within(LIMIT, Endpoint::Host(host), words)?;
     ensure!(done.ok(), "{words:?}: {}{}", done.stdout, done.stderr);
     Ok(())
 }
 
-pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
+pub(crate) fn measure(wanted: &RestoreBenchOptions) -> Result<()> {
     wanted.megabytes.iter().try_for_each(|megabytes| compare(*megabytes))
 }
 
 fn compare(megabytes: u64) -> Result<()> {
     let (folder, options) = (tempfile::tempdir()?, ClusterOptions { token_ms: 10_000, ..POSTGRESQL.options(2) });
     let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).share(folder.path(), FOLDER))?;
-    let db = Replicated { limit: LIMIT, ..Replicated::new(cluster, POSTGRESQL) };
+    let db = DatabaseCluster { limit: LIMIT, ..DatabaseCluster::new(cluster, POSTGRESQL) };
     let primary = db.healthy()?;
     for host in [1, 2] {
         db.sh(host, &format!("echo ricci:westos | chpasswd; chown postgres: {FOLDER}"))?;
@@ -57,7 +57,7 @@ fn compare(megabytes: u64) -> Result<()> {
     let file = db.local(primary, "create table later (); select pg_walfile_name(pg_switch_wal());")?;
     let lab = &db.cluster.lab;
     wait_for("the archive", LIMIT, || {
-        lab.sh_ok(Place::Host(1), &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst")).ok()
+        lab.sh_ok(Endpoint::Host(1), &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst")).ok()
     })?;
 
     let begun = Instant::now();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{Lab, Place, host_name};
+use lab::{Endpoint, Lab, host_name};
 
 use crate::ours::NEW_CLUSTER_TOKEN_MS;
 use crate::pacemaker;
@@ -59,7 +59,7 @@ impl Suite {
     /// Returns the seconds until every service has answered from another host.
     fn fail(&self) -> Result<f64> {
         let (lab, unit) = (self.lab(), if matches!(self, Self::Ours(_)) { "rgmanager" } else { "pacemaker" });
-        let systemctl = |verb: &str| lab.sh_ok(Place::Host(OWNER), &format!("systemctl {verb} corosync {unit}"));
+        let systemctl = |verb: &str| lab.sh_ok(Endpoint::Host(OWNER), &format!("systemctl {verb} corosync {unit}"));
         // These hosts boot so quickly that the owner would be back before its services.
         systemctl("disable --no-reload")?;
         let moment = lab.power_off(OWNER)?;
@@ -69,7 +69,7 @@ impl Suite {
     }
 
     fn number(&self, host: usize, script: &str) -> Result<f64> {
-        let said = self.lab().sh_ok(Place::Host(host), script)?;
+        let said = self.lab().sh_ok(Endpoint::Host(host), script)?;
         said.trim().parse().with_context(|| format!("{script} printed {said:?}"))
     }
 }

@@ -5,7 +5,7 @@
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
-use lab::{Lab, Place, epoch_s};
+use lab::{Endpoint, Lab, epoch_s};
 
 const DAY_S: f64 = 86_400.0;
 /// Logs are read soon after the cut: what seems to lie further ahead was written before it.
@@ -27,7 +27,7 @@ pub(crate) struct Line {
 impl Clock {
     /// Counts from `moment`; `host` says how far its clock is from UTC.
     pub(crate) fn from(lab: &Lab, host: usize, moment: SystemTime) -> Result<Self> {
-        let zone = lab.sh_ok(Place::Host(host), "date +%z")?;
+        let zone = lab.sh_ok(Endpoint::Host(host), "date +%z")?;
         let offset = parse_zone(zone.trim()).with_context(|| format!("{zone:?} is no time zone"))?;
         Ok(Self { zero: (epoch_s(moment) + offset).rem_euclid(DAY_S) })
     }

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use super::clients::{Client, Service};
 use super::play::{Attempt, Run};
 use super::servers::ServerWatch;
-use super::site::{Placed, items};
-use super::step::{Act, Effect, Harm};
-use crate::{Place, host_name, wait_for};
+use super::site::{ResolvedOperation, items};
+use super::step::{ClientImpact, Effect, StepAction};
+use crate::{Endpoint, host_name, wait_for};
 
 /// The warnings that are true of a new cluster in the lab, as the beginnings of their keys.
 const TRUE_WARNINGS: [&str; 2] = ["weak-point", UNTESTED_RESTORE];
@@ -71,12 +71,12 @@ impl Run<'_> {
     }
 
     /// The services that the cluster promises to recover after the failure of this step.
-    pub(super) fn promised(&self, placed: &Placed, harm: Harm) -> Vec<Service> {
-        let Some(kind) = placed.operation.step.failure.filter(|_| harm <= Harm::Latent) else {
+    pub(super) fn promised(&self, placed: &ResolvedOperation, harm: ClientImpact) -> Vec<Service> {
+        let Some(kind) = placed.operation.step.failure.filter(|_| harm <= ClientImpact::Latent) else {
             return Vec::new();
         };
         let failure = json!({"kind": kind, "node": host_name(placed.node)});
-        if harm == Harm::Latent {
+        if harm == ClientImpact::Latent {
             // Otherwise the standbys would see the damage only at their next trial, some minutes later.
             self.site.any_clustat(&["--ready", "--try"]);
         }
@@ -101,10 +101,10 @@ impl Run<'_> {
     }
 
     /// What the line of a changing effect prints now.
-    pub(super) fn observe(&self, placed: &Placed) -> Option<String> {
+    pub(super) fn observe(&self, placed: &ResolvedOperation) -> Option<String> {
         let (place, line) = match placed.operation.step.effect? {
-            Effect::Changes(line) if self.site.running().contains(&placed.node) => (Place::Host(placed.node), line),
-            Effect::ChangesAtConsole(line) => (Place::Luci, line),
+            Effect::Changes(line) if self.site.running().contains(&placed.node) => (Endpoint::Host(placed.node), line),
+            Effect::ChangesAtConsole(line) => (Endpoint::Luci, line),
             _ => return None,
         };
         self.site.run(placed, place, line).ok().filter(|seen| seen.ok()).map(|seen| seen.stdout)
@@ -112,13 +112,15 @@ impl Run<'_> {
 
     fn has_effect(&self, Attempt { placed, before, .. }: &Attempt) -> bool {
         match placed.operation.step.effect {
-            Some(Effect::Holds(line)) => self.site.run(placed, Place::Host(placed.node), line).is_ok_and(|it| it.ok()),
+            Some(Effect::Holds(line)) => {
+                self.site.run(placed, Endpoint::Host(placed.node), line).is_ok_and(|it| it.ok())
+            }
             Some(Effect::Changes(_) | Effect::ChangesAtConsole(_)) => {
                 self.observe(placed).is_some_and(|now| Some(now) != *before)
             }
             Some(Effect::Agrees(line)) => {
                 let printed =
-                    |host| Some(self.site.run(placed, Place::Host(host), line).ok().filter(|it| it.ok())?.stdout);
+                    |host| Some(self.site.run(placed, Endpoint::Host(host), line).ok().filter(|it| it.ok())?.stdout);
                 let all: Option<BTreeSet<_>> = self.site.running().into_iter().map(printed).collect();
                 all.is_some_and(|all| all.len() == 1)
             }
@@ -127,14 +129,14 @@ impl Run<'_> {
     }
 
     /// `harm`: what was to be expected before the command.
-    pub(super) fn audit_command(&mut self, attempt: &Attempt, harm: Harm, has_changed_conf: bool) {
+    pub(super) fn audit_command(&mut self, attempt: &Attempt, harm: ClientImpact, has_changed_conf: bool) {
         let Attempt { placed, done: Some(done), .. } = attempt else { return };
         let (step, said) = (placed.operation.step, done.stdout.trim());
-        let is_undisturbed = harm == Harm::Nothing && !attempt.is_retry;
+        let is_undisturbed = harm == ClientImpact::Nothing && !attempt.is_retry;
         // A line that reboots its node ends by a signal.
-        if done.ok() || (matches!(step.act, Act::OnNode(_)) && said.is_empty() && done.code > 128) {
-            let Some(effect) = step.effect.filter(|_| harm <= Harm::Latent) else { return };
-            let is_absent = || harm > Harm::Nothing && !self.site.running().contains(&placed.node);
+        if done.ok() || (matches!(step.act, StepAction::OnNode(_)) && said.is_empty() && done.code > 128) {
+            let Some(effect) = step.effect.filter(|_| harm <= ClientImpact::Latent) else { return };
+            let is_absent = || harm > ClientImpact::Nothing && !self.site.running().contains(&placed.node);
             if wait_for("the effect", self.site.patience, || (is_absent() || self.has_effect(attempt)).then_some(()))
                 .is_err()
             {
@@ -237,7 +239,7 @@ impl Run<'_> {
         }
         for service in Vec::from_iter(self.clients.iter().map(|client| client.service)) {
             let Some(line) = service.presence() else { continue };
-            let has = |host: &usize| self.site.lab.sh_ok(Place::Host(*host), line).is_ok();
+            let has = |host: &usize| self.site.lab.sh_ok(Endpoint::Host(*host), line).is_ok();
             let hosts = Vec::from_iter(self.site.running().into_iter().filter(has));
             if hosts.len() > 1 && hosts.iter().filter(|host| has(host)).count() > 1 {
                 self.report(Audit::OneOwner, format!("the hosts {hosts:?} have processes or mounts of {service}"));

@@ -13,7 +13,7 @@ use super::ledger::{Ledger, Rows, Snapshot};
 use super::script::word_of;
 use crate::cluster::SERVICE_ADDRESS;
 use crate::database::{MARIADB, POSTGRESQL, numbers};
-use crate::{Lab, Place, epoch_s};
+use crate::{Endpoint, Lab, epoch_s};
 
 const WRITE_EVERY: Duration = Duration::from_millis(400);
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -92,7 +92,7 @@ impl Service {
                 format!("{}{request}", self.address()),
             ],
         };
-        lab.exec_within(ANSWER_LIMIT, Place::Client, &words).ok().filter(|done| done.ok()).map(|done| done.stdout)
+        lab.exec_within(ANSWER_LIMIT, Endpoint::Client, &words).ok().filter(|done| done.ok()).map(|done| done.stdout)
     }
 
     /// `None`: not served. Otherwise whether the write is acknowledged.
@@ -144,7 +144,7 @@ pub(super) struct Client<'a> {
 impl<'a> Client<'a> {
     pub(super) fn start(scope: &'a Scope<'a, '_>, lab: &'a Lab, service: Service) -> Self {
         let (_stop, stopped) = mpsc::channel();
-        let secret = lab.sh(Place::Host(1), &format!("cat /etc/cluster/secrets/{service}.password.*"));
+        let secret = lab.sh(Endpoint::Host(1), &format!("cat /etc/cluster/secrets/{service}.password.*"));
         let password = secret.map(|done| done.stdout.trim().to_owned()).unwrap_or_default();
         let client =
             Self { service, lab, password: password.clone(), ledger: Arc::default(), served: Arc::default(), _stop };

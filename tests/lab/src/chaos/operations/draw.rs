@@ -1,9 +1,9 @@
 //! Turns a seed into a script.
 
 use super::script::{Operation, Part, SIGNALS, Script};
-use super::step::{Act, Harm, Role, Step};
+use super::step::{ClientImpact, Role, Step, StepAction};
 use super::steps::STEPS;
-use crate::chaos::Chance;
+use crate::chaos::SeededRng;
 
 /// Without creations and repairs.
 const LENGTH: usize = 20;
@@ -12,7 +12,7 @@ const LENGTH_ON_KERNELS: usize = 6;
 
 /// The script of a seed. If `wanted` names services, the cluster has no others. Its steps come more often.
 pub fn draw(seed: u64, wanted: &[Part]) -> Script {
-    let mut chance = Chance { seed, drawn: 0 };
+    let mut chance = SeededRng { seed, drawn: 0 };
     let mut script = Script { parts: draw_parts(&mut chance, wanted), lines: Vec::new() };
     let allowed = Vec::from_iter(STEPS.iter().filter(|step| script.allows(step)));
     for step in allowed.iter().filter(|step| step.weight == 0 && step.needs.is_some()) {
@@ -22,11 +22,11 @@ pub fn draw(seed: u64, wanted: &[Part]) -> Script {
     let kept = allowed.iter().filter(|step| step.service.is_some() || step.weight > 2 || chance.below(2) == 0);
     let share = |step: &Step| if step.needs.is_some_and(|part| wanted.contains(&part)) { 3 } else { 1 };
     let urn = Vec::from_iter(kept.flat_map(|step| std::iter::repeat_n(*step, step.weight * share(step))));
-    let (mut harm, mut previous) = (Harm::Nothing, None);
+    let (mut harm, mut previous) = (ClientImpact::Nothing, None);
     for _ in 0..if script.has(Part::Folder) { LENGTH_ON_KERNELS } else { LENGTH } {
         let line = draw_line(&mut chance, &script, &urn, previous);
         let is_disturbed = line.len() > 1 || line[0].interruption.is_some();
-        harm = harm.max(if is_disturbed { Harm::Outage } else { line[0].step.harm });
+        harm = harm.max(if is_disturbed { ClientImpact::Outage } else { line[0].step.harm });
         previous = Some(line[0]);
         let sequel = allowed.iter().find(|step| line.iter().any(|one| one.step.sequel == Some(step.name)));
         script.lines.push(line);
@@ -34,13 +34,13 @@ pub fn draw(seed: u64, wanted: &[Part]) -> Script {
             script.lines.push(vec![operation(&mut chance, &script, step)]);
         }
         let repairs_in_four = match harm {
-            Harm::Nothing => 0,
-            Harm::Latent => 1,
-            Harm::Intended | Harm::Outage => 3,
+            ClientImpact::Nothing => 0,
+            ClientImpact::Latent => 1,
+            ClientImpact::Intended | ClientImpact::Outage => 3,
         };
         if chance.below(4) < repairs_in_four {
             script.lines.push(vec![Operation::REPAIR]);
-            (harm, previous) = (Harm::Nothing, None);
+            (harm, previous) = (ClientImpact::Nothing, None);
         }
     }
     if previous.is_some() {
@@ -49,7 +49,7 @@ pub fn draw(seed: u64, wanted: &[Part]) -> Script {
     script
 }
 
-fn draw_parts(chance: &mut Chance, wanted: &[Part]) -> Vec<Part> {
+fn draw_parts(chance: &mut SeededRng, wanted: &[Part]) -> Vec<Part> {
     use Part::{Application, Backups, Console, Database, Devices, Folder, Template, ThirdNode, Watchdogs};
     let fencing: [&[Part]; 4] = [&[Devices], &[Devices], &[Watchdogs], &[Devices, Watchdogs]];
     let mut parts = [wanted, chance.pick(&fencing)].concat();
@@ -66,16 +66,21 @@ fn draw_parts(chance: &mut Chance, wanted: &[Part]) -> Vec<Part> {
     parts
 }
 
-fn draw_line(chance: &mut Chance, script: &Script, urn: &[&'static Step], last: Option<Operation>) -> Vec<Operation> {
+fn draw_line(
+    chance: &mut SeededRng,
+    script: &Script,
+    urn: &[&'static Step],
+    last: Option<Operation>,
+) -> Vec<Operation> {
     // Latent damage shows when its service has to move.
-    if let Some(last) = last.filter(|last| last.step.harm == Harm::Latent && chance.below(2) == 0) {
+    if let Some(last) = last.filter(|last| last.step.harm == ClientImpact::Latent && chance.below(2) == 0) {
         let step = chance.pick(&Vec::from_iter(urn.iter().copied().filter(|step| step.failure.is_some())));
         return vec![Operation { service: last.service, role: Role::Owner, ..operation(chance, script, step) }];
     }
     let [first, second] = [chance.pick(urn), chance.pick(urn)].map(|step| operation(chance, script, step));
     // From 0.1 to 13 s, most of them early.
     let moment_ms = ((100 + chance.below(100)) << chance.below(7)) as u64;
-    let is_ccs = matches!(first.step.act, Act::Command(line) if line.contains("ccs "));
+    let is_ccs = matches!(first.step.act, StepAction::Command(line) if line.contains("ccs "));
     match chance.below(8) {
         0 | 1 if is_ccs => vec![Operation { interruption: Some((chance.pick(&SIGNALS), moment_ms)), ..first }],
         2 => vec![first, Operation { after_ms: moment_ms / 2, ..second }],
@@ -83,7 +88,7 @@ fn draw_line(chance: &mut Chance, script: &Script, urn: &[&'static Step], last: 
     }
 }
 
-fn operation(chance: &mut Chance, script: &Script, step: &'static Step) -> Operation {
+fn operation(chance: &mut SeededRng, script: &Script, step: &'static Step) -> Operation {
     Operation {
         step,
         service: step.service.unwrap_or_else(|| chance.pick(&script.services())),

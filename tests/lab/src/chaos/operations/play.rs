@@ -12,9 +12,9 @@ use super::clients::{Client, Service};
 use super::ledger::{Restore, Snapshot};
 use super::script::{Operation, Part, Script, text_of};
 use super::servers::ServerWatch;
-use super::site::{Placed, Site};
-use super::step::{Act, Effect, Harm};
-use crate::{Finished, HolderWatch, Place, wait_for};
+use super::site::{ResolvedOperation, Site};
+use super::step::{ClientImpact, Effect, StepAction};
+use crate::{CommandOutput, Endpoint, HolderWatch, wait_for};
 
 /// The exit code of `api` in `prelude.sh` after a failed task.
 const TASK_FAILED: i32 = 3;
@@ -32,13 +32,13 @@ pub struct Outcome {
 
 /// An operation, ready to run or finished.
 pub(super) struct Attempt {
-    pub placed: Placed,
+    pub placed: ResolvedOperation,
     /// `None` for a fault, and for a step that had nothing to act on.
     line: Option<String>,
     /// Of a restore.
     target: Option<Snapshot>,
     pub is_retry: bool,
-    pub done: Option<Finished>,
+    pub done: Option<CommandOutput>,
     /// What the line of its effect printed before.
     pub before: Option<String>,
     /// It found something to act on.
@@ -48,7 +48,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    fn new(placed: Placed) -> Self {
+    fn new(placed: ResolvedOperation) -> Self {
         Self {
             placed,
             line: None,
@@ -64,7 +64,7 @@ impl Attempt {
     /// A command has failed before it began.
     pub(super) fn is_refused(&self) -> bool {
         let Operation { step, interruption, .. } = self.placed.operation;
-        let is_whole = matches!(step.act, Act::Command(_)) && interruption.is_none() && !self.is_retry;
+        let is_whole = matches!(step.act, StepAction::Command(_)) && interruption.is_none() && !self.is_retry;
         is_whole && !self.has_begun_task && self.done.as_ref().is_some_and(|done| !done.ok())
     }
 }
@@ -72,7 +72,7 @@ impl Attempt {
 /// A task of `ccs` that has not ended.
 pub(super) struct OpenTask {
     id: String,
-    placed: Placed,
+    placed: ResolvedOperation,
     target: Option<Snapshot>,
 }
 
@@ -87,7 +87,7 @@ pub(super) struct Run<'a> {
     /// The keys of the warnings that no repair has to remove.
     pub first_warnings: Vec<Value>,
     /// The harmful operations since the last repair.
-    pub damage: Vec<Placed>,
+    pub damage: Vec<ResolvedOperation>,
     /// Since the last repair, a command has failed halfway, or steps have met.
     pub is_disturbed: bool,
     pub tasks: VecDeque<OpenTask>,
@@ -153,14 +153,14 @@ impl<'a> Run<'a> {
         self.outcome.findings.push(Finding { audit, line: self.line, text, state: self.site.state() });
     }
 
-    pub(super) fn harm(&self) -> Harm {
+    pub(super) fn harm(&self) -> ClientImpact {
         let harms = self.damage.iter().map(|placed| placed.operation.step.harm);
-        harms.chain(self.is_disturbed.then_some(Harm::Outage)).max().unwrap_or(Harm::Nothing)
+        harms.chain(self.is_disturbed.then_some(ClientImpact::Outage)).max().unwrap_or(ClientImpact::Nothing)
     }
 
     pub(super) fn is_stopped(&self, service: Service) -> bool {
         let mut operations = self.damage.iter().map(|placed| placed.operation);
-        operations.any(|operation| operation.step.harm == Harm::Intended && operation.service == service)
+        operations.any(|operation| operation.step.harm == ClientImpact::Intended && operation.service == service)
     }
 
     pub(super) fn services(&self) -> Vec<Service> {
@@ -177,8 +177,8 @@ impl<'a> Run<'a> {
         }
         let (conf, attempt) = (self.site.conf(), self.prepare(operation));
         let attempt = self.attempt(vec![attempt])?.remove(0);
-        ensure!(attempt.done.as_ref().is_some_and(Finished::ok), "{operation} failed\n{}", self.site.state());
-        self.audit_command(&attempt, Harm::Nothing, true);
+        ensure!(attempt.done.as_ref().is_some_and(CommandOutput::ok), "{operation} failed\n{}", self.site.state());
+        self.audit_command(&attempt, ClientImpact::Nothing, true);
         if let Some(Part::Database | Part::Mariadb) = operation.step.needs {
             self.site.create_table(operation.service)?;
         }
@@ -193,14 +193,14 @@ impl<'a> Run<'a> {
 
     fn operate(&mut self, line: &[Operation]) -> Result<()> {
         let is_plain = line.len() == 1 && line[0].interruption.is_none();
-        let harm = if is_plain { self.present_harm() } else { Harm::Outage };
+        let harm = if is_plain { self.present_harm() } else { ClientImpact::Outage };
         self.is_disturbed |= !is_plain;
         let attempts = Vec::from_iter(line.iter().map(|operation| self.prepare(*operation)));
         let (conf, promised) = (self.site.conf(), self.promised(&attempts[0].placed, harm));
         let attempts = self.attempt(attempts)?;
         for Attempt { placed, has_struck, .. } in &attempts {
-            let is_fault = matches!(placed.operation.step.act, Act::Fault(_));
-            ensure!(*has_struck || !is_fault || harm > Harm::Nothing, "{} did not strike", placed.operation);
+            let is_fault = matches!(placed.operation.step.act, StepAction::Fault(_));
+            ensure!(*has_struck || !is_fault || harm > ClientImpact::Nothing, "{} did not strike", placed.operation);
             if *has_struck {
                 self.outcome.steps += 1;
             } else {
@@ -212,9 +212,9 @@ impl<'a> Run<'a> {
             self.audit_command(only, harm, has_changed_conf);
         }
         if has_changed_conf {
-            self.offer_undo(conf.filter(|_| self.harm() == Harm::Nothing))?;
+            self.offer_undo(conf.filter(|_| self.harm() == ClientImpact::Nothing))?;
         }
-        if harm == Harm::Nothing && self.harm() <= Harm::Latent {
+        if harm == ClientImpact::Nothing && self.harm() <= ClientImpact::Latent {
             self.audit_services(&self.services(), Audit::Served);
         } else {
             self.audit_services(&promised, Audit::Survival);
@@ -223,25 +223,25 @@ impl<'a> Run<'a> {
     }
 
     /// What is left of the harm. The audits do not wait for a repair if the cluster has dealt with an outage.
-    fn present_harm(&mut self) -> Harm {
-        if self.harm() <= Harm::Latent || !self.is_steady() {
+    fn present_harm(&mut self) -> ClientImpact {
+        if self.harm() <= ClientImpact::Latent || !self.is_steady() {
             return self.harm();
         }
-        let is_lasting = |placed: &Placed| {
+        let is_lasting = |placed: &ResolvedOperation| {
             let step = placed.operation.step;
-            step.repair.is_some() || step.harm == Harm::Latent || matches!(step.act, Act::Fault(_))
+            step.repair.is_some() || step.harm == ClientImpact::Latent || matches!(step.act, StepAction::Fault(_))
         };
         if self.site.hosts().all(|host| self.problems(host).is_some_and(|all| all.is_empty())) {
             self.damage.retain(is_lasting);
             // An interrupted task may have left a node in standby.
             self.is_disturbed &= !self.tasks.is_empty();
         }
-        self.harm().min(Harm::Latent)
+        self.harm().min(ClientImpact::Latent)
     }
 
     /// Redis writes to its disk once a second, so it keeps its promise only while one copy has power.
     fn excuse_cache(&self) {
-        let faults = self.damage.iter().filter(|placed| placed.operation.step.harm == Harm::Outage);
+        let faults = self.damage.iter().filter(|placed| placed.operation.step.harm == ClientImpact::Outage);
         let cache = self.clients.iter().find(|client| client.service == Service::Cache);
         if let Some(client) = cache.filter(|_| faults.count() > 1 || self.site.running().is_empty()) {
             let mut ledger = client.ledger();
@@ -257,14 +257,14 @@ impl<'a> Run<'a> {
             text.replace(&attribute(old), &attribute(now + 1))
         };
         let text = earlier.zip(self.site.conf()).map(renumbered).unwrap_or_default();
-        self.site.lab.exec(Place::Luci, &["sh", "-c", "printf %s \"$0\" >/root/earlier.conf", &text]).map(drop)
+        self.site.lab.exec(Endpoint::Luci, &["sh", "-c", "printf %s \"$0\" >/root/earlier.conf", &text]).map(drop)
     }
 
     fn prepare(&mut self, operation: Operation) -> Attempt {
         let placed = self.site.place(operation);
         let empty = Attempt { before: self.observe(&placed), ..Attempt::new(placed) };
         match operation.step.act {
-            Act::Command(line) if operation.step.restores => {
+            StepAction::Command(line) if operation.step.restores => {
                 let target = self.restorable(operation.number);
                 let rows = target.as_ref().map(|target| format!("to a time with {} rows", target.rows.len()));
                 (self.say)(&format!("    # {}", rows.as_deref().unwrap_or("no known time is shown as restorable")));
@@ -274,10 +274,10 @@ impl<'a> Run<'a> {
                     ..empty
                 }
             }
-            Act::OnNode(_) if !self.site.running().contains(&placed.node) => empty,
-            Act::Command(line) | Act::OnNode(line) => Attempt { line: Some(line.to_owned()), ..empty },
-            Act::Retry => self.next_retry().unwrap_or(empty),
-            Act::Fault(_) | Act::Repair => empty,
+            StepAction::OnNode(_) if !self.site.running().contains(&placed.node) => empty,
+            StepAction::Command(line) | StepAction::OnNode(line) => Attempt { line: Some(line.to_owned()), ..empty },
+            StepAction::Retry => self.next_retry().unwrap_or(empty),
+            StepAction::Fault(_) | StepAction::Repair => empty,
         }
     }
 
@@ -303,7 +303,7 @@ impl<'a> Run<'a> {
         // The archive follows the commits once a minute.
         wait_for(
             "a restorable time",
-            if self.harm() == Harm::Nothing { self.site.patience } else { Duration::ZERO },
+            if self.harm() == ClientImpact::Nothing { self.site.patience } else { Duration::ZERO },
             look,
         )
         .ok()?
@@ -322,7 +322,7 @@ impl<'a> Run<'a> {
         let during = first..next_number(self);
         for attempt in attempts.iter_mut().filter(|attempt| attempt.has_struck) {
             let step = attempt.placed.operation.step;
-            self.damage.extend((step.harm > Harm::Nothing || step.repair.is_some()).then_some(attempt.placed));
+            self.damage.extend((step.harm > ClientImpact::Nothing || step.repair.is_some()).then_some(attempt.placed));
             let Some(done) = &attempt.done else { continue };
             if let Some((client, target)) = self.database().zip(attempt.target.clone()) {
                 client.ledger().restores.push(Restore { target, during: during.clone(), has_succeeded: done.ok() });
@@ -340,7 +340,7 @@ impl<'a> Run<'a> {
         Ok(attempts)
     }
 
-    pub(super) fn note_end(&mut self, done: &Finished) {
+    pub(super) fn note_end(&mut self, done: &CommandOutput) {
         if done.timed_out() {
             self.report(Audit::Hang, format!("no end after {:.0?}: {}", done.took, done.stdout));
         } else if !done.ok() {
@@ -349,7 +349,7 @@ impl<'a> Run<'a> {
     }
 
     fn task_ids(&self) -> Result<Vec<String>> {
-        let files = self.site.lab.sh(Place::Luci, "ls /root/.ccs")?.stdout;
+        let files = self.site.lab.sh(Endpoint::Luci, "ls /root/.ccs")?.stdout;
         Ok(files
             .lines()
             .filter_map(|file| Some(file.strip_prefix("task-")?.strip_suffix(".json")?.to_owned()))
@@ -374,10 +374,10 @@ fn carry_out(site: &Site, attempt: &mut Attempt) {
     let (placed, step) = (&attempt.placed, attempt.placed.operation.step);
     std::thread::sleep(Duration::from_millis(placed.operation.after_ms));
     if let Some(line) = &attempt.line {
-        attempt.done = site.run(placed, if attempt.is_retry { Place::Luci } else { placed.place() }, line).ok();
+        attempt.done = site.run(placed, if attempt.is_retry { Endpoint::Luci } else { placed.place() }, line).ok();
         // `test` and `pkill` fail without a word. So does a line that a signal ends, but with another code.
         attempt.has_struck = attempt.done.as_ref().is_some_and(|done| done.code != 1 || !done.stdout.is_empty());
-    } else if let (Act::Fault(strike), Some(Effect::Struck(is_struck))) = (step.act, step.effect) {
+    } else if let (StepAction::Fault(strike), Some(Effect::Struck(is_struck))) = (step.act, step.effect) {
         let (lab, host) = (&site.lab, placed.node);
         attempt.has_struck = !is_struck(lab, host) && strike(lab, host).is_ok() && is_struck(lab, host);
     }

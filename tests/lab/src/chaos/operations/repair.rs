@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::audits::Audit;
 use super::play::Run;
 use super::site::items;
-use crate::{Place, host_name, wait_for};
+use crate::{Endpoint, host_name, wait_for};
 
 /// One command can uncover the need for the next.
 const ROUNDS_OF_ADVICE: usize = 3;
@@ -31,7 +31,7 @@ impl Run<'_> {
                 "set +e; for it in ${{nodes//,/ }}; do clusvcadm --no-wait --unstandby $it; done
                 for it in {names}; do clustat -s $it | grep disabled && clusvcadm --no-wait -e $it; done"
             );
-            let _ = site.administer(Place::Host(1), &line);
+            let _ = site.administer(Endpoint::Host(1), &line);
         }
         let mut remains = self.remains(site.patience / 2);
         for round in 0..ROUNDS_OF_ADVICE {
@@ -95,23 +95,23 @@ impl Run<'_> {
                 Some((cause["command"].as_str()?.to_owned(), named.unwrap_or(1)))
             }));
         }
-        let problems = site.lab.sh(Place::Host(1), "clustat --problems").map(|done| done.stdout).unwrap_or_default();
+        let problems = site.lab.sh(Endpoint::Host(1), "clustat --problems").map(|done| done.stdout).unwrap_or_default();
         commands.extend(problems.lines().filter_map(advised_command).map(|command| (command.to_owned(), 1)));
         commands.retain(|(command, _)| !NEVER_FOLLOWED.iter().any(|option| command.contains(option)));
         for (command, host) in commands {
             (self.say)(&format!("    # advised on node{host}: {command}"));
-            if let Ok(done) = site.administer(Place::Host(host), &command) {
+            if let Ok(done) = site.administer(Endpoint::Host(host), &command) {
                 self.note_end(&done);
             }
         }
         if problems.contains("shop/replaced") {
             // Of two sets of data, the clients have seen the one that is served.
-            site.administer(Place::Luci, "rm -rf /srv/shop.cluster/shop/replaced/*")?;
+            site.administer(Endpoint::Luci, "rm -rf /srv/shop.cluster/shop/replaced/*")?;
         }
         if problems.contains(".stray") {
             // No client has written to a copy that was promoted by hand.
             for host in site.running() {
-                site.administer(Place::Host(host), "rm -rf /var/lib/postgresql/*/*.stray*")?;
+                site.administer(Endpoint::Host(host), "rm -rf /var/lib/postgresql/*/*.stray*")?;
             }
         }
         for _ in 0..if also_retries { self.tasks.len() } else { 0 } {

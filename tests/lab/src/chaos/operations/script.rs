@@ -17,7 +17,7 @@ use anyhow::{Context, Error, Result, ensure};
 use clap::ValueEnum;
 
 use super::clients::Service;
-use super::step::{Act, Role, Step};
+use super::step::{Role, Step, StepAction};
 use super::steps::{REPAIR, STEPS};
 
 /// Ctrl-C, a closed terminal, and a lost machine.
@@ -71,7 +71,7 @@ impl Operation {
         Self { step: &REPAIR, service: Service::Web, role: Role::Owner, number: 0, interruption: None, after_ms: 0 };
 
     pub(super) fn is_repair(&self) -> bool {
-        matches!(self.step.act, Act::Repair)
+        matches!(self.step.act, StepAction::Repair)
     }
 
     pub(super) fn is_creation(&self) -> bool {
@@ -162,7 +162,7 @@ fn parse_operation(text: &str, script: &Script) -> Result<Operation> {
             None => operation.after_ms = (key == "after").then_some(ms).with_context(invalid)?,
         }
     }
-    let can_interrupt = matches!(step.act, Act::Command(_));
+    let can_interrupt = matches!(step.act, StepAction::Command(_));
     ensure!(can_interrupt || operation.interruption.is_none(), "this step cannot be interrupted");
     Ok(operation)
 }

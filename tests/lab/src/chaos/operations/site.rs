@@ -12,10 +12,12 @@ use tempfile::TempDir;
 
 use super::clients::Service;
 use super::script::{Operation, Part, Script};
-use super::step::{Act, Role};
+use super::step::{Role, StepAction};
 use crate::database::{MARIADB, PASSWORD, POSTGRESQL, USER};
 use crate::shop::{self, Shop};
-use crate::{BMC_PASSWORD, BMC_USER, Finished, Lab, LabOptions, Place, before_the_test, bmc_address, host_name};
+use crate::{
+    BMC_PASSWORD, BMC_USER, CommandOutput, Endpoint, Lab, LabOptions, before_the_test, bmc_address, host_name,
+};
 
 /// Within this time, a service is served again, or its outage is shown.
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -46,15 +48,19 @@ pub(super) struct Site {
 
 /// An operation with the nodes that its roles meant when it began.
 #[derive(Clone, Copy)]
-pub(super) struct Placed {
+pub(super) struct ResolvedOperation {
     pub operation: Operation,
     pub node: usize,
     owner: usize,
 }
 
-impl Placed {
-    pub(super) fn place(&self) -> Place {
-        if matches!(self.operation.step.act, Act::OnNode(_)) { Place::Host(self.node) } else { Place::Luci }
+impl ResolvedOperation {
+    pub(super) fn place(&self) -> Endpoint {
+        if matches!(self.operation.step.act, StepAction::OnNode(_)) {
+            Endpoint::Host(self.node)
+        } else {
+            Endpoint::Luci
+        }
     }
 
     pub(super) fn uninterrupted(self) -> Self {
@@ -84,7 +90,7 @@ impl Site {
         let patience = PATIENCE * if lab.has_kernels { 3 } else { 1 } + wait * TOKENS_IN_A_WATCHDOG_WAIT;
         let site = Self { patience, lab, shares };
         for host in site.hosts() {
-            before_the_test(site.lab.sh_ok(Place::Host(host), "echo ricci:westos | chpasswd"))?;
+            before_the_test(site.lab.sh_ok(Endpoint::Host(host), "echo ricci:westos | chpasswd"))?;
         }
         site.set_up(script, token_ms.or(site.lab.has_kernels.then_some(TOKEN_ON_KERNELS_MS)))?;
         Ok(site)
@@ -103,7 +109,7 @@ impl Site {
         if script.has(Part::Watchdogs) {
             line += if script.has(Part::ThirdNode) { " watchdog=1" } else { " watchdog=1 witness=luci" };
         }
-        let done = self.administer(Place::Luci, &line)?;
+        let done = self.administer(Endpoint::Luci, &line)?;
         ensure!(done.ok(), "cannot set up the cluster: {}", done.stdout);
         Ok(())
     }
@@ -130,7 +136,7 @@ impl Site {
             POSTGRESQL.local_client, POSTGRESQL.create
         );
         let line = if service == Service::Maria { mariadb } else { postgresql };
-        let done = self.administer(Place::Host(self.owner(service)), &line)?;
+        let done = self.administer(Endpoint::Host(self.owner(service)), &line)?;
         ensure!(done.ok(), "cannot create the table: {}", done.stdout);
         Ok(())
     }
@@ -152,22 +158,22 @@ impl Site {
             return self.lab.holders(service.address());
         }
         let line = format!("ip -o address | grep -F ' {}/'", service.address());
-        self.running().into_iter().filter(|host| self.lab.sh_ok(Place::Host(*host), &line).is_ok()).collect()
+        self.running().into_iter().filter(|host| self.lab.sh_ok(Endpoint::Host(*host), &line).is_ok()).collect()
     }
 
     fn owner(&self, service: Service) -> usize {
         self.holders(service).first().copied().unwrap_or(1)
     }
 
-    pub(super) fn place(&self, operation: Operation) -> Placed {
+    pub(super) fn place(&self, operation: Operation) -> ResolvedOperation {
         let owner = self.owner(operation.service);
         let standbys = Vec::from_iter(self.hosts().filter(|host| *host != owner));
         let node = if operation.role == Role::Owner { owner } else { standbys[operation.number % standbys.len()] };
-        Placed { operation, node, owner }
+        ResolvedOperation { operation, node, owner }
     }
 
     /// Runs a shell line that belongs to no step.
-    pub(super) fn administer(&self, place: Place, line: &str) -> Result<Finished> {
+    pub(super) fn administer(&self, place: Endpoint, line: &str) -> Result<CommandOutput> {
         let via = host_name(self.running().first().copied().unwrap_or(1));
         let nodes = self.hosts().map(host_name).collect::<Vec<_>>().join(",");
         let script = format!("via={via} nodes={nodes}\n{}\n{line}", include_str!("prelude.sh"));
@@ -176,7 +182,7 @@ impl Site {
     }
 
     /// Runs a shell line with the variables of a step.
-    pub(super) fn run(&self, placed: &Placed, place: Place, line: &str) -> Result<Finished> {
+    pub(super) fn run(&self, placed: &ResolvedOperation, place: Endpoint, line: &str) -> Result<CommandOutput> {
         let Operation { service, number, interruption, .. } = placed.operation;
         let (address, node, owner) = (service.address(), host_name(placed.node), host_name(placed.owner));
         let timeout = |(signal, ms)| format!("timeout --foreground --preserve-status -s {signal} {ms}e-3");
@@ -188,7 +194,7 @@ impl Site {
     /// The output of `clustat` with these options on a host.
     pub(super) fn clustat(&self, host: usize, options: &[&str]) -> Option<Value> {
         let words = [&["clustat", "-o", "json"], options].concat();
-        serde_json::from_str(&self.lab.exec_within(QUERY_LIMIT, Place::Host(host), &words).ok()?.stdout).ok()
+        serde_json::from_str(&self.lab.exec_within(QUERY_LIMIT, Endpoint::Host(host), &words).ok()?.stdout).ok()
     }
 
     /// The same from the first host that answers.
@@ -211,14 +217,14 @@ impl Site {
     }
 
     /// The running hosts and the administrator's machine.
-    pub(super) fn machines(&self) -> impl Iterator<Item = Place> + use<> {
-        self.running().into_iter().map(Place::Host).chain([Place::Luci])
+    pub(super) fn machines(&self) -> impl Iterator<Item = Endpoint> + use<> {
+        self.running().into_iter().map(Endpoint::Host).chain([Endpoint::Luci])
     }
 
     /// What an administrator would look at after a failure.
     pub(super) fn state(&self) -> String {
         let line = "clustat; clustat --problems; journalctl -q -o short-precise -n 40 -u rgmanager -u ricci";
-        let of = |host| self.lab.sh(Place::Host(host), line).map(|done| done.stdout).unwrap_or_default();
+        let of = |host| self.lab.sh(Endpoint::Host(host), line).map(|done| done.stdout).unwrap_or_default();
         self.running().into_iter().map(|host| format!("--- {}\n{}", host_name(host), of(host))).collect()
     }
 }

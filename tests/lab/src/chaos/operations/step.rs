@@ -11,7 +11,7 @@ use crate::Lab;
 pub(super) type Fault = fn(&Lab, usize) -> Result<SystemTime>;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Act {
+pub(super) enum StepAction {
     /// A shell line on the administrator's machine, with a command that may be refused or interrupted.
     Command(&'static str),
     /// A shell line on the node.
@@ -42,7 +42,7 @@ pub(super) enum Effect {
 
 /// What a step may do to clients until the next repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Harm {
+pub(super) enum ClientImpact {
     /// They are served again without a command.
     Nothing,
     /// They are still served, but a later step may fail.
@@ -63,13 +63,13 @@ pub(super) enum Role {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Step {
     pub name: &'static str,
-    pub act: Act,
+    pub act: StepAction,
     pub needs: Option<Part>,
     /// `None`: drawn.
     pub service: Option<Service>,
     /// `None`: drawn.
     pub role: Option<Role>,
-    pub harm: Harm,
+    pub harm: ClientImpact,
     /// Checked after the step has reported success. A test demands it.
     pub effect: Option<Effect>,
     /// A shell line for the same machine as the step.
@@ -84,14 +84,14 @@ pub(super) struct Step {
     pub weight: usize,
 }
 
-pub(super) const fn step(name: &'static str, act: Act) -> Step {
+pub(super) const fn step(name: &'static str, act: StepAction) -> Step {
     Step {
         name,
         act,
         needs: None,
         service: None,
         role: None,
-        harm: Harm::Nothing,
+        harm: ClientImpact::Nothing,
         effect: None,
         repair: None,
         failure: None,
@@ -102,11 +102,11 @@ pub(super) const fn step(name: &'static str, act: Act) -> Step {
 }
 
 pub(super) const fn command(name: &'static str, line: &'static str) -> Step {
-    step(name, Act::Command(line))
+    step(name, StepAction::Command(line))
 }
 
 pub(super) const fn on_node(name: &'static str, line: &'static str) -> Step {
-    step(name, Act::OnNode(line))
+    step(name, StepAction::OnNode(line))
 }
 
 pub(super) const fn on_owner(name: &'static str, line: &'static str) -> Step {
@@ -114,7 +114,7 @@ pub(super) const fn on_owner(name: &'static str, line: &'static str) -> Step {
 }
 
 pub(super) const fn fault(name: &'static str, strike: Fault, has_struck: fn(&Lab, usize) -> bool) -> Step {
-    step(name, Act::Fault(strike)).harms(Harm::Outage).shows(Effect::Struck(has_struck))
+    step(name, StepAction::Fault(strike)).harms(ClientImpact::Outage).shows(Effect::Struck(has_struck))
 }
 
 impl Step {
@@ -130,11 +130,11 @@ impl Step {
         Self { role: Some(role), ..self }
     }
 
-    pub(super) const fn harms(self, harm: Harm) -> Self {
+    pub(super) const fn harms(self, harm: ClientImpact) -> Self {
         Self { harm, ..self }
     }
 
-    pub(super) const fn until(self, harm: Harm, repair: &'static str) -> Self {
+    pub(super) const fn until(self, harm: ClientImpact, repair: &'static str) -> Self {
         Self { harm, repair: Some(repair), ..self }
     }
 

@@ -6,11 +6,11 @@
 use super::script::Part::{
     Application, Backups, Console, Database, Devices, Folder, Mariadb, Redis, Template, ThirdNode, Watchdogs,
 };
+use super::step::ClientImpact::{Intended, Latent, Nothing, Outage};
 use super::step::Effect::{Agrees, Audited, ChangesAtConsole};
-use super::step::Harm::{Intended, Latent, Nothing, Outage};
 use super::step::Role::{Owner, Standby};
-use super::step::{Act, Step, command, fault, on_node, on_owner, step};
-use crate::{BmcMode, HostState, Lab, Nic, Place, host_name};
+use super::step::{Step, StepAction, command, fault, on_node, on_owner, step};
+use crate::{BmcMode, Endpoint, HostState, Lab, Nic, host_name};
 
 const HAS_ADDRESS: &str = "has_address";
 const ADD_CLUSTER: &str = r#"log_in; api POST import-cluster "$(login_of node1)"
@@ -47,11 +47,11 @@ fn state_is(lab: &Lab, host: usize, test: fn(&HostState) -> bool) -> bool {
 }
 
 fn is_isolated(lab: &Lab, host: usize) -> bool {
-    let reaches = |other| lab.sh_ok(Place::Host(host), &format!("ping -c1 -W1 {}", host_name(other))).is_ok();
+    let reaches = |other| lab.sh_ok(Endpoint::Host(host), &format!("ping -c1 -W1 {}", host_name(other))).is_ok();
     (1..=lab.hosts()).all(|other| other == host || !reaches(other))
 }
 
-pub(super) const REPAIR: Step = step("repair", Act::Repair).weight(0).shows(Audited);
+pub(super) const REPAIR: Step = step("repair", StepAction::Repair).weight(0).shows(Audited);
 
 pub(super) const STEPS: &[Step] = &[
     REPAIR,
@@ -85,7 +85,7 @@ pub(super) const STEPS: &[Step] = &[
         .harms(Outage)
         .changes("shown nodes $owner boot_id"),
     // The cluster
-    step("retry", Act::Retry).weight(3).shows(Audited),
+    step("retry", StepAction::Retry).weight(3).shows(Audited),
     command("undo", "test -s earlier.conf; ccs -f earlier.conf --setconf --sync --activate")
         .weight(2)
         .changes("in_conf config_version"),

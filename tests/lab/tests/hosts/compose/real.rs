@@ -23,7 +23,7 @@ fn kinto(mut hosts: LabOptions) -> Result<()> {
         let mut visit = |host, address: &str, (version, schema): (&str, &str), bucket| {
             let url = format!("http://ann:word@{address}:8080/v1");
             expect_texts(&fetch(shop, &format!("{url}/"))?, &[version])?;
-            shop.lab.sh_ok(Place::Client, &format!("curl -sSf -X PUT {url}/buckets/{bucket}"))?;
+            shop.lab.sh_ok(Endpoint::Client, &format!("curl -sSf -X PUT {url}/buckets/{bucket}"))?;
             buckets.push(bucket);
             expect_texts(&fetch(shop, &format!("{url}/buckets"))?, &buckets)?;
             let query = "select max(value) from metadata where name = 'storage_schema_version'";

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, built_programs, released_daemon};
-use lab::database::{POSTGRESQL, Replicated};
+use lab::database::{DatabaseCluster, POSTGRESQL};
 use lab::shop::{Shop, on_shared_folder};
 use lab::{LabOptions, host_name};
 
@@ -28,7 +28,7 @@ fn cluster_of_release_d291225a_is_upgraded_under_writes_and_no_service_restarts(
     let mut options = ClusterOptions { token_ms: 10_000, ..POSTGRESQL.options(2) };
     options.files.push((HOLD.0.into(), HOLD.1.into(), 0o644));
     let cluster = Cluster::boot_named(options, |_| hosts)?;
-    let db = Replicated { limit: 2 * SOON, ..Replicated::new(cluster, POSTGRESQL) };
+    let db = DatabaseCluster { limit: 2 * SOON, ..DatabaseCluster::new(cluster, POSTGRESQL) };
     let shop = Shop { lab: &db.cluster.lab, limit: db.limit };
     install_release(&db)?;
     shop.explained(add_services(shop).and_then(|()| upgrade(&db, shop)))
@@ -42,7 +42,7 @@ fn add_services(shop: Shop<'_>) -> Result<()> {
     adopt(shop)
 }
 
-fn upgrade(db: &Replicated, shop: Shop<'_>) -> Result<()> {
+fn upgrade(db: &DatabaseCluster, shop: Shop<'_>) -> Result<()> {
     let (lab, primary) = (shop.lab, db.healthy()?);
     let watches = [lab.watch_address(SERVICE_ADDRESS.parse()?), lab.watch_address(WEB_ADDRESS.parse()?)];
     let (writer, customer) = (db.writer()?, shop.customer()?);

@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use engine::{GroupMember, LeftReason};
 use shared::ids::NodeId;
-use sim::cpg::{Cpg, Item, Told};
+use sim::cpg::{Cpg, CpgEvent, Item};
 
-use crate::cpg_traces::trace::{Heard, Number, Ring, Step, Trace};
+use crate::cpg_traces::trace::{Number, Ring, Step, Trace, TraceEvent};
 
 /// The search fails beyond this many states; the recorded traces need less than a tenth.
 const STATES_MAX: usize = 200_000;
@@ -250,16 +250,18 @@ impl Run {
 
     fn only_own_is_left(&self, plan: &Plan<'_>, node: NodeId) -> bool {
         let Some(steps) = plan.steps(node).get(self.done.get(&node).copied().unwrap_or(0)..) else { return true };
-        let heard: Vec<&Heard> = steps
+        let heard: Vec<&TraceEvent> = steps
             .iter()
             .take_while(|step| !matches!(step, Step::Join(_)))
             .filter_map(|step| if let Step::Hear(heard) = step { Some(heard) } else { None })
             .collect();
-        let Some(at) = heard.iter().position(|heard| matches!(heard, Heard::Ring(_))) else { return heard.is_empty() };
-        let Heard::Ring(next) = heard[at] else { return false };
+        let Some(at) = heard.iter().position(|heard| matches!(heard, TraceEvent::Ring(_))) else {
+            return heard.is_empty();
+        };
+        let TraceEvent::Ring(next) = heard[at] else { return false };
         heard[..at].iter().all(|heard| match heard {
-            Heard::Message((from, _)) => next.members.contains(&from.node),
-            Heard::Membership { .. } | Heard::Ring(_) => true,
+            TraceEvent::Message((from, _)) => next.members.contains(&from.node),
+            TraceEvent::Membership { .. } | TraceEvent::Ring(_) => true,
         })
     }
 
@@ -364,7 +366,7 @@ impl Run {
 
 fn heard_ring(step: &Step) -> Option<&Ring> {
     match step {
-        Step::Hear(Heard::Ring(ring)) => Some(ring),
+        Step::Hear(TraceEvent::Ring(ring)) => Some(ring),
         _ => None,
     }
 }
@@ -377,13 +379,15 @@ fn member_of(item: &Item<Number>) -> GroupMember {
 }
 
 /// Whether the model's event equals the recorded one.
-fn is(told: &Told<Number>, heard: &Heard) -> bool {
+fn is(told: &CpgEvent<Number>, heard: &TraceEvent) -> bool {
     match (told, heard) {
-        (Told::Message { from, message }, Heard::Message(number)) => **message == *number && *from == number.0.node,
-        (Told::Ring { seq, members }, Heard::Ring(ring)) => *seq == ring.seq && *members == ring.members,
+        (CpgEvent::Message { from, message }, TraceEvent::Message(number)) => {
+            **message == *number && *from == number.0.node
+        }
+        (CpgEvent::Ring { seq, members }, TraceEvent::Ring(ring)) => *seq == ring.seq && *members == ring.members,
         (
-            Told::Membership { members, left, joined },
-            Heard::Membership { members: heard, left: heard_left, joined: heard_joined },
+            CpgEvent::Membership { members, left, joined },
+            TraceEvent::Membership { members: heard, left: heard_left, joined: heard_joined },
         ) => {
             let sorted = |list: &[GroupMember]| list.iter().copied().collect::<BTreeSet<_>>();
             let mut left = left.clone();

@@ -10,7 +10,7 @@ use acceptor::accept;
 use engine::{GroupMember, LeftReason};
 use shared::ids::NodeId;
 use sim::quorum::is_quorate;
-use trace::{Heard, Ring, Step, Trace};
+use trace::{Ring, Step, Trace, TraceEvent};
 
 #[test]
 fn model_reproduces_every_recorded_trace() {
@@ -29,7 +29,7 @@ fn refused(trace: &Trace, what: &str) {
 
 fn message(step: &Step) -> Option<trace::Number> {
     match step {
-        Step::Hear(Heard::Message(number)) => Some(*number),
+        Step::Hear(TraceEvent::Message(number)) => Some(*number),
         _ => None,
     }
 }
@@ -40,7 +40,7 @@ fn longest_run(steps: &[Step]) -> std::ops::Range<usize> {
     let mut begin = None;
     for (at, step) in steps.iter().enumerate() {
         match step {
-            Step::Hear(Heard::Message(_)) => {
+            Step::Hear(TraceEvent::Message(_)) => {
                 let begin = *begin.get_or_insert(at);
                 if at + 1 - begin > longest.len() {
                     longest = begin..at + 1;
@@ -130,7 +130,7 @@ fn delivery_without_or_before_send_is_refused() {
 
 fn is_loss_of(step: &Step, node: NodeId) -> bool {
     let lost = |(member, reason): &(GroupMember, LeftReason)| member.node == node && *reason == LeftReason::NodeDown;
-    matches!(step, Step::Hear(Heard::Membership { left, .. }) if left.iter().any(lost))
+    matches!(step, Step::Hear(TraceEvent::Membership { left, .. }) if left.iter().any(lost))
 }
 
 #[test]
@@ -144,8 +144,9 @@ fn a_message_from_a_lost_node_is_refused() {
         let loss = steps.iter().position(|step| is_loss_of(step, lost)).unwrap();
         let mut numbers = steps[..loss].iter().filter_map(message).filter(|(from, _)| from.node == lost);
         let (from, last) = numbers.next_back().unwrap();
-        let ring = loss + steps[loss..].iter().position(|step| matches!(step, Step::Hear(Heard::Ring(_)))).unwrap();
-        steps.insert(ring + 1, Step::Hear(Heard::Message((from, last + 1))));
+        let ring =
+            loss + steps[loss..].iter().position(|step| matches!(step, Step::Hear(TraceEvent::Ring(_)))).unwrap();
+        steps.insert(ring + 1, Step::Hear(TraceEvent::Message((from, last + 1))));
         refused(&trace, &format!("n{node} has heard n{lost} after its loss"));
     }
 }
@@ -169,21 +170,21 @@ fn joins_and_leaves_in_different_orders_are_refused() {
     let steps = trace.steps.get_mut(&NodeId(3)).unwrap();
     let leaves = |node: u32| {
         let gone = move |(member, _): &(GroupMember, LeftReason)| member.node == NodeId(node);
-        move |step: &Step| matches!(step, Step::Hear(Heard::Membership { left, .. }) if left.iter().any(gone))
+        move |step: &Step| matches!(step, Step::Hear(TraceEvent::Membership { left, .. }) if left.iter().any(gone))
     };
     let first = steps.iter().rposition(leaves(1)).unwrap();
     let second = steps.iter().rposition(leaves(2)).unwrap();
     let (
-        Step::Hear(Heard::Membership { left: one, members: all, .. }),
-        Step::Hear(Heard::Membership { left: two, members: last, .. }),
+        Step::Hear(TraceEvent::Membership { left: one, members: all, .. }),
+        Step::Hear(TraceEvent::Membership { left: two, members: last, .. }),
     ) = (steps[first].clone(), steps[second].clone())
     else {
         panic!("both are memberships")
     };
     let between: Vec<GroupMember> = last.iter().copied().chain(one.iter().map(|(member, _)| *member)).collect();
     assert_eq!((all.len(), between.len()), (2, 2));
-    steps[first] = Step::Hear(Heard::Membership { members: between, left: two, joined: Vec::new() });
-    steps[second] = Step::Hear(Heard::Membership { members: last, left: one, joined: Vec::new() });
+    steps[first] = Step::Hear(TraceEvent::Membership { members: between, left: two, joined: Vec::new() });
+    steps[second] = Step::Hear(TraceEvent::Membership { members: last, left: one, joined: Vec::new() });
     refused(&trace, "3 was told of two leavings the other way round");
 }
 
@@ -200,11 +201,13 @@ fn node_loss_with_missing_or_split_membership_event_is_refused() {
     let mut apart = original;
     let steps = apart.steps.get_mut(&NodeId(1)).unwrap();
     let at = loss(steps);
-    let Step::Hear(Heard::Membership { members, left, .. }) = steps[at].clone() else { panic!("it is a membership") };
+    let Step::Hear(TraceEvent::Membership { members, left, .. }) = steps[at].clone() else {
+        panic!("it is a membership")
+    };
     let (one, other) = (left[0], left[1]);
     let with = members.iter().copied().chain([other.0]).collect();
-    steps[at] = Step::Hear(Heard::Membership { members, left: vec![other], joined: Vec::new() });
-    steps.insert(at, Step::Hear(Heard::Membership { members: with, left: vec![one], joined: Vec::new() }));
+    steps[at] = Step::Hear(TraceEvent::Membership { members, left: vec![other], joined: Vec::new() });
+    steps.insert(at, Step::Hear(TraceEvent::Membership { members: with, left: vec![one], joined: Vec::new() }));
     refused(&apart, "n1 has been told of two losses of one ring in two events");
 }
 
@@ -213,7 +216,7 @@ fn ring_that_differs_between_members_is_refused() {
     let mut trace = trace::named("cut_past_token");
     let steps = trace.steps.get_mut(&NodeId(2)).unwrap();
     let ring = steps.iter_mut().rev().find_map(|step| match step {
-        Step::Hear(Heard::Ring(ring)) => Some(ring),
+        Step::Hear(TraceEvent::Ring(ring)) => Some(ring),
         _ => None,
     });
     ring.unwrap().seq -= 1;

@@ -12,7 +12,7 @@ pub(crate) type Number = (GroupMember, u64);
 
 /// An event that a process received.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum TraceEvent {
     Membership { members: Vec<GroupMember>, left: Vec<(GroupMember, LeftReason)>, joined: Vec<GroupMember> },
     Ring(Ring),
     Message(Number),
@@ -32,7 +32,7 @@ pub(crate) enum Step {
     /// A process starts and asks to join.
     Join(GroupMember),
     Send(Number),
-    Hear(Heard),
+    Hear(TraceEvent),
     /// The process asks to leave.
     Leave(GroupMember),
     /// The process is killed.
@@ -45,7 +45,7 @@ pub(crate) enum Step {
 
 /// A quorum notification.
 #[derive(Debug, Clone)]
-pub(crate) struct QuorumWord {
+pub(crate) struct QuorumNotification {
     pub(crate) ring_seq: u64,
     pub(crate) quorate: bool,
     pub(crate) members: Vec<NodeId>,
@@ -53,9 +53,9 @@ pub(crate) struct QuorumWord {
 
 /// The events of one process on its two connections, each in order.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Life {
+pub(crate) struct ProcessHistory {
     pub(crate) rings: Vec<Ring>,
-    pub(crate) quorum: Vec<QuorumWord>,
+    pub(crate) quorum: Vec<QuorumNotification>,
     /// The process left cleanly on request.
     pub(crate) left: bool,
 }
@@ -65,14 +65,14 @@ pub(crate) struct Life {
 pub(crate) struct Trace {
     pub(crate) name: String,
     pub(crate) steps: BTreeMap<NodeId, Vec<Step>>,
-    pub(crate) lives: BTreeMap<NodeId, Vec<Life>>,
+    pub(crate) lives: BTreeMap<NodeId, Vec<ProcessHistory>>,
 }
 
 impl Trace {
     /// All rings reported to any process.
     pub(crate) fn rings(&self) -> BTreeSet<Ring> {
         let heard = self.steps.values().flatten().filter_map(|step| match step {
-            Step::Hear(Heard::Ring(ring)) => Some(ring.clone()),
+            Step::Hear(TraceEvent::Ring(ring)) => Some(ring.clone()),
             _ => None,
         });
         heard.collect()
@@ -134,7 +134,7 @@ fn befalls(deed: &Value, host: u32) -> bool {
 #[derive(Default)]
 struct Reader {
     steps: Vec<Step>,
-    lives: Vec<Life>,
+    lives: Vec<ProcessHistory>,
     local: Option<GroupMember>,
     /// Where to insert the messages sent since the last event other than a delivery.
     interval: usize,
@@ -156,7 +156,7 @@ impl Reader {
             "started" => {
                 let local = member(&event["local"]);
                 self.local = Some(local);
-                self.lives.push(Life::default());
+                self.lives.push(ProcessHistory::default());
                 self.steps.push(Step::Join(local));
             }
             "membership" => self.steps.push(Step::Hear(membership(event))),
@@ -164,10 +164,10 @@ impl Reader {
                 let (seq, node) = (event["ring"][1].as_u64().unwrap(), node(&event["ring"][0]));
                 let ring = Ring { seq, node, members: nodes(&event["members"]) };
                 self.lives.last_mut().unwrap().rings.push(ring.clone());
-                self.steps.push(Step::Hear(Heard::Ring(ring)));
+                self.steps.push(Step::Hear(TraceEvent::Ring(ring)));
             }
             "quorum" => {
-                let word = QuorumWord {
+                let word = QuorumNotification {
                     ring_seq: event["ring_seq"].as_u64().unwrap(),
                     quorate: event["quorate"].as_bool().unwrap(),
                     members: nodes(&event["members"]),
@@ -176,7 +176,7 @@ impl Reader {
             }
             "delivered" => {
                 let messages = event["messages"].as_str().unwrap().split(' ').map(message);
-                self.steps.extend(messages.map(|number| Step::Hear(Heard::Message(number))));
+                self.steps.extend(messages.map(|number| Step::Hear(TraceEvent::Message(number))));
                 return;
             }
             "sent" => {
@@ -214,7 +214,7 @@ fn member(value: &Value) -> GroupMember {
 }
 
 /// The order within a membership's lists is arbitrary: all joins and leaves of one ring form one event.
-fn membership(event: &Value) -> Heard {
+fn membership(event: &Value) -> TraceEvent {
     let list = |key: &str| event[key].as_array().unwrap().clone();
     let mut members: Vec<GroupMember> = list("members").iter().map(member).collect();
     let mut joined: Vec<GroupMember> = list("joined").iter().map(member).collect();
@@ -223,7 +223,7 @@ fn membership(event: &Value) -> Heard {
     members.sort();
     joined.sort();
     left.sort_by_key(|(member, _)| *member);
-    Heard::Membership { members, left, joined }
+    TraceEvent::Membership { members, left, joined }
 }
 
 fn reason(value: &Value) -> LeftReason {
